@@ -25,6 +25,9 @@ pub enum Survives {
     Nothing,
     /// A crash of the process.
     ProcessEnd,
+    /// A crash of all processes, and the permanent loss of any minority of the servers. Not a power failure of a
+    /// majority: the servers acknowledge before they sync.
+    Minority,
     /// A power failure: the effect was synced before it was acknowledged.
     PowerLoss,
     /// A power failure of all nodes, and the permanent loss of any minority.
@@ -36,6 +39,7 @@ impl fmt::Display for Survives {
         f.write_str(match self {
             Self::Nothing => "nothing",
             Self::ProcessEnd => "process-end",
+            Self::Minority => "minority",
             Self::PowerLoss => "power-loss",
             Self::Failover => "failover",
         })

@@ -1,0 +1,1 @@
+//! The ports of Catga's bridges to message brokers.

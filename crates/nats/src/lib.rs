@@ -1,0 +1,1 @@
+//! Catga over NATS: the log in JetStream, requests between nodes, and bridges.

@@ -1,0 +1,1 @@
+//! Catga's bridges to RabbitMQ.

@@ -1,0 +1,5 @@
+//! The traits that adapters implement.
+
+pub(crate) mod courier;
+pub(crate) mod store;
+pub(crate) mod tape;
