@@ -10,7 +10,7 @@ use crate::user;
 /// Installs the servers that tests need and this machine lacks. It says what it does.
 ///
 /// Packages of Debian need root. Other users and systems get those of conda-forge by `micromamba`, in a directory of
-/// their own.
+/// their own. NATS is installed by pip, for all users.
 ///
 /// # Errors
 /// When one can be installed by neither, with what to do.
@@ -21,7 +21,7 @@ pub fn install_missing() -> Result<()> {
         // It is found now, or the error says where it was looked for.
         program.directory()?;
     }
-    Ok(())
+    crate::nats::install::install_if_missing()
 }
 
 /// Installs Debian packages without starting their services.
@@ -73,7 +73,7 @@ fn has(program: &str) -> bool {
     env::split_paths(&path).any(|directory| directory.join(program).is_file())
 }
 
-fn run(command: &mut Command) -> Result<()> {
+pub(crate) fn run(command: &mut Command) -> Result<()> {
     let status = command.status().with_context(|| format!("cannot start {command:?}"))?;
     if !status.success() {
         bail!("{command:?} failed: {status}");
@@ -82,6 +82,6 @@ fn run(command: &mut Command) -> Result<()> {
 }
 
 #[allow(clippy::print_stderr, reason = "an installation takes a minute, and changes the machine")]
-fn say(what: &str) {
+pub(crate) fn say(what: &str) {
     eprintln!("{what}");
 }

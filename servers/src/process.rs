@@ -5,20 +5,23 @@ use std::path::Path;
 use std::process::{Child, ChildStdin, Command, ExitStatus, Stdio};
 
 use anyhow::{Context, Result};
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 
 use crate::user::User;
 
 /// Becomes the server. A process beside it reads a line from this one. If there is none, this process was killed: then
 /// it ends the server and removes its directory. It is no child of the server, which could wait for it.
+/// If the server is suspended at that time, the system sends SIGHUP to both.
 const SUPERVISE: &str = r#"
 directory=$1
 shift
 exec 3<&0 </dev/null
 (
     {
+        trap '' HUP
         read -r _ <&3 && exit
         kill -QUIT $$
+        kill -CONT $$
         while kill -0 $$; do sleep 0.1; done
         rm -rf "$directory"
     } >/dev/null 2>&1 &
@@ -61,11 +64,28 @@ impl Process {
         Ok(self.child.try_wait()?)
     }
 
+    /// The id of the server's process.
+    pub(crate) fn id(&self) -> u32 {
+        self.child.id()
+    }
+
+    /// Sends `signal` to the server, unless it has ended. After SIGSTOP, waits until it is suspended.
+    pub(crate) fn signal(&mut self, signal: Signal) -> Result<()> {
+        if self.ended()?.is_some() {
+            return Ok(());
+        }
+        let pid = Pid::from_child(&self.child);
+        kill_process(pid, signal)?;
+        if signal == Signal::STOP {
+            let states = WaitIdOptions::STOPPED | WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
+            waitid(WaitId::Pid(pid), states)?;
+        }
+        Ok(())
+    }
+
     /// Sends `signal` to the server, and waits until it has ended.
     pub(crate) fn end(mut self, signal: Signal) -> Result<()> {
-        if self.ended()?.is_none() {
-            kill_process(Pid::from_child(&self.child), signal)?;
-        }
+        self.signal(signal)?;
         self.child.wait().context("cannot wait for a server")?;
         Ok(())
     }
