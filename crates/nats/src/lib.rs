@@ -1,1 +1,16 @@
 //! Catga over NATS: the log in JetStream, requests between nodes, and bridges.
+//!
+//! [`NatsOptions`] open a [`NatsConnection`], which implements the ports [`Store`](catga_tape::Store) and
+//! [`Courier`](catga_tape::Courier). Programs use it through the feature `nats` of the crate `catga`.
+
+mod connection;
+mod courier;
+mod jetstream;
+mod names;
+mod options;
+
+#[cfg(test)]
+mod fuzz;
+
+pub use connection::NatsConnection;
+pub use options::NatsOptions;

@@ -1,0 +1,113 @@
+mod connect;
+pub(crate) mod link;
+mod requests;
+mod thread;
+
+use std::fmt;
+use std::sync::Arc;
+
+use async_nats::Client;
+use catga_tape::{Address, Courier, Store, StoreError};
+use tokio::sync::OnceCell;
+
+use self::link::Link;
+use self::thread::IoThread;
+use crate::NatsOptions;
+use crate::courier::NatsCourier;
+use crate::jetstream::JetStreamStore;
+use crate::names::Application;
+
+/// A connection to NATS, which is opened again whenever it is lost.
+///
+/// Its I/O runs on a thread of its own, so it can be used on any thread and executor. It is closed when its last clone,
+/// store, tape and courier are dropped.
+///
+/// ```no_run
+/// # async fn example() -> Result<(), catga_tape::StoreError> {
+/// let connection = catga_nats::NatsOptions::new("nats://localhost:4222").connect().await?;
+/// let has_journal = connection.store("orders")?.pointer().await?.is_some();
+/// # Ok(())
+/// # }
+/// ```
+#[derive(Clone)]
+pub struct NatsConnection(Arc<Shared>);
+
+struct Shared {
+    options: NatsOptions,
+    link: Link,
+    /// Readers have a link of their own, so that acknowledgements and heartbeats do not wait behind a backlog.
+    reader_link: OnceCell<Link>,
+    thread: IoThread,
+}
+
+impl NatsConnection {
+    pub(crate) async fn open(options: NatsOptions) -> Result<Self, StoreError> {
+        let thread = IoThread::start()?;
+        let link = thread.run(Link::open(options.clone(), "catga")).await??;
+        Ok(Self(Arc::new(Shared { options, link, reader_link: OnceCell::new(), thread })))
+    }
+
+    /// The journal of `application` in JetStream. Sends nothing.
+    ///
+    /// # Errors
+    /// When the name has other characters than letters, digits, `-` and `_`, or more than 64.
+    pub fn store(&self, application: &str) -> Result<Arc<dyn Store>, StoreError> {
+        Ok(Arc::new(JetStreamStore::new(self.clone(), Application::new(application)?)))
+    }
+
+    /// The courier of the process at `address`, for requests between the nodes of `application`. Sends nothing.
+    ///
+    /// # Errors
+    /// As for [`store`](Self::store), and when the name of the node is longer than 1 KiB.
+    pub fn courier(
+        &self,
+        application: &str,
+        address: Address,
+    ) -> Result<Arc<dyn Courier>, StoreError> {
+        Ok(Arc::new(NatsCourier::new(self.clone(), Application::new(application)?, address)?))
+    }
+
+    pub(crate) fn options(&self) -> &NatsOptions {
+        &self.0.options
+    }
+
+    pub(crate) fn client(&self) -> &Client {
+        self.0.link.client()
+    }
+
+    /// Starts `task` on the thread of the connection, where the timers and sockets of tokio work. Dropping the future
+    /// aborts the task.
+    pub(crate) fn spawn<F>(
+        &self,
+        task: F,
+    ) -> impl Future<Output = Result<F::Output, StoreError>> + Send + use<F>
+    where
+        F: Future<Output: Send + 'static> + Send + 'static,
+    {
+        let (connection, running) = (self.clone(), self.0.thread.run(task));
+        async move {
+            let _keeps_the_thread = connection;
+            running.await
+        }
+    }
+
+    pub(crate) fn thread(&self) -> &IoThread {
+        &self.0.thread
+    }
+
+    pub(crate) fn link(&self) -> &Link {
+        &self.0.link
+    }
+
+    /// The link of readers, which the first reader opens.
+    pub(crate) async fn reader_link(&self) -> Result<&Link, StoreError> {
+        let open = async || self.spawn(Link::open(self.options().clone(), "catga reader")).await?;
+        self.0.reader_link.get_or_try_init(open).await
+    }
+}
+
+impl fmt::Debug for NatsConnection {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "NatsConnection({})", self.options())
+    }
+}

@@ -1,0 +1,158 @@
+//! Configures the client library, and explains why it cannot connect.
+
+use std::error::Error;
+use std::io;
+use std::path::Path;
+use std::time::Duration;
+
+use async_nats::rustls::crypto::{CryptoProvider, ring};
+use async_nats::{Client, ConnectError, ConnectErrorKind, ConnectOptions, Event, rustls};
+use catga_tape::StoreError;
+
+use crate::NatsOptions;
+use crate::options::Login;
+
+/// For each server, including TLS and the login.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The client leaves a silent server after three intervals.
+const PING_INTERVAL: Duration = Duration::from_secs(1);
+
+const RECONNECT_DELAY_STEP: Duration = Duration::from_millis(20);
+const RECONNECT_DELAY_MAX: Duration = Duration::from_millis(500);
+
+/// The client drops messages beyond this number in a subscription. The flow control of JetStream lets a reader fall
+/// behind by 32 MiB (`JsFlowControlMaxPending`), which may be many small records. Memory is allocated as needed.
+const SUBSCRIPTION_MESSAGES_MAX: usize = 1 << 19;
+
+/// Tries each server once. The client then reconnects without a limit, and passes its events to `observe`.
+pub(super) async fn connect(
+    options: &NatsOptions,
+    name: &str,
+    observe: impl Fn(Event) + Send + Sync + 'static,
+) -> Result<Client, StoreError> {
+    let client = ConnectOptions::new()
+        .name(name)
+        .connection_timeout(CONNECT_TIMEOUT)
+        .ping_interval(PING_INTERVAL)
+        .subscription_capacity(SUBSCRIPTION_MESSAGES_MAX)
+        .reconnect_delay_callback(reconnect_delay)
+        .event_callback(move |event| {
+            observe(event);
+            std::future::ready(())
+        });
+    let client = with_tls(with_login(client, options)?, options)?;
+    let urls: Vec<_> = options.endpoints().iter().map(ToString::to_string).collect();
+    client.connect(urls).await.map_err(|error| not_connected(&error, options))
+}
+
+/// The delay before the attempt with this number, from 1.
+fn reconnect_delay(attempt: usize) -> Duration {
+    let steps = u32::try_from(attempt.saturating_sub(2)).unwrap_or(u32::MAX);
+    RECONNECT_DELAY_STEP.saturating_mul(steps).min(RECONNECT_DELAY_MAX)
+}
+
+fn with_login(client: ConnectOptions, options: &NatsOptions) -> Result<ConnectOptions, StoreError> {
+    match options.login().cloned() {
+        None => Ok(client),
+        Some(Login::User { name, password }) => Ok(client.user_and_password(name, password)),
+        Some(Login::Token(token)) => Ok(client.token(token)),
+        Some(Login::File(path)) => {
+            // The client needs a line end after the last line.
+            let text = read(&path, "Nats__Credentials")? + "\n";
+            client
+                .credentials(&text)
+                .map_err(|error| unreadable(&path, "Nats__Credentials", &error))
+        }
+    }
+}
+
+fn with_tls(
+    mut client: ConnectOptions,
+    options: &NatsOptions,
+) -> Result<ConnectOptions, StoreError> {
+    if !options.requires_tls() {
+        return Ok(client);
+    }
+    // The client uses the provider of the process. rustls panics if it has none and is built with several.
+    if CryptoProvider::get_default().is_none() {
+        // It fails if another thread was faster.
+        let _ = ring::default_provider().install_default();
+    }
+    // The client reads the files for each connection, so they can be renewed. Its errors do not name them.
+    if let Some(ca) = &options.tls_ca {
+        check_pem(ca, "Nats__TlsCa", "CERTIFICATE")?;
+        client = client.add_root_certificates(ca.clone());
+    }
+    if let Some((certificate, key)) = &options.tls_identity {
+        check_pem(certificate, "Nats__TlsCert", "CERTIFICATE")?;
+        check_pem(key, "Nats__TlsKey", "PRIVATE KEY")?;
+        client = client.add_client_certificate(certificate.clone(), key.clone());
+    }
+    Ok(client.require_tls(true))
+}
+
+fn check_pem(path: &Path, variable: &str, label: &str) -> Result<(), StoreError> {
+    if read(path, variable)?.contains(&format!("{label}-----")) {
+        return Ok(());
+    }
+    let error = io::Error::other(format!("it has no {} in the PEM format", label.to_lowercase()));
+    Err(unreadable(path, variable, &error))
+}
+
+fn read(path: &Path, variable: &str) -> Result<String, StoreError> {
+    catga_host::read_text(path).map_err(|error| unreadable(path, variable, &error))
+}
+
+fn unreadable(path: &Path, variable: &str, error: &io::Error) -> StoreError {
+    StoreError::Unusable(format!("cannot read {} ({error}): check {variable}", path.display()))
+}
+
+fn not_connected(error: &ConnectError, options: &NatsOptions) -> StoreError {
+    let io = error.source().and_then(|source| source.downcast_ref::<io::Error>());
+    // The client reports most failures of a handshake as errors of I/O.
+    let is_tls = io.and_then(io::Error::get_ref).is_some_and(|cause| cause.is::<rustls::Error>());
+    let cause = match io {
+        Some(io) if io.raw_os_error().is_some() => io.kind().to_string(),
+        _ => error.source().map_or_else(|| error.to_string(), ToString::to_string),
+    };
+    match error.kind() {
+        ConnectErrorKind::AuthorizationViolation | ConnectErrorKind::Authentication => {
+            StoreError::Unusable(refused(options.login()))
+        }
+        kind if is_tls || kind == ConnectErrorKind::Tls => {
+            // What follows the semicolon recommends functions of the client library.
+            let cause = cause.split("; ").next().unwrap_or_default();
+            let cause = if cause.contains("does not offer it") {
+                "the server does not offer TLS"
+            } else {
+                cause
+            };
+            StoreError::Unusable(format!(
+                "cannot use TLS with NATS at {options} ({cause}): check Nats__Url, Nats__TlsCa, Nats__TlsCert and \
+                 Nats__TlsKey"
+            ))
+        }
+        ConnectErrorKind::ServerParse | ConnectErrorKind::Configuration => {
+            StoreError::Unusable(format!("cannot use NATS at {options} ({cause}): check Nats__Url"))
+        }
+        _ => StoreError::Unavailable(format!(
+            "cannot reach NATS at {options} ({cause}): start it with nats-server -js, or set Nats__Url"
+        )),
+    }
+}
+
+fn refused(login: Option<&Login>) -> String {
+    match login {
+        Some(Login::User { name, .. }) => {
+            format!("NATS refuses the user {name:?}: check Nats__User and Nats__Password")
+        }
+        Some(Login::Token(_)) => "NATS refuses the token: check Nats__Token".to_owned(),
+        Some(Login::File(path)) => {
+            format!("NATS refuses the credentials in {}: check Nats__Credentials", path.display())
+        }
+        None => "NATS requires credentials: set Nats__User and Nats__Password, Nats__Token, or \
+                 Nats__Credentials"
+            .to_owned(),
+    }
+}

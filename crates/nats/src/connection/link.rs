@@ -1,0 +1,195 @@
+use std::fmt;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use async_nats::connection::State;
+use async_nats::{Client, Event, HeaderMap, Message, ServerError, StatusCode, Subscriber};
+use bytes::Bytes;
+use catga_tape::StoreError;
+use futures_util::{FutureExt, StreamExt};
+use tokio::sync::watch;
+use tokio::task::unconstrained;
+
+use super::connect::connect;
+pub(crate) use super::requests::Pending;
+use super::requests::{Requests, WAITING_MAX};
+use super::thread::IoThread;
+use crate::NatsOptions;
+
+/// How long a violation of permissions explains requests without a response.
+const DENIAL_KEPT: Duration = Duration::from_secs(10);
+
+/// One client of the library, with its socket.
+pub(crate) struct Link {
+    client: Client,
+    /// The subject below which responses arrive.
+    inbox: String,
+    state: Arc<LinkState>,
+}
+
+/// What the events of the client change.
+struct LinkState {
+    /// The URLs, for logs and errors.
+    servers: String,
+    requests: Arc<Requests>,
+    /// Changes whenever the connection is lost.
+    losses: watch::Sender<()>,
+    /// The last violation of permissions, which the server reports without naming the request.
+    denial: Mutex<Option<(Instant, String)>>,
+}
+
+/// The reason why a request has no response.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum RequestError {
+    /// It was not passed to the client, for this reason.
+    NotSent(String),
+    /// The server knows no subscriber of the subject, and has dropped the request.
+    NoResponders,
+    /// The connection was lost. The client may still send the request on the next one.
+    Disconnected,
+    TimedOut(Duration),
+}
+
+impl Link {
+    /// Connects under the client name `name`. Must run on the I/O thread.
+    pub(super) async fn open(options: NatsOptions, name: &'static str) -> Result<Self, StoreError> {
+        let state = Arc::new(LinkState {
+            servers: options.to_string(),
+            requests: Arc::default(),
+            losses: watch::Sender::new(()),
+            denial: Mutex::default(),
+        });
+        let observer = state.clone();
+        // Boxed, since it is large.
+        let client =
+            Box::pin(connect(&options, name, move |event| observer.observe(name, event))).await?;
+        let inbox = client.new_inbox();
+        let link = Self { client, inbox, state };
+        let mut responses =
+            link.subscribe(format!("{}.*", link.inbox)).map_err(|error| link.failure(&error))?;
+        let requests = link.state.requests.clone();
+        tokio::spawn(async move {
+            while let Some(response) = responses.next().await {
+                requests.complete(response);
+            }
+        });
+        Ok(link)
+    }
+
+    pub(crate) fn client(&self) -> &Client {
+        &self.client
+    }
+
+    /// Changes when the connection is lost after this call.
+    pub(crate) fn losses(&self) -> watch::Receiver<()> {
+        self.state.losses.subscribe()
+    }
+
+    /// Subscribes to `subject`, before any request that is sent later.
+    pub(crate) fn subscribe(&self, subject: String) -> Result<Subscriber, RequestError> {
+        self.enqueue(self.client.subscribe(subject))
+    }
+
+    /// Passes a request to the client at once, so that requests are sent in the order of the calls.
+    pub(crate) fn send(
+        &self,
+        subject: String,
+        headers: HeaderMap,
+        body: Bytes,
+    ) -> Result<Pending, RequestError> {
+        let pending = self.state.requests.add().ok_or_else(|| {
+            RequestError::NotSent(format!("{WAITING_MAX} requests wait for their responses"))
+        })?;
+        let reply = format!("{}.{}", self.inbox, pending.number);
+        self.enqueue(self.client.publish_with_reply_and_headers(subject, reply, headers, body))?;
+        Ok(pending)
+    }
+
+    /// Runs a call of the client that only adds to its queue, unless it would wait or there is no connection.
+    pub(crate) fn enqueue<T, E: fmt::Display>(
+        &self,
+        call: impl Future<Output = Result<T, E>>,
+    ) -> Result<T, RequestError> {
+        // The client would keep the message, and send it after any delay.
+        if self.client.connection_state() != State::Connected {
+            return Err(RequestError::NotSent("there is no connection".to_owned()));
+        }
+        // Unconstrained, because tokio otherwise makes a busy task yield although the queue has room.
+        match unconstrained(call).now_or_never() {
+            Some(queued) => queued.map_err(|error| RequestError::NotSent(error.to_string())),
+            None => {
+                Err(RequestError::NotSent("the server does not read its connection".to_owned()))
+            }
+        }
+    }
+
+    /// Describes a request that has failed. It is final if the server has just denied a subject.
+    pub(crate) fn failure(&self, error: &RequestError) -> StoreError {
+        let servers = &self.state.servers;
+        match self.denial() {
+            Some(denial) => StoreError::Unusable(denial),
+            None => StoreError::Unavailable(format!("cannot reach NATS at {servers} ({error})")),
+        }
+    }
+
+    /// Describes the last violation of permissions, if it is recent.
+    pub(crate) fn denial(&self) -> Option<String> {
+        let denial = self.state.denial.lock().unwrap_or_else(PoisonError::into_inner);
+        let (_, text) = denial.as_ref().filter(|(when, _)| when.elapsed() < DENIAL_KEPT)?;
+        Some(format!(
+            "NATS at {} denies a subject ({text}): let the user publish and subscribe to catga.> and _INBOX.>, and \
+             publish to $JS.API.> and $JS.FC.>",
+            self.state.servers
+        ))
+    }
+}
+
+impl LinkState {
+    fn observe(&self, client: &str, event: Event) {
+        let servers = &self.servers;
+        match event {
+            Event::Disconnected => {
+                tracing::warn!(%servers, client, "lost the connection to NATS, and reconnects");
+                self.requests.abandon();
+                self.losses.send_replace(());
+            }
+            Event::ServerError(ServerError::Other(error)) => {
+                tracing::warn!(%servers, client, error, "NATS reports an error");
+                if error.starts_with("Permissions Violation") {
+                    let mut denial = self.denial.lock().unwrap_or_else(PoisonError::into_inner);
+                    *denial = Some((Instant::now(), error));
+                }
+            }
+            _ => {}
+        }
+    }
+}
+
+impl Pending {
+    /// Waits `within` for the response.
+    pub(crate) async fn wait(
+        self,
+        thread: &IoThread,
+        within: Duration,
+    ) -> Result<Message, RequestError> {
+        let response = thread.timeout(within, self.response()).await;
+        match response.ok_or(RequestError::TimedOut(within))? {
+            None => Err(RequestError::Disconnected),
+            Some(response) if response.status == Some(StatusCode::NO_RESPONDERS) => {
+                Err(RequestError::NoResponders)
+            }
+            Some(response) => Ok(response),
+        }
+    }
+}
+
+impl fmt::Display for RequestError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::NotSent(reason) => f.write_str(reason),
+            Self::NoResponders => f.write_str("no responders"),
+            Self::Disconnected => f.write_str("the connection was lost"),
+            Self::TimedOut(waited) => write!(f, "no answer within {waited:?}"),
+        }
+    }
+}

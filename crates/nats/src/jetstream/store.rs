@@ -1,0 +1,113 @@
+use std::fmt;
+use std::sync::{Arc, Once};
+
+use bytes::Bytes;
+use catga_host::BoxFuture;
+use catga_tape::{Pointer, Store, StoreError, Tape};
+
+use super::api::{self, ApiError};
+use super::durability::Durability;
+use super::stream::Stream;
+use super::tape::JetStreamTape;
+use super::version;
+use crate::NatsConnection;
+use crate::connection::link::RequestError;
+use crate::names::Application;
+
+/// The streams of one application. The revision of the pointer is the sequence of the last message in its stream.
+#[derive(Debug)]
+pub(crate) struct JetStreamStore {
+    application: Application,
+    pointer: Stream,
+    /// The durability is logged for the first tape.
+    logged: Once,
+}
+
+impl JetStreamStore {
+    pub(crate) fn new(connection: NatsConnection, application: Application) -> Self {
+        let pointer = Stream { connection, name: application.pointer() };
+        Self { application, pointer, logged: Once::new() }
+    }
+
+    fn connection(&self) -> &NatsConnection {
+        &self.pointer.connection
+    }
+
+    fn tape(&self, incarnation: u64) -> Result<Stream, StoreError> {
+        version::check(self.connection())?;
+        Ok(Stream {
+            connection: self.connection().clone(),
+            name: self.application.tape(incarnation),
+        })
+    }
+
+    async fn has_pointer_stream(&self) -> Result<bool, StoreError> {
+        version::check(self.connection())?;
+        let Some(info) = self.pointer.find().await? else { return Ok(false) };
+        info.config.check(&self.pointer.name).map(|()| true)
+    }
+
+    /// Appends `value` to the stream of the pointer. False if `sequence` is not the next one.
+    async fn append_pointer(&self, sequence: u64, value: &Bytes) -> Result<bool, ApiError> {
+        let attempt = |_| async {
+            let pending = self.pointer.publish(sequence, value.clone())?;
+            match self.pointer.acknowledged(sequence, pending).await {
+                // Only a message that no server has taken is repeated. After any other, false would not prove that the
+                // pointer is that of another call.
+                Err(ApiError::Unanswered(RequestError::NoResponders)) => Err(ApiError::no_leader()),
+                result => Ok(result),
+            }
+        };
+        api::repeat(self.connection(), attempt).await?
+    }
+}
+
+impl Store for JetStreamStore {
+    fn pointer(&self) -> BoxFuture<'_, Result<Option<Pointer>, StoreError>> {
+        Box::pin(async move {
+            if !self.has_pointer_stream().await? {
+                return Ok(None);
+            }
+            let last = self.pointer.last_message().await?;
+            Ok(last.map(|(revision, value)| Pointer { revision, value }))
+        })
+    }
+
+    fn swap_pointer(&self, revision: u64, value: Bytes) -> BoxFuture<'_, Result<bool, StoreError>> {
+        Box::pin(async move {
+            let Some(sequence) = revision.checked_add(1) else { return Ok(false) };
+            if !self.has_pointer_stream().await? {
+                if revision > 0 {
+                    return Ok(false);
+                }
+                self.pointer.create().await?;
+            }
+            let swapped = self.append_pointer(sequence, &value).await;
+            swapped.map_err(|error| self.pointer.failure("write to", &error))
+        })
+    }
+
+    fn create(&self, incarnation: u64) -> BoxFuture<'_, Result<Arc<dyn Tape>, StoreError>> {
+        Box::pin(async move {
+            self.tape(incarnation)?.create().await?;
+            self.open(incarnation).await
+        })
+    }
+
+    fn open(&self, incarnation: u64) -> BoxFuture<'_, Result<Arc<dyn Tape>, StoreError>> {
+        Box::pin(async move {
+            let stream = self.tape(incarnation)?;
+            let info = stream.info().await?;
+            info.config.check(&stream.name)?;
+            let durability = Durability::of(&stream, &info).await?;
+            self.logged.call_once(|| durability.log(&stream));
+            Ok(Arc::new(JetStreamTape::new(stream, &info.config, &durability)) as Arc<dyn Tape>)
+        })
+    }
+}
+
+impl fmt::Display for JetStreamStore {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "JetStream at {}, application {}", self.connection().options(), self.application)
+    }
+}

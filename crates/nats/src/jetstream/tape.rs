@@ -1,0 +1,118 @@
+use std::sync::Arc;
+
+use bytes::Bytes;
+use catga_host::BoxFuture;
+use catga_journal::Guarantees;
+use catga_tape::{Ends, Records, StoreError, Tape, TapeProperties, WriteError};
+
+use super::api::ApiError;
+use super::durability::Durability;
+use super::reader;
+use super::settings::Settings;
+use super::stream::Stream;
+use crate::connection::link::{Pending, RequestError};
+
+/// The default of `max_payload`. Larger messages would delay the heartbeats on the same connection.
+const MESSAGE_BYTES_MAX: usize = 1 << 20;
+
+/// Room for the header with the expected sequence, which counts towards the limits of a message.
+const HEADER_BYTES: usize = 128;
+
+const WRITES_IN_FLIGHT_MAX: usize = 4;
+
+/// A stream whose sequences are the places of the tape.
+#[derive(Debug)]
+pub(super) struct JetStreamTape {
+    stream: Arc<Stream>,
+    properties: TapeProperties,
+}
+
+impl JetStreamTape {
+    pub(super) fn new(stream: Stream, settings: &Settings, durability: &Durability) -> Self {
+        let of_stream = usize::try_from(settings.max_msg_size).ok().filter(|max| *max > 0);
+        let of_server = stream.connection.client().max_payload();
+        let message_bytes_max =
+            of_server.min(of_stream.unwrap_or(usize::MAX)).min(MESSAGE_BYTES_MAX);
+        let properties = TapeProperties {
+            guarantees: Guarantees::new("jetstream", durability.survives()),
+            record_bytes_max: message_bytes_max.saturating_sub(HEADER_BYTES),
+            // A server syncs each message by itself. With one write in flight, the next record gathers more effects.
+            writes_in_flight_max: if durability.syncs() { 1 } else { WRITES_IN_FLIGHT_MAX },
+        };
+        Self { stream: Arc::new(stream), properties }
+    }
+
+    /// Passes all records to the client.
+    fn send(&self, first: u64, records: Vec<Bytes>) -> Result<Vec<Pending>, WriteError> {
+        let max = self.properties.record_bytes_max;
+        if let Some(length) = records.iter().map(Bytes::len).find(|length| *length > max) {
+            let stream = &self.stream.name.stream;
+            let reason =
+                format!("a record has {length} bytes, and the stream {stream} takes {max}");
+            return Err(WriteError::Refused(StoreError::Unusable(reason)));
+        }
+        if first == 0 || first.checked_add(records.len() as u64).is_none() {
+            return Err(WriteError::Taken);
+        }
+        let send = |(record, place)| {
+            self.stream.publish(place, record).map_err(|error| {
+                let error = self.stream.failure("write to", &error.into());
+                if place == first {
+                    WriteError::Refused(error)
+                } else {
+                    WriteError::Unknown(error.to_string())
+                }
+            })
+        };
+        records.into_iter().zip(first..).map(send).collect()
+    }
+}
+
+/// Waits for the answers to the records from `first` on.
+async fn outcome(stream: &Stream, first: u64, sent: Vec<Pending>) -> Result<(), WriteError> {
+    let (mut any_stored, mut any_taken, mut full) = (false, false, None);
+    for (pending, place) in sent.into_iter().zip(first..) {
+        match stream.acknowledged(place, pending).await {
+            Ok(true) => any_stored = true,
+            Ok(false) => any_taken = true,
+            Err(error) if error.is_full() => full = Some(stream.failure("write to", &error)),
+            Err(error) => {
+                // Only the leader of a stream subscribes to its subject.
+                let is_leaderless =
+                    matches!(error, ApiError::Unanswered(RequestError::NoResponders));
+                let error = if is_leaderless { ApiError::no_leader() } else { error };
+                return Err(WriteError::Unknown(stream.failure("write to", &error).to_string()));
+            }
+        }
+    }
+    match full {
+        Some(error) if any_stored => Err(WriteError::Unknown(error.to_string())),
+        Some(error) => Err(WriteError::Refused(error)),
+        None if any_taken => Err(WriteError::Taken),
+        None => Ok(()),
+    }
+}
+
+impl Tape for JetStreamTape {
+    fn write(&self, first: u64, records: Vec<Bytes>) -> BoxFuture<'static, Result<(), WriteError>> {
+        let (stream, sent) = (self.stream.clone(), self.send(first, records));
+        Box::pin(async move { outcome(&stream, first, sent?).await })
+    }
+
+    fn read(&self, after: u64) -> Records {
+        reader::read(self.stream.clone(), after)
+    }
+
+    fn ends(&self) -> BoxFuture<'_, Result<Ends, StoreError>> {
+        Box::pin(async move { Ok(self.stream.info().await?.ends()) })
+    }
+
+    fn cut(&self, below: u64) -> BoxFuture<'_, Result<(), StoreError>> {
+        // A purge beyond the end would move the next sequence.
+        Box::pin(async move { self.stream.purge(below.min(self.ends().await?.last)).await })
+    }
+
+    fn properties(&self) -> TapeProperties {
+        self.properties
+    }
+}

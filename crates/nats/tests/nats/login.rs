@@ -1,0 +1,222 @@
+//! Credentials, TLS, permissions, and servers that cannot be used.
+
+use std::fs;
+use std::io::{BufRead, BufReader, Write};
+use std::net::{Ipv4Addr, TcpListener};
+use std::path::PathBuf;
+
+use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
+use catga_nats::NatsOptions;
+use catga_servers::{Nats, Port};
+use catga_tape::StoreError;
+use futures_util::StreamExt;
+use nkeys::KeyPair;
+use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa};
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+use crate::fixture::{courier, record, store, tape, unusable};
+
+/// The files of an authority, and of a certificate for 127.0.0.1 that it has signed.
+pub(crate) struct Certificates(TempDir);
+
+impl Certificates {
+    pub(crate) fn new() -> Self {
+        let key = || rcgen::KeyPair::generate().expect("a key");
+        let mut ca = CertificateParams::default();
+        ca.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        ca.distinguished_name.push(DnType::CommonName, "authority");
+        let (ca, key) = (CertifiedIssuer::self_signed(ca, key()).expect("an authority"), key());
+        let own = CertificateParams::new(["127.0.0.1".to_owned()]).expect("a name");
+        let own = own.signed_by(&key, &ca).expect("a certificate");
+        let dir = tempfile::tempdir().expect("a directory");
+        for (name, pem) in [("ca", ca.pem()), ("own", own.pem()), ("key", key.serialize_pem())] {
+            fs::write(dir.path().join(name), pem).expect("written");
+        }
+        Self(dir)
+    }
+
+    pub(crate) fn ca(&self) -> PathBuf {
+        self.file("ca")
+    }
+
+    fn file(&self, name: &str) -> PathBuf {
+        self.0.path().join(name)
+    }
+
+    /// The settings of a server, which may `verify` the certificates of clients.
+    pub(crate) fn settings(&self, verify: bool) -> String {
+        let [ca, own, key] = ["ca", "own", "key"].map(|name| self.file(name));
+        format!(
+            "tls {{ ca_file: {ca:?}, cert_file: {own:?}, key_file: {key:?}, verify: {verify}, timeout: 30 }}"
+        )
+    }
+}
+
+#[tokio::test]
+async fn a_server_that_is_down_is_unavailable() {
+    let port = Port::reserve().expect("a port");
+    let url = format!("nats://127.0.0.1:{}", port.number());
+    let expected = format!(
+        "cannot reach NATS at {url} (connection refused): start it with nats-server -js, or set Nats__Url"
+    );
+    let error = NatsOptions::new(&url).connect().await.expect_err("it is down");
+    assert_eq!(error, StoreError::Unavailable(expected));
+
+    let server = Nats::start("").expect("NATS");
+    let pointer = store(format!("{url}, {}", server.url())).await.pointer().await;
+    assert_eq!(pointer, Ok(None), "one server of the list is enough");
+}
+
+#[tokio::test]
+async fn wrong_credentials_are_final_and_not_shown() {
+    let server = Nats::start("authorization { user: app, password: \"p@ss,word\" }").expect("NATS");
+    let options = NatsOptions::new(server.url());
+    let refused = unusable(options.clone().user("app", "secret").connect().await);
+    assert_eq!(refused, "NATS refuses the user \"app\": check Nats__User and Nats__Password");
+    assert!(unusable(options.connect().await).starts_with("NATS requires credentials"));
+    let store = store(format!("nats://app:p%40ss%2Cword@127.0.0.1:{}", server.port())).await;
+    assert_eq!(store.pointer().await, Ok(None));
+    assert!(!format!("{store} {store:?}").contains("word"));
+
+    let server = Nats::start("authorization { token: secret }").expect("NATS");
+    let options = NatsOptions::new(server.url());
+    let refused = unusable(options.clone().token("other").connect().await);
+    assert_eq!(refused, "NATS refuses the token: check Nats__Token");
+    options.token("secret").connect().await.expect("it is the right one");
+}
+
+/// A JWT about `subject`, as `nsc` issues it.
+fn jwt(issuer: &KeyPair, subject: &KeyPair, nats: Value) -> String {
+    let encoded = |value: Value| BASE64_URL_SAFE_NO_PAD.encode(value.to_string());
+    let claims =
+        json!({ "iss": issuer.public_key(), "sub": subject.public_key(), "iat": 1, "nats": nats });
+    let signed =
+        format!("{}.{}", encoded(json!({ "typ": "JWT", "alg": "ed25519-nkey" })), encoded(claims));
+    format!(
+        "{signed}.{}",
+        BASE64_URL_SAFE_NO_PAD.encode(issuer.sign(signed.as_bytes()).expect("signed"))
+    )
+}
+
+#[tokio::test]
+async fn a_credentials_file_logs_in_to_an_account() {
+    let operator = KeyPair::new_operator();
+    let [system, with, without] = [(); 3].map(|()| KeyPair::new_account());
+    let accounts = [(&system, 0), (&with, -1), (&without, 0)].map(|(account, disk)| {
+        let limits =
+            json!({ "conn": -1, "subs": -1, "data": -1, "payload": -1, "disk_storage": disk });
+        let claims = json!({ "type": "account", "version": 2, "limits": limits });
+        format!("{}: {:?}", account.public_key(), jwt(&operator, account, claims))
+    });
+    let settings = format!(
+        "operator: {:?}\nsystem_account: {}\nresolver: MEMORY\nresolver_preload {{ {} }}",
+        jwt(&operator, &operator, json!({ "type": "operator", "version": 2 })),
+        system.public_key(),
+        accounts.join(", ")
+    );
+    let server = Nats::start(&settings).expect("NATS");
+    let path = server.dir().join("app.creds");
+    let options = NatsOptions::new(server.url()).credentials_file(&path);
+    assert!(unusable(options.connect().await).ends_with("check Nats__Credentials"));
+    let issue = |account| {
+        let user = KeyPair::new_user();
+        let claims = json!({ "type": "user", "version": 2, "subs": -1, "data": -1, "payload": -1 });
+        let parts = [
+            ("NATS USER JWT", jwt(account, &user, claims)),
+            ("USER NKEY SEED", user.seed().expect("a seed")),
+        ];
+        let parts = parts.map(|(name, text)| {
+            format!("-----BEGIN {name}-----\r\n{text}\r\n------END {name}------\r\n")
+        });
+        fs::write(&path, parts.join("\r\n")).expect("written");
+    };
+    issue(&with);
+    assert_eq!(tape(options.clone()).await.write(1, vec![record(1)]).await, Ok(()));
+    issue(&without);
+    assert!(unusable(store(options.clone()).await.pointer().await).contains("JetStream is off"));
+    let unknown = KeyPair::new_account();
+    issue(&unknown);
+    assert!(unusable(options.connect().await).starts_with("NATS refuses the credentials in"));
+}
+
+#[tokio::test]
+async fn tls_verifies_both_ends() {
+    let (certificates, others) = (Certificates::new(), Certificates::new());
+    let server = Nats::start(&certificates.settings(true)).expect("NATS");
+    let identity = |of: &Certificates| {
+        NatsOptions::new(server.url()).tls_identity(of.file("own"), of.file("key"))
+    };
+    let valid = identity(&certificates).tls_ca(certificates.ca());
+    assert_eq!(store(valid).await.pointer().await, Ok(None));
+
+    let plain = Nats::start("").expect("NATS");
+    for (options, cause) in [
+        (identity(&certificates).tls_ca(others.ca()), "invalid peer certificate"),
+        (identity(&certificates).tls_ca(others.file("key")), "it has no certificate"),
+        (identity(&certificates).tls_ca(others.file("missing")), "missing"),
+        (NatsOptions::new(plain.url().replace("nats:", "tls:")), "does not offer TLS"),
+    ] {
+        let error = unusable(options.connect().await);
+        assert!(error.contains(cause) && error.contains("Nats__TlsCa"), "{error}");
+    }
+    // The server may reset the connection before its alert is read.
+    assert!(identity(&others).tls_ca(certificates.ca()).connect().await.is_err());
+}
+
+#[tokio::test]
+async fn the_documented_permissions_are_enough_and_a_missing_one_is_named() {
+    let server = Nats::start(
+        r#"authorization { users: [
+            { user: app, password: secret, permissions: {
+                publish: ["catga.orders.>", "_INBOX.>", "$JS.API.>", "$JS.FC.>"],
+                subscribe: ["catga.orders.>", "_INBOX.>"] } },
+            { user: guest, password: secret, permissions: { publish: "guest.>", subscribe: "_INBOX.>" } },
+        ] }"#,
+    );
+    let server = server.expect("NATS");
+    let user = |name| NatsOptions::new(server.url()).user(name, "secret");
+    let tape = tape(user("app")).await;
+    // More than the first window of flow control.
+    assert_eq!(tape.write(1, vec![vec![0; 500_000].into(); 8]).await, Ok(()));
+    let records: Vec<_> =
+        tape.read(0).take(8).map(|record| record.map(|(place, _)| place)).collect().await;
+    assert_eq!(records.last(), Some(&Ok(8)));
+    courier(user("app"), "node").await.expect("it serves");
+
+    let guest = store(user("guest")).await;
+    let (pointer, served) = tokio::join!(guest.pointer(), courier(user("guest"), "node"));
+    assert!(unusable(pointer).contains("Permissions Violation for Publish to \"$JS.API."));
+    assert!(unusable(served).contains("Permissions Violation"));
+}
+
+#[tokio::test]
+async fn a_server_without_jetstream_is_final() {
+    let server = Nats::start("jetstream: false").expect("NATS");
+    assert_eq!(
+        unusable(store(server.url()).await.pointer().await),
+        "NATS answers, but JetStream is off: start it with -js, or enable it for this account"
+    );
+    courier(server.url(), "node").await.expect("requests between nodes need no JetStream");
+}
+
+#[tokio::test]
+async fn an_old_server_holds_no_journal() {
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("a port");
+    let url = listener.local_addr().expect("an address").to_string();
+    std::thread::spawn(move || {
+        let (mut socket, _) = listener.accept()?;
+        socket.write_all(
+            b"INFO {\"version\":\"2.10.29\",\"jetstream\":true,\"max_payload\":1024}\r\n",
+        )?;
+        for line in BufReader::new(&socket).lines() {
+            if line? == "PING" {
+                (&socket).write_all(b"PONG\r\n")?;
+            }
+        }
+        std::io::Result::Ok(())
+    });
+    let store = store(url).await;
+    assert!(unusable(store.pointer().await).contains("has version 2.10.29"));
+    assert!(unusable(store.create(1).await).contains("upgrade it to 2.12.6"));
+}
