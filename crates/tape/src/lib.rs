@@ -5,6 +5,9 @@
 
 mod port;
 
+#[cfg(feature = "conformance")]
+pub mod conformance;
+
 pub use port::courier::{Address, CallError, Courier, CourierHandler, Life};
 pub use port::store::{Pointer, Store, StoreError};
 pub use port::tape::{Ends, Records, Tape, TapeProperties, WriteError};
