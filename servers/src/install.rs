@@ -39,6 +39,11 @@ fn install(program: &Program) -> Result<()> {
         say(&format!("installing {name} for the tests: apt-get install {debian}"));
         return install_packages(&[debian]);
     }
+    if conda.is_empty() {
+        bail!(
+            "the tests need {name}: install the package `{debian}`, or set {variable} to its directory"
+        );
+    }
     if has("micromamba") {
         let prefix = private_directory().join(conda);
         say(&format!("installing {name} for the tests in {}", prefix.display()));

@@ -1,18 +1,22 @@
-//! Real servers for tests and benchmarks: PostgreSQL, NATS.
+//! Real servers for tests and benchmarks: PostgreSQL, PgBouncer, Redis, NATS.
 //!
 //! `cargo xtask test` installs missing ones [once](install_missing), before the first test. Each test then starts a
 //! private server on a free port, which ends with the test, also if that is killed.
 
 mod install;
 mod nats;
+mod pgbouncer;
 mod port;
 mod postgres;
 mod process;
 mod program;
+mod redis;
 mod user;
 
 pub use install::{install_missing, install_packages};
 pub use nats::{Nats, NatsCluster};
+pub use pgbouncer::PgBouncer;
 pub use port::Port;
 pub use postgres::Postgres;
-pub use program::{POSTGRES, Program};
+pub use program::{PGBOUNCER, POSTGRES, Program, REDIS};
+pub use redis::Redis;

@@ -15,8 +15,8 @@ use crate::POSTGRES;
 use crate::process::Process;
 use crate::user::User;
 
-const USER: &str = "catga";
-const PASSWORD: &str = "secret";
+pub(crate) const USER: &str = "catga";
+pub(crate) const PASSWORD: &str = "secret";
 
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(5);

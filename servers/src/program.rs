@@ -21,7 +21,7 @@ pub struct Program {
     pub directories: &'static [&'static str],
     /// The package of Debian and its descendants.
     pub debian: &'static str,
-    /// The package of conda-forge.
+    /// The package of conda-forge; empty if it has none.
     pub conda: &'static str,
 }
 
@@ -35,8 +35,28 @@ pub const POSTGRES: Program = Program {
     conda: "postgresql",
 };
 
+/// A connection pooler for PostgreSQL.
+pub const PGBOUNCER: Program = Program {
+    name: "PgBouncer",
+    programs: &["pgbouncer"],
+    variable: "PGBOUNCER_BIN",
+    directories: &["/usr/sbin", "/opt/homebrew/bin"],
+    debian: "pgbouncer",
+    conda: "",
+};
+
+/// The database Redis.
+pub const REDIS: Program = Program {
+    name: "Redis",
+    programs: &["redis-server"],
+    variable: "REDIS_BIN",
+    directories: &["/opt/homebrew/bin"],
+    debian: "redis-server",
+    conda: "redis-server",
+};
+
 /// All servers that tests need.
-pub(crate) const ALL: [Program; 1] = [POSTGRES];
+pub(crate) const ALL: [Program; 3] = [POSTGRES, PGBOUNCER, REDIS];
 
 impl Program {
     /// Returns the directory with the programs: that of the [variable](Self::variable), of the path, of a package, or

@@ -1,0 +1,130 @@
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, bail};
+use rustix::process::Signal;
+use tempfile::TempDir;
+
+use crate::process::Process;
+use crate::{Port, REDIS};
+
+const START_TIMEOUT: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
+
+/// A private Redis server in a temporary directory, on a free port of 127.0.0.1. It ends when this is dropped.
+///
+/// ```no_run
+/// let server = catga_servers::Redis::start(&["maxmemory 64mb"])?;
+/// println!("{}", server.url());
+/// # Ok::<_, anyhow::Error>(())
+/// ```
+#[derive(Debug)]
+pub struct Redis {
+    /// First, so that it ends before its directory is removed.
+    process: Option<Process>,
+    program: PathBuf,
+    port: Port,
+    settings: String,
+    dir: TempDir,
+}
+
+impl Redis {
+    /// Starts a server that syncs each write. `settings` are lines of its configuration file, which override that.
+    ///
+    /// # Errors
+    /// When Redis is not installed or does not start. The error has its log.
+    pub fn start(settings: &[&str]) -> Result<Self> {
+        let program = REDIS.directory()?.join("redis-server");
+        let dir = tempfile::Builder::new().prefix("catga-redis-").tempdir()?;
+        let (port, settings) = (Port::reserve()?, settings.join("\n"));
+        let mut server = Self { process: None, program, port, settings, dir };
+        server.restart()?;
+        Ok(server)
+    }
+
+    /// The URL for clients. It stays the same after a restart.
+    pub fn url(&self) -> String {
+        format!("redis://127.0.0.1:{}", self.port())
+    }
+
+    /// The port of 127.0.0.1 that the server listens on.
+    pub fn port(&self) -> u16 {
+        self.port.number()
+    }
+
+    /// The directory in which the server runs. Settings may name files in it.
+    pub fn dir(&self) -> &Path {
+        self.dir.path()
+    }
+
+    /// Changes the settings for the next start.
+    pub fn set(&mut self, settings: &[&str]) {
+        self.settings = settings.join("\n");
+    }
+
+    /// Starts the server again, with the same port and data. A running process is killed first.
+    ///
+    /// # Errors
+    /// When it does not start.
+    pub fn restart(&mut self) -> Result<()> {
+        self.kill()?;
+        let configuration = format!(
+            "bind 127.0.0.1\nport {}\nsave \"\"\nappendonly yes\nappendfsync always\n{}\n",
+            self.port(),
+            self.settings
+        );
+        fs::write(self.dir().join("redis.conf"), configuration)?;
+        let (mut server, log) = (Command::new(&self.program), File::create(self.log())?);
+        self.process = Some(Process::start(server.arg("redis.conf"), self.dir(), log, None)?);
+        self.wait_until_ready()
+    }
+
+    /// Kills the server (SIGKILL), and waits until it has ended.
+    ///
+    /// # Errors
+    /// When it cannot be waited for.
+    pub fn kill(&mut self) -> Result<()> {
+        self.process.take().map_or(Ok(()), |process| process.end(Signal::KILL))
+    }
+
+    /// Suspends the server (SIGSTOP). Its connections stay open.
+    ///
+    /// # Errors
+    /// When it does not run.
+    pub fn pause(&mut self) -> Result<()> {
+        self.process()?.signal(Signal::STOP)
+    }
+
+    /// Lets a suspended server continue.
+    ///
+    /// # Errors
+    /// When it does not run.
+    pub fn unpause(&mut self) -> Result<()> {
+        self.process()?.signal(Signal::CONT)
+    }
+
+    fn process(&mut self) -> Result<&mut Process> {
+        self.process.as_mut().context("the server does not run")
+    }
+
+    fn log(&self) -> PathBuf {
+        self.dir().join("log")
+    }
+
+    fn wait_until_ready(&mut self) -> Result<()> {
+        let since = Instant::now();
+        loop {
+            let log = fs::read_to_string(self.log())?;
+            if log.contains("Ready to accept connections") {
+                return Ok(());
+            }
+            if self.process()?.ended()?.is_some() || since.elapsed() > START_TIMEOUT {
+                bail!("Redis does not start: {}", fs::read_to_string(self.log())?);
+            }
+            sleep(POLL_INTERVAL);
+        }
+    }
+}
