@@ -1,18 +1,24 @@
 use std::fmt;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use catga_core::{TableBackend, TableError, TableFuture, TablePlace, TableStore};
 use catga_host::{Environment, VariableError};
+use catga_tape::{Store, StoreError};
 
 use crate::location::Location;
-use crate::readers::Readers;
+use crate::log;
+use crate::log::registry::Registry;
 use crate::server::Server;
-use crate::store::PostgresStore;
+use crate::tables::readers::Readers;
+use crate::tables::store::PostgresStore;
 
 /// The environment variable with the URL.
 const VARIABLE: &str = "DATABASE_URL";
 
-/// Stores tables in a PostgreSQL database, where all nodes of a cluster share them.
+/// The variable with the URL of the database that holds the journal.
+const JOURNAL_VARIABLE: &str = "Postgres__Connection";
+
+/// A PostgreSQL database, for tables that all nodes share, or for the journal.
 ///
 /// The table `sales` has a schema of its own, `sales_VERSION_INCARNATION`. Each connection has that first in its
 /// `search_path`, so that statements need not name it.
@@ -23,23 +29,27 @@ const VARIABLE: &str = "DATABASE_URL";
 /// let tables = Postgres::new("postgres://shop:secret@db.example.com/shop?sslmode=require");
 /// assert_eq!(format!("{tables:?}"), "Postgres(db.example.com:5432/shop)");
 /// ```
+#[derive(Clone)]
 pub struct Postgres {
     /// Or why the URL is invalid.
     location: Result<Arc<Location>, String>,
     /// The connections for queries, which all tables share. None before the first table is opened.
-    readers: Mutex<Option<Arc<Readers>>>,
+    readers: Arc<Mutex<Option<Arc<Readers>>>>,
+    /// The threads of the journal. They are not those of the tables, which may be busy with large results.
+    log_server: Arc<Mutex<Weak<Server>>>,
 }
 
 impl Postgres {
-    /// Tables in the database at `url`, such as `postgres://user:password@host/database`.
+    /// The database at `url`, such as `postgres://user:password@host/database`.
     ///
     /// If the URL is invalid, the node does not start and says why.
     pub fn new(url: impl AsRef<str>) -> Self {
         let location = Location::parse(url.as_ref()).map(Arc::new);
-        Self { location, readers: Mutex::default() }
+        Self { location, readers: Arc::default(), log_server: Arc::default() }
     }
 
-    /// Tables in the database whose URL is in the environment variable `DATABASE_URL`.
+    /// The database whose URL is in the environment variable `DATABASE_URL` or, without that, in
+    /// `Postgres__Connection`.
     ///
     /// # Errors
     /// When the variable is missing, blank or in quotes. The error does not contain it.
@@ -54,7 +64,7 @@ impl Postgres {
     pub fn from_variables(variables: &Environment) -> Result<Self, VariableError> {
         match variables.secret(VARIABLE)? {
             Some(url) => Ok(Self::new(url)),
-            None => Err(VariableError {
+            None => Self::journal_from_variables(variables)?.ok_or(VariableError {
                 name: VARIABLE,
                 value: String::new(),
                 expected: "set it to the URL of a PostgreSQL database, such as \
@@ -63,15 +73,68 @@ impl Postgres {
         }
     }
 
+    /// The database whose URL is in the variable `Postgres__Connection`; none if that is not set.
+    ///
+    /// # Errors
+    /// When the variable is in quotes. The error does not contain it.
+    pub fn journal_from_variables(variables: &Environment) -> Result<Option<Self>, VariableError> {
+        if !variables.is_set(JOURNAL_VARIABLE) {
+            return Ok(None);
+        }
+        Ok(variables.secret(JOURNAL_VARIABLE)?.map(Self::new))
+    }
+
+    /// The store of the application `app`, which is the schema `catga_APP`. It connects when it is used.
+    ///
+    /// # Errors
+    /// When the URL, a certificate or the name is invalid.
+    pub fn store(&self, app: &str) -> Result<Arc<dyn Store>, StoreError> {
+        Ok(Arc::new(log::store::PostgresStore::new(self.log_server()?, app)?))
+    }
+
+    /// The registry of the processes of the application `app`, in the schema of its [store](Self::store).
+    ///
+    /// # Errors
+    /// As for [`store`](Self::store).
+    pub fn registry(&self, app: &str) -> Result<Registry, StoreError> {
+        Registry::new(self.log_server()?, app)
+    }
+
     fn readers(&self) -> Result<Arc<Readers>, TableError> {
-        let location = self.location.clone().map_err(TableError::Settings)?;
         let mut readers = self.readers.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(readers) = &*readers {
             return Ok(readers.clone());
         }
-        let opened = Arc::new(Readers::new(Arc::new(Server::new(location)?)));
-        *readers = Some(opened.clone());
-        Ok(opened)
+        Ok(readers.insert(Arc::new(Readers::new(self.new_server()?))).clone())
+    }
+
+    fn log_server(&self) -> Result<Arc<Server>, StoreError> {
+        let mut shared = self.log_server.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(server) = shared.upgrade() {
+            return Ok(server);
+        }
+        let server = self.new_server().map_err(|error| match error {
+            TableError::Settings(why) => StoreError::Unusable(why),
+            error => StoreError::Unavailable(error.to_string()),
+        })?;
+        *shared = Arc::downgrade(&server);
+        Ok(server)
+    }
+
+    fn new_server(&self) -> Result<Arc<Server>, TableError> {
+        Ok(Arc::new(Server::new(self.location.clone().map_err(TableError::Settings)?)?))
+    }
+}
+
+impl From<&str> for Postgres {
+    fn from(url: &str) -> Self {
+        Self::new(url)
+    }
+}
+
+impl From<String> for Postgres {
+    fn from(url: String) -> Self {
+        Self::new(url)
     }
 }
 

@@ -6,7 +6,7 @@ use tokio_postgres::error::{DbError, Severity, SqlState};
 
 use crate::location::Location;
 use crate::session::Session;
-use crate::values::ValueError;
+use crate::tables::values::ValueError;
 
 /// What a failure means for a table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

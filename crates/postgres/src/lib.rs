@@ -1,20 +1,18 @@
-//! The tables of Catga in PostgreSQL: all nodes of a cluster share the rows, and one node at a time folds.
+//! Catga in PostgreSQL: tables that all nodes share, and the log of an application.
 //!
-//! [`Postgres`] implements the port [`TableBackend`](catga_core::TableBackend). Programs use it through the feature
-//! `postgres` of the crate `catga`.
+//! [`Postgres`] implements the port [`TableBackend`](catga_core::TableBackend), and opens the
+//! [`Store`](catga_tape::Store) of an application and the [`Registry`] of its processes. Programs use it through the
+//! feature `postgres` of the crate `catga`.
 
 mod backend;
 mod error;
 mod location;
-mod numeric;
-mod query;
-mod readers;
-mod schema;
 mod server;
 mod session;
-mod store;
 mod tls;
-mod values;
-mod writer;
+
+mod log;
+mod tables;
 
 pub use backend::Postgres;
+pub use log::registry::{Registration, Registry};

@@ -1,8 +1,10 @@
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use catga_core::TableError;
 use tokio::runtime::{Builder, Runtime};
-use tokio::time::timeout;
+use tokio::time::{Timeout, timeout};
+use tokio_postgres::Config;
 
 use crate::error::{not_connected, reason};
 use crate::location::Location;
@@ -21,6 +23,13 @@ pub(crate) struct Server {
     tls: Tls,
     /// None once this is dropped.
     runtime: Option<Runtime>,
+}
+
+/// Why no connection was opened.
+#[derive(Debug)]
+pub(crate) enum ConnectError {
+    Driver(tokio_postgres::Error),
+    NoAnswer(String),
 }
 
 impl Server {
@@ -46,13 +55,29 @@ impl Server {
     /// # Errors
     /// When the server is away, refuses the connection, or does not answer in time.
     pub(crate) async fn connect(&self, settings: &str) -> Result<Session, TableError> {
-        let location = self.location.clone();
-        let (tls, settings) = (self.tls.clone(), format!("{SETTINGS}; {settings}"));
+        let location = &self.location;
+        let opened = self.open(location.config.clone(), Some(format!("{SETTINGS}; {settings}")));
+        opened.await.map_err(|error| match error {
+            ConnectError::Driver(error) => not_connected(&error, location),
+            ConnectError::NoAnswer(why) => TableError::Unavailable(format!("{location}: {why}")),
+        })
+    }
+
+    /// Opens a connection with `config`, and runs the statements `settings`.
+    ///
+    /// # Errors
+    /// As for [`connect`](Self::connect).
+    pub(crate) fn open(
+        &self,
+        config: Config,
+        settings: Option<String>,
+    ) -> impl Future<Output = Result<Session, ConnectError>> + use<> {
+        // For the connection, and as long for the password and the settings.
+        let limit = self.location.connect_timeout() * config.get_hosts().len() as u32 * 2;
+        let tls = self.tls.clone();
         let connect = async move {
-            let failed = |error| not_connected(&error, &location);
             // Boxed, since it is large.
-            let connected = Box::pin(location.config.connect(tls)).await;
-            let (client, mut connection) = connected.map_err(failed)?;
+            let (client, mut connection) = Box::pin(config.connect(tls)).await?;
             let end = Arc::new(OnceLock::new());
             let why = end.clone();
             tokio::spawn(async move {
@@ -61,20 +86,25 @@ impl Server {
                     let _ = why.set(reason(&error));
                 }
             });
-            client.batch_execute(&settings).await.map_err(failed)?;
+            if let Some(settings) = settings {
+                client.batch_execute(&settings).await?;
+            }
             Ok(Session::new(client, end))
         };
-        let hosts = self.location.config.get_hosts().len() as u32;
-        // For the connection, and as long for the password and the settings.
-        let limit = self.location.connect_timeout() * hosts * 2;
-        match self.runtime().spawn(async move { timeout(limit, connect).await }).await {
-            Ok(Ok(connected)) => connected,
-            Ok(Err(_)) => {
-                let location = &self.location;
-                Err(TableError::Unavailable(format!("{location}: no answer within {limit:?}")))
+        let connecting = self.runtime().spawn(self.timeout(limit, connect));
+        async move {
+            match connecting.await {
+                Ok(Ok(connected)) => connected.map_err(ConnectError::Driver),
+                Ok(Err(_)) => Err(ConnectError::NoAnswer(format!("no answer within {limit:?}"))),
+                Err(error) => Err(ConnectError::NoAnswer(format!("cannot connect: {error}"))),
             }
-            Err(error) => Err(TableError::Unavailable(format!("cannot connect: {error}"))),
         }
+    }
+
+    /// Limits `future` with a timer of these threads, so that the caller needs none.
+    pub(crate) fn timeout<F: Future>(&self, limit: Duration, future: F) -> Timeout<F> {
+        let _context = self.runtime().enter();
+        timeout(limit, future)
     }
 
     /// Asks the server to end what `session` runs.
@@ -91,7 +121,7 @@ impl Server {
         drop(self.runtime().spawn(task));
     }
 
-    fn runtime(&self) -> &Runtime {
+    pub(crate) fn runtime(&self) -> &Runtime {
         self.runtime.as_ref().expect("it is there until this is dropped")
     }
 }

@@ -1,9 +1,10 @@
-//! Tables in real PostgreSQL servers.
+//! Tables and logs in real PostgreSQL servers.
 
 mod conformance;
 mod connections;
 mod crashes;
 mod former_versions;
+mod log;
 mod proxy;
 mod queries;
 mod table;

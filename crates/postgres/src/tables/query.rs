@@ -6,10 +6,10 @@ use futures_util::{FutureExt, TryStreamExt};
 use tokio_postgres::Error;
 
 use crate::error::{is_disconnected, statement_error, store_error};
-use crate::readers::{Lease, Readers};
-use crate::schema::SELECT_POSITION;
 use crate::session::Sent;
-use crate::values::{Param, read};
+use crate::tables::readers::{Lease, Readers};
+use crate::tables::schema::SELECT_POSITION;
+use crate::tables::values::{Param, read};
 
 /// One snapshot for the position and the rows, and no writes.
 const BEGIN: &str = "begin isolation level repeatable read read only";

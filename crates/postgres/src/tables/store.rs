@@ -14,13 +14,13 @@ use tokio_postgres::Error;
 
 use crate::error::{is_disconnected, statement_error, store_error};
 use crate::location::Location;
-use crate::query;
-use crate::readers::Readers;
-use crate::schema::{
+use crate::session::Session;
+use crate::tables::query;
+use crate::tables::readers::Readers;
+use crate::tables::schema::{
     SELECT_FINAL_POSITION, SELECT_POSITION, TOUCH, open, remove_former, schema_name, search_path,
 };
-use crate::session::Session;
-use crate::writer::{self, Failure};
+use crate::tables::writer::{self, Failure};
 
 /// Ends the transaction of a node that has stopped in the middle, so that another one can go on. A node sends the next
 /// statement at once.

@@ -3,9 +3,9 @@ use std::collections::VecDeque;
 use catga_core::{Offset, Statement};
 use tokio_postgres::Error;
 
-use crate::schema::MOVE_POSITION;
 use crate::session::{Sent, Session};
-use crate::values::Param;
+use crate::tables::schema::MOVE_POSITION;
+use crate::tables::values::Param;
 
 /// The statements that are on their way at once.
 const SENT_MAX: usize = 1024;

@@ -6,9 +6,9 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
 use tokio_postgres::Error;
 
-use crate::schema::search_path;
 use crate::server::Server;
 use crate::session::Session;
+use crate::tables::schema::search_path;
 
 /// The most connections for queries of a node. More queries wait for one.
 const CONNECTIONS_MAX: usize = 16;

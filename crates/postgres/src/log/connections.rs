@@ -1,0 +1,113 @@
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use catga_host::BoxFuture;
+use catga_tape::StoreError;
+use tokio::sync::Semaphore;
+use tokio::time::timeout;
+use tokio_postgres::config::TargetSessionAttrs;
+use tokio_postgres::{Client, Error};
+
+use super::error::{Failure, failed, not_connected};
+use super::names::Names;
+use crate::server::Server;
+use crate::session::Session;
+
+/// How long a call waits for a free connection, and then for its answer.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// A bounded pool of connections to the primary.
+///
+/// A statement that is not answered in time keeps its connection until it ends. It is not cancelled: a commit that
+/// waits for a standby would become visible without it. So a blocked server gets no more connections than the limit.
+pub(super) struct Connections {
+    pub(super) server: Arc<Server>,
+    pub(super) names: Names,
+    /// One for each connection in use.
+    permits: Arc<Semaphore>,
+    /// Never locked across an await.
+    idle: Mutex<Vec<Session>>,
+    /// The URL has worked before, so that a refusal may be part of a failover.
+    has_connected: AtomicBool,
+}
+
+impl Connections {
+    pub(super) fn new(server: Arc<Server>, names: Names, connections_max: usize) -> Arc<Self> {
+        let permits = Arc::new(Semaphore::new(connections_max));
+        let (idle, has_connected) = Default::default();
+        Arc::new(Self { server, names, permits, idle, has_connected })
+    }
+
+    /// Runs `call` with a connection of its own, on the threads of the server.
+    ///
+    /// # Cancel safety
+    /// The call goes on after the future is dropped.
+    pub(super) fn run<T, F>(self: &Arc<Self>, call: F) -> BoxFuture<'static, Result<T, Failure>>
+    where
+        T: Send + 'static,
+        F: for<'c> FnOnce(&'c Client) -> BoxFuture<'c, Result<T, Error>> + Send + 'static,
+    {
+        let this = self.clone();
+        let task = self.server.runtime().spawn(async move {
+            let location = &this.server.location;
+            let Ok(Ok(permit)) = timeout(ANSWER_TIMEOUT, this.permits.clone().acquire_owned()).await
+            else {
+                return Err(Failure::Refused(StoreError::Unavailable(format!(
+                    "PostgreSQL at {location} does not answer on any connection: look for locks, and for a \
+                     synchronous standby that is down"
+                ))));
+            };
+            let session = this.take().await.map_err(Failure::Refused)?;
+            let pool = this.clone();
+            let answer = tokio::spawn(async move {
+                let result = call(&session.client).await;
+                let result = result.map_err(|error| {
+                    failed(&error, &session.reason(&error), &pool.server.location, &pool.names)
+                });
+                // After other errors the next connection may reach a new primary.
+                if matches!(result, Ok(_) | Err(Failure::Refused(StoreError::Missing(_)))) {
+                    pool.idle().push(session);
+                }
+                drop(permit);
+                result
+            });
+            timeout(ANSWER_TIMEOUT, answer).await.ok().and_then(Result::ok).unwrap_or_else(|| {
+                // They lead to the same server.
+                this.idle().clear();
+                let why = format!("PostgreSQL at {location}: no answer within {ANSWER_TIMEOUT:?}");
+                Err(Failure::Unknown(why))
+            })
+        });
+        let server = self.server.clone();
+        Box::pin(async move {
+            let location = &server.location;
+            let ended = |error| Failure::Unknown(format!("PostgreSQL at {location}: {error}"));
+            task.await.map_err(ended)?
+        })
+    }
+
+    /// Runs statements without parameters, in one transaction.
+    pub(super) async fn execute(self: &Arc<Self>, sql: String) -> Result<(), StoreError> {
+        Ok(self.run(|client| Box::pin(async move { client.batch_execute(&sql).await })).await?)
+    }
+
+    async fn take(&self) -> Result<Session, StoreError> {
+        let open = std::iter::from_fn(|| self.idle().pop()).find(|idle| !idle.client.is_closed());
+        if let Some(session) = open {
+            return Ok(session);
+        }
+        let mut config = self.server.location.config.clone();
+        config.target_session_attrs(TargetSessionAttrs::ReadWrite);
+        let connected = self.server.open(config, None).await;
+        let had_connected = self.has_connected.fetch_or(connected.is_ok(), Ordering::Relaxed);
+        connected.map_err(|error| match not_connected(&error, &self.server.location) {
+            StoreError::Unusable(why) if had_connected => StoreError::Unavailable(why),
+            error => error,
+        })
+    }
+
+    fn idle(&self) -> MutexGuard<'_, Vec<Session>> {
+        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

@@ -1,0 +1,57 @@
+use catga_tape::StoreError;
+
+/// PostgreSQL cuts off names at 63 bytes (`NAMEDATALEN`), of which the prefix takes 6.
+const APP_MAX: usize = 57;
+
+/// The names of an application's schema and tables. They have no characters that need escaping.
+#[derive(Clone, Debug)]
+pub(super) struct Names {
+    pub(super) app: String,
+    pub(super) schema: String,
+}
+
+impl Names {
+    /// # Errors
+    /// When `app` is not a valid name.
+    pub(super) fn new(app: &str) -> Result<Self, StoreError> {
+        let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"_-".contains(&byte);
+        if app.is_empty() || app.len() > APP_MAX || !app.bytes().all(is_allowed) {
+            return Err(StoreError::Unusable(format!(
+                "the application {app:?} cannot name a schema of PostgreSQL: set Catga__App to 1 to {APP_MAX} \
+                 letters, digits, `_` and `-`"
+            )));
+        }
+        Ok(Self { app: app.to_owned(), schema: format!("catga_{app}") })
+    }
+
+    /// The name of the table with the records of `incarnation`, without its schema.
+    pub(super) fn tape(incarnation: u64) -> String {
+        format!("tape_{incarnation:x}")
+    }
+
+    /// The name of `table` in statements.
+    pub(super) fn qualified(&self, table: &str) -> String {
+        format!("\"{}\".{table}", self.schema)
+    }
+
+    /// Statements that create the schema, and `table` with the statements `create`, unless they exist.
+    ///
+    /// They run in one transaction, and wait for other nodes that run them. `if not exists` does neither, and needs
+    /// the right to create even what exists.
+    pub(super) fn create_once(&self, table: &str, create: &str) -> String {
+        let schema = &self.schema;
+        format!(
+            "set transaction isolation level read committed;
+             set local synchronous_commit = on;
+             select pg_advisory_xact_lock(hashtext('catga log {schema}'));
+             do $$ begin
+                 if not exists (select from pg_namespace where nspname = '{schema}') then
+                     create schema \"{schema}\";
+                 end if;
+                 if not exists (select from pg_tables where schemaname = '{schema}' and tablename = '{table}') then
+                     {create};
+                 end if;
+             end $$"
+        )
+    }
+}

@@ -1,0 +1,136 @@
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use catga_tape::{Records, StoreError};
+use futures_util::stream;
+use tokio::sync::watch;
+use tokio_postgres::types::Type;
+
+use super::connections::Connections;
+
+/// How often a reader at the end looks for records that were not announced. `NOTIFY` would take a global lock in
+/// each commit, and does not pass a pooler.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+const PAGE_RECORDS_MAX: usize = 512;
+
+/// A page ends with the record that reaches this size.
+const PAGE_BYTES: usize = 4 << 20;
+
+/// Reads a tape page by page. It reads the next page only when the last one was taken.
+pub(super) struct Reader {
+    connections: Arc<Connections>,
+    table: String,
+    select: Arc<str>,
+    announcements: watch::Receiver<u64>,
+    /// Keeps the channel open after the tape is dropped.
+    _announced: watch::Sender<u64>,
+    /// The last place that was yielded.
+    after: u64,
+    page: VecDeque<(u64, Bytes)>,
+    /// The last page had all records that there were.
+    is_at_end: bool,
+    /// The start time of the server and the id of the table. They show a restart, a failover or a restore, after
+    /// which records may be lost. A lost connection does not: a pooler hides it.
+    origin: Option<String>,
+}
+
+impl Reader {
+    pub(super) fn new(
+        connections: Arc<Connections>,
+        table: &str,
+        announced: watch::Sender<u64>,
+        after: u64,
+    ) -> Self {
+        // One row without a place if there are no records.
+        let select = format!(
+            "select origin, place, bytes
+             from concat(extract(epoch from pg_postmaster_start_time()), ' ', '{table}'::regclass::oid) as origin
+             left join (
+                 select place, bytes, sum(length(bytes)) over (order by place rows unbounded preceding) as total
+                 from {table} where place > $1 order by place limit {PAGE_RECORDS_MAX}
+             ) as page on total - length(bytes) < {PAGE_BYTES}
+             order by place"
+        );
+        Self {
+            connections,
+            table: table.to_owned(),
+            select: select.into(),
+            announcements: announced.subscribe(),
+            _announced: announced,
+            after,
+            page: VecDeque::new(),
+            is_at_end: false,
+            origin: None,
+        }
+    }
+
+    pub(super) fn records(self) -> Records {
+        Box::pin(stream::unfold(Some(self), async |reader| {
+            let mut reader = reader?;
+            let next = reader.next().await;
+            let reader = next.is_ok().then_some(reader);
+            Some((next, reader))
+        }))
+    }
+
+    async fn next(&mut self) -> Result<(u64, Bytes), StoreError> {
+        loop {
+            match self.page.pop_front() {
+                Some((place, bytes)) if place == self.after + 1 => {
+                    self.after = place;
+                    return Ok((place, bytes));
+                }
+                Some((place, _)) => {
+                    let (table, location) = (&self.table, &self.connections.server.location);
+                    return Err(StoreError::Missing(format!(
+                        "the table {table} at {location} has no place {}: the next one is {place}",
+                        self.after + 1
+                    )));
+                }
+                None if self.is_at_end => self.wait().await,
+                None => {}
+            }
+            self.read_page().await?;
+        }
+    }
+
+    /// Waits for the announcement of a new record, or for the next poll.
+    async fn wait(&mut self) {
+        let Self { announcements, after, connections, .. } = self;
+        let announced = async {
+            while announcements.changed().await.is_ok() && *announcements.borrow() <= *after {}
+        };
+        let _ = connections.server.timeout(POLL_INTERVAL, announced).await;
+    }
+
+    async fn read_page(&mut self) -> Result<(), StoreError> {
+        self.announcements.mark_unchanged();
+        let (select, after) = (self.select.clone(), i64::try_from(self.after).unwrap_or(i64::MAX));
+        let read = self.connections.run(move |client| {
+            Box::pin(async move {
+                let (mut origin, mut page) = (String::new(), VecDeque::new());
+                for row in client.query_typed(&select, &[(&after, Type::INT8)]).await? {
+                    origin = row.try_get(0)?;
+                    if let Some(place) = row.try_get::<_, Option<i64>>(1)? {
+                        page.push_back((place as u64, Bytes::copy_from_slice(row.try_get(2)?)));
+                    }
+                }
+                Ok((origin, page))
+            })
+        });
+        let (origin, page) = read.await?;
+        if *self.origin.get_or_insert_with(|| origin.clone()) != origin {
+            let (table, location) = (&self.table, &self.connections.server.location);
+            return Err(StoreError::Unavailable(format!(
+                "PostgreSQL at {location} has restarted, or the table {table} was replaced"
+            )));
+        }
+        let bytes: usize = page.iter().map(|(_, bytes)| bytes.len()).sum();
+        self.is_at_end = page.len() < PAGE_RECORDS_MAX && bytes < PAGE_BYTES;
+        self.page = page;
+        Ok(())
+    }
+}

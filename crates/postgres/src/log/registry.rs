@@ -1,0 +1,201 @@
+use std::fmt;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::sync::Arc;
+use std::time::Duration;
+
+use catga_core::NodeName;
+use catga_tape::{Address, Life, StoreError};
+use tokio::net::{UdpSocket, lookup_host};
+use tokio_postgres::config::Host;
+use tokio_postgres::types::Type;
+
+use super::connections::Connections;
+use super::names::Names;
+use super::tape::DURABLE;
+use crate::server::Server;
+
+const PROCESSES: &str = "processes";
+const SECRET: &str = "link_secret";
+
+/// One for a renewal, and one for a lookup.
+const CONNECTIONS_MAX: usize = 2;
+
+/// A condition that is true, and lets the transaction wait neither for a sync nor for a standby. The next renewal
+/// repeats a registration that was lost.
+const NOT_DURABLE: &str = "(select set_config('synchronous_commit', 'off', true)) = 'off'";
+
+/// Lists the running processes of an application, so that they find each other without a broker. It also holds the
+/// secret with which they authenticate each other.
+///
+/// ```no_run
+/// # async fn example() -> Result<(), catga_tape::StoreError> {
+/// let registry = catga_postgres::Postgres::new("postgres://shop@db/shop").registry("orders")?;
+/// for process in registry.list().await? {
+///     println!("{} is at {}", process.address.name, process.endpoint);
+/// }
+/// # Ok(())
+/// # }
+/// ```
+pub struct Registry {
+    connections: Arc<Connections>,
+}
+
+/// A process in a [`Registry`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Registration {
+    /// Its node and its life.
+    pub address: Address,
+    /// Where other processes reach it: `host:port`.
+    pub endpoint: String,
+    /// How often it has renewed its registration.
+    pub renewals: u64,
+}
+
+impl Registry {
+    /// The most processes that are registered, and that are listed.
+    pub const PROCESSES_MAX: usize = 256;
+
+    pub(crate) fn new(server: Arc<Server>, app: &str) -> Result<Self, StoreError> {
+        Ok(Self { connections: Connections::new(server, Names::new(app)?, CONNECTIONS_MAX) })
+    }
+
+    /// Creates the tables unless they exist, and returns the secret. The first call stores `candidate` as the secret.
+    ///
+    /// # Errors
+    /// When the server cannot be reached, or does not permit it.
+    pub async fn prepare(&self, candidate: String) -> Result<String, StoreError> {
+        let names = &self.connections.names;
+        let (processes, secret) = (names.qualified(PROCESSES), names.qualified(SECRET));
+        let create = format!(
+            "create table {processes} (name text, life bigint, endpoint text not null, renewals bigint not null,
+                 expires_at timestamptz not null, primary key (name, life))"
+        );
+        self.connections.execute(names.create_once(PROCESSES, &create)).await?;
+        let create =
+            format!("create table {secret} (id integer primary key, secret text not null)");
+        self.connections.execute(names.create_once(SECRET, &create)).await?;
+        let sql = format!(
+            "insert into {secret} as stored select 1, $1 where {DURABLE}
+             on conflict (id) do update set secret = stored.secret returning secret"
+        );
+        let stored = self.connections.run(|client| {
+            Box::pin(async move {
+                client.query_typed_one(&sql, &[(&candidate, Type::TEXT)]).await?.try_get(0)
+            })
+        });
+        Ok(stored.await?)
+    }
+
+    /// Registers the process `address` for `lifetime`, or renews its registration. Removes those that have expired.
+    ///
+    /// # Errors
+    /// When the server cannot be reached, or the registry is full.
+    pub async fn register(
+        &self,
+        address: &Address,
+        endpoint: &str,
+        lifetime: Duration,
+    ) -> Result<(), StoreError> {
+        let (table, max) = (self.connections.names.qualified(PROCESSES), Self::PROCESSES_MAX);
+        // `skip locked`: otherwise two processes that have both expired would wait for each other.
+        let sql = format!(
+            "with others as (select * from {table} where (name, life) <> ($1, $2)),
+             expired as (
+                 delete from {table} where (name, life) in (
+                     select name, life from {table} where expires_at < now() and (name, life) <> ($1, $2)
+                     for update skip locked))
+             insert into {table} as stored select $1, $2, $3, 0, now() + make_interval(secs => $4)
+             where (select count(*) from others where expires_at >= now()) < {max} and {NOT_DURABLE}
+             on conflict (name, life) do update set renewals = stored.renewals + 1, expires_at = excluded.expires_at"
+        );
+        let (name, life) = (address.name.to_string(), address.life.0 as i64);
+        let (endpoint, seconds) = (endpoint.to_owned(), lifetime.as_secs_f64());
+        let registered = self.connections.run(move |client| {
+            Box::pin(async move {
+                let (name, life) = ((&name as _, Type::TEXT), (&life as _, Type::INT8));
+                let params =
+                    [name, life, (&endpoint as _, Type::TEXT), (&seconds as _, Type::FLOAT8)];
+                client.execute_typed(&sql, &params).await
+            })
+        });
+        match registered.await? {
+            0 => Err(StoreError::Full(format!(
+                "the table {table} at {} lists {max} processes, which is the limit: stop some of them",
+                self.connections.server.location
+            ))),
+            _ => Ok(()),
+        }
+    }
+
+    /// Removes the registration of the process `address`.
+    ///
+    /// # Errors
+    /// When the server cannot be reached.
+    pub async fn remove(&self, address: &Address) -> Result<(), StoreError> {
+        let table = self.connections.names.qualified(PROCESSES);
+        let sql = format!("delete from {table} where name = $1 and life = $2 and {NOT_DURABLE}");
+        let (name, life) = (address.name.to_string(), address.life.0 as i64);
+        let removed = self.connections.run(move |client| {
+            Box::pin(async move {
+                client.execute_typed(&sql, &[(&name, Type::TEXT), (&life, Type::INT8)]).await
+            })
+        });
+        Ok(removed.await.map(drop)?)
+    }
+
+    /// Lists the processes whose registration has not expired.
+    ///
+    /// # Errors
+    /// When the server cannot be reached, or the registry was never [prepared](Self::prepare).
+    pub async fn list(&self) -> Result<Vec<Registration>, StoreError> {
+        let (table, max) = (self.connections.names.qualified(PROCESSES), Self::PROCESSES_MAX);
+        let sql = format!(
+            "select name, life, endpoint, renewals from {table} where expires_at >= now()
+             order by expires_at desc limit {max}"
+        );
+        let listed = self.connections.run(|client| {
+            Box::pin(async move {
+                let mut listed = Vec::new();
+                for row in client.query_typed(&sql, &[]).await? {
+                    let name = NodeName::new(row.try_get::<_, &str>(0)?);
+                    let address = Address { name, life: Life(row.try_get::<_, i64>(1)? as u64) };
+                    let renewals = row.try_get::<_, i64>(3)? as u64;
+                    listed.push(Registration { address, endpoint: row.try_get(2)?, renewals });
+                }
+                Ok(listed)
+            })
+        });
+        Ok(listed.await?)
+    }
+
+    /// The address of this machine on the route to the server, of IPv4 unless `may_be_v6`. None if there is no such
+    /// route, as for a socket in the file system.
+    pub async fn local_ip(&self, may_be_v6: bool) -> Option<IpAddr> {
+        let server = &self.connections.server;
+        let Some(Host::Tcp(host)) = server.location.config.get_hosts().first().cloned() else {
+            return None;
+        };
+        let port = server.location.config.get_ports().first().copied().unwrap_or(5432);
+        let route = server.runtime().spawn(async move {
+            let to = lookup_host((host, port)).await.ok()?.find(|to| may_be_v6 || to.is_ipv4())?;
+            let any: IpAddr = if to.is_ipv4() {
+                Ipv4Addr::UNSPECIFIED.into()
+            } else {
+                Ipv6Addr::UNSPECIFIED.into()
+            };
+            // Connecting a UDP socket selects the route, and sends nothing (udp(7)).
+            let socket = UdpSocket::bind((any, 0)).await.ok()?;
+            socket.connect(to).await.ok()?;
+            Some(socket.local_addr().ok()?.ip())
+        });
+        server.timeout(server.location.connect_timeout(), route).await.ok()?.ok()?
+    }
+}
+
+impl fmt::Debug for Registry {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Connections { names, server, .. } = &*self.connections;
+        f.debug_tuple("Registry").field(&server.location).field(&names.app).finish()
+    }
+}

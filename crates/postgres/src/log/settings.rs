@@ -1,0 +1,77 @@
+use std::sync::Arc;
+
+use catga_journal::Survives;
+use catga_tape::StoreError;
+use tokio_postgres::types::Type;
+
+use super::connections::Connections;
+
+/// Has a row if the table exists.
+const SELECT: &str = "
+    select relpersistence = 'p', current_setting('fsync')::bool, current_setting('full_page_writes')::bool,
+        current_setting('synchronous_standby_names') <> ''
+    from pg_class join pg_namespace on pg_namespace.oid = relnamespace
+    where nspname = $1 and relname = $2";
+
+/// The settings of a server and of a table that decide what a record survives. Each write sets `synchronous_commit`
+/// itself.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Settings {
+    is_logged: bool,
+    has_fsync: bool,
+    has_full_page_writes: bool,
+    has_synchronous_standby: bool,
+}
+
+impl Settings {
+    /// Reads the settings; none if `table` does not exist.
+    pub(super) async fn read(
+        connections: &Arc<Connections>,
+        table: &str,
+    ) -> Result<Option<Self>, StoreError> {
+        let (schema, table) = (connections.names.schema.clone(), table.to_owned());
+        let read = connections.run(|client| {
+            Box::pin(async move {
+                let rows = client
+                    .query_typed(SELECT, &[(&schema, Type::TEXT), (&table, Type::TEXT)])
+                    .await?;
+                let Some(row) = rows.first() else { return Ok(None) };
+                Ok(Some(Self {
+                    is_logged: row.try_get(0)?,
+                    has_fsync: row.try_get(1)?,
+                    has_full_page_writes: row.try_get(2)?,
+                    has_synchronous_standby: row.try_get(3)?,
+                }))
+            })
+        });
+        Ok(read.await?)
+    }
+
+    /// Returns what a record in `table` survives, and logs a warning if a power failure may lose it.
+    ///
+    /// # Errors
+    /// When the server may delete the records.
+    pub(super) fn check(
+        self,
+        connections: &Connections,
+        table: &str,
+    ) -> Result<Survives, StoreError> {
+        let (server, table) = (&connections.server.location, connections.names.qualified(table));
+        if !self.is_logged {
+            return Err(StoreError::Unusable(format!(
+                "the table {table} at {server} is unlogged, so that a crash deletes the journal: run `alter table \
+                 {table} set logged`"
+            )));
+        }
+        let settings = [("fsync", self.has_fsync), ("full_page_writes", self.has_full_page_writes)];
+        if let Some((setting, _)) = settings.into_iter().find(|(_, is_on)| !is_on) {
+            tracing::warn!(
+                %server,
+                "PostgreSQL runs with {setting}=off, so that a power failure may lose acknowledged commands: set \
+                 {setting}=on"
+            );
+            return Ok(Survives::ProcessEnd);
+        }
+        Ok(if self.has_synchronous_standby { Survives::Failover } else { Survives::PowerLoss })
+    }
+}

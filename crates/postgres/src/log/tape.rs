@@ -1,0 +1,135 @@
+use std::fmt;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use catga_host::BoxFuture;
+use catga_journal::{Guarantees, Survives};
+use catga_tape::{Ends, Records, StoreError, Tape, TapeProperties, WriteError};
+use tokio::sync::watch;
+use tokio_postgres::error::SqlState;
+use tokio_postgres::types::Type;
+
+use super::connections::Connections;
+use super::reader::Reader;
+
+/// A condition that is true, and lets the transaction wait for its sync and for synchronous standbys, whatever the
+/// default of the server or the user is.
+pub(super) const DURABLE: &str = "(select set_config('synchronous_commit', 'on', true)) = 'on'";
+
+const RECORD_BYTES_MAX: usize = 1 << 20;
+
+/// The records that one statement deletes, so that it ends in time.
+const CUT_RECORDS_MAX: u64 = 10_000;
+
+/// A table with one row for each record. Its primary key lets only one of several writers have a place.
+pub(super) struct PostgresTape {
+    connections: Arc<Connections>,
+    table: String,
+    insert: Arc<str>,
+    /// The highest place that is said to exist.
+    announced: watch::Sender<u64>,
+    survives: Survives,
+}
+
+impl PostgresTape {
+    pub(super) fn new(connections: Arc<Connections>, table: &str, survives: Survives) -> Self {
+        let table = connections.names.qualified(table);
+        // No sequence: its numbers may commit out of order, and a reader would skip rows.
+        let insert = format!(
+            "insert into {table} (place, bytes)
+             select $1 + number - 1, bytes from unnest($2) with ordinality as records (bytes, number)
+             where (select coalesce(max(place), 0) from {table}) = $1 - 1 and {DURABLE}"
+        );
+        let announced = watch::Sender::new(0);
+        Self { connections, table, insert: insert.into(), announced, survives }
+    }
+}
+
+fn announce(announced: &watch::Sender<u64>, place: u64) {
+    announced.send_modify(|highest| *highest = place.max(*highest));
+}
+
+impl Tape for PostgresTape {
+    fn write(&self, first: u64, records: Vec<Bytes>) -> BoxFuture<'static, Result<(), WriteError>> {
+        if let Some(bytes) = records.iter().map(Bytes::len).find(|len| *len > RECORD_BYTES_MAX) {
+            let why = format!("a record has {bytes} bytes, the limit is {RECORD_BYTES_MAX}");
+            return Box::pin(std::future::ready(Err(WriteError::Refused(StoreError::Unusable(
+                why,
+            )))));
+        }
+        let (insert, count) = (self.insert.clone(), records.len() as u64);
+        let inserted = self.connections.run(move |client| {
+            Box::pin(async move {
+                let (first, records) =
+                    (first as i64, Vec::from_iter(records.iter().map(|it| &**it)));
+                let inserted = client
+                    .execute_typed(&insert, &[(&first, Type::INT8), (&records, Type::BYTEA_ARRAY)])
+                    .await;
+                match inserted {
+                    Err(error) if error.code() == Some(&SqlState::UNIQUE_VIOLATION) => Ok(0),
+                    inserted => inserted,
+                }
+            })
+        });
+        let announced = self.announced.clone();
+        Box::pin(async move {
+            let inserted = inserted.await?;
+            // A place that is taken has a record too.
+            announce(&announced, first + inserted.saturating_sub(1));
+            if inserted == count { Ok(()) } else { Err(WriteError::Taken) }
+        })
+    }
+
+    fn read(&self, after: u64) -> Records {
+        Reader::new(self.connections.clone(), &self.table, self.announced.clone(), after).records()
+    }
+
+    fn announce(&self, place: u64) {
+        announce(&self.announced, place);
+    }
+
+    fn ends(&self) -> BoxFuture<'_, Result<Ends, StoreError>> {
+        let table = &self.table;
+        let sql = format!("select coalesce(min(place), 1), coalesce(max(place), 0) from {table}");
+        let ends = self.connections.run(|client| {
+            Box::pin(async move {
+                let row = client.query_typed_one(&sql, &[]).await?;
+                let place = |column: usize| row.try_get(column).map(|place: i64| place as u64);
+                Ok(Ends { first: place(0)?, last: place(1)? })
+            })
+        });
+        Box::pin(async { Ok(ends.await?) })
+    }
+
+    fn cut(&self, below: u64) -> BoxFuture<'_, Result<(), StoreError>> {
+        Box::pin(async move {
+            let (table, Ends { mut first, last }) = (&self.table, self.ends().await?);
+            let below = below.min(last);
+            while first < below {
+                first = below.min(first + CUT_RECORDS_MAX);
+                // The lock waits for inserts that have seen an earlier end: they would find their place free again.
+                let delete = format!(
+                    "lock table {table} in share row exclusive mode; delete from {table} where place < {first}"
+                );
+                self.connections.execute(delete).await?;
+            }
+            Ok(())
+        })
+    }
+
+    fn properties(&self) -> TapeProperties {
+        TapeProperties {
+            guarantees: Guarantees::new("postgres", self.survives),
+            record_bytes_max: RECORD_BYTES_MAX,
+            // A second write would wait for the commit of the first, and then have a sync of its own.
+            writes_in_flight_max: 1,
+        }
+    }
+}
+
+impl fmt::Debug for PostgresTape {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let location = &self.connections.server.location;
+        f.debug_tuple("PostgresTape").field(location).field(&self.table).finish()
+    }
+}

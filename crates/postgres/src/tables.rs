@@ -1,0 +1,10 @@
+//! Tables that all nodes share, behind the port [`TableStore`](catga_core::TableStore).
+
+pub(crate) mod readers;
+pub(crate) mod store;
+pub(crate) mod values;
+
+mod numeric;
+mod query;
+mod schema;
+mod writer;

@@ -1,0 +1,111 @@
+use std::fmt;
+use std::sync::Arc;
+
+use catga_host::{Environment, VariableError};
+use catga_tape::{Store, StoreError};
+
+use crate::location::Location;
+use crate::log::store::RedisStore;
+use crate::server::Server;
+
+/// The environment variable with the address.
+const VARIABLE: &str = "Redis__Connection";
+
+/// A Redis or Valkey server for the journal.
+///
+/// It should run with `appendonly yes` and `appendfsync always`. The whole log is in its memory.
+///
+/// ```
+/// use catga_redis::Redis;
+///
+/// let redis = Redis::new("rediss://shop:secret@cache.example.com:6380/2");
+/// assert_eq!(format!("{redis:?}"), "Redis(cache.example.com:6380/2)");
+/// ```
+#[derive(Clone)]
+pub struct Redis {
+    /// Or why the address is invalid.
+    location: Result<Arc<Location>, String>,
+}
+
+impl Redis {
+    /// The server at `address`, which has one of these forms:
+    ///
+    /// - `host:port`, optionally followed by `,user=NAME,password=TEXT,ssl=true,defaultDatabase=2`
+    /// - `redis://user:password@host:port/2`
+    /// - `rediss://…` for TLS. The CAs of the system are trusted, unless `?cacert=FILE` names others.
+    ///   `cert=FILE&key=FILE` adds a client certificate.
+    ///
+    /// If the address is invalid, the node does not start and says why.
+    pub fn new(address: impl AsRef<str>) -> Self {
+        Self { location: Location::parse(address.as_ref()).map(Arc::new) }
+    }
+
+    /// The server whose address is in the environment variable `Redis__Connection`.
+    ///
+    /// # Errors
+    /// When the variable is missing, blank or in quotes. The error does not contain it.
+    pub fn from_env() -> Result<Self, VariableError> {
+        Self::journal_from_variables(&Environment::of_process())?.ok_or(VariableError {
+            name: VARIABLE,
+            value: String::new(),
+            expected: "set it to the address of a Redis server, such as localhost:6379",
+        })
+    }
+
+    /// The server whose address is in the variable `Redis__Connection`; none if that is not set.
+    ///
+    /// # Errors
+    /// When the variable is in quotes. The error does not contain it.
+    pub fn journal_from_variables(variables: &Environment) -> Result<Option<Self>, VariableError> {
+        if !variables.is_set(VARIABLE) {
+            return Ok(None);
+        }
+        Ok(variables.secret(VARIABLE)?.map(Self::new))
+    }
+
+    /// The store of the application `app`, which is the keys `catga:{APP}:*`. It connects when it is used.
+    ///
+    /// # Errors
+    /// When the address, a certificate or the name is invalid.
+    pub fn store(&self, app: &str) -> Result<Arc<dyn Store>, StoreError> {
+        let server = Server::new(self.location.clone().map_err(StoreError::Unusable)?)?;
+        Ok(Arc::new(RedisStore::new(server, app)?))
+    }
+}
+
+impl From<&str> for Redis {
+    fn from(address: &str) -> Self {
+        Self::new(address)
+    }
+}
+
+impl From<String> for Redis {
+    fn from(address: String) -> Self {
+        Self::new(address)
+    }
+}
+
+impl fmt::Debug for Redis {
+    /// Without the password.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.location {
+            Ok(location) => write!(f, "Redis({location})"),
+            Err(reason) => write!(f, "Redis({reason})"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_address_may_be_in_the_environment() {
+        let from =
+            |text: &str| Redis::journal_from_variables(&Environment::from_iter([(VARIABLE, text)]));
+        assert_eq!(format!("{:?}", from(" cache:7000\r\n")), "Ok(Some(Redis(cache:7000)))");
+        assert!(matches!(from(" "), Ok(None)));
+        let quoted = from("'redis://:secret@cache'").expect_err("no shell reads it");
+        assert!(!quoted.to_string().contains("secret"), "{quoted}");
+    }
+}

@@ -1,0 +1,104 @@
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use catga_host::BoxFuture;
+use catga_tape::StoreError;
+use redis::{Cmd, FromRedisValue, cmd};
+use tokio::sync::Mutex;
+use tokio::time::timeout;
+
+use super::error::{Failure, failed, not_connected};
+use super::names::Names;
+use super::settings::Info;
+use crate::server::Server;
+use crate::session::{ANSWER_TIMEOUT, Session};
+
+/// The connections to the primary: one that all commands share, and one for each reader, which blocks it.
+pub(super) struct Connections {
+    pub(super) server: Server,
+    pub(super) names: Names,
+    /// Locked while it connects, so that concurrent calls open one connection.
+    shared: Mutex<Option<Arc<Session>>>,
+    /// The address has worked before, so that a refusal may be part of a failover.
+    has_connected: AtomicBool,
+    /// A tape was opened. From then on each new connection checks that the server evicts no keys.
+    pub(super) holds_journal: AtomicBool,
+}
+
+impl Connections {
+    pub(super) fn new(server: Server, names: Names) -> Arc<Self> {
+        let (shared, has_connected, holds_journal) = Default::default();
+        Arc::new(Self { server, names, shared, has_connected, holds_journal })
+    }
+
+    /// Sends `command` on the shared connection.
+    ///
+    /// # Cancel safety
+    /// The command is sent even if the future is dropped.
+    pub(super) fn run<T>(self: &Arc<Self>, command: Cmd) -> BoxFuture<'static, Result<T, Failure>>
+    where
+        T: FromRedisValue + Send + 'static,
+    {
+        let this = self.clone();
+        self.spawn(async move {
+            let session = this.shared().await.map_err(Failure::Refused)?;
+            let result = session.query(&command).await;
+            result.map_err(|error| {
+                // The next connection may reach a new primary.
+                if matches!(error.code(), None | Some("READONLY")) {
+                    session.close();
+                }
+                failed(&error, &this.server.location, &this.names)
+            })
+        })
+    }
+
+    /// Starts `call` on the thread of the server.
+    pub(super) fn spawn<T: Send + 'static>(
+        self: &Arc<Self>,
+        call: impl Future<Output = Result<T, Failure>> + Send + 'static,
+    ) -> BoxFuture<'static, Result<T, Failure>> {
+        let (task, this) = (self.server.runtime().spawn(call), self.clone());
+        Box::pin(async move {
+            let location = &this.server.location;
+            task.await.map_err(|error| Failure::Unknown(format!("Redis at {location}: {error}")))?
+        })
+    }
+
+    /// Opens a connection, and checks that it leads to a primary. It must be polled on the thread of the server.
+    pub(super) async fn connect(&self) -> Result<Session, StoreError> {
+        let connected = self.connect_to_primary().await;
+        let had_connected = self.has_connected.fetch_or(connected.is_ok(), Ordering::Relaxed);
+        connected.map_err(|error| match error {
+            StoreError::Unusable(why) if had_connected => StoreError::Unavailable(why),
+            error => error,
+        })
+    }
+
+    async fn connect_to_primary(&self) -> Result<Session, StoreError> {
+        let location = &self.server.location;
+        let session =
+            self.server.connect().await.map_err(|error| not_connected(&error, location))?;
+        let info =
+            session.query(&cmd("INFO")).await.map(Info).map_err(|error| match error.code() {
+                Some(_) => failed(&error, location, &self.names).into(),
+                None => not_connected(&error, location),
+            })?;
+        info.check_server(location)?;
+        if self.holds_journal.load(Ordering::Relaxed) {
+            info.check_eviction(location)?;
+        }
+        Ok(session)
+    }
+
+    async fn shared(&self) -> Result<Arc<Session>, StoreError> {
+        let Ok(mut shared) = timeout(ANSWER_TIMEOUT, self.shared.lock()).await else {
+            let location = &self.server.location;
+            return Err(StoreError::Unavailable(format!("Redis at {location} does not answer")));
+        };
+        match &*shared {
+            Some(session) if !session.is_closed() => Ok(session.clone()),
+            _ => Ok(shared.insert(Arc::new(self.connect().await?)).clone()),
+        }
+    }
+}

@@ -1,0 +1,120 @@
+use catga_tape::{StoreError, WriteError};
+use redis::{ErrorKind, RedisError};
+
+use super::names::Names;
+use crate::location::Location;
+
+/// The commands that the log needs, as rules of `ACL SETUSER`.
+const COMMANDS: &str = "+info +select +eval +exists +pttl +hget +hgetall +hset +@stream";
+
+/// Why a call has no result.
+#[derive(Debug)]
+pub(super) enum Failure {
+    /// The call has changed nothing, and will not.
+    Refused(StoreError),
+    /// The call may have had its effect, or may still have it.
+    Unknown(String),
+}
+
+impl From<Failure> for StoreError {
+    fn from(failure: Failure) -> Self {
+        match failure {
+            Failure::Refused(error) => error,
+            Failure::Unknown(why) => Self::Unavailable(why),
+        }
+    }
+}
+
+impl From<Failure> for WriteError {
+    fn from(failure: Failure) -> Self {
+        match failure {
+            Failure::Refused(error) => Self::Refused(error),
+            Failure::Unknown(why) => Self::Unknown(why),
+        }
+    }
+}
+
+/// Sorts the error of a command. A script is not rolled back, so only errors that come before its first write count
+/// as refusals. The server checks its memory only before that write
+/// (<https://redis.io/docs/latest/develop/programmability/eval-intro/#execution-under-low-memory-conditions>).
+pub(super) fn failed(error: &RedisError, location: &Location, names: &Names) -> Failure {
+    let (code, why) = (error.code().unwrap_or_default(), reason(error));
+    Failure::Refused(match code {
+        "NOTAPE" => StoreError::Missing(format!("Redis at {location} has no stream {why}")),
+        "WRONGTYPE" => not_a_journal(location, names),
+        "NOAUTH" => wrong_login(location, "it requires a password"),
+        // Within a script, servers before 7.2 have no code for it.
+        _ if code == "NOPERM" || why.contains("The user executing the script") => {
+            let (user, prefix) = (location.user.as_deref().unwrap_or("default"), &names.prefix);
+            StoreError::Unusable(format!(
+                "Redis at {location}: {why}: let an administrator run `ACL SETUSER {user} ~{prefix}* {COMMANDS}`"
+            ))
+        }
+        "OOM" => {
+            StoreError::Full(format!("Redis at {location} is out of memory: raise its maxmemory"))
+        }
+        "READONLY" => StoreError::Unavailable(read_only(location)),
+        "LOADING" | "BUSY" | "MASTERDOWN" | "MISCONF" | "NOREPLICAS" => {
+            StoreError::Unavailable(format!("Redis at {location} is not ready: {why}"))
+        }
+        "DENIED" => StoreError::Unusable(format!(
+            "Redis at {location} is in protected mode, and serves only its own machine: give it a password"
+        )),
+        _ => return Failure::Unknown(format!("Redis at {location}: {why}")),
+    })
+}
+
+/// The error of a connection that cannot be opened.
+pub(super) fn not_connected(error: &RedisError, location: &Location) -> StoreError {
+    let why = reason(error);
+    if error.kind() == ErrorKind::AuthenticationFailed {
+        wrong_login(location, &why)
+    } else if why.contains("Authentication required") {
+        wrong_login(location, "it requires a password")
+    } else if why.contains("DB index") || why.contains("'select'") || why.contains("SELECT") {
+        StoreError::Unusable(format!(
+            "Redis at {location}: {why}: check the database in Redis__Connection"
+        ))
+    } else if why.to_ascii_lowercase().contains("certificate") {
+        StoreError::Unusable(format!(
+            "TLS to Redis at {location}: {why}: check the host and the options `cacert`, `cert` and `key` in \
+             Redis__Connection"
+        ))
+    } else {
+        // A server closes the connection, or stays silent, if only one side uses TLS.
+        let tls = match (error.is_connection_refusal(), &location.tls) {
+            (true, _) => "",
+            (false, None) => ", with rediss:// if it uses TLS",
+            (false, Some(_)) => ", with redis:// if it does not use TLS",
+        };
+        StoreError::Unavailable(format!(
+            "cannot reach Redis at {location} ({why}): start it, or set Redis__Connection{tls}"
+        ))
+    }
+}
+
+/// The error of keys that another program has written.
+pub(super) fn not_a_journal(location: &Location, names: &Names) -> StoreError {
+    StoreError::Unusable(format!(
+        "the keys {}* at {location} are not a journal of Catga: set Catga__App to another name",
+        names.prefix
+    ))
+}
+
+pub(super) fn read_only(location: &Location) -> String {
+    format!("Redis at {location} is a replica: name the primary in Redis__Connection")
+}
+
+fn wrong_login(location: &Location, why: &str) -> StoreError {
+    let user = location.user.as_deref().unwrap_or("default");
+    StoreError::Unusable(format!(
+        "Redis at {location} refuses the user \"{user}\" ({why}): check the user and the password in \
+         Redis__Connection"
+    ))
+}
+
+/// The server's own text, if it has answered. Without the arguments of an unknown command, which may be a password.
+fn reason(error: &RedisError) -> String {
+    let text = error.detail().map_or_else(|| error.to_string(), ToOwned::to_owned);
+    text.split(", with args beginning").next().unwrap_or_default().to_owned()
+}

@@ -1,0 +1,35 @@
+use catga_tape::StoreError;
+
+const APP_MAX: usize = 64;
+
+/// The names of an application's keys. The braces make them one hash tag, for proxies that spread keys over servers.
+#[derive(Clone, Debug)]
+pub(super) struct Names {
+    /// The beginning of all keys.
+    pub(super) prefix: String,
+}
+
+impl Names {
+    /// # Errors
+    /// When `app` is not a valid name.
+    pub(super) fn new(app: &str) -> Result<Self, StoreError> {
+        let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"_-".contains(&byte);
+        if app.is_empty() || app.len() > APP_MAX || !app.bytes().all(is_allowed) {
+            return Err(StoreError::Unusable(format!(
+                "the application {app:?} cannot name keys of Redis: set Catga__App to 1 to {APP_MAX} letters, \
+                 digits, `_` and `-`"
+            )));
+        }
+        Ok(Self { prefix: format!("catga:{{{app}}}:") })
+    }
+
+    /// The hash with the pointer.
+    pub(super) fn pointer(&self) -> String {
+        format!("{}pointer", self.prefix)
+    }
+
+    /// The stream with the records of `incarnation`.
+    pub(super) fn tape(&self, incarnation: u64) -> String {
+        format!("{}tape:{incarnation:x}", self.prefix)
+    }
+}

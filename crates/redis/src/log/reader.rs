@@ -1,0 +1,95 @@
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use catga_tape::{Records, StoreError};
+use futures_util::stream;
+use redis::cmd;
+
+use super::connections::Connections;
+use super::error::{Failure, failed, not_a_journal};
+use crate::session::Session;
+
+/// How long one read waits for a record. The next one shows that the connection and the stream still exist.
+const BLOCK_MILLIS: u64 = 1000;
+
+const PAGE_RECORDS_MAX: usize = 128;
+
+/// The id of an entry, and the names and values of its fields.
+type Entry = (String, Vec<Vec<u8>>);
+
+/// Reads a tape page by page, on one connection of its own. It reads the next page only when the last one was taken.
+pub(super) struct Reader {
+    connections: Arc<Connections>,
+    key: String,
+    /// None before the first page, and while one is read.
+    session: Option<Session>,
+    /// The last place that was yielded.
+    after: u64,
+    page: VecDeque<Entry>,
+}
+
+impl Reader {
+    pub(super) fn new(connections: Arc<Connections>, key: &str, after: u64) -> Self {
+        Self { connections, key: key.to_owned(), session: None, after, page: VecDeque::new() }
+    }
+
+    pub(super) fn records(self) -> Records {
+        Box::pin(stream::unfold(Some(self), async |reader| {
+            let mut reader = reader?;
+            let next = reader.next().await;
+            let reader = next.is_ok().then_some(reader);
+            Some((next, reader))
+        }))
+    }
+
+    async fn next(&mut self) -> Result<(u64, Bytes), StoreError> {
+        let (id, fields) = loop {
+            match self.page.pop_front() {
+                Some(entry) => break entry,
+                None => self.read_page().await?,
+            }
+        };
+        let Connections { server, names, .. } = &*self.connections;
+        self.after += 1;
+        if id != format!("{}-0", self.after) {
+            let (key, location, place) = (&self.key, &server.location, self.after);
+            return Err(StoreError::Missing(format!(
+                "the stream {key} at {location} has no place {place}: the next entry is {id}"
+            )));
+        }
+        match <[_; 2]>::try_from(fields) {
+            Ok([name, bytes]) if name == b"bytes" => Ok((self.after, bytes.into())),
+            _ => Err(not_a_journal(&server.location, names)),
+        }
+    }
+
+    async fn read_page(&mut self) -> Result<(), StoreError> {
+        let (connections, key, session) =
+            (self.connections.clone(), self.key.clone(), self.session.take());
+        let mut read = cmd("XREAD");
+        read.arg("COUNT").arg(PAGE_RECORDS_MAX).arg("BLOCK").arg(BLOCK_MILLIS);
+        read.arg("STREAMS").arg(&key).arg(self.after);
+        let read = self.connections.spawn(async move {
+            let session = match session {
+                Some(session) => session,
+                None => connections.connect().await.map_err(Failure::Refused)?,
+            };
+            let location = &connections.server.location;
+            let failed = |error| failed(&error, location, &connections.names);
+            let streams: Option<Vec<(String, Vec<Entry>)>> =
+                session.query(&read).await.map_err(failed)?;
+            let page = streams.and_then(|mut streams| streams.pop()).unwrap_or_default().1;
+            if page.is_empty()
+                && !session.query::<bool>(cmd("EXISTS").arg(&key)).await.map_err(failed)?
+            {
+                let why = format!("Redis at {location} has no stream {key}");
+                return Err(Failure::Refused(StoreError::Missing(why)));
+            }
+            Ok((session, page))
+        });
+        let (session, page) = read.await?;
+        (self.session, self.page) = (Some(session), page.into());
+        Ok(())
+    }
+}

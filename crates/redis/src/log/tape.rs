@@ -1,0 +1,117 @@
+use std::fmt;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use catga_host::BoxFuture;
+use catga_journal::{Guarantees, Survives};
+use catga_tape::{Ends, Records, StoreError, Tape, TapeProperties, WriteError};
+use redis::{Cmd, cmd};
+
+use super::connections::Connections;
+use super::reader::Reader;
+
+/// Small, because `XREAD` limits only the number of the records in a page.
+const RECORD_BYTES_MAX: usize = 256 << 10;
+
+/// A script that begins with the last place in `last`. The numbers of Lua are exact up to 2^53.
+macro_rules! with_last_place {
+    ($rest:literal) => {
+        concat!(
+            "if redis.call('EXISTS', KEYS[1]) == 0 then return {err = 'NOTAPE ' .. KEYS[1]} end
+            local function place(entries) return entries[1] and tonumber(string.match(entries[1][1], '%d+')) end
+            local last = place(redis.call('XREVRANGE', KEYS[1], '+', '-', 'COUNT', 1)) or 0",
+            $rest
+        )
+    };
+}
+
+/// Takes the first place and the records. `pcall` keeps the code of an error, which `call` hides before version 7.
+const WRITE: &str = with_last_place!(
+    "
+    if tonumber(ARGV[1]) ~= last + 1 then return 0 end
+    for index = 2, #ARGV do
+        local added = redis.pcall('XADD', KEYS[1], string.format('%.0f-0', last + index - 1), 'bytes', ARGV[index])
+        if type(added) == 'table' then return index == 2 and added or {err = 'ERR ' .. added.err} end
+    end
+    return 1"
+);
+
+const ENDS: &str = with_last_place!(
+    "
+    return {place(redis.call('XRANGE', KEYS[1], '-', '+', 'COUNT', 1)) or 1, last}"
+);
+
+/// Takes the place below which it cuts.
+const CUT: &str = with_last_place!(
+    "
+    return redis.pcall('XTRIM', KEYS[1], 'MINID', string.format('%.0f', math.min(tonumber(ARGV[1]), last)))"
+);
+
+/// Runs `source` on `key`. It is sent each time: `EVALSHA` would need a second round trip after a restart.
+pub(super) fn script(source: &str, key: &str) -> Cmd {
+    cmd("EVAL").arg(source).arg(1).arg(key).take()
+}
+
+/// A stream with one entry for each record.
+pub(super) struct RedisTape {
+    connections: Arc<Connections>,
+    key: String,
+    survives: Survives,
+}
+
+impl RedisTape {
+    pub(super) fn new(connections: Arc<Connections>, key: String, survives: Survives) -> Self {
+        Self { connections, key, survives }
+    }
+}
+
+impl Tape for RedisTape {
+    fn write(&self, first: u64, records: Vec<Bytes>) -> BoxFuture<'static, Result<(), WriteError>> {
+        if let Some(bytes) = records.iter().map(Bytes::len).find(|len| *len > RECORD_BYTES_MAX) {
+            let why = format!("a record has {bytes} bytes, the limit is {RECORD_BYTES_MAX}");
+            return Box::pin(std::future::ready(Err(WriteError::Refused(StoreError::Unusable(
+                why,
+            )))));
+        }
+        let mut write = script(WRITE, &self.key);
+        write.arg(first);
+        for record in &records {
+            write.arg(&**record);
+        }
+        let written = self.connections.run::<bool>(write);
+        Box::pin(async move { if written.await? { Ok(()) } else { Err(WriteError::Taken) } })
+    }
+
+    fn read(&self, after: u64) -> Records {
+        Reader::new(self.connections.clone(), &self.key, after).records()
+    }
+
+    fn ends(&self) -> BoxFuture<'_, Result<Ends, StoreError>> {
+        Box::pin(async {
+            let (first, last) = self.connections.run(script(ENDS, &self.key)).await?;
+            Ok(Ends { first, last })
+        })
+    }
+
+    fn cut(&self, below: u64) -> BoxFuture<'_, Result<(), StoreError>> {
+        Box::pin(async move {
+            Ok(self.connections.run(script(CUT, &self.key).arg(below).take()).await?)
+        })
+    }
+
+    fn properties(&self) -> TapeProperties {
+        TapeProperties {
+            guarantees: Guarantees::new("redis", self.survives),
+            record_bytes_max: RECORD_BYTES_MAX,
+            // The server does nothing else while it syncs, so that a second write would have a sync of its own.
+            writes_in_flight_max: 1,
+        }
+    }
+}
+
+impl fmt::Debug for RedisTape {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let location = &self.connections.server.location;
+        f.debug_tuple("RedisTape").field(location).field(&self.key).finish()
+    }
+}

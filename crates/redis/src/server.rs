@@ -1,0 +1,69 @@
+use std::io;
+use std::sync::Arc;
+
+use catga_tape::StoreError;
+use redis::RedisResult;
+use rustls::pki_types::ServerName;
+use tokio::net::TcpStream;
+use tokio::runtime::{Builder, Runtime};
+use tokio::time::timeout;
+use tokio_rustls::TlsConnector;
+
+use crate::location::Location;
+use crate::session::{ANSWER_TIMEOUT, Session};
+
+/// A Redis server, and the thread on which connections to it run. The callers' threads have no I/O.
+pub(crate) struct Server {
+    pub(crate) location: Arc<Location>,
+    tls: Option<TlsConnector>,
+    /// None once this is dropped.
+    runtime: Option<Runtime>,
+}
+
+impl Server {
+    /// Reads the certificates and starts the thread. Blocks.
+    ///
+    /// # Errors
+    /// When a certificate cannot be used, or the machine has no thread left.
+    pub(crate) fn new(location: Arc<Location>) -> Result<Self, StoreError> {
+        let tls = location.tls.as_ref().map(|tls| tls.load()).transpose();
+        let tls =
+            tls.map_err(|why| StoreError::Unusable(format!("TLS to Redis at {location}: {why}")))?;
+        let runtime =
+            Builder::new_multi_thread().worker_threads(1).thread_name("redis").enable_all().build();
+        let runtime = runtime.map_err(|error| {
+            StoreError::Unavailable(format!("cannot start a thread for Redis: {error}"))
+        })?;
+        Ok(Self { location, tls, runtime: Some(runtime) })
+    }
+
+    /// Opens a connection. It must be polled on the thread of the server.
+    ///
+    /// # Errors
+    /// When the server is away, refuses the login, or does not answer in time.
+    pub(crate) async fn connect(&self) -> RedisResult<Session> {
+        let location = &*self.location;
+        let connect = Box::pin(async {
+            let stream = TcpStream::connect((&*location.host, location.port)).await?;
+            stream.set_nodelay(true)?;
+            let Some(tls) = &self.tls else { return Session::open(stream, location).await };
+            let name = ServerName::try_from(location.host.clone());
+            let name = name.map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
+            Session::open(tls.connect(name, stream).await?, location).await
+        });
+        timeout(ANSWER_TIMEOUT, connect).await.map_err(io::Error::from)?
+    }
+
+    pub(crate) fn runtime(&self) -> &Runtime {
+        self.runtime.as_ref().expect("it is there until this is dropped")
+    }
+}
+
+impl Drop for Server {
+    fn drop(&mut self) {
+        // Unlike a drop, this is allowed on threads of other runtimes.
+        if let Some(runtime) = self.runtime.take() {
+            runtime.shutdown_background();
+        }
+    }
+}

@@ -1,0 +1,59 @@
+use std::time::Duration;
+
+use redis::aio::MultiplexedConnection;
+use redis::{AsyncConnectionConfig, Cmd, FromRedisValue, RedisConnectionInfo, RedisResult};
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::task::JoinHandle;
+
+use crate::location::Location;
+
+/// How long a command waits for its answer.
+pub(crate) const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// An open connection, which closes when this is dropped. It never reconnects or repeats a command.
+pub(crate) struct Session {
+    connection: MultiplexedConnection,
+    /// Reads and writes the socket.
+    driver: JoinHandle<()>,
+}
+
+impl Session {
+    /// Logs in on `stream`, and selects the database.
+    pub(crate) async fn open(
+        stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
+        location: &Location,
+    ) -> RedisResult<Self> {
+        let mut login = RedisConnectionInfo::default().set_db(location.database.into());
+        if let Some(user) = &location.user {
+            // The client sends no user without a password, and a user with `nopass` takes any.
+            login = login.set_username(user).set_password("");
+        }
+        if let Some(password) = &location.password {
+            login = login.set_password(password);
+        }
+        let config = AsyncConnectionConfig::new().set_response_timeout(Some(ANSWER_TIMEOUT));
+        let (connection, driver) =
+            MultiplexedConnection::new_with_config(&login, stream, config).await?;
+        Ok(Self { connection, driver: tokio::spawn(driver) })
+    }
+
+    /// Sends `command`, and waits for its answer. It must be polled on the thread of the server.
+    pub(crate) async fn query<T: FromRedisValue>(&self, command: &Cmd) -> RedisResult<T> {
+        command.query_async(&mut self.connection.clone()).await
+    }
+
+    pub(crate) fn is_closed(&self) -> bool {
+        self.driver.is_finished()
+    }
+
+    /// Closes the connection. Commands that wait for an answer fail.
+    pub(crate) fn close(&self) {
+        self.driver.abort();
+    }
+}
+
+impl Drop for Session {
+    fn drop(&mut self) {
+        self.close();
+    }
+}

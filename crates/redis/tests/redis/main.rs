@@ -1,0 +1,7 @@
+//! Logs in real Redis servers.
+
+mod conformance;
+mod crashes;
+mod log;
+mod settings;
+mod tls;
