@@ -110,12 +110,12 @@ pub use uuid::Uuid;
 
 pub use catga_core::saga::Step;
 pub use catga_core::{
-    Aggregate, Answer, Call, Command, Condition, DomainError, Event, EventMeta, Failure, Fault,
-    FaultCode, FaultKind, FieldFault, FieldFaults, Layer, Loaded, Message, MessageId, NoError,
-    NodeName, Offset, Opened, Outcome, Past, Person, Position, Projection, Query, ReadLevel,
-    RecordedEvent, Request, Rows, Scope, SendOptions, Service, Settled, SqlParams, SqlValue,
-    Statement, Subscriber, Table, TableProjection, Tag, Timestamp, ToSqlValue, TraceContext, Tx,
-    View, rows,
+    Aggregate, Answer, Call, Command, Condition, Context, DomainError, Event, EventMeta, Failure,
+    Fault, FaultCode, FaultKind, FieldFault, FieldFaults, Grants, Layer, Loaded, Message,
+    MessageId, NoError, NodeName, Offset, Opened, Outcome, Past, Person, Position, Projection,
+    Query, ReadLevel, RecordedEvent, Request, Rows, Scope, SendOptions, Service, Settled,
+    SqlParams, SqlValue, Statement, Subscriber, Table, TableProjection, Tag, Timestamp, ToSqlValue,
+    TraceContext, Tx, View, rows,
 };
 #[cfg(feature = "cluster")]
 pub use catga_engine::ENGINE_VERSION;
@@ -136,12 +136,12 @@ pub use catga_runtime::{
 // Used by generated code and by backends.
 #[doc(hidden)]
 pub use catga_core::{
-    Checkpointed, Class, CommandKind, Context, Contract, ContractList, DecodeError, Delivery,
-    Durable, Each, EncodeError, EventVisitor, FoldError, Folds, Format, Handle, Identity, Kind,
-    MadeOf, Offers, OnFailure, ParsePositionError, PersonCipher, Plain, Quarantined, QueryKind,
-    ReadPast, RefusalKind, Registrar, Replied, Report, SessionId, Stack, StartFrom, Stream,
-    StreamEvent, StreamKey, StreamName, StreamPlace, SubscriberError, TableBackend, TableError,
-    TablePlace, TableStore, Wire,
+    Checkpointed, Class, CommandKind, Contract, ContractList, DecodeError, Delivery, Durable, Each,
+    EncodeError, EventVisitor, FoldError, Folds, Format, Handle, Identity, Kind, MadeOf, Offers,
+    OnFailure, ParsePositionError, PersonCipher, Plain, Quarantined, QueryKind, ReadPast,
+    RefusalKind, Registrar, Replied, Report, SessionId, Stack, StartFrom, Stream, StreamEvent,
+    StreamKey, StreamName, StreamPlace, SubscriberError, TableBackend, TableError, TablePlace,
+    TableStore, Wire,
 };
 #[doc(hidden)]
 pub use catga_host as host;

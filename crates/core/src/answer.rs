@@ -128,7 +128,8 @@ pub enum RefusalKind {
     NotFound,
     /// The request is invalid (HTTP 400).
     Invalid,
-    /// The caller is not allowed to do it (HTTP 403).
+    /// The caller is not allowed to do it (HTTP 403). The rejection of a call is not recorded, so a retry with the
+    /// same key can succeed once the caller has the permission.
     Forbidden,
     /// A dependency is unavailable (HTTP 503).
     Unavailable,

@@ -1,7 +1,7 @@
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use crate::{MessageId, Position, Report};
+use crate::{Grants, MessageId, Position, Report};
 
 /// The metadata of a call. All fields are optional.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -9,8 +9,11 @@ use crate::{MessageId, Position, Report};
 pub struct Context {
     /// The id of the command, for a retry.
     pub message_id: Option<MessageId>,
-    /// The idempotency key (`Idempotency-Key`), scoped by principal and command.
+    /// The idempotency key (`Idempotency-Key`), scoped by its [owner](Self::owner_of_key) and the command.
     pub key: Option<Arc<str>>,
+    /// The owner of the key, if that is not the principal. It is empty for a key of the program.
+    #[doc(hidden)]
+    pub key_owner: Option<Arc<str>>,
     /// The correlation id that the first caller has set.
     pub correlation: Option<Arc<str>>,
     /// The message that caused this one.
@@ -19,12 +22,37 @@ pub struct Context {
     pub principal: Option<Arc<str>>,
     /// The tenant.
     pub tenant: Option<Arc<str>>,
+    /// The grants of the caller. They reach the handler on any node, and are not recorded: subscribers, sends and
+    /// sagas have none.
+    pub grants: Grants,
     /// The W3C trace context.
     pub trace: Option<TraceContext>,
     /// How long the caller waits, by default 10 s.
     pub deadline: Option<Duration>,
     /// The position that the caller has seen. No older state answers the call.
     pub after: Option<Position>,
+}
+
+impl Context {
+    /// The caller among whose idempotency keys the key of this call counts; none if all callers share them.
+    ///
+    /// It is the principal, or the [`qualified_principal`](Self::qualified_principal) for a caller that a server has
+    /// authenticated. A call that has inherited its principal has none.
+    pub fn owner_of_key(&self) -> Option<&str> {
+        self.key_owner.as_deref().or(self.principal.as_deref()).filter(|owner| !owner.is_empty())
+    }
+
+    /// The principal with its tenant, such as `7 (acme)`; the principal alone if there is no tenant.
+    ///
+    /// The id of an authenticated caller has no blanks, so different callers have different names. The names are
+    /// stored with idempotency keys and sagas.
+    pub fn qualified_principal(&self) -> Option<Arc<str>> {
+        let principal = self.principal.as_ref()?;
+        Some(match &self.tenant {
+            Some(tenant) => format!("{principal} ({tenant})").into(),
+            None => Arc::clone(principal),
+        })
+    }
 }
 
 /// The context of a message on its way to the handler, with a slot for the report.
@@ -34,6 +62,8 @@ pub struct Envelope {
     pub context: Context,
     /// Set to the report on a durable command, if the caller wants one.
     pub report: Option<Arc<OnceLock<Report>>>,
+    /// True if the context inherits nothing from the current call.
+    pub is_complete: bool,
 }
 
 /// The W3C trace context of a call (<https://www.w3.org/TR/trace-context/>).

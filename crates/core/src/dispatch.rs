@@ -6,9 +6,9 @@ use std::task::{self, Poll};
 use crate::guarded::Guarded;
 use crate::lazy::Lazy;
 use crate::{
-    Answer, Call, CommandKind, Context, Delivery, Envelope, Failure, Fault, FaultCode, FieldFaults,
-    Handle, Layer, Message, MessageId, Outcome, Plain, Position, Request, Scope, Service, Slot,
-    Subscriber, SubscriberError,
+    Answer, Call, CommandKind, Context, CurrentCall, Delivery, Envelope, Failure, Fault, FaultCode,
+    FieldFaults, Grants, Handle, Layer, Message, MessageId, Outcome, Plain, Position, Request,
+    Scope, Service, Slot, Subscriber, SubscriberError,
 };
 
 /// An answer with the report on a durable command.
@@ -68,10 +68,12 @@ pub(crate) type Delivered = Result<(), SubscriberError>;
 pub static NO_CONTEXT: Context = Context {
     message_id: None,
     key: None,
+    key_owner: None,
     correlation: None,
     causation: None,
     principal: None,
     tenant: None,
+    grants: Grants::NONE,
     trace: None,
     deadline: None,
     after: None,
@@ -258,7 +260,9 @@ pub async fn deliver_recorded<'a, H: Subscriber, L: Layer>(
     scope: <H::Scope as Scope>::Argument<'a>,
 ) -> Result<(), SubscriberError> {
     let call = DeliveryCall { subscriber, event, delivery, context, scope };
-    Guarded::new(layers.around(call), subscriber_panicked).await
+    let mut current = CurrentCall::of(context);
+    let delivered = current.enter(|| layers.around(call));
+    current.scope(Guarded::new(delivered, subscriber_panicked)).await
 }
 
 #[cold]

@@ -38,6 +38,8 @@ mod table;
 mod tx;
 
 mod context;
+mod current_call;
+mod grants;
 mod handle;
 mod layer;
 mod service;
@@ -55,6 +57,7 @@ pub use answer::{Answer, DomainError, Failure, NoError, RefusalKind};
 pub use check::{FieldFault, FieldFaults};
 pub use context::{Context, Envelope, TraceContext};
 pub use contract::{Contract, ContractList, Offers};
+pub use current_call::{CurrentCall, InCall};
 pub use dispatch::{
     Dispatch, NO_CONTEXT, PlainDispatch, Replied, Report, check, deliver_recorded, handler_panicked,
 };
@@ -67,6 +70,7 @@ pub use event_file::{EventFile, EventSample};
 pub use event_visitor::{EventVisitor, StreamPlace};
 pub use fault::{Fault, FaultCode, FaultKind, Outcome};
 pub use format::{DecodeError, EncodeError, Format, Wire};
+pub use grants::Grants;
 pub use handle::{Durable, Handle, Journalled, Plain, Scope, ScopeFor};
 pub use id::{
     MessageId, NodeName, ParseTimestampError, SessionId, Timestamp, derive_uuid, payload_hash,

@@ -35,6 +35,11 @@ impl<M: Query> CallOptions for Asking<'_, M> {
     fn context_mut(&mut self) -> &mut Context {
         &mut self.call.envelope_mut().context
     }
+
+    fn context(mut self, context: Context) -> Self {
+        self.call.set_context(context);
+        self
+    }
 }
 
 impl<M: Query> Future for Asking<'_, M> {

@@ -1,7 +1,8 @@
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{self, Poll};
 
-use catga_core::{Answer, Context, Envelope, ReadLevel, Request, Slot};
+use catga_core::{Answer, Context, CurrentCall, Envelope, ReadLevel, Request, Slot};
 
 use crate::node::Inner;
 
@@ -12,6 +13,8 @@ pin_project_lite::pin_project! {
         // Taken at the first poll.
         message: Option<M>,
         envelope: Option<Box<Envelope>>,
+        // Set at the first poll, if the call has a context.
+        current: CurrentCall,
         #[pin]
         slot: Slot<'a, Answer<M::Reply, M::Error>>,
     }
@@ -20,7 +23,13 @@ pin_project_lite::pin_project! {
 impl<'a, M: Request> CallFuture<'a, M> {
     #[inline]
     pub(crate) fn new(node: &'a Inner, message: M, envelope: Option<Box<Envelope>>) -> Self {
-        Self { node, message: Some(message), envelope, slot: Slot::new() }
+        Self {
+            node,
+            message: Some(message),
+            envelope,
+            current: CurrentCall::NONE,
+            slot: Slot::new(),
+        }
     }
 
     #[inline]
@@ -30,6 +39,12 @@ impl<'a, M: Request> CallFuture<'a, M> {
 
     pub(crate) fn envelope_mut(&mut self) -> &mut Envelope {
         self.envelope.get_or_insert_default()
+    }
+
+    /// Replaces the context, which then inherits nothing.
+    pub(crate) fn set_context(&mut self, context: Context) {
+        let envelope = self.envelope_mut();
+        (envelope.context, envelope.is_complete) = (context, true);
     }
 
     /// Polls a call that is handled once this node has reached the read level.
@@ -46,7 +61,11 @@ impl<'a, M: Request> CallFuture<'a, M> {
         let this = self.project();
         match this.message.take() {
             Some(message) => {
-                let (node, envelope) = (*this.node, this.envelope.take());
+                let (node, mut envelope) = (*this.node, this.envelope.take());
+                if CurrentCall::is_set() {
+                    // Here already, so that the inherited deadline limits the wait.
+                    envelope = Some(inherit(envelope));
+                }
                 this.slot.start(cx, || node.read(message, envelope, level))
             }
             None => poll_slot(this.slot, cx),
@@ -61,10 +80,33 @@ impl<M: Request> Future for CallFuture<'_, M> {
     fn poll(self: Pin<&mut Self>, cx: &mut task::Context<'_>) -> Poll<Self::Output> {
         let this = self.project();
         match this.message.take() {
-            Some(message) => this.node.start(message, this.envelope.take(), this.slot, cx),
-            None => poll_slot(this.slot, cx),
+            Some(message) if this.envelope.is_none() && !CurrentCall::is_set() => {
+                this.node.start(message, None, this.slot, cx)
+            }
+            Some(message) => {
+                let envelope = inherit(this.envelope.take());
+                *this.current = current_call(this.node, &envelope.context);
+                this.current.enter(|| this.node.start(message, Some(envelope), this.slot, cx))
+            }
+            None => this.current.enter(|| poll_slot(this.slot, cx)),
         }
     }
+}
+
+/// Completes the context of a call from that of the handler which makes it.
+fn inherit(envelope: Option<Box<Envelope>>) -> Box<Envelope> {
+    let mut envelope = envelope.unwrap_or_default();
+    if !std::mem::replace(&mut envelope.is_complete, true) {
+        envelope.context.inherit();
+    }
+    envelope
+}
+
+fn current_call(node: &Inner, context: &Context) -> CurrentCall {
+    let Some(deadline) = context.deadline else { return CurrentCall::of(context) };
+    let host = Arc::clone(&node.host);
+    let until = host.now().saturating_add(deadline);
+    CurrentCall::with_deadline(context, move || until.saturating_sub(host.now()))
 }
 
 fn poll_slot<T>(slot: Pin<&mut Slot<'_, T>>, cx: &mut task::Context<'_>) -> Poll<T> {

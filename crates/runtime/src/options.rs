@@ -1,9 +1,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{Context, MessageId, Position, TraceContext};
+use catga_core::{Context, Grants, MessageId, Position, TraceContext};
 
 /// Options of a call, on [`Sending`](crate::Sending) and [`Asking`](crate::Asking).
+///
+/// A call that a handler makes inherits what it does not set from [`Context::current`].
 pub trait CallOptions: Sized {
     /// The context of the call, created if there is none.
     fn context_mut(&mut self) -> &mut Context;
@@ -25,7 +27,19 @@ pub trait CallOptions: Sized {
     /// Sets the authenticated caller.
     #[must_use]
     fn principal(mut self, principal: impl Into<Arc<str>>) -> Self {
-        self.context_mut().principal = Some(principal.into());
+        let (context, principal) = (self.context_mut(), principal.into());
+        // The context may be a copy of that of another caller.
+        if context.principal.as_ref().is_some_and(|former| *former != principal) {
+            context.grants = Grants::NONE;
+        }
+        (context.principal, context.key_owner) = (Some(principal), None);
+        self
+    }
+
+    /// Sets the grants of the caller.
+    #[must_use]
+    fn grants(mut self, grants: impl IntoIterator<Item = impl Into<String>>) -> Self {
+        self.context_mut().grants = grants.into_iter().collect();
         self
     }
 
@@ -64,7 +78,7 @@ pub trait CallOptions: Sized {
         self
     }
 
-    /// Replaces the whole context.
+    /// Replaces the whole context. The call then inherits nothing.
     #[must_use]
     fn context(mut self, context: Context) -> Self {
         *self.context_mut() = context;

@@ -60,6 +60,11 @@ pub trait PeerCalls: fmt::Debug + Send + Sync + 'static {
     /// Dropping the future may or may not stop the change. Calling this again continues it.
     fn change(&self, change: MembershipChange) -> BoxFuture<'_, Result<(), MembershipError>>;
 
+    /// True if any process that reaches the port of this node is accepted as a peer.
+    fn trusts_network(&self) -> bool {
+        false
+    }
+
     /// The TLS certificate of this node, if it has one.
     fn certificate(&self) -> Option<CertificateStatus> {
         None

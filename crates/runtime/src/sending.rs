@@ -43,6 +43,11 @@ impl<M: Command> CallOptions for Sending<'_, M> {
     fn context_mut(&mut self) -> &mut Context {
         &mut self.call.envelope_mut().context
     }
+
+    fn context(mut self, context: Context) -> Self {
+        self.call.set_context(context);
+        self
+    }
 }
 
 impl<M: Command> Future for Sending<'_, M> {

@@ -63,6 +63,11 @@ impl ClusterView {
         }
     }
 
+    /// True if this node accepts peers at its port without authenticating them.
+    pub fn trusts_network(&self) -> bool {
+        self.node.0.committer.peers.as_ref().is_some_and(|peers| peers.trusts_network())
+    }
+
     /// Reloads the TLS files at once, as the node does periodically. Returns true if they have changed, and
     /// false without TLS.
     ///

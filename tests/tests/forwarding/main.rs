@@ -5,6 +5,7 @@ mod tallies;
 
 mod answers;
 mod batches;
+mod current_call;
 mod leaders;
 mod lost_calls;
 mod random_faults;

@@ -152,6 +152,7 @@ impl Cluster {
         };
         log_checks(&host, MachineNeeds::from(&self));
         let listening = self.listening(&own);
+        let trusts_network = self.trusts_network && self.secret.is_none() && !self.has_tls();
         let is_local =
             !self.has_tls() && !self.trusts_network && listening.is_on_one_machine_with(&members);
         let data = match self.data {
@@ -191,7 +192,7 @@ impl Cluster {
         let listener = peer_listener::open(&host, listener, member.transport());
         let replica = member.open().await?;
         let parts = in_data_dir(Parts::new(journal_of(&replica)), member.dir());
-        let peers = Arc::new(ClusterPeers::new(host, member, replica));
+        let peers = Arc::new(ClusterPeers::new(host, member, replica, trusts_network));
         Ok(parts.with_peers(peers).with_listener(listener))
     }
 }

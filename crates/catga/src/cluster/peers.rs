@@ -21,6 +21,7 @@ pub(super) struct ClusterPeers {
     host: Arc<dyn Host>,
     member: Arc<Member>,
     replica: Arc<Replica<RaftLog>>,
+    trusts_network: bool,
 }
 
 impl ClusterPeers {
@@ -28,8 +29,9 @@ impl ClusterPeers {
         host: Arc<dyn Host>,
         member: Arc<Member>,
         replica: Arc<Replica<RaftLog>>,
+        trusts_network: bool,
     ) -> Self {
-        Self { host, member, replica }
+        Self { host, member, replica, trusts_network }
     }
 }
 
@@ -59,6 +61,10 @@ impl PeerCalls for ClusterPeers {
 
     fn is_changing(&self) -> bool {
         self.replica.log().is_joint()
+    }
+
+    fn trusts_network(&self) -> bool {
+        self.trusts_network
     }
 
     fn held(&self) -> Vec<Held> {

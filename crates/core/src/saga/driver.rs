@@ -6,7 +6,7 @@ use std::task::{Context, Poll, Waker};
 
 use super::link::{Link, OpenStep};
 use super::{AttemptError, RequestId, Saga, SagaInfo, StepRequest, StepResult};
-use crate::{CatchPanic, Timestamp};
+use crate::{CatchPanic, CurrentCall, Timestamp};
 
 /// How often a function may wake itself between two results. Combinators do so a few times.
 const POLLS_MAX: usize = 100_000;
@@ -35,6 +35,8 @@ pub struct Driver {
     link: Arc<Link>,
     waker: Waker,
     function: Pin<Box<dyn Future<Output = FunctionEnd> + Send>>,
+    /// The recorded context, so that a replay sees the same one as the first run.
+    call: CurrentCall,
     end: Option<FunctionEnd>,
 }
 
@@ -44,9 +46,10 @@ impl Driver {
     where
         R: Future<Output = FunctionEnd> + Send + 'static,
     {
+        let call = CurrentCall::of(&info.context);
         let link = Link::new(info);
         let function = Box::pin(function(Saga { link: Arc::clone(&link), format: PhantomData }));
-        Self { waker: Arc::clone(&link).into(), link, function, end: None }
+        Self { waker: Arc::clone(&link).into(), link, function, call, end: None }
     }
 
     /// Polls the function until it waits for a result or a call. Returns its end once it has one.
@@ -148,7 +151,7 @@ impl Driver {
                 break;
             }
             let mut cx = Context::from_waker(&self.waker);
-            if let Poll::Ready(end) = Pin::new(&mut function).poll(&mut cx) {
+            if let Poll::Ready(end) = self.call.enter(|| Pin::new(&mut function).poll(&mut cx)) {
                 return Some(
                     end.unwrap_or_else(|panic| Err(format!("the function panicked: {panic}"))),
                 );

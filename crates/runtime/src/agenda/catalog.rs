@@ -8,8 +8,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use catga_core::saga::{AttemptError, Driver, SagaInfo, StepResult};
 use catga_core::{
-    Context, Dispatch, EncodedCommand, Envelope, Fault, Format, Handle, Journalled, Offset,
-    Request, Slot,
+    Context, CurrentCall, Dispatch, EncodedCommand, Envelope, Fault, Format, Handle, Journalled,
+    Offset, Request, Slot,
 };
 use catga_host::BoxFuture;
 
@@ -70,7 +70,9 @@ impl Catalog {
             Box::pin(async move {
                 views.reach(offset).await;
                 let message = decode::<M>(&payload).map_err(AttemptError::Permanent)?;
-                let mut call = Some((message, Box::new(Envelope { context, report: None })));
+                let current = CurrentCall::of(&context);
+                let envelope = Envelope { context, ..Envelope::default() };
+                let mut call = Some((message, Box::new(envelope)));
                 let mut slot = pin!(Slot::new());
                 let answer = poll_fn(|cx| match call.take() {
                     Some((message, envelope)) => {
@@ -78,7 +80,7 @@ impl Catalog {
                     }
                     None => slot.as_mut().poll(cx).expect("a pending call is in its slot"),
                 });
-                StepResult::of_attempt::<M::Format, _, _>(answer.await)
+                StepResult::of_attempt::<M::Format, _, _>(current.scope(answer).await)
             })
         })));
     }

@@ -28,7 +28,7 @@ impl Committer {
         event: NewEvent,
         records: Vec<RecordWrite>,
     ) -> Result<(), Fault> {
-        let context = Context::default();
+        let context = Context::current();
         let hashes = PayloadHashes::of_bytes(&event.payload);
         let mut call = self.admit(&event.name, &event.payload, hashes, &context).await?;
         let writes = Writes { events: vec![event], records, conditions: Vec::new() };

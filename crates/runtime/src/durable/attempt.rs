@@ -137,7 +137,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         reader: &StreamReader,
     ) -> Result<Option<Proposed>, Fault> {
         let committer = &self.committer;
-        let Some(recorded) = recorded::<M>(answer)? else { return Ok(None) };
+        let Some(recorded) = recorded::<M>(answer, call.joined.is_some())? else { return Ok(None) };
         let mut staged = tx.finish()?;
         if answer.is_err() {
             // A rejection records no events and sends, but its conditions must hold.

@@ -1,7 +1,7 @@
 use bytes::Bytes;
 use catga_core::{
-    Answer, DomainError, Failure, Fault, Format, ReadBackError, Request, encoded, read_back,
-    read_back_encoded,
+    Answer, DomainError, Failure, Fault, Format, ReadBackError, RefusalKind, Request, encoded,
+    read_back, read_back_encoded,
 };
 use catga_engine::RecordedAnswer;
 
@@ -36,13 +36,20 @@ pub(super) fn has_unordered_data<M: Request>(payload: &[u8]) -> bool {
 
 /// The answer as it is recorded; none for a fault or a transient rejection.
 ///
+/// A `Forbidden` rejection depends on the grants of the caller, which may change, so it is recorded only for a send
+/// or a step (`is_joined`): these have no grants, and would repeat a command whose answer is not recorded.
+///
 /// # Errors
 /// When the recorded answer could not be decoded for a retry.
 pub(super) fn recorded<M: Request>(
     answer: &Answer<M::Reply, M::Error>,
+    is_joined: bool,
 ) -> Result<Option<RecordedAnswer>, Fault> {
     let recorded = match answer {
         Ok(reply) => read_back::<M::Format, _>(reply).map(|read| RecordedAnswer::Reply(read.bytes)),
+        Err(Failure::Domain(error)) if error.kind() == RefusalKind::Forbidden && !is_joined => {
+            return Ok(None);
+        }
         Err(Failure::Domain(error)) if !error.is_transient() => {
             read_back::<M::Format, _>(error).map(|read| RecordedAnswer::Rejection(read.bytes))
         }

@@ -1,5 +1,5 @@
 use bytes::Bytes;
-use catga_core::{Context, Durable, Failure, Handle, Layer, Offset, Request, Service};
+use catga_core::{Context, CurrentCall, Durable, Failure, Handle, Layer, Offset, Request, Service};
 use catga_host::BoxFuture;
 
 use super::command_log::result;
@@ -29,7 +29,7 @@ where
             let mut message = None;
             let execution =
                 dispatch.run_locally::<M>(&mut message, payload, context, &mut call, false);
-            let (answer, offset) = match execution.await {
+            let (answer, offset) = match CurrentCall::of(context).scope(execution).await {
                 Execution::Completed(answer, offset) => (answer, offset),
                 Execution::Recorded(offset, _) => return Ok(offset),
                 Execution::Failed(fault) => {

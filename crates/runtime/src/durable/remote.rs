@@ -2,7 +2,8 @@ use std::marker::PhantomData;
 
 use bytes::Bytes;
 use catga_core::{
-    Answer, Durable, Failure, Fault, Handle, Layer, MessageId, Offset, Request, Service, read_back,
+    Answer, CurrentCall, Durable, Failure, Fault, Handle, Layer, MessageId, Offset, Request,
+    Service, read_back,
 };
 use catga_engine::RecordedAnswer;
 use catga_host::BoxFuture;
@@ -36,7 +37,7 @@ where
     H: Layer,
 {
     fn run(&self, command: Box<ForwardedCommand>) -> BoxFuture<'_, ForwardResponse> {
-        Box::pin(self.dispatch.run_for_peer::<M>(command))
+        Box::pin(CurrentCall::of(&command.context).scope(self.dispatch.run_for_peer::<M>(command)))
     }
 }
 
@@ -94,7 +95,7 @@ fn response<M: Request>(
         (Some(_), Some(RecordedAnswer::Rejection(payload))) => Ok(answered(true, payload, call.id)),
         _ => match answer {
             Err(Failure::Fault(fault)) => Err(fault),
-            // A transient rejection is not recorded.
+            // A transient or `Forbidden` rejection is not recorded.
             Err(Failure::Domain(error)) => {
                 let read = read_back::<M::Format, _>(&error);
                 let read = read.map_err(|error| unreadable_answer::<M>(&error))?;

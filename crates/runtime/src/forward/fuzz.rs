@@ -38,6 +38,8 @@ fn context(choices: &mut Choices<'_>, id: MessageId, remaining: Duration) -> Con
     context.correlation = text(choices);
     context.principal = text(choices);
     context.tenant = text(choices);
+    context.key_owner = text(choices);
+    context.grants = [text(choices), text(choices)].iter().flatten().map(|it| &**it).collect();
     context.causation = choices.flip().then(|| self::id(choices));
     context.trace = choices.flip().then(|| TraceContext {
         trace_id: u128::from(choices.number()) << 64 | u128::from(choices.number()),

@@ -88,7 +88,13 @@ pub(crate) fn command_request(
         key: text(&context.key),
         correlation: text(&context.correlation),
         causation: context.causation.map(Into::into),
-        principal: text(&context.principal),
+        principal: match (&context.key, &context.key_owner) {
+            (Some(_), Some(_)) => context.owner_of_key().map(str::to_owned),
+            _ => text(&context.principal),
+        },
+        grants: context.grants.iter().map(str::to_owned).collect(),
+        caller: text(&context.key_owner)
+            .map(|key_owner| wire::Caller { principal: text(&context.principal), key_owner }),
         tenant: text(&context.tenant),
         trace: context.trace.map(Into::into),
         after: context.after.map(Into::into),
@@ -206,7 +212,11 @@ impl ForwardedCommand {
         context.key = text(command.key);
         context.correlation = text(command.correlation);
         context.causation = command.causation.map(Into::into);
-        context.principal = text(command.principal);
+        (context.principal, context.key_owner) = match command.caller {
+            Some(caller) => (text(caller.principal), Some(caller.key_owner.into())),
+            None => (text(command.principal), None),
+        };
+        context.grants = command.grants.into_iter().collect();
         context.tenant = text(command.tenant);
         context.trace = command.trace.map(Into::into);
         context.deadline = Some(remaining);

@@ -26,6 +26,8 @@ fn context() -> Context {
     context.causation = Some(MessageId::new(SessionId(2), 1));
     context.principal = Some("ann".into());
     context.tenant = Some("tenant".into());
+    context.key_owner = context.qualified_principal();
+    context.grants = ["orders:read", "orders:ship"].into_iter().collect();
     context.trace = Some(TraceContext { trace_id: u128::MAX - 1, span_id: 7, flags: 1 });
     context.deadline = Some(REMAINING);
     context.after =
@@ -54,6 +56,20 @@ fn commands_round_trip() {
     let request = Request::decode(bytes, 100).expect("valid");
     let body = RequestBody::Command(Box::new(command));
     assert_eq!(request, Request { body, remaining: REMAINING });
+}
+
+#[test]
+fn a_leader_of_an_earlier_release_scopes_the_key_as_this_one_does() {
+    use prost::Message;
+
+    use super::wire;
+
+    let mut request = wire::Request::decode(command().1).expect("valid");
+    let Some(wire::Body::Command(known)) = &mut request.body else { panic!("it is a command") };
+    (known.caller, known.grants) = (None, Vec::new());
+    let request = Request::decode(request.encode_to_vec().into(), 1000).expect("valid");
+    let RequestBody::Command(read) = request.body else { panic!("it is a command") };
+    assert_eq!(read.context.owner_of_key(), Some("ann (tenant)"));
 }
 
 #[test]

@@ -65,6 +65,7 @@ pub(super) struct Command {
     pub(super) correlation: Option<String>,
     #[prost(message, optional, tag = "9")]
     pub(super) causation: Option<Id>,
+    /// The owner of the key, if there is a key: a leader that does not know `caller` scopes the key by this field.
     #[prost(string, optional, tag = "10")]
     pub(super) principal: Option<String>,
     #[prost(string, optional, tag = "11")]
@@ -78,6 +79,19 @@ pub(super) struct Command {
     pub(super) payload_hash: Option<u64>,
     #[prost(fixed64, optional, tag = "15")]
     pub(super) digest: Option<u64>,
+    #[prost(string, repeated, tag = "16")]
+    pub(super) grants: Vec<String>,
+    /// Replaces `principal` if the owner of the key is set apart from it.
+    #[prost(message, optional, tag = "17")]
+    pub(super) caller: Option<Caller>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(super) struct Caller {
+    #[prost(string, optional, tag = "1")]
+    pub(super) principal: Option<String>,
+    #[prost(string, tag = "2")]
+    pub(super) key_owner: String,
 }
 
 #[derive(Clone, Copy, PartialEq, Message)]

@@ -133,7 +133,7 @@ impl<'a> Caller<'a> {
             *self.report = Some(report);
             let generated = || SagaId::key_of_call(committer.journal.incarnation(), call.id).into();
             let key = context.key.clone().unwrap_or_else(generated);
-            let id = SagaId::new(&input.name, &key, context.principal.as_deref());
+            let id = SagaId::new(&input.name, &key, context.owner_of_key());
             if let Progress::Absent = self.progress(&id, digest).await? {
                 let context = StoredContext::new(context, call.id);
                 let began = Began { input: (&input).into(), context, digest, ..Began::default() };
@@ -151,8 +151,9 @@ impl<'a> Caller<'a> {
     }
 
     fn check_context(&self) -> Result<(), Fault> {
-        let Context { key, principal, after, .. } = self.context;
-        let bytes: usize = key.iter().chain(principal).map(|text| text.len()).sum();
+        let Context { key, after, .. } = self.context;
+        let owner = self.context.owner_of_key();
+        let bytes: usize = key.as_deref().into_iter().chain(owner).map(str::len).sum();
         if bytes > KEY_BYTES_MAX {
             return Err(Fault::invalid(format!(
                 "the key and the principal of a saga have {bytes} bytes, and the limit is {KEY_BYTES_MAX}"

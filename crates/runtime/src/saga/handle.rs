@@ -1,4 +1,4 @@
-use catga_core::{Command, Fault, FaultCode, MessageId};
+use catga_core::{Command, Context, Fault, FaultCode, MessageId};
 
 use super::instance::Instance;
 use super::{PREFIX, SagaId, SagaRecord, SagaState, SagaStatus, SagaSummary};
@@ -103,6 +103,14 @@ impl SagaHandle<'_> {
     pub fn principal(self, principal: &str) -> Self {
         let (command, key, _) = self.id.parts();
         self.node.sagas().get(&command, &key, Some(principal))
+    }
+
+    /// Means the saga that this authenticated caller has begun over HTTP, such as the caller of
+    /// [`Context::current`]. Callers with the same id in different tenants have different sagas.
+    #[must_use]
+    pub fn of(self, caller: &Context) -> Self {
+        let (command, key, _) = self.id.parts();
+        self.node.sagas().get(&command, &key, caller.qualified_principal().as_deref())
     }
 
     /// Reads the state, the steps and the answer.

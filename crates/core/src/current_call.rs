@@ -1,0 +1,206 @@
+//! The call whose handler this thread is polling.
+//!
+//! It is a thread-local value that is set for the time of each poll, so it needs no runtime.
+
+use std::cell::{Cell, RefCell};
+use std::fmt;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{self, Poll};
+use std::time::Duration;
+
+use crate::Context;
+
+thread_local! {
+    static CURRENT: RefCell<Option<Arc<Inherited>>> = const { RefCell::new(None) };
+    /// True while `CURRENT` has a value. It has no destructor, so a call without a context only reads one byte.
+    static IS_SET: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Returns the time until a deadline. This crate has no clock.
+type Remaining = Box<dyn Fn() -> Duration + Send + Sync>;
+
+struct Inherited {
+    context: Context,
+    remaining: Option<Remaining>,
+}
+
+/// Makes the context of a call the [current](Context::current) one while its handler runs.
+#[derive(Default)]
+pub struct CurrentCall(Option<Arc<Inherited>>);
+
+impl CurrentCall {
+    /// Leaves the current call as it is.
+    pub const NONE: Self = Self(None);
+
+    /// The call with `context`, without its deadline. It allocates only if there is something to inherit or to hide.
+    pub fn of(context: &Context) -> Self {
+        let context = inheritable(context);
+        if context == Context::default() && !Self::is_set() {
+            return Self::NONE;
+        }
+        Self(Some(Arc::new(Inherited { context, remaining: None })))
+    }
+
+    /// The call with `context`, whose deadline is `remaining` away.
+    pub fn with_deadline(
+        context: &Context,
+        remaining: impl Fn() -> Duration + Send + Sync + 'static,
+    ) -> Self {
+        let remaining: Option<Remaining> = Some(Box::new(remaining));
+        Self(Some(Arc::new(Inherited { context: inheritable(context), remaining })))
+    }
+
+    /// True while this thread polls the handler of a call that has a context.
+    #[inline]
+    pub fn is_set() -> bool {
+        IS_SET.get()
+    }
+
+    /// Runs `work` as a part of this call.
+    #[inline]
+    pub fn enter<R>(&mut self, work: impl FnOnce() -> R) -> R {
+        if self.0.is_none() {
+            return work();
+        }
+        self.swap();
+        let _entered = Entered(self);
+        work()
+    }
+
+    /// Polls `future` as a part of this call.
+    pub fn scope<F: Future>(self, future: F) -> InCall<F> {
+        InCall { call: self, future }
+    }
+
+    fn swap(&mut self) {
+        CURRENT.with_borrow_mut(|current| {
+            std::mem::swap(current, &mut self.0);
+            IS_SET.set(current.is_some());
+        });
+    }
+}
+
+/// Restores the outer call, also after a panic.
+struct Entered<'a>(&'a mut CurrentCall);
+
+impl Drop for Entered<'_> {
+    fn drop(&mut self) {
+        self.0.swap();
+    }
+}
+
+pin_project_lite::pin_project! {
+    /// The future of [`CurrentCall::scope`].
+    #[derive(Debug)]
+    #[must_use = "futures do nothing unless polled"]
+    pub struct InCall<F> {
+        call: CurrentCall,
+        #[pin]
+        future: F,
+    }
+}
+
+impl<F: Future> Future for InCall<F> {
+    type Output = F::Output;
+
+    fn poll(self: Pin<&mut Self>, cx: &mut task::Context<'_>) -> Poll<F::Output> {
+        let this = self.project();
+        this.call.enter(|| this.future.poll(cx))
+    }
+}
+
+/// The parts of `context` that are valid for another message.
+fn inheritable(context: &Context) -> Context {
+    Context {
+        principal: context.principal.clone(),
+        tenant: context.tenant.clone(),
+        grants: context.grants.clone(),
+        // A key that a handler gives belongs to the program, and must mean one command for all callers.
+        key_owner: context.principal.as_ref().map(|_| Arc::default()),
+        correlation: context.correlation.clone(),
+        trace: context.trace,
+        ..Context::default()
+    }
+}
+
+impl Context {
+    /// The context of the call whose handler, layer, subscriber or saga is running: the caller with its tenant and
+    /// grants, the correlation id, the trace, and what is left of a deadline that the caller has set. It is empty
+    /// outside of a call.
+    ///
+    /// A message that the handler sends inherits these. A task that it spawns does not, so pass the context on:
+    ///
+    /// ```
+    /// # use catga::{Context, prelude::*};
+    /// # fn example<Reindex: Command>(node: Node, command: Reindex) {
+    /// let context = Context::current();
+    /// if context.grants.contains("catalogue:write") {
+    ///     tokio::spawn(async move { node.send(command).context(context).await.is_ok() });
+    /// }
+    /// # }
+    /// ```
+    pub fn current() -> Self {
+        if !CurrentCall::is_set() {
+            return Self::default();
+        }
+        let current = CURRENT.with_borrow(Clone::clone);
+        current.map_or_else(Self::default, |current| Self {
+            deadline: current.remaining.as_ref().map(|remaining| remaining()),
+            ..current.context.clone()
+        })
+    }
+
+    /// Fills what this context does not set from the [current](Self::current) one. A context with a principal of
+    /// its own gets neither the tenant nor the grants of the current caller.
+    pub fn inherit(&mut self) {
+        if !CurrentCall::is_set() {
+            return;
+        }
+        let current = Self::current();
+        if self.principal.is_none() {
+            self.principal = current.principal;
+            self.key_owner = self.key_owner.take().or(current.key_owner);
+            self.tenant = self.tenant.take().or(current.tenant);
+            if self.grants.is_empty() {
+                self.grants = current.grants;
+            }
+        }
+        self.correlation = self.correlation.take().or(current.correlation);
+        self.trace = self.trace.or(current.trace);
+        self.deadline = self.deadline.or(current.deadline);
+    }
+}
+
+impl fmt::Debug for CurrentCall {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("CurrentCall").field(&self.0.as_ref().map(|call| &call.context)).finish()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::panic::{AssertUnwindSafe, catch_unwind};
+
+    use super::*;
+
+    fn call_of(principal: &str) -> CurrentCall {
+        CurrentCall::of(&Context { principal: Some(principal.into()), ..Context::default() })
+    }
+
+    #[test]
+    fn the_outer_call_is_current_again_after_an_inner_one_has_panicked() {
+        call_of("ann").enter(|| {
+            let inner = AssertUnwindSafe(|| call_of("bob").enter(|| panic!("the handler fails")));
+            assert!(catch_unwind(inner).is_err());
+            assert_eq!(Context::current().principal.as_deref(), Some("ann"));
+        });
+        assert_eq!(Context::current(), Context::default());
+    }
+
+    #[test]
+    fn an_empty_context_hides_the_outer_call() {
+        let inner = || CurrentCall::of(&Context::default()).enter(Context::current);
+        assert_eq!(call_of("ann").enter(inner), Context::default());
+    }
+}
