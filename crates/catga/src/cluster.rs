@@ -2,9 +2,9 @@
 
 mod backend;
 mod environment;
-mod listening;
-mod member_address;
-mod peer_listener;
+pub(crate) mod listening;
+pub(crate) mod member_address;
+pub(crate) mod peer_listener;
 mod peers;
 
 use std::net::SocketAddr;

@@ -57,6 +57,9 @@ mod cluster;
 mod data_dir;
 mod error;
 mod formats;
+#[cfg(all(feature = "cluster", feature = "postgres"))]
+#[allow(dead_code, reason = "no backend opens links yet")]
+mod links;
 mod personal;
 #[cfg(all(doctest, feature = "http", feature = "logging"))]
 mod readme;

@@ -190,7 +190,7 @@ fn fault(why: String) -> Fault {
     Fault::new(FaultCode::LogUnavailable, why)
 }
 
-fn bind_error(address: SocketAddr, error: &io::Error) -> String {
+pub(crate) fn bind_error(address: SocketAddr, error: &io::Error) -> String {
     let what = match error.kind() {
         io::ErrorKind::AddrInUse => {
             "another program listens there; stop it, or choose another port with the environment \

@@ -5,7 +5,7 @@ use catga_cluster::Address;
 
 /// The address of a member: `http://host:port` or `host:port`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct MemberAddress {
+pub(crate) struct MemberAddress {
     host: String,
     port: u16,
 }
@@ -15,7 +15,7 @@ impl MemberAddress {
     ///
     /// # Errors
     /// When it is invalid: the reason.
-    pub(super) fn parse(text: &str) -> Result<Self, &'static str> {
+    pub(crate) fn parse(text: &str) -> Result<Self, &'static str> {
         let text = text.trim();
         // Scheme and host are case-insensitive (RFC 3986, 3.1 and 3.2.2).
         let after = |scheme: &str| {
@@ -69,7 +69,7 @@ impl MemberAddress {
     }
 
     /// Returns the IP address, or None if the host is a name.
-    pub(super) fn ip(&self) -> Option<IpAddr> {
+    pub(crate) fn ip(&self) -> Option<IpAddr> {
         self.host.trim_matches(['[', ']']).parse().ok()
     }
 
@@ -81,7 +81,7 @@ impl MemberAddress {
         }
     }
 
-    pub(super) fn address(&self) -> Address {
+    pub(crate) fn address(&self) -> Address {
         self.to_string().into()
     }
 }

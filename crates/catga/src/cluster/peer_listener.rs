@@ -7,11 +7,11 @@ use catga_host::{Host, Listener};
 use catga_runtime::OpenListener;
 
 /// Peers connect by an HTTP upgrade, so that they can share the port with clients.
-pub(super) const USES_HTTP_UPGRADE: bool = cfg!(feature = "http");
+pub(crate) const USES_HTTP_UPGRADE: bool = cfg!(feature = "http");
 
 /// Accepts peers on `listener` until the HTTP server takes it.
 #[cfg(feature = "http")]
-pub(super) fn open(
+pub(crate) fn open(
     host: &Arc<dyn Host>,
     listener: Listener,
     transport: &PeerTransport,
@@ -26,7 +26,7 @@ pub(super) fn open(
 
 /// Accepts peers on `listener`.
 #[cfg(not(feature = "http"))]
-pub(super) fn open(
+pub(crate) fn open(
     host: &Arc<dyn Host>,
     listener: Listener,
     transport: &PeerTransport,

@@ -1,0 +1,61 @@
+//! A [`Courier`](catga_tape::Courier) for applications without NATS: nodes connect to each other's HTTP ports, as the
+//! members of a Raft cluster do.
+//!
+//! PostgreSQL holds what a cluster has in its configuration: the addresses of the processes, and the secret that they
+//! prove to each other. So only a process that can read the journal becomes a peer, wherever it connects from.
+
+mod courier;
+mod directory;
+mod options;
+mod registration;
+
+#[cfg(test)]
+mod tests;
+
+use std::sync::Arc;
+
+use catga_cluster::{PeerTransport, Secret};
+use catga_host::Host;
+use catga_postgres::Postgres;
+use catga_runtime::OpenListener;
+use catga_tape::{Address, StoreError};
+
+pub(crate) use self::courier::LinkCourier;
+pub(crate) use self::options::LinkOptions;
+use crate::cluster::peer_listener;
+
+/// The courier of a process, and the listener at which its peers connect.
+#[derive(Debug)]
+pub(crate) struct Links {
+    pub(crate) courier: Arc<LinkCourier>,
+    /// The HTTP server takes it over, and then passes peers to [`LinkCourier::accept`].
+    pub(crate) listener: Arc<dyn OpenListener>,
+}
+
+impl Links {
+    /// Reads or creates the secret of `app`, and listens for peers of the process `me`.
+    ///
+    /// # Errors
+    /// When the database cannot be used, an option is invalid, or the port is in use. Nothing stays open.
+    pub(crate) async fn open(
+        host: Arc<dyn Host>,
+        postgres: &Postgres,
+        app: &str,
+        me: Address,
+        options: &LinkOptions,
+    ) -> Result<Self, StoreError> {
+        let registry = postgres.registry(app)?;
+        let candidate = (0..4).map(|_| format!("{:016x}", host.random())).collect();
+        let secret = Secret::new(registry.prepare(candidate).await?).map_err(|error| {
+            StoreError::Unusable(format!(
+                "the table link_secret of {app} is invalid, since {error}: delete its row, and restart all nodes"
+            ))
+        })?;
+        let (listener, endpoint) = options.listen(&*host, &registry).await?;
+        let options = courier::transport_options(app, &me, &endpoint, secret);
+        let transport = PeerTransport::new(host.clone(), options);
+        let listener = peer_listener::open(&host, listener, &transport);
+        let courier = Arc::new(LinkCourier::new(host, registry, transport, me, endpoint));
+        Ok(Self { courier, listener })
+    }
+}

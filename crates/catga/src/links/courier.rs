@@ -1,0 +1,249 @@
+use std::fmt;
+use std::io::ErrorKind;
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::time::Duration;
+
+use bytes::Bytes;
+use catga_cluster::{
+    Address as Endpoint, CallError as LinkError, LinkState, Peer, PeerTransport, Peers, Recipient,
+    Secret, Serve, StoreId, Topic, TransportOptions,
+};
+use catga_core::NodeName;
+use catga_host::{BoxFuture, Connection, Host, timeout};
+use catga_journal::Held;
+use catga_postgres::Registry;
+use catga_tape::{Address, CallError, Courier, CourierHandler, StoreError};
+
+use super::directory::Directory;
+use super::registration::Registration;
+use crate::cluster::peer_listener::USES_HTTP_UPGRADE;
+
+/// The log splits larger messages. Requests on a link keep their order, so that a heartbeat waits behind each part.
+const MESSAGE_BYTES_MAX: usize = 1 << 20;
+
+/// Longer than between Raft members: the log has heartbeats of its own, and a closed link leaves calls in doubt.
+const KEEPALIVE_INTERVAL: Duration = Duration::from_millis(500);
+const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Limits the tasks that wait for a database that does not answer.
+const REFRESH_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The options of the links of the process `me`. Its life is its id, so that no request reaches a later process.
+pub(super) fn transport_options(
+    app: &str,
+    me: &Address,
+    endpoint: &Endpoint,
+    secret: Secret,
+) -> TransportOptions {
+    // With the life, because the handshake rejects an equal name, and a process must reach its namesake to notice it.
+    let name = NodeName::new(format!("{}@{:x}", me.name, me.life.0));
+    let peer = Peer { name, id: me.life.0, store: StoreId(me.life.0.into()) };
+    let mut options = TransportOptions::new(format!("postgres:{app}"), peer, endpoint.clone());
+    options.secret = Some(secret);
+    options.upgrade = USES_HTTP_UPGRADE;
+    options.max_request = MESSAGE_BYTES_MAX;
+    (options.keepalive_interval, options.keepalive_timeout) =
+        (KEEPALIVE_INTERVAL, KEEPALIVE_TIMEOUT);
+    options
+}
+
+/// Carries requests over the links between the processes of a [`Registry`].
+pub(crate) struct LinkCourier {
+    host: Arc<dyn Host>,
+    directory: Arc<Directory>,
+    handler: OnceLock<Arc<dyn CourierHandler>>,
+    /// Set while this process serves.
+    registration: Mutex<Option<Registration>>,
+}
+
+impl LinkCourier {
+    pub(super) fn new(
+        host: Arc<dyn Host>,
+        registry: Registry,
+        transport: PeerTransport,
+        me: Address,
+        endpoint: Endpoint,
+    ) -> Self {
+        let directory = Arc::new(Directory::new(registry, transport, me, endpoint));
+        Self { host, directory, handler: OnceLock::new(), registration: Mutex::default() }
+    }
+
+    /// Serves the connection of a peer, after its HTTP upgrade, until it closes.
+    pub(crate) fn accept(&self, connection: Connection) -> BoxFuture<'static, ()> {
+        let transport = self.directory.transport.clone();
+        Box::pin(async move { transport.accept(connection).await })
+    }
+
+    /// The sizes and limits of the tables of the links.
+    pub(crate) fn held(&self) -> Vec<Held> {
+        self.directory.transport.held()
+    }
+
+    fn call_self(
+        &self,
+        request: Bytes,
+        within: Duration,
+    ) -> BoxFuture<'static, Result<Bytes, CallError>> {
+        let is_serving = self.registration.lock().unwrap_or_else(PoisonError::into_inner).is_some();
+        let (host, handler) =
+            (self.host.clone(), self.handler.get().filter(|_| is_serving).cloned());
+        Box::pin(async move {
+            let response = timeout(&*host, within, handler.ok_or(CallError::Gone)?.handle(request));
+            response.await.map_err(|elapsed| CallError::Unknown(elapsed.to_string()))
+        })
+    }
+}
+
+impl Courier for LinkCourier {
+    fn address(&self) -> &Address {
+        &self.directory.me
+    }
+
+    fn serve(&self, handler: Arc<dyn CourierHandler>) -> BoxFuture<'_, Result<(), StoreError>> {
+        Box::pin(async move {
+            // The call is repeated if the database was down.
+            if self.handler.set(handler.clone()).is_ok() {
+                self.directory.transport.serve(Arc::new(HandlerAdapter(handler)));
+            }
+            let registration = Registration::start(&self.host, &self.directory).await?;
+            *self.registration.lock().unwrap_or_else(PoisonError::into_inner) = Some(registration);
+            Ok(())
+        })
+    }
+
+    fn discover(&self, within: Duration) -> BoxFuture<'_, Vec<Address>> {
+        // In a task, so that a database that is slower than `within` answers the next call.
+        let (host, directory) = (self.host.clone(), self.directory.clone());
+        let refresh = async move {
+            let limited = timeout(&*host, REFRESH_TIMEOUT, directory.refresh()).await;
+            if limited != Ok(Ok(())) {
+                tracing::debug!(result = ?limited, "cannot read the registry of nodes");
+            }
+        };
+        Box::pin(async move {
+            let _ =
+                timeout(&*self.host, within, self.host.spawn("registry", Box::pin(refresh))).await;
+            self.directory.addresses()
+        })
+    }
+
+    fn call(
+        &self,
+        to: &Address,
+        request: Bytes,
+        within: Duration,
+    ) -> BoxFuture<'static, Result<Bytes, CallError>> {
+        if request.len() > MESSAGE_BYTES_MAX {
+            let why = format!(
+                "the request has {} bytes, the limit is {MESSAGE_BYTES_MAX}",
+                request.len()
+            );
+            return Box::pin(std::future::ready(Err(CallError::NotSent(why))));
+        }
+        if to == self.address() {
+            return self.call_self(request, within);
+        }
+        let (host, directory, to) = (self.host.clone(), self.directory.clone(), to.clone());
+        let until = host.now() + within;
+        Box::pin(async move {
+            let left = || until.saturating_sub(host.now());
+            let not_connected =
+                |_| CallError::NotSent(format!("no connection to {} within {within:?}", to.name));
+            let address = timeout(&*host, left(), connect(&*host, &directory, &to))
+                .await
+                .map_err(not_connected)??;
+            let (transport, recipient) =
+                (&directory.transport, Recipient { address, id: Some(to.life.0) });
+            match transport.call(&recipient, Topic::Application, vec![request], left()).await {
+                Ok(response) => Ok(response),
+                Err(LinkError::NotSent(_))
+                    if has_ended(&transport.link(&recipient.address).borrow(), &to) =>
+                {
+                    Err(CallError::Gone)
+                }
+                Err(LinkError::NotSent(why)) => Err(CallError::NotSent(why)),
+                Err(error) => Err(CallError::Unknown(error.to_string())),
+            }
+        })
+    }
+
+    fn message_bytes_max(&self) -> usize {
+        MESSAGE_BYTES_MAX
+    }
+
+    fn close(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async {
+            let registration =
+                self.registration.lock().unwrap_or_else(PoisonError::into_inner).take();
+            self.directory.transport.shut_down().await;
+            if let Some(registration) = registration {
+                registration.end(&*self.host, &self.directory).await;
+            }
+        })
+    }
+}
+
+/// Waits until the link to the process `to` is up, and returns its address. No request is queued before that, so that
+/// the end of the process is reported at once.
+async fn connect(
+    host: &dyn Host,
+    directory: &Directory,
+    to: &Address,
+) -> Result<Endpoint, CallError> {
+    let found =
+        directory.endpoint_of(to).await.map_err(|error| CallError::NotSent(error.to_string()))?;
+    let endpoint =
+        found.filter(|endpoint| *endpoint != directory.endpoint).ok_or(CallError::Gone)?;
+    let mut link = directory.transport.link(&endpoint);
+    // A link reports a crash only of a process that it was connected to.
+    let is_new = *link.borrow() == LinkState::Connecting;
+    if is_new
+        && host
+            .connect(&endpoint)
+            .await
+            .is_err_and(|error| error.kind() == ErrorKind::ConnectionRefused)
+    {
+        return Err(CallError::Gone);
+    }
+    let state = link
+        .wait_for(|state| !matches!(state, LinkState::Connecting | LinkState::Unresponsive))
+        .await;
+    match state.as_deref() {
+        Ok(state) if has_ended(state, to) => Err(CallError::Gone),
+        Ok(LinkState::Rejected(why)) => {
+            Err(CallError::NotSent(format!("no connection to {endpoint}: {why}")))
+        }
+        Ok(_) => Ok(endpoint),
+        Err(_) => Err(CallError::NotSent("this node has too many links".to_owned())),
+    }
+}
+
+/// True if the link to the address of `process` shows that it has ended.
+fn has_ended(state: &LinkState, process: &Address) -> bool {
+    match state {
+        LinkState::Up(peer) => peer.id != process.life.0,
+        state => matches!(state, LinkState::Crashed | LinkState::ShutDown),
+    }
+}
+
+/// Passes requests from the transport to the log.
+struct HandlerAdapter(Arc<dyn CourierHandler>);
+
+impl Serve for HandlerAdapter {
+    fn serve(
+        &self,
+        _: &Peer,
+        _: Topic,
+        request: Bytes,
+    ) -> BoxFuture<'static, Result<Bytes, String>> {
+        let response = self.0.handle(request);
+        Box::pin(async move { Ok(response.await) })
+    }
+}
+
+impl fmt::Debug for LinkCourier {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Directory { me, endpoint, .. } = &*self.directory;
+        f.debug_tuple("LinkCourier").field(me).field(endpoint).finish()
+    }
+}
