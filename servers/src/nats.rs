@@ -103,8 +103,7 @@ impl Nats {
 
     /// The id of the process, if it runs.
     pub fn pid(&mut self) -> Option<u32> {
-        let process = self.process.as_mut()?;
-        process.ended().ok()?.is_none().then(|| process.id())
+        self.process.as_mut()?.id()
     }
 
     /// Starts the server again, with the same ports and data. A running process is killed first.

@@ -64,9 +64,9 @@ impl Process {
         Ok(self.child.try_wait()?)
     }
 
-    /// The id of the server's process.
-    pub(crate) fn id(&self) -> u32 {
-        self.child.id()
+    /// The id of the server's process, unless it has ended.
+    pub(crate) fn id(&mut self) -> Option<u32> {
+        self.ended().ok()?.is_none().then(|| self.child.id())
     }
 
     /// Sends `signal` to the server, unless it has ended. After SIGSTOP, waits until it is suspended.

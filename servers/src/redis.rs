@@ -55,6 +55,11 @@ impl Redis {
         self.port.number()
     }
 
+    /// The id of the process, if it runs.
+    pub fn pid(&mut self) -> Option<u32> {
+        self.process.as_mut()?.id()
+    }
+
     /// The directory in which the server runs. Settings may name files in it.
     pub fn dir(&self) -> &Path {
         self.dir.path()
