@@ -1,7 +1,7 @@
 //! Conformance suites that test the numbered contracts of the ports against a real server.
 //!
 //! The author of an adapter describes it as a [`Subject`], and runs [`store_suite`] and [`tape_suite`]. A check that
-//! fails panics with the port and the number of its rule, such as `tape 2`.
+//! fails panics with the port and the number of its rule, such as `tape 2`. A courier has [`courier_suite`].
 //!
 //! ```no_run
 //! # use std::sync::Arc;
@@ -18,11 +18,13 @@
 
 mod subject;
 
+mod courier;
 mod store;
 mod tape;
 mod tape_reads;
 mod tape_writes;
 
+pub use courier::courier_suite;
 pub use store::store_suite;
 pub use subject::Subject;
 pub use tape::tape_suite;

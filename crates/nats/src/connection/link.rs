@@ -153,6 +153,7 @@ impl LinkState {
                 self.requests.abandon();
                 self.losses.send_replace(());
             }
+            Event::Connected => tracing::info!(%servers, client, "connected to NATS"),
             Event::ServerError(ServerError::Other(error)) => {
                 tracing::warn!(%servers, client, error, "NATS reports an error");
                 if error.starts_with("Permissions Violation") {

@@ -1,5 +1,6 @@
 //! The adapter on real NATS servers.
 
+mod conformance;
 mod fixture;
 mod login;
 mod outages;
