@@ -1,4 +1,5 @@
-//! The agenda: the sends and sagas that are due now or later. The leader owns it and runs what is due.
+//! The agenda: the sends and sagas that are due now or later. Their owner runs what is due: the leader, or
+//! a balanced node that has the handler which the leader lacks.
 //!
 //! Each such job has one record with its state, and [pointers](pointer) that sort by time. Every effect of a job has
 //! the condition that its record is unchanged, so two owners never both proceed. `docs/internals/agenda.md` describes

@@ -18,6 +18,11 @@ pub trait Backend: fmt::Debug + Send + 'static {
         let _ = faults;
     }
 
+    /// Tells the backend the limits of the node, before it is checked.
+    fn set_limits(&mut self, limits: &crate::Limits) {
+        let _ = limits;
+    }
+
     /// Opens the journal of `node`.
     fn open(
         self,
@@ -40,6 +45,8 @@ pub struct Parts {
     pub data_dir: Option<PathBuf>,
     /// Sends requests to the other nodes; none for a single process.
     pub peers: Option<Arc<dyn PeerCalls>>,
+    /// True if the node is [balanced](crate::Builder::balanced), whatever its program says.
+    pub is_balanced: bool,
     /// The listener that is open while the node starts, if peers must reach it before it serves.
     pub listener: Option<Arc<dyn OpenListener>>,
 }
@@ -47,7 +54,15 @@ pub struct Parts {
 impl Parts {
     /// The parts of a node that runs on `journal`.
     pub fn new(journal: Arc<dyn Journal>) -> Self {
-        Self { journal, views: None, cursors: None, data_dir: None, peers: None, listener: None }
+        Self {
+            journal,
+            views: None,
+            cursors: None,
+            data_dir: None,
+            peers: None,
+            is_balanced: false,
+            listener: None,
+        }
     }
 
     /// Sets the directory for the checkpoints of the node's projections.
@@ -83,6 +98,13 @@ impl Parts {
     #[must_use]
     pub fn with_peers(mut self, peers: Arc<dyn PeerCalls>) -> Self {
         self.peers = Some(peers);
+        self
+    }
+
+    /// Makes the node [balanced](crate::Builder::balanced).
+    #[must_use]
+    pub fn balanced(mut self) -> Self {
+        self.is_balanced = true;
         self
     }
 

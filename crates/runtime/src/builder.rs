@@ -1,4 +1,5 @@
 mod assembly;
+mod balancing;
 mod testing;
 
 use std::fmt;
@@ -44,6 +45,9 @@ struct Options {
     tables: Option<Arc<dyn TableBackend>>,
     person_cipher: Option<Arc<dyn PersonCipher>>,
     schedules: Vec<Schedule>,
+    is_balanced: bool,
+    /// They follow all other steps.
+    remote_steps: Vec<Step>,
 }
 
 /// The name of a node that is given none.
@@ -258,15 +262,25 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
         let Opened { assembly, parts: Parts { journal, .. }, .. } = self.open().await?;
         let rehearsal = async {
             journal.head(ReadLevel::Linearizable).await?;
-            rehearse(&assembly.catalog, &*journal, &|_| true).await
+            rehearse(&assembly.catalog, &*journal, &|_| true, false).await
         };
         let rehearsal = Box::pin(rehearsal).await;
         journal.shutdown().await;
         rehearsal.map_err(journal_fault)
     }
 
-    async fn open(self) -> Result<Opened, StartError> {
-        let Options { name, host, limits, tables, person_cipher, schedules, .. } = self.options;
+    async fn open(mut self) -> Result<Opened, StartError> {
+        let Options {
+            name,
+            host,
+            limits,
+            tables,
+            person_cipher,
+            schedules,
+            is_balanced,
+            remote_steps,
+            ..
+        } = self.options;
         let name = name.unwrap_or_else(|| NodeName::new(DEFAULT_NAME));
         let mut assembly = Assembly::new();
         assembly.wiring.table_backend = tables;
@@ -279,8 +293,9 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
                 why: "a node needs a name".to_owned(),
             });
         }
+        self.backend.set_limits(&limits);
         self.backend.check(&mut assembly.wiring.faults);
-        for step in self.steps {
+        for step in self.steps.into_iter().chain(remote_steps) {
             step(&mut assembly);
         }
         for schedule in schedules {
@@ -298,7 +313,9 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
         let host = host.unwrap_or_else(|| Arc::new(TokioHost::current()));
         // Boxed, since the future is large.
         let opened = Box::pin(self.backend.open(host.clone(), name.clone())).await;
-        Ok(Opened { name, host, limits, assembly, parts: opened.map_err(journal_fault)? })
+        let mut parts = opened.map_err(journal_fault)?;
+        parts.is_balanced |= is_balanced;
+        Ok(Opened { name, host, limits, assembly, parts })
     }
 }
 
@@ -315,7 +332,11 @@ fn start_on(opened: Opened) -> BoxFuture<'static, Result<Node, StartError>> {
     // Boxed, so that this crate compiles it, and not each program again.
     Box::pin(async move {
         let Opened { name, host, limits, mut assembly, parts } = opened;
-        let Parts { journal, views, cursors, data_dir, peers, listener } = parts;
+        let Parts { journal, views, cursors, data_dir, peers, is_balanced, listener } = parts;
+        if let Some(command) = assembly.remote.filter(|_| peers.is_none()) {
+            journal.shutdown().await;
+            return Err(balancing::without_peers(command));
+        }
         if let Some(backend) = &assembly.wiring.table_backend
             && !assembly.wiring.tables.is_empty()
         {
@@ -333,7 +354,7 @@ fn start_on(opened: Opened) -> BoxFuture<'static, Result<Node, StartError>> {
         let opened = Committer::open(
             host.clone(),
             journal.clone(),
-            peers,
+            (peers, is_balanced.then(|| assembly.announcement())),
             deadlines,
             limits.clone(),
             name.clone(),
@@ -375,6 +396,7 @@ fn start_on(opened: Opened) -> BoxFuture<'static, Result<Node, StartError>> {
         // So that no read returns less than before the restart.
         node.0.projections.reach(node.position().offset).await;
         node.0.tables.reach(node.position().offset, &node.0.host).await;
+        balancing::join_peers(&node).await?;
         node.0.subscriptions.wait_for_cursors(&node.0.committer).await;
         // Last, since the handlers that the agenda runs read views and call the node.
         let rehearsals = rehearse_at_start(&node.0.agenda).await;

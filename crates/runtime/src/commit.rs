@@ -4,8 +4,10 @@ mod call_context;
 mod clock_check;
 mod engine_upgrade;
 mod faults;
+mod forwarding;
 mod internal_effect;
 mod lookup;
+mod ordering;
 mod payload_hashes;
 mod people;
 mod session_recovery;
@@ -23,8 +25,8 @@ use catga_core::{
 };
 use catga_engine::{Effect, Lookup, RecordedAnswer};
 use catga_host::{Deadlines, Host, timeout};
-use catga_journal::{Committed, Held, Journal, Pending, RecordedOutcome, Role};
-use tokio::sync::{Semaphore, SemaphorePermit};
+use catga_journal::{Committed, Held, Journal, RecordedOutcome, Role};
+use tokio::sync::{Semaphore, SemaphorePermit, SetOnce};
 
 use self::admitted_command::SessionGuard;
 pub(crate) use self::admitted_command::{AdmittedCommand, Forwarded};
@@ -35,6 +37,7 @@ use self::faults::in_doubt;
 pub(crate) use self::faults::{rejected, too_late, unencodable};
 pub(crate) use self::internal_effect::InternalEffect;
 pub(crate) use self::lookup::CommandLookup;
+pub(crate) use self::ordering::{Orderer, Proposal};
 pub(crate) use self::payload_hashes::{HasUnorderedData, PayloadHashes};
 pub(crate) use self::people::{
     ADDED, ERASED, RecordedPerson, checked_id, is_of_person, key_record, people_added,
@@ -43,6 +46,7 @@ pub(crate) use self::people::{
 pub(crate) use self::single_node_upgrade::SingleNodeUpgrade;
 pub(crate) use self::writes::{JoinedJob, Writes, changed_meanwhile};
 use crate::aggregate_cache::AggregateCache;
+use crate::balance::{Announcement, Balance, Reservations};
 use crate::forward::{
     ForwardContext, ForwardedCommand, LeaderCall, RequestBatcher, catch_up, open_session,
 };
@@ -63,12 +67,17 @@ pub(crate) struct Committer {
     pub(crate) journal: Arc<dyn Journal>,
     pub(crate) limits: Limits,
     pub(crate) deadlines: Arc<Deadlines>,
-    node: NodeName,
+    pub(crate) node: NodeName,
     /// None for a single process.
     pub(crate) peers: Option<Arc<dyn PeerCalls>>,
     /// None without peers.
     requests: Option<Arc<RequestBatcher>>,
+    /// Some if this node runs handlers while another leads.
+    pub(crate) balance: Option<Balance>,
+    reservations: Reservations,
     session: Session,
+    /// Set once another process has taken the name of this node.
+    pub(crate) superseded: SetOnce<Fault>,
     in_flight: Arc<InFlightCommands>,
     /// Bounds the commands in flight; a large command takes several permits.
     permits: Arc<Semaphore>,
@@ -83,11 +92,12 @@ pub(crate) struct Committer {
 }
 
 impl Committer {
-    /// Opens this node's session in the journal. The task of `deadlines` must run already.
+    /// Opens this node's session in the journal. The task of `deadlines` must run already. A balanced
+    /// node has an announcement.
     pub(crate) async fn open(
         host: Arc<dyn Host>,
         journal: Arc<dyn Journal>,
-        peers: Option<Arc<dyn PeerCalls>>,
+        (peers, balanced): (Option<Arc<dyn PeerCalls>>, Option<Announcement>),
         deadlines: Arc<Deadlines>,
         limits: Limits,
         node: NodeName,
@@ -113,7 +123,10 @@ impl Committer {
             Err(fault) => return Err(fault),
         };
         let permits = Arc::new(Semaphore::new(limits.in_flight));
+        let balance = peers.as_ref().zip(balanced);
         let committer = Arc::new(Self {
+            balance: balance.map(|(peers, own)| Balance::new(&host, peers, own)),
+            reservations: Reservations::default(),
             deadlines,
             node,
             peers,
@@ -122,6 +135,7 @@ impl Committer {
             journal,
             limits,
             session,
+            superseded: SetOnce::new(),
             in_flight: Arc::default(),
             permits,
             attempts: AtomicU64::new(0),
@@ -181,6 +195,7 @@ impl Committer {
             until,
             forwarded: None,
             joined: None,
+            orderer: None,
             session_guard,
             _permit: permit,
         })
@@ -225,6 +240,7 @@ impl Committer {
             until,
             forwarded: Some(forwarded),
             joined: None,
+            orderer: None,
             session_guard,
             _permit: permit,
         })
@@ -245,7 +261,11 @@ impl Committer {
     pub(crate) fn leader_call(&self, command: &AdmittedCommand<'_>) -> LeaderCall<'_> {
         let context = self.forward_context().expect("only a node with peers forwards commands");
         let counted = self.journal.counted(command.id, command.key.as_ref(), command.hashes.exact);
-        LeaderCall::new(context, counted, command.until)
+        let leader_call = LeaderCall::new(context, counted, command.until);
+        match self.balance.is_some() && command.joined.is_none() {
+            true => leader_call.behind_leader(self),
+            false => leader_call,
+        }
     }
 
     /// None without peers.
@@ -294,7 +314,10 @@ impl Committer {
 
     /// The acknowledgements that an effect of `command` carries.
     pub(crate) fn acks(&self, command: &AdmittedCommand<'_>) -> SessionAcks {
-        self.session.acks(command.id, || self.host.now())
+        match &command.forwarded {
+            Some(forwarded) => forwarded.acks.clone(),
+            None => self.session.acks(command.id, || self.host.now()),
+        }
     }
 
     #[cold]
@@ -340,21 +363,28 @@ impl Committer {
         &self,
         command: &mut AdmittedCommand<'_>,
         effect: Effect,
-    ) -> Result<Pending, Fault> {
+    ) -> Result<Proposal, Fault> {
         if self.host.now() >= command.until {
             return Err(too_late());
         }
         command.set_in_doubt(true);
-        Ok(self.journal.commit(effect))
+        Ok(match command.orderer {
+            Some(_) => Proposal::Remote(Box::new(effect)),
+            None => Proposal::Local(self.journal.commit(effect)),
+        })
     }
 
     /// Waits for the verdict on a proposed effect until the deadline.
     pub(crate) async fn wait_for_verdict(
         &self,
         command: &mut AdmittedCommand<'_>,
-        pending: Pending,
+        proposal: Proposal,
     ) -> Result<Committed, Fault> {
-        let committed = match self.deadlines.by(command.until, pending).await {
+        let verdict = match proposal {
+            Proposal::Local(pending) => self.deadlines.by(command.until, pending).await,
+            Proposal::Remote(effect) => Ok(Box::pin(self.order_command(command, *effect)).await),
+        };
+        let committed = match verdict {
             Ok(Ok(committed)) => committed,
             Ok(Err(fault)) => {
                 command.set_in_doubt(fault.outcome() == Outcome::Unknown);
@@ -375,10 +405,7 @@ impl Committer {
         conditions: Vec<Condition>,
     ) -> Effect {
         let mut effect = Effect::new(command.id, self.next_attempt(command.id));
-        let acks = match &command.forwarded {
-            Some(forwarded) => forwarded.acks.clone(),
-            None => self.acks(command),
-        };
+        let acks = self.acks(command);
         effect.low_water = acks.low_water;
         effect.kept = acks.kept;
         effect.key = command.key.clone();

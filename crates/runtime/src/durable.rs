@@ -1,13 +1,15 @@
-mod at_leader;
 mod attempt;
 mod calls;
 pub(crate) mod command_log;
+mod elsewhere;
 mod encoding;
 mod joined;
 mod outcome;
 mod remote;
+mod routing;
 mod stream_reader;
 
+pub(crate) use self::elsewhere::RemoteDispatch;
 pub(crate) use self::remote::UntypedDispatch;
 
 use std::pin::Pin;
@@ -28,6 +30,7 @@ use self::calls::EdgeCall;
 use self::command_log::{log, result};
 use self::encoding::{has_unordered_data, payload};
 use self::outcome::{decode_outcome, emitted_without_load, undecodable};
+use self::routing::Route;
 use self::stream_reader::StreamReader;
 use crate::commit::{AdmittedCommand, CommandLookup, Committer};
 use crate::forward::is_retried_at_leader;
@@ -115,7 +118,7 @@ where
 }
 
 impl<S, E, H> DurableDispatch<S, E, H> {
-    /// Admits the command and runs it, on this node or at the leader.
+    /// Admits the command and runs it, on this node or on another.
     ///
     /// The future is moved for every command, so rare branches are boxed and the message is borrowed.
     async fn execute<M>(
@@ -157,15 +160,8 @@ impl<S, E, H> DurableDispatch<S, E, H> {
                 Execution::Failed(fault) => failed = Some(fault),
             }
         }
-        Box::pin(self.run_at_leader(
-            message,
-            &payload,
-            context,
-            (call, may_be_retry),
-            failed,
-            report,
-        ))
-        .await
+        let route = Route { may_be_retry, failed, is_queued_here: false };
+        Box::pin(self.run_routed(message, &payload, context, (call, route), report)).await
     }
 
     /// Runs the command on this node, again after each conflict.
@@ -183,10 +179,25 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         H: Layer,
     {
         let committer = &self.committer;
+        if call.joined.is_some()
+            && committer.is_balanced_follower()
+            && let Err(fault) = Box::pin(committer.find_orderer(call)).await
+        {
+            return Execution::Failed(fault);
+        }
+        // Before the lookup: the command may be recorded in what this node has not applied yet.
+        if call.orderer.is_some()
+            && let Err(fault) = Box::pin(self.catch_up(call, context, None)).await
+        {
+            return Execution::Failed(fault);
+        }
         let has_unordered_data = || has_unordered_data::<M>(payload);
         let in_flight = if may_be_retry {
             match Box::pin(committer.look_up(call, &has_unordered_data)).await {
                 Ok(CommandLookup::Recorded(offset, outcome)) => {
+                    if call.orderer.is_some() {
+                        Box::pin(committer.wait_for_leader(offset)).await;
+                    }
                     return Execution::Recorded(offset, outcome);
                 }
                 Ok(CommandLookup::Run(in_flight)) => Some(in_flight),
@@ -200,7 +211,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         let mut conflicts = 0;
         while conflicts <= committer.limits.reruns {
             let reader = match &last_conflict {
-                None => StreamReader::new(committer.clone(), call.until),
+                None => StreamReader::new(committer.clone(), call),
                 Some(conflict) => {
                     self.metrics.reruns.inc();
                     // Before the views are read, so that they include what the former command changes.
@@ -222,7 +233,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
             match self.attempt::<M>(message, context, call, reader, &has_unordered_data).await {
                 // The log has not confirmed that this node still leads, as it does for what it records.
                 Ok(Execution::Completed(Err(Failure::Domain(_)), None)) if !is_current => {
-                    if let Err(fault) = committer.confirm_leadership(call.until).await {
+                    if let Err(fault) = committer.confirm_leadership(call).await {
                         return Execution::Failed(fault);
                     }
                     is_current = true;
@@ -232,6 +243,11 @@ impl<S, E, H> DurableDispatch<S, E, H> {
                         std::mem::forget(in_flight);
                     }
                     return execution;
+                }
+                // The caller passes the command on.
+                Err(_) if call.orderer.as_ref().is_some_and(|it| it.queue_at.is_some()) => {
+                    self.metrics.reruns.inc();
+                    break;
                 }
                 // The same conflict again: the handler does not load the stream.
                 Err(conflict)
@@ -273,6 +289,9 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         let mut wanted = committer.journal.applied().get();
         if let Some(seen) = context.after {
             wanted = wanted.max(seen.offset);
+        }
+        if let Some(orderer) = &call.orderer {
+            wanted = wanted.max(Offset(orderer.head.applied));
         }
         wanted = wanted.max(conflict.unwrap_or_default());
         let applied = committer.journal.applied();
@@ -317,6 +336,8 @@ impl<S, E, H> DurableDispatch<S, E, H> {
             let until = committer.host.now().saturating_add(committer.limits.visible_wait);
             committer.deadlines.by(until, self.views.reach(offset)).await.is_ok()
         };
+        // A balanced node may have the verdict of the leader before it has applied the effect.
+        report.visible &= committer.journal.applied().get() >= offset;
     }
 }
 

@@ -1,10 +1,12 @@
-//! Forwards commands to the leader.
+//! The requests between nodes: commands for the leader, and those of balanced nodes.
 //!
 //! A node that does not lead rejects a forwarded request and names the leader; the sender then tries
-//! again, with the same id and within the same deadline. No request is forwarded twice.
+//! again, with the same id and within the same deadline. Only a balanced node passes a forwarded
+//! command on, to the node at which its stream has a queue.
 
 mod leader_call;
 mod open_session;
+mod order;
 mod request;
 mod request_batcher;
 mod request_handler;
@@ -21,10 +23,14 @@ pub(crate) use leader_call::{
     ForwardContext, LeaderCall, Resolution, Target, confirmed_head, is_retried_at_leader,
 };
 pub(crate) use open_session::{catch_up, open_session};
-pub(crate) use request::{ForwardedCommand, command_request, effect_request};
+pub(crate) use order::Order;
+pub(crate) use request::{
+    ForwardedCommand, announce_request, command_request, effect_request, head_request,
+};
 pub(crate) use request_batcher::RequestBatcher;
 pub(crate) use request_handler::{
     PeerRequestHandler, RemoteHandler, RemoteHandlers, journal_fault_response,
 };
 pub(crate) use response::{EncodedAnswer, ForwardResponse};
 pub(crate) use wall_clock::wall_clock_of;
+pub(crate) use wire::{OnConflict, Placement};

@@ -24,6 +24,9 @@ impl Node {
             // Commands wait for an election, so a node stays ready during one.
             _ => health.not_ready.extend(self.0.journal.unavailable()),
         }
+        health
+            .not_ready
+            .extend(self.0.committer.superseded.get().map(|it| it.message().to_owned()));
         health.ready = health.not_ready.is_empty();
         health.degraded.extend(self.0.journal.degraded());
         health.degraded.extend(self.nearly_full());
@@ -32,6 +35,10 @@ impl Node {
         health.degraded.extend(self.0.subscriptions.warnings());
         health.degraded.extend(self.0.agenda.health_warnings());
         health.degraded.extend(self.0.committer.clock_warning());
+        if let Some(balance) = &self.0.committer.balance {
+            let leader = self.0.journal.leadership().leader;
+            health.degraded.extend(balance.directory.saga_warning(&self.0.name, leader.as_ref()));
+        }
         let certificate = CertificateStatus::of(self);
         health.degraded.extend(certificate.iter().flat_map(CertificateStatus::warnings));
         health

@@ -29,6 +29,7 @@ mod client;
 mod sending;
 
 mod aggregate_cache;
+mod balance;
 mod commit;
 mod durable;
 mod forward;

@@ -13,7 +13,7 @@ use catga_core::{
 };
 use catga_host::{BoxFuture, Connection, Host, StopSignals, Task, timeout};
 use catga_journal::Journal;
-use futures_util::future::join;
+use futures_util::future::{Either, join, select};
 
 use crate::agenda::Agenda;
 use crate::call_future::CallFuture;
@@ -147,7 +147,10 @@ impl Node {
 
     /// Sets the URL of the node. Later calls are ignored.
     pub fn set_endpoint(&self, endpoint: impl Into<String>) {
-        let _ = self.0.endpoint.set(endpoint.into());
+        let endpoint = self.0.endpoint.get_or_init(|| endpoint.into());
+        if let Some(balance) = &self.0.committer.balance {
+            balance.directory.set_endpoint(endpoint);
+        }
     }
 
     /// The data directory, if the node has one.
@@ -155,7 +158,8 @@ impl Node {
         self.0.data_dir.get().map(PathBuf::as_path)
     }
 
-    /// True if a service of this node handles the message `M`.
+    /// True if a service of this node handles the message `M`, or it is declared
+    /// [remote](crate::Builder::remote).
     pub fn handles<M: Message>(&self) -> bool {
         self.0.registry.handles(TypeId::of::<M>())
     }
@@ -192,7 +196,11 @@ impl Node {
     /// # Cancel safety
     /// Dropping the future loses nothing.
     pub async fn failed(&self) -> Fault {
-        self.0.journal.failed().await
+        let superseded = std::pin::pin!(self.0.committer.superseded.wait());
+        match select(self.0.journal.failed(), superseded).await {
+            Either::Left((fault, _)) => fault,
+            Either::Right((fault, _)) => fault.clone(),
+        }
     }
 
     /// True until the node drains.

@@ -46,6 +46,11 @@ pub trait PeerCalls: fmt::Debug + Send + Sync + 'static {
         false
     }
 
+    /// True if another running process has the name of this node. Asked when the node's session was closed.
+    fn has_namesake(&self) -> BoxFuture<'_, bool> {
+        Box::pin(std::future::ready(false))
+    }
+
     /// The fill levels of the transport's bounded tables.
     fn held(&self) -> Vec<Held> {
         Vec::new()

@@ -21,7 +21,7 @@ mod status;
 mod unclaimed;
 mod worker;
 
-pub(crate) use self::dispatch::SagaDispatch;
+pub(crate) use self::dispatch::{SagaDispatch, call_saga};
 pub(crate) use self::event_waits::{EventWaits, WAIT_PREFIX};
 pub use self::handle::{SagaHandle, Sagas};
 pub(crate) use self::id::{CANCEL_PREFIX, PREFIX, SagaId};

@@ -37,6 +37,11 @@ impl ClusterView {
         let endpoint = self.node.endpoint().map(ToOwned::to_owned);
         let peers = self.node.0.committer.peers.as_ref();
         let mut members = peers.map_or_else(Vec::new, |peers| peers.members());
+        if let Some(balance) = &self.node.0.committer.balance {
+            for member in members.iter_mut().filter(|member| member.endpoint.is_none()) {
+                member.endpoint = balance.directory.endpoint_of(&member.name);
+            }
+        }
         match members.iter_mut().find(|member| member.name == name) {
             Some(own) => own.endpoint = own.endpoint.take().or(endpoint),
             None => {

@@ -36,6 +36,7 @@ use tokio::sync::Notify;
 use self::delivery_target::{DeliveryTarget, LayeredSubscriber};
 use self::node_cursor::NodeCursor;
 use self::node_cursors::NodeCursors;
+use crate::balance::Duty;
 use crate::commit::Committer;
 use crate::views::Views;
 use crate::{SubscriberState, SubscriberStatus};
@@ -200,24 +201,31 @@ impl Subscriptions {
         paused
     }
 
+    /// The names of the cluster-wide subscribers.
+    pub(crate) fn cluster_wide_names(&self) -> impl Iterator<Item = &str> {
+        self.cluster_wide().map(|subscription| subscription.name)
+    }
+
     fn has_cluster_wide(&self, name: &str) -> bool {
         self.cluster_wide().any(|subscription| subscription.name == name)
     }
 
-    /// Waits until the journal has a cursor of each cluster-wide subscriber, if this node leads. So a new
+    /// Waits until the journal has a cursor of each cluster-wide subscriber that this node owns. So a new
     /// subscriber gets the events of all commands that are sent after the start, even if this node fails.
     pub(crate) async fn wait_for_cursors(&self, committer: &Committer) {
-        let changes = committer.journal.leadership_changes().get();
+        let changes = committer.ownership_changes().get();
         // Without a session, the journal is full and accepts no commands.
-        if !committer.runs_here() || !committer.has_session() {
+        if !committer.has_session() {
             return;
         }
         let recorded = async {
-            for subscription in self.cluster_wide() {
+            for subscription in
+                self.cluster_wide().filter(|it| committer.owns(Duty::Subscriber(it.name)))
+            {
                 subscription.cursor_recorded.reach(SIGNALLED).await;
             }
         };
-        let leader_changed = committer.journal.leadership_changes().reach(changes.next());
+        let leader_changed = committer.ownership_changes().reach(changes.next());
         let recorded = pin!(recorded);
         let either = select(recorded, leader_changed);
         if timeout(&*committer.host, committer.limits.start_wait.min(CURSOR_TIMEOUT), either)

@@ -143,6 +143,14 @@ impl Wiring {
         }
     }
 
+    /// The views of all services.
+    pub(crate) fn all_views(&self) -> Views {
+        let projections = self.projectors.iter().map(|projector| projector.folded.clone());
+        Views::new(
+            projections.chain(self.tables.iter().map(|table| table.folded.clone())).collect(),
+        )
+    }
+
     /// Returns the views since the last call.
     pub(crate) fn take_views(&mut self) -> Views {
         Views::new(std::mem::take(&mut self.views))

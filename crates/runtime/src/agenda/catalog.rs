@@ -146,6 +146,11 @@ impl Catalog {
         }
     }
 
+    /// All commands with their handlers, sorted by name.
+    pub(crate) fn handlers(&self) -> impl Iterator<Item = (&'static str, &Handler)> {
+        self.0.iter().map(|(name, entry)| (*name, &entry.handler))
+    }
+
     /// The names of the commands that are sagas.
     pub(crate) fn sagas(&self) -> impl Iterator<Item = &'static str> {
         let sagas = self.0.iter().filter(|(_, entry)| matches!(entry.handler, Handler::Saga(_)));

@@ -8,6 +8,7 @@ use catga_core::Fault;
 use super::Agenda;
 use super::listing::{RecordScan, Scanned};
 use super::restore::RESUMED;
+use crate::balance::Duty;
 use crate::race::unless;
 use crate::saga::{self, SagaRecord, SagaState};
 use crate::schedule::{self, ScheduleRecord};
@@ -36,7 +37,9 @@ pub(super) async fn run(agenda: &Agenda) -> Result<(), Fault> {
     let watched = [saga::PREFIX, sends::PREFIX, schedule::PREFIX, RESUMED];
     let [sagas, sends, schedules, resumed] =
         watched.map(|key| committer.journal.watch_records(key));
-    saga::retry_blocked_by_code(agenda).await?;
+    if committer.owns(Duty::Sagas) {
+        saga::retry_blocked_by_code(agenda).await?;
+    }
     loop {
         let estimate = committer.sends.get();
         let census = Census::take(agenda).await?;

@@ -1,4 +1,4 @@
-//! The tasks of the agenda, which run while this node leads.
+//! The tasks of the agenda, which run while this node owns jobs.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,7 +16,9 @@ use super::scanner::Scanner;
 use super::time::Clock;
 use super::workers::{Mailbox, Workers};
 use super::{Agenda, SIGNALLED, census};
+use crate::balance::Duty;
 use crate::commit::Writes;
+use crate::forward::confirmed_head;
 use crate::race::unless;
 use crate::saga::EventWaits;
 use crate::{saga, sends};
@@ -27,7 +29,7 @@ const RECOVERED: Duration = Duration::from_secs(10);
 /// The most journal time that a crash loses while a timer waits. Only entries record it.
 const RECORD_TIME_INTERVAL: Duration = Duration::from_secs(60);
 
-/// The owner of the agenda during one term of this node as the leader.
+/// The owner of the agenda for as long as this node owns the same jobs.
 pub(crate) struct Owner {
     pub(crate) agenda: Arc<Agenda>,
     pub(crate) event_waits: EventWaits,
@@ -38,23 +40,23 @@ pub(crate) struct Owner {
 }
 
 impl Agenda {
-    /// Owns the agenda whenever this node leads, until it drains.
+    /// Owns the agenda whenever this node has jobs to run, until it drains.
     pub(crate) async fn run(self: Arc<Self>) {
         let _stopped = SignalOnDrop(&self.stopped);
         let (committer, journal) = (&self.committer, &self.committer.journal);
-        let changes = journal.leadership_changes();
+        let changes = committer.ownership_changes();
         while journal.time_ms().is_some() && !self.is_draining() && !changes.is_closed() {
             // Read before the role, so that no change in between is missed.
             let mut seen = changes.get();
-            let term = journal.term();
-            if !committer.runs_here() {
+            let epoch = committer.agenda_epoch();
+            if epoch.is_none() {
                 unless(self.draining(), changes.reach(seen.next())).await;
                 continue;
             }
             let deposed = async {
                 while changes.reach(seen.next()).await {
                     seen = changes.get();
-                    if !committer.runs_here() || journal.term() != term {
+                    if committer.agenda_epoch() != epoch {
                         break;
                     }
                 }
@@ -107,20 +109,38 @@ impl Owner {
     async fn run(self: Arc<Self>) {
         let _ended = SignalOnDrop(&self.ended);
         let (owner, agenda) = (&self, &*self.agenda);
+        let committer = &agenda.committer;
+        if let Some(context) = committer.forward_context().filter(|_| !committer.leads()) {
+            // So that no job runs again that its former owner has completed.
+            agenda.retrying(("catching up", ""), || confirmed_head(context)).await;
+        }
+        let owns_sagas = committer.owns(Duty::Sagas);
         let on_each_clock = |kind| Clock::ALL.map(|clock| Scanner::new(owner, kind, clock));
         let scanners = JobKind::ALL.map(on_each_clock);
         let tasks = FuturesUnordered::<BoxFuture<'_, Option<()>>>::new();
         for scanner in scanners.as_flattened() {
+            if matches!(scanner.kind, JobKind::Saga) && !owns_sagas {
+                continue;
+            }
             tasks.push(Box::pin(agenda.retrying(("scanner", &scanner.prefix), || scanner.run())));
         }
-        for schedule in &agenda.schedules {
+        for schedule in
+            agenda.schedules.iter().filter(|it| committer.owns(Duty::Schedule(&it.name)))
+        {
             tasks.push(Box::pin(
                 agenda.retrying(("schedule", &schedule.name), || schedule.run(agenda)),
             ));
         }
-        tasks
-            .push(Box::pin(agenda.retrying(("event waits", ""), || owner.event_waits.run(agenda))));
-        tasks.push(Box::pin(agenda.retrying(("census", ""), || census::run(agenda))));
+        if owns_sagas {
+            let run = || owner.event_waits.run(agenda);
+            tasks.push(Box::pin(agenda.retrying(("event waits", ""), run)));
+        }
+        if committer.runs_here() {
+            tasks.push(Box::pin(agenda.retrying(("census", ""), || census::run(agenda))));
+        } else if owns_sagas {
+            let run = || saga::retry_blocked_by_code(agenda);
+            tasks.push(Box::pin(agenda.retrying(("blocked sagas", ""), run)));
+        }
         let clock = async {
             while agenda.committer.journal.guarantees().survives != Survives::Nothing {
                 agenda.committer.host.sleep(RECORD_TIME_INTERVAL).await;

@@ -20,7 +20,7 @@ const RECHECK_INTERVAL: Duration = Duration::from_secs(600);
 /// Reads the pointers of one kind and clock in order, and dispatches each when it is due.
 pub(super) struct Scanner<'o> {
     owner: &'o Arc<Owner>,
-    kind: JobKind,
+    pub(super) kind: JobKind,
     clock: Clock,
     pub(super) prefix: String,
     has_timers: AtomicBool,

@@ -65,7 +65,7 @@ pub(crate) struct Now {
 
 impl Now {
     pub(crate) fn of(committer: &Committer) -> Self {
-        let journal_ms = committer.journal.time_ms().unwrap_or_default();
+        let journal_ms = committer.journal_time_ms();
         let wall_ms = committer.host.wall_ms();
         Self {
             journal_ms,

@@ -11,9 +11,10 @@ use catga_core::{
 use catga_host::{Host, Task};
 
 use crate::agenda::Agenda;
-use crate::agenda::catalog::{Catalog, JoinedHandlers};
+use crate::agenda::catalog::{Catalog, Handler, JoinedHandlers};
+use crate::balance::Announcement;
 use crate::commit::{Committer, EngineUpgrade, SingleNodeUpgrade};
-use crate::durable::{DurableDispatch, UntypedDispatch};
+use crate::durable::{DurableDispatch, RemoteDispatch, UntypedDispatch};
 use crate::forward::{PeerRequestHandler, RemoteHandlers};
 use crate::lifecycle::Lifecycle;
 use crate::metrics::Metrics;
@@ -39,6 +40,8 @@ pub(super) struct Assembly {
     /// Handlers that are registered once the journal is open.
     durable: Vec<RegisterDurable>,
     sagas: Vec<RegisterSaga>,
+    /// The first command whose handler is on other nodes.
+    pub(super) remote: Option<&'static str>,
     pub(super) catalog: Catalog,
     pub(super) schedules: Vec<CheckedSchedule>,
     pub(super) saga_hook: Option<Arc<dyn SagaHook>>,
@@ -53,7 +56,7 @@ type RegisterDurable = Box<
         + Send,
 >;
 
-/// Registers a saga.
+/// Registers a saga, or a remote command, which may be one.
 type RegisterSaga = Box<dyn FnOnce(&mut Registry, &Arc<Agenda>, &Metrics) + Send>;
 
 impl Assembly {
@@ -67,6 +70,7 @@ impl Assembly {
             registry: Registry::default(),
             durable: Vec::new(),
             sagas: Vec::new(),
+            remote: None,
             catalog: Catalog::default(),
             schedules: Vec::new(),
             table_folders: Vec::new(),
@@ -128,6 +132,39 @@ impl Assembly {
         }
     }
 
+    /// Adds a command whose handler is on other nodes, after all services.
+    pub(super) fn add_remote<M: Request, E: Layer>(&mut self, edge: Arc<E>) {
+        if self.handled.contains_key(&TypeId::of::<M>()) {
+            return;
+        }
+        self.wiring.name::<M>();
+        self.handled.insert(TypeId::of::<M>(), "another node");
+        self.remote.get_or_insert(M::NAME);
+        let views = self.wiring.all_views();
+        self.sagas.push(Box::new(move |registry, agenda, metrics| {
+            let (agenda, metrics) = (agenda.clone(), metrics.handler(M::NAME));
+            registry.insert::<M>(RemoteDispatch { agenda, edge, views, metrics });
+        }));
+    }
+
+    /// What the node can run.
+    pub(super) fn announcement(&self) -> Announcement {
+        let mut own = Announcement::default();
+        for (name, handler) in self.catalog.handlers() {
+            let names = match handler {
+                Handler::Durable => &mut own.durable,
+                Handler::Plain(_) => &mut own.plain,
+                Handler::Saga(_) => &mut own.sagas,
+            };
+            names.push(name.to_owned());
+        }
+        own.schedules.extend(self.schedules.iter().map(|schedule| schedule.name.clone()));
+        own.schedules.sort();
+        own.subscribers.extend(self.subscriptions.cluster_wide_names().map(ToOwned::to_owned));
+        own.subscribers.sort();
+        own
+    }
+
     /// Starts the node, once the journal is open at `now`.
     pub(super) fn launch(
         self,
@@ -162,6 +199,9 @@ impl Assembly {
         if committer.peers.is_some() {
             let upgrade = EngineUpgrade(committer.clone()).run();
             tasks.push(host.spawn("engine-upgrade", Box::pin(upgrade)));
+        }
+        if committer.balance.is_some() {
+            tasks.push(host.spawn("directory", Box::pin(committer.clone().keep_directory())));
         }
         if let Some(upgrade) = SingleNodeUpgrade::of(&committer) {
             tasks.push(host.spawn("engine-upgrade", Box::pin(upgrade.run())));

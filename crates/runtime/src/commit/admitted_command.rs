@@ -1,10 +1,10 @@
 use std::time::Duration;
 
-use catga_core::{MessageId, Timestamp};
+use catga_core::{Failure, MessageId, Outcome, Timestamp};
 use catga_engine::{IdempotencyKey, RecordedAnswer};
 use tokio::sync::SemaphorePermit;
 
-use super::{Committer, JoinedJob, PayloadHashes};
+use super::{Committer, JoinedJob, Orderer, PayloadHashes};
 use crate::session::SessionAcks;
 
 /// A durable command in flight.
@@ -21,6 +21,8 @@ pub(crate) struct AdmittedCommand<'c> {
     pub(crate) forwarded: Option<Box<Forwarded>>,
     /// Some if a send or a saga runs the command.
     pub(crate) joined: Option<&'c JoinedJob<'c>>,
+    /// Some while the handler runs on this node and another leads.
+    pub(crate) orderer: Option<Box<Orderer>>,
     pub(super) session_guard: SessionGuard<'c>,
     pub(super) _permit: SemaphorePermit<'c>,
 }
@@ -49,6 +51,16 @@ impl AdmittedCommand<'_> {
     /// True if no other call can name the same command, since its id is new and it has no key.
     pub(crate) fn is_new(&self, is_retry: bool) -> bool {
         self.key.is_none() && !is_retry
+    }
+
+    /// Gives a fault the outcome `Unknown` if an attempt is in doubt.
+    pub(crate) fn concluded<E>(&self, failure: Failure<E>) -> Failure<E> {
+        match failure {
+            Failure::Fault(fault) if self.session_guard.in_doubt => {
+                Failure::Fault(fault.with_outcome(Outcome::Unknown))
+            }
+            failure => failure,
+        }
     }
 
     pub(crate) fn set_in_doubt(&mut self, in_doubt: bool) {

@@ -41,10 +41,14 @@ impl Committer {
         effect.directive = directive;
         effect.metadata = metadata(context);
         let until = self.host.now().saturating_add(self.limits.deadline);
-        let verdict = match self.deadlines.by(until, self.journal.commit(effect)).await {
-            Ok(Ok(committed)) => Ok(committed.verdict),
-            Ok(Err(fault)) => Err(fault),
-            Err(_) => Err(in_doubt("the journal did not answer in time")),
+        let verdict = if self.is_balanced_follower() && effect.directive.is_none() {
+            Box::pin(self.order_internal(effect, until)).await
+        } else {
+            match self.deadlines.by(until, self.journal.commit(effect)).await {
+                Ok(Ok(committed)) => Ok(committed.verdict),
+                Ok(Err(fault)) => Err(fault),
+                Err(_) => Err(in_doubt("the journal did not answer in time")),
+            }
         };
         if matches!(verdict, Ok(Verdict::Invalid(InvalidEffect::Expired))) {
             self.session.id_unknown(id);

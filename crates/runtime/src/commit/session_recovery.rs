@@ -2,16 +2,25 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use catga_core::{Fault, FaultCode, MessageId};
+use catga_engine::Lookup;
+use catga_host::timeout;
 
 use super::Committer;
 use crate::forward::open_session;
 
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
+/// How often a balanced node looks whether its session is open. It may run commands of others and none of its own.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
 impl Committer {
     /// # Errors
-    /// While the node has no session, since the journal was full when it started.
+    /// While the node has no session, since the journal was full when it started, or another process
+    /// has taken its name.
     pub(super) fn check_session(&self) -> Result<(), Fault> {
+        if let Some(fault) = self.superseded.get() {
+            return Err(fault.clone());
+        }
         if self.session.is_open() {
             return Ok(());
         }
@@ -31,20 +40,44 @@ impl Committer {
         }
     }
 
+    async fn session_closed(&self) {
+        if self.balance.is_none() {
+            return self.session.closed().await;
+        }
+        while timeout(&*self.host, CHECK_INTERVAL, self.session.closed()).await.is_err() {
+            let unused = MessageId::new(self.session.id(), u64::MAX);
+            if self.journal.lookup(unused, None, 0) == Lookup::Expired {
+                self.session.id_unknown(unused);
+            }
+        }
+    }
+
     /// Opens a new session whenever the journal has closed the current one or was full at the start of
-    /// the node. Runs until dropped.
+    /// the node. Runs until dropped, or until another process has taken the name of the node.
     ///
     /// A node has one session: opening another closes it. A process that died during its start may
     /// have sent a request to open a session that a slow leader commits only now, which closes the
     /// session of the running process.
     pub(crate) async fn keep_session_open(self: Arc<Self>) {
         loop {
-            self.session.closed().await;
+            self.session_closed().await;
             if self.session.is_open() {
+                if let Some(peers) = &self.peers
+                    && peers.has_namesake().await
+                {
+                    let message = format!(
+                        "another process has started as {} while this one did not answer: stop one of them, or \
+                         set NODE_ID to another name",
+                        self.node
+                    );
+                    tracing::error!(node = %self.node, "{message}");
+                    let _ = self.superseded.set(Fault::new(FaultCode::LogUnavailable, message));
+                    return peers.hand_over().await;
+                }
                 tracing::warn!(
                     node = %self.node, session = self.session.id().0,
-                    "the session was closed, since the request of an earlier process of this node \
-                     was committed late; opening another"
+                    "the session was closed, since this node was removed, or the request of an earlier \
+                     process of it was committed late; opening another"
                 );
             }
             let (host, journal) = (&*self.host, &*self.journal);

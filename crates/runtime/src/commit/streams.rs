@@ -9,7 +9,7 @@ use catga_core::{
 use catga_engine::Lookup;
 use catga_host::BoxFuture;
 
-use super::{Committer, too_late};
+use super::{AdmittedCommand, Committer, too_late};
 use crate::stream_queues::{StreamPermit, UndecidedEffect};
 
 impl Committer {
@@ -52,16 +52,16 @@ impl Committer {
         self.aggregates.remove(stream);
     }
 
-    /// Waits until a quorum confirms that this node leads, and until it has applied everything that was committed
+    /// Waits until a quorum confirms the leader, and until this node has applied everything that was committed
     /// before.
     ///
     /// # Errors
-    /// When this node does not lead any more, or there is no quorum until the deadline.
-    pub(crate) async fn confirm_leadership(&self, until: Duration) -> Result<(), Fault> {
+    /// When the leader of `call` does not lead any more, or there is no quorum until the deadline.
+    pub(crate) async fn confirm_leadership(&self, call: &AdmittedCommand<'_>) -> Result<(), Fault> {
         let head = self.journal.head(ReadLevel::Linearizable);
-        match self.deadlines.by(until, head).await {
-            Ok(Ok(_)) if self.leads() => Ok(()),
-            Ok(_) => Err(Fault::new(FaultCode::NotLeader, "this node does not lead any more")),
+        match self.deadlines.by(call.until, head).await {
+            Ok(Ok(_)) if self.leads() || call.orderer.is_some() => Ok(()),
+            Ok(_) => Err(Fault::new(FaultCode::NotLeader, "the leader does not lead any more")),
             Err(_) => Err(too_late()),
         }
     }

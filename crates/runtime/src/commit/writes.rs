@@ -107,7 +107,7 @@ impl Committer {
         Err(Fault::new(FaultCode::UpgradePending, message))
     }
 
-    /// Commits `writes` as the leader. Returns the offset; none if a condition does not hold.
+    /// Commits `writes` as the owner of a job. Returns the offset; none if a condition does not hold.
     pub(crate) async fn commit_writes(
         &self,
         writes: Writes,

@@ -6,7 +6,6 @@ use catga_core::{
     Service, Source, StreamName, Tx, handler_panicked,
 };
 use catga_engine::{InvalidEffect, RecordedAnswer, Verdict};
-use catga_journal::Pending;
 use catga_journal::failpoints::Failpoint;
 
 use super::calls::HandlerCall;
@@ -14,7 +13,8 @@ use super::encoding::recorded;
 use super::stream_reader::StreamReader;
 use super::{DurableDispatch, Execution};
 use crate::commit::{
-    AdmittedCommand, HasUnorderedData, changed_meanwhile, people_added, rejected, too_late,
+    AdmittedCommand, HasUnorderedData, Proposal, changed_meanwhile, people_added, rejected,
+    too_late,
 };
 use crate::sends::Sender;
 use crate::stream_queues::EffectDecision;
@@ -31,7 +31,7 @@ pub(super) struct Conflict {
 
 /// A proposed effect.
 struct Proposed {
-    pending: Pending,
+    pending: Proposal,
     /// The streams of the conditions of the handler, in order. Joined conditions follow them.
     conditions: Box<[Option<StreamName>]>,
     decision: Option<EffectDecision>,
@@ -89,7 +89,9 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         let verdict =
             committer.wait_for_verdict(call, pending).await.map(|committed| committed.verdict);
         if let Some(decision) = decision {
-            let has_counted = matches!(verdict, Ok(Verdict::Counted { .. }))
+            // No state is cached that is ahead of this node, which may have the verdict from the leader.
+            let applied = committer.journal.applied().get();
+            let has_counted = matches!(verdict, Ok(Verdict::Counted { offset }) if offset <= applied)
                 || Failpoint::UncountedStateCached.is_active();
             for (stream, state) in decision.decided(has_counted) {
                 committer.cache_state(&stream, state);

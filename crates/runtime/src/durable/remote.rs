@@ -2,18 +2,20 @@ use std::marker::PhantomData;
 
 use bytes::Bytes;
 use catga_core::{
-    Answer, CurrentCall, Durable, Failure, Fault, Handle, Layer, MessageId, Offset, Request,
-    Service, read_back,
+    Answer, CurrentCall, Durable, Failure, Fault, FaultCode, Handle, Layer, MessageId, Offset,
+    Request, Service, read_back,
 };
 use catga_engine::RecordedAnswer;
 use catga_host::BoxFuture;
 use catga_journal::RecordedOutcome;
 
 use super::encoding::unreadable_answer;
+use super::routing::{Route, Routed};
 use super::{DurableDispatch, Execution};
 use crate::commit::{AdmittedCommand, PayloadHashes};
 use crate::forward::{
-    EncodedAnswer, ForwardResponse, ForwardedCommand, RemoteHandler, journal_fault_response,
+    EncodedAnswer, ForwardResponse, ForwardedCommand, Placement, RemoteHandler,
+    journal_fault_response,
 };
 use crate::node::check_incarnation;
 
@@ -65,14 +67,35 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         let mut message = None;
         // The peer may have sent it before, to this leader or an earlier one.
         let may_be_retry = true;
-        let execution =
-            self.run_locally::<M>(&mut message, &command.payload, context, &mut call, may_be_retry);
-        match execution.await {
+        let payload = &command.payload;
+        let is_routed = command.placement != Placement::Leader && committer.balance.is_some();
+        let execution = if is_routed {
+            let is_queued_here = command.placement == Placement::Queue;
+            let route = Route { may_be_retry, failed: None, is_queued_here };
+            match Box::pin(self.route::<M>(&mut message, payload, context, &mut call, route)).await
+            {
+                Routed::Here(execution) => execution,
+                Routed::Elsewhere(answer) => return ForwardResponse::Completed(answer),
+            }
+        } else {
+            self.run_locally::<M>(&mut message, payload, context, &mut call, may_be_retry).await
+        };
+        match execution {
             Execution::Completed(answer, offset) => {
                 response::<M>(&mut call, answer, offset).unwrap_or_else(ForwardResponse::failed)
             }
             Execution::Recorded(offset, outcome) => {
                 ForwardResponse::Completed(EncodedAnswer { outcome, offset: Some(offset) })
+            }
+            // Another node with the handler may not lag, or may reach the log.
+            Execution::Failed(fault)
+                if is_routed
+                    && matches!(
+                        fault.code(),
+                        FaultCode::PositionNotReached | FaultCode::LogUnavailable
+                    ) =>
+            {
+                ForwardResponse::retry(fault)
             }
             Execution::Failed(fault) => journal_fault_response(&*committer.journal, fault),
         }

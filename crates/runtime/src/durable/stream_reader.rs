@@ -10,7 +10,8 @@ use catga_core::{
 
 use catga_journal::failpoints::Failpoint;
 
-use crate::commit::Committer;
+use crate::commit::{AdmittedCommand, Committer};
+use crate::forward::OnConflict;
 use crate::stream_queues::{EffectDecision, StreamPermit, UndecidedEffect};
 
 /// Reads streams for one attempt at a command, in the order of the commands on each stream.
@@ -23,6 +24,8 @@ pub(super) struct StreamReader {
     until: Duration,
     /// False if the attempt must start from effects that counted.
     may_run_ahead: bool,
+    /// False if the queues are at the leader.
+    queues_up: bool,
     used: Mutex<UsedStreams>,
 }
 
@@ -35,8 +38,16 @@ struct UsedStreams {
 
 impl StreamReader {
     /// A reader for the first attempt at a command.
-    pub(super) fn new(committer: Arc<Committer>, until: Duration) -> Self {
-        Self { committer, until, may_run_ahead: true, used: Mutex::default() }
+    pub(super) fn new(committer: Arc<Committer>, call: &AdmittedCommand<'_>) -> Self {
+        let on_conflict = call.orderer.as_ref().map(|orderer| orderer.on_conflict);
+        Self {
+            committer,
+            until: call.until,
+            // The leader gives each effect of another node a new attempt id, which no condition can name.
+            may_run_ahead: on_conflict.is_none(),
+            queues_up: on_conflict != Some(OnConflict::ToLeader),
+            used: Mutex::default(),
+        }
     }
 
     /// A reader for an attempt after a conflict on the stream of `permit`.
@@ -47,7 +58,7 @@ impl StreamReader {
     ) -> Self {
         let permits = permit.into_iter().collect();
         let used = UsedStreams { permits, ..UsedStreams::default() };
-        Self { committer, until, may_run_ahead: false, used: Mutex::new(used) }
+        Self { committer, until, may_run_ahead: false, queues_up: true, used: Mutex::new(used) }
     }
 
     /// True if the attempt started from undecided effects.
@@ -99,6 +110,9 @@ impl StreamReader {
     /// Takes the permit of `stream`, and waits for it if the attempt has no other. Returns the last effect on the
     /// stream, unless it is decided.
     async fn enter(&self, stream: &StreamName) -> Option<UndecidedEffect> {
+        if !self.queues_up {
+            return None;
+        }
         let Committer { streams, host, deadlines, .. } = &*self.committer;
         let has_permit = {
             let used = self.used();

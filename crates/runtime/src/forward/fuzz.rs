@@ -6,14 +6,18 @@ use catga_core::{
     AttemptId, Context, Fault, FaultCode, FieldFault, MessageId, NodeName, Offset, Outcome,
     Position, SessionId, Timestamp, TraceContext,
 };
-use catga_engine::{Directive, Effect};
+use catga_engine::{Directive, Effect, InvalidEffect, Verdict};
 use catga_fuzz::{Choices, Counting, allocated};
-use catga_journal::RecordedOutcome;
+use catga_journal::{Committed, RecordedOutcome};
 
 use super::request::{Incoming, ReadRequestError, Request, RequestBody, batch_request};
 use super::request_batcher::BATCH_REQUESTS_MAX;
 use super::response::{batch_response, responses_of};
-use super::{EncodedAnswer, ForwardResponse, ForwardedCommand, command_request, effect_request};
+use super::{
+    EncodedAnswer, ForwardResponse, ForwardedCommand, OnConflict, Order, Placement,
+    announce_request, command_request, effect_request, head_request,
+};
+use crate::balance::{Announcement, LeaderHead};
 use crate::commit::PayloadHashes;
 use crate::session::{KEPT_MAX, SessionAcks};
 
@@ -69,6 +73,7 @@ fn command(choices: &mut Choices<'_>) -> Request {
             kept: (0..choices.below(6)).map(|_| choices.number()).collect(),
         },
         context: context(choices, id, remaining),
+        placement: *choices.one_of(&[Placement::Leader, Placement::Any, Placement::Queue]),
     };
     Request { body: RequestBody::Command(Box::new(command)), remaining }
 }
@@ -85,14 +90,49 @@ fn effect(choices: &mut Choices<'_>) -> Request {
     Request { body: RequestBody::Effect(Box::new(effect)), remaining }
 }
 
+fn announcement(choices: &mut Choices<'_>) -> Option<Box<Announcement>> {
+    let mut names = || (0..choices.below(3)).map(|_| choices.text(9)).collect();
+    let (durable, sagas, subscribers) = (names(), names(), names());
+    let announcement = Announcement { durable, sagas, subscribers, ..Announcement::default() };
+    choices.flip().then(|| Box::new(announcement))
+}
+
+/// A request of a balanced node.
+fn balanced(choices: &mut Choices<'_>) -> Request {
+    let body = match choices.below(3) {
+        0 => RequestBody::Head(choices.text(30)),
+        1 => RequestBody::Announce(announcement(choices)),
+        _ => {
+            let message = id(choices);
+            let effect = Effect::new(message, AttemptId { message, term: 1, sequence: 2 });
+            let all = [OnConflict::Stay, OnConflict::ToLeader, OnConflict::ToPeer];
+            let (term, on_conflict) = (choices.number(), *choices.one_of(&all));
+            RequestBody::Order(Box::new(Order { effect, term, on_conflict }))
+        }
+    };
+    Request { body, remaining: Duration::from_micros(choices.number()) }
+}
+
 fn encoded(request: &Request) -> Bytes {
     match &request.body {
         RequestBody::Command(command) => {
-            let ForwardedCommand { name, payload, hashes, id, at, acks, context } = &**command;
+            let ForwardedCommand { name, payload, hashes, id, at, acks, context, placement } =
+                &**command;
             let (payload, command) = ((payload, *hashes), (*id, *at));
-            command_request(name, payload, command, acks.clone(), context, request.remaining)
+            command_request(
+                name,
+                payload,
+                command,
+                acks.clone(),
+                context,
+                *placement,
+                request.remaining,
+            )
         }
         RequestBody::Effect(effect) => effect_request((**effect).clone(), request.remaining),
+        RequestBody::Head(command) => head_request(command, request.remaining),
+        RequestBody::Order(order) => order.clone().encode(request.remaining),
+        RequestBody::Announce(own) => announce_request(own.as_deref().cloned(), request.remaining),
     }
 }
 
@@ -133,7 +173,11 @@ fn requests_round_trip_or_are_rejected() {
                 batch_request(all, Duration::from_micros(choices.number()))
             }
             how => {
-                let make = if how == 2 { command } else { effect };
+                let make = match how {
+                    2 => command,
+                    _ if choices.flip() => balanced,
+                    _ => effect,
+                };
                 let request = make(&mut choices);
                 let bytes = encoded(&request);
                 assert_eq!(Request::decode(bytes.clone(), PAYLOAD_MAX), Ok(request));
@@ -157,7 +201,34 @@ fn answer(choices: &mut Choices<'_>) -> ForwardResponse {
         let fault = Fault::new(*choices.one_of(&codes), choices.text(30)).with_fields(fields);
         fault.with_outcome(*choices.one_of(&[Outcome::Unknown, Outcome::NotExecuted]))
     };
-    match choices.byte() % 5 {
+    let head = |choices: &mut Choices<'_>| LeaderHead {
+        term: choices.number(),
+        applied: choices.number(),
+        time_ms: choices.number(),
+        sends: choices.number(),
+        has_handler: choices.flip(),
+    };
+    match choices.byte() % 8 {
+        5 => ForwardResponse::Head(head(choices)),
+        6 => ForwardResponse::Announced {
+            announcement: announcement(choices),
+            head: choices.flip().then(|| head(choices)),
+        },
+        7 => {
+            let (offset, condition) = (Offset(choices.number()), choices.number() as u32);
+            let verdict = *choices.one_of(&[
+                Verdict::Counted { offset },
+                Verdict::Duplicate { of: offset },
+                Verdict::Conflict { condition, at: offset },
+                Verdict::Invalid(InvalidEffect::Expired),
+                Verdict::Invalid(InvalidEffect::PayloadMismatch),
+                Verdict::Invalid(InvalidEffect::EngineVersion),
+            ]);
+            ForwardResponse::Ordered {
+                committed: Committed::new(verdict, Offset(choices.number())),
+                queue_at: choices.flip().then(|| NodeName::new(choices.text(9))),
+            }
+        }
         0 => ForwardResponse::failed(fault(choices)),
         1 => ForwardResponse::retry(fault(choices)),
         2 => ForwardResponse::Running,

@@ -1,3 +1,5 @@
+mod balanced;
+
 use std::future::{pending, poll_fn};
 use std::pin::pin;
 use std::sync::Arc;
@@ -6,7 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use catga_core::{Fault, FaultCode, NodeName, Offset, Outcome, Position, ReadLevel};
-use catga_host::{Backoff, Deadlines, Host};
+use catga_host::{Backoff, BoxFuture, Deadlines, Host};
 use catga_journal::{Counted, Journal, Leadership, Role};
 use futures_util::future::Either;
 
@@ -30,13 +32,12 @@ pub(crate) struct ForwardContext<'a> {
 ///
 /// All attempts have the same id. An attempt in doubt is resolved by the response to a later one or
 /// when this node applies the effect.
-#[derive(Debug)]
 pub(crate) struct LeaderCall<'a> {
     context: ForwardContext<'a>,
     /// The deadline, on the host's clock.
     until: Duration,
     /// Ready when this node has applied the effect.
-    applied: Counted,
+    applied: Either<Counted, BoxFuture<'a, Offset>>,
     /// True if an attempt may have been recorded, or may still be.
     in_doubt: bool,
     /// The leader that a peer named.
@@ -47,6 +48,8 @@ pub(crate) struct LeaderCall<'a> {
     retry_at: Duration,
     /// The leader runs the command already: sent outside a batch, the request waits for its end.
     send_alone: bool,
+    /// True if the last response said so.
+    is_running: bool,
     last_error: String,
 }
 
@@ -77,13 +80,14 @@ impl<'a> LeaderCall<'a> {
         Self {
             context,
             until,
-            applied,
+            applied: Either::Left(applied),
             in_doubt: false,
             hint: None,
             last_tried: None,
             failures: 0,
             retry_at: Duration::ZERO,
             send_alone: false,
+            is_running: false,
             last_error: "no leader was known".to_owned(),
         }
     }
@@ -102,6 +106,11 @@ impl<'a> LeaderCall<'a> {
             (self.last_tried, self.failures) = (Some(local), 0);
         }
         self.back_off();
+    }
+
+    /// Notes the outcome of the attempt that has ended the call in `fault`.
+    pub(crate) fn note_doubt(&mut self, fault: &Fault) {
+        self.in_doubt |= fault.outcome() == Outcome::Unknown;
     }
 
     /// Gives `fault` the outcome `Unknown` if an earlier attempt is in doubt.
@@ -202,10 +211,33 @@ impl<'a> LeaderCall<'a> {
         request: Bytes,
     ) -> Result<Option<EncodedAnswer>, Resolution> {
         let context = self.context;
-        let mut call = match self.send_alone {
+        self.is_running = false;
+        let call = match self.send_alone {
             true => Either::Left(context.requests.send_alone(to, request, self.until)),
             false => Either::Right(context.requests.send(to, request, self.until)),
         };
+        match self.exchange(to, call).await? {
+            Ok(bytes) => return self.handle_response(to, bytes),
+            Err(PeerError::NotSent(why)) => {
+                self.retry(false, format!("the request was not sent to {to}: {why}"));
+            }
+            Err(PeerError::Unknown(why)) => {
+                self.retry(true, format!("{to} did not answer: {why}"));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Waits for the response of `to` until the deadline, or until another leader is elected.
+    ///
+    /// # Errors
+    /// When this node has applied the effect.
+    async fn exchange(
+        &mut self,
+        to: &NodeName,
+        mut call: impl Future<Output = Result<Bytes, PeerError>> + Unpin,
+    ) -> Result<Result<Bytes, PeerError>, Resolution> {
+        let context = self.context;
         let mut superseded = pin!(superseded(context, self.last_tried.clone()));
         let applied = &mut self.applied;
         let response = poll_fn(|cx| {
@@ -220,20 +252,9 @@ impl<'a> LeaderCall<'a> {
                 Ok(Err(PeerError::Unknown(why)))
             })
         });
-        let response = match context.deadlines.by(self.until, response).await {
-            Ok(response) => response?,
-            Err(_) => Err(PeerError::Unknown(format!("{to} did not answer before the deadline"))),
-        };
-        match response {
-            Ok(bytes) => return self.handle_response(to, bytes),
-            Err(PeerError::NotSent(why)) => {
-                self.retry(false, format!("the request was not sent to {to}: {why}"));
-            }
-            Err(PeerError::Unknown(why)) => {
-                self.retry(true, format!("{to} did not answer: {why}"));
-            }
-        }
-        Ok(None)
+        context.deadlines.by(self.until, response).await.unwrap_or_else(|_| {
+            Ok(Err(PeerError::Unknown(format!("{to} did not answer before the deadline"))))
+        })
     }
 
     fn handle_response(
@@ -254,21 +275,25 @@ impl<'a> LeaderCall<'a> {
                 self.retry(true, format!("{from} still runs it and did not wait for its end"));
             }
             Ok(ForwardResponse::Running) => {
-                (self.in_doubt, self.send_alone) = (true, true);
+                (self.in_doubt, self.send_alone, self.is_running) = (true, true, true);
                 self.last_error = format!("{from} still runs it");
                 // No backoff, since the next request adds no work there.
                 self.retry_at = Duration::ZERO;
             }
-            Ok(ForwardResponse::NotLeader { term, leader }) => {
-                self.retry(false, format!("{from} does not lead in term {term}"));
-                let is_newer = self.hint.as_ref().is_none_or(|hint| hint.term < term);
-                if let Some(node) = leader.filter(|_| is_newer) {
-                    self.hint = Some(Leader { term, node });
-                }
-            }
+            Ok(ForwardResponse::NotLeader { term, leader }) => self.not_leader(from, term, leader),
+            Ok(_) => self.retry(true, format!("the response of {from} is of another request")),
             Err(why) => self.retry(true, format!("cannot decode the response of {from}: {why}")),
         }
         Ok(None)
+    }
+
+    /// Notes that `from` does not lead in `term`, and names `leader`.
+    fn not_leader(&mut self, from: &NodeName, term: u64, leader: Option<NodeName>) {
+        self.retry(false, format!("{from} does not lead in term {term}"));
+        let is_newer = self.hint.as_ref().is_none_or(|hint| hint.term < term);
+        if let Some(node) = leader.filter(|_| is_newer) {
+            self.hint = Some(Leader { term, node });
+        }
     }
 
     fn retry(&mut self, in_doubt: bool, error: String) {

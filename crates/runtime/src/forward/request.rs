@@ -8,9 +8,11 @@ use catga_core::{
 use catga_engine::{Directive, Effect, Entry};
 use prost::Message;
 
+use super::order::{ORDER_BYTES_MAX, Order};
 use super::request_batcher::{BATCH_BYTES_MAX, BATCH_REQUESTS_MAX};
-use super::wire::{self, Body, VERSION};
+use super::wire::{self, Body, Placement, VERSION};
 use crate::agenda::is_of_agenda;
+use crate::balance::Announcement;
 use crate::commit::{PayloadHashes, is_of_person};
 use crate::session::{KEPT_MAX, SessionAcks};
 
@@ -31,6 +33,12 @@ pub(super) enum RequestBody {
     Command(Box<ForwardedCommand>),
     /// An effect that needs no handler.
     Effect(Box<Effect>),
+    /// Asks for the head, and for the handler of the command with this name.
+    Head(String),
+    /// An effect whose handler ran on the sender.
+    Order(Box<Order>),
+    /// The announcement of the sender, which asks for that of this node.
+    Announce(Option<Box<Announcement>>),
 }
 
 #[derive(Debug, PartialEq)]
@@ -55,6 +63,7 @@ pub(crate) struct ForwardedCommand {
     pub(crate) acks: SessionAcks,
     /// The context of the call, with the id and the remaining time.
     pub(crate) context: Context,
+    pub(crate) placement: Placement,
 }
 
 /// Why a request cannot be decoded.
@@ -75,6 +84,7 @@ pub(crate) fn command_request(
     (id, at): (MessageId, Timestamp),
     acks: SessionAcks,
     context: &Context,
+    placement: Placement,
     remaining: Duration,
 ) -> Bytes {
     let text = |text: &Option<Arc<str>>| text.as_ref().map(ToString::to_string);
@@ -100,6 +110,7 @@ pub(crate) fn command_request(
         after: context.after.map(Into::into),
         payload_hash: hashes.map(|hashes| hashes.exact),
         digest: hashes.map(|hashes| hashes.digest),
+        placement: placement.into(),
     };
     encode(Body::Command(command), remaining)
 }
@@ -108,6 +119,17 @@ pub(crate) fn command_request(
 pub(crate) fn effect_request(effect: Effect, remaining: Duration) -> Bytes {
     let entry = Entry { effects: vec![effect], ..Entry::default() };
     encode(Body::Effect(entry.encode()), remaining)
+}
+
+/// Encodes the request for the leader's head, and for whether it has the handler of `command`.
+pub(crate) fn head_request(command: &str, remaining: Duration) -> Bytes {
+    encode(Body::Head(command.to_owned()), remaining)
+}
+
+/// Encodes the request for a member's announcement, with that of this node.
+pub(crate) fn announce_request(own: Option<Announcement>, remaining: Duration) -> Bytes {
+    let announced = wire::Announced { announcement: own.map(Box::new), head: None };
+    encode(Body::Announce(announced), remaining)
 }
 
 /// Joins encoded requests; `remaining` is the latest of their deadlines.
@@ -130,11 +152,15 @@ impl Incoming {
         let limit = payload_max + FRAME_BYTES_MAX;
         let most = limit.max(BATCH_BYTES_MAX + BATCH_REQUESTS_MAX * 8);
         let length = bytes.len();
-        if length > most {
+        if length > most.max(ORDER_BYTES_MAX) {
             return Err(ReadRequestError::TooLarge(length, limit));
         }
-        let request = wire::Request::decode(bytes)
-            .map_err(|error| ReadRequestError::Malformed(error.to_string()))?;
+        let request = wire::Request::decode(bytes);
+        let is_order = matches!(&request, Ok(wire::Request { body: Some(Body::Order(_)), .. }));
+        if length > most && !is_order {
+            return Err(ReadRequestError::TooLarge(length, limit));
+        }
+        let request = request.map_err(malformed)?;
         if request.version > VERSION {
             return Err(ReadRequestError::Newer(request.version));
         }
@@ -147,11 +173,16 @@ impl Incoming {
                 )));
             }
             Some(Body::Batch(wire::Batch { parts })) => return Ok(Self::Batch(parts)),
+            Some(Body::Order(order)) => {
+                RequestBody::Order(Box::new(Order::read(&order).map_err(malformed)?))
+            }
+            Some(Body::Announce(announced)) => RequestBody::Announce(announced.announcement),
             _ if length > limit => return Err(ReadRequestError::TooLarge(length, limit)),
             Some(Body::Command(command)) => RequestBody::Command(Box::new(
                 ForwardedCommand::read(command, remaining).map_err(malformed)?,
             )),
             Some(Body::Effect(entry)) => RequestBody::Effect(Box::new(read_effect(&entry)?)),
+            Some(Body::Head(command)) => RequestBody::Head(command),
             Some(Body::WallClock(())) => return Ok(Self::WallClock),
             None => return Err(malformed("its kind is unknown to this node")),
         };
@@ -206,6 +237,7 @@ impl ForwardedCommand {
         if command.kept.len() > KEPT_MAX {
             return Err("it acknowledges too many ids one by one");
         }
+        let placement = command.placement();
         let text = |text: Option<String>| text.map(Arc::from);
         let mut context = Context::default();
         context.message_id = Some(id);
@@ -232,6 +264,7 @@ impl ForwardedCommand {
             at: Timestamp::from_millis(command.at_ms),
             acks: SessionAcks { low_water: command.low_water, kept: command.kept },
             context,
+            placement,
         })
     }
 }

@@ -60,7 +60,7 @@ struct BatchedRequest {
 
 /// The future response to a request. The request may be handled even if this is dropped.
 #[derive(Debug)]
-pub(super) struct PendingResponse {
+pub(crate) struct PendingResponse {
     response: oneshot::Receiver<Result<Bytes, PeerError>>,
     _caller: Arc<oneshot::Sender<()>>,
 }
@@ -72,7 +72,7 @@ impl RequestBatcher {
 
     /// Sends `request` to the node `to` in a batch and waits for the response until `until`, on the
     /// host's clock.
-    pub(super) fn send(
+    pub(crate) fn send(
         self: &Arc<Self>,
         to: &NodeName,
         request: Bytes,

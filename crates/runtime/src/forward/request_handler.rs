@@ -13,7 +13,7 @@ use futures_util::stream::FuturesUnordered;
 use super::request::{Incoming, ReadRequestError, Request, RequestBody};
 use super::response::batch_response;
 use super::wall_clock::wall_clock_response;
-use super::{ForwardResponse, ForwardedCommand};
+use super::{ForwardResponse, ForwardedCommand, Placement};
 use crate::PeerRequests;
 use crate::node::{Inner, shutting_down};
 
@@ -40,7 +40,7 @@ impl PeerRequests for PeerRequestHandler {
                 return ForwardResponse::retry(shutting_down()).encode();
             };
             match Incoming::decode(request, node.limits.command_bytes) {
-                Ok(Incoming::Single(request)) => node.handle_request(request).await.encode(),
+                Ok(Incoming::Single(request)) => node.handle_request(&from, request).await.encode(),
                 Ok(Incoming::WallClock) => wall_clock_response(node.host.wall_ms()),
                 Ok(Incoming::Batch(requests)) => node.handle_batch(from, requests).await,
                 Err(error) => ForwardResponse::failed(unreadable(&from, &error)).encode(),
@@ -54,21 +54,29 @@ impl Inner {
     /// continues in a task of its own, and the sender asks for its answer again.
     async fn handle_batch(self: Arc<Self>, from: NodeName, requests: Vec<Bytes>) -> Bytes {
         let mut responses = vec![None; requests.len()];
+        let decode = |request| Request::decode(request, self.limits.command_bytes);
+        let requests: Vec<_> = requests.into_iter().map(decode).collect();
+        // Sent again, an effect would be logged again. Effects wait only for the log, and end by their deadlines.
+        let effect_wait = |request: &Result<Request, _>| match request {
+            Ok(Request { body: RequestBody::Order(_), remaining }) => *remaining,
+            _ => Duration::ZERO,
+        };
+        let wait = requests.iter().map(effect_wait).fold(BATCH_RESPONSE_WAIT, Duration::max);
         let mut running: FuturesUnordered<_> = requests
             .into_iter()
             .enumerate()
             .map(|(index, request)| {
                 let (node, from) = (Arc::clone(&self), from.clone());
                 async move {
-                    let response = match Request::decode(request, node.limits.command_bytes) {
-                        Ok(request) => node.handle_request(request).await,
+                    let response = match request {
+                        Ok(request) => node.handle_request(&from, request).await,
                         Err(error) => ForwardResponse::failed(unreadable(&from, &error)),
                     };
                     (index, response.encode())
                 }
             })
             .collect();
-        let until = self.host.now().saturating_add(BATCH_RESPONSE_WAIT);
+        let until = self.host.now().saturating_add(wait);
         let all = async {
             while let Some((index, response)) = running.next().await {
                 responses[index] = Some(response);
@@ -84,21 +92,43 @@ impl Inner {
         )
     }
 
-    async fn handle_request(&self, request: Request) -> ForwardResponse {
+    async fn handle_request(&self, from: &NodeName, request: Request) -> ForwardResponse {
+        let committer = &self.committer;
+        // Also while the node drains, since it still does its duties.
+        if let RequestBody::Announce(announcement) = request.body {
+            committer.note_announcement(from, announcement.map(|announcement| *announcement));
+            let own = committer.balance.as_ref().and_then(|balance| balance.directory.own());
+            let head = committer.own_head(false);
+            return ForwardResponse::Announced { announcement: own.map(Box::new), head };
+        }
         if !self.lifecycle.is_running() {
             return ForwardResponse::retry(shutting_down());
         }
         let leadership = self.journal.leadership();
-        if leadership.role != catga_journal::Role::Leader {
+        let runs_anywhere = committer.balance.is_some()
+            && matches!(&request.body, RequestBody::Command(it) if it.placement != Placement::Leader);
+        if leadership.role != catga_journal::Role::Leader && !runs_anywhere {
             return ForwardResponse::not_leader(leadership);
         }
         match request.body {
             RequestBody::Effect(effect) => {
                 Box::pin(self.committer.commit_forwarded(*effect, request.remaining)).await
             }
+            RequestBody::Order(order) => {
+                Box::pin(committer.order_for_peer(from, *order, request.remaining)).await
+            }
+            RequestBody::Head(command) => {
+                let head = committer.own_head(self.remote_handlers.contains_key(command.as_str()));
+                head.map_or_else(|| ForwardResponse::not_leader(leadership), ForwardResponse::Head)
+            }
+            RequestBody::Announce(_) => unreachable!("it is answered above"),
             RequestBody::Command(command) => {
                 match self.remote_handlers.get(command.name.as_str()) {
                     Some(handler) => handler.run(command).await,
+                    // The stream is reserved for another command.
+                    None if command.placement == Placement::Queue => {
+                        ForwardResponse::retry(no_handler(&self.name, &command.name))
+                    }
                     None => ForwardResponse::failed(no_handler(&self.name, &command.name)),
                 }
             }

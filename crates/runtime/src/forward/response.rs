@@ -2,10 +2,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use catga_core::{Fault, FaultCode, FieldFault, MessageId, NodeName, Offset, Outcome};
-use catga_journal::{Leadership, RecordedOutcome};
+use catga_journal::{Committed, Leadership, RecordedOutcome};
 use prost::Message;
 
 use super::wire::{self, ResponseBody, VERSION};
+use crate::balance::{Announcement, LeaderHead};
 
 /// The response of a node to a forwarded request.
 #[derive(Clone, Debug, PartialEq)]
@@ -21,6 +22,19 @@ pub(crate) enum ForwardResponse {
     NotLeader {
         term: u64,
         leader: Option<NodeName>,
+    },
+    Head(LeaderHead),
+    /// The verdict on the effect of a balanced node.
+    Ordered {
+        committed: Committed,
+        /// After a conflict: the node at which the command queues up, unless that is the sender.
+        queue_at: Option<NodeName>,
+    },
+    Announced {
+        /// None from a node that is not balanced, or does not run.
+        announcement: Option<Box<Announcement>>,
+        /// Some from the leader.
+        head: Option<LeaderHead>,
     },
 }
 
@@ -64,6 +78,13 @@ impl ForwardResponse {
                 retry,
                 retry_after_ms: fault.retry_after().map(|time| time.as_millis() as u64),
             }),
+            Self::Head(head) => ResponseBody::Head(head),
+            Self::Ordered { committed, queue_at } => {
+                ResponseBody::Ordered(wire::Ordered::new(&committed, queue_at.as_ref()))
+            }
+            Self::Announced { announcement, head } => {
+                ResponseBody::Announced(wire::Announced { announcement, head })
+            }
             Self::Running => ResponseBody::Running(wire::Running {}),
             Self::NotLeader { term, leader } => ResponseBody::NotLeader(wire::NotLeader {
                 term,
@@ -93,6 +114,14 @@ impl ForwardResponse {
                 leader: other.leader.map(|leader| NodeName::new(&*leader)),
             },
             ResponseBody::Running(wire::Running {}) => Self::Running,
+            ResponseBody::Head(head) => Self::Head(head),
+            ResponseBody::Ordered(ordered) => {
+                let (committed, queue_at) = ordered.read()?;
+                Self::Ordered { committed, queue_at }
+            }
+            ResponseBody::Announced(wire::Announced { announcement, head }) => {
+                Self::Announced { announcement, head }
+            }
             ResponseBody::Batch(_) => {
                 return Err("it answers a batch, but one request was sent".into());
             }

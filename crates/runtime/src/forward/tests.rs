@@ -11,7 +11,9 @@ use catga_journal::RecordedOutcome;
 use super::request::{Incoming, ReadRequestError, Request, RequestBody, batch_request};
 use super::request_batcher::BATCH_REQUESTS_MAX;
 use super::response::{batch_response, responses_of};
-use super::{EncodedAnswer, ForwardResponse, ForwardedCommand, command_request, effect_request};
+use super::{
+    EncodedAnswer, ForwardResponse, ForwardedCommand, Placement, command_request, effect_request,
+};
 use crate::commit::PayloadHashes;
 use crate::session::SessionAcks;
 
@@ -37,6 +39,7 @@ fn context() -> Context {
 
 fn command() -> (ForwardedCommand, Bytes) {
     let command = ForwardedCommand {
+        placement: Placement::Leader,
         name: "order.create".to_owned(),
         payload: Bytes::from_static(b"payload"),
         hashes: Some(PayloadHashes { exact: 3, digest: u64::MAX }),
@@ -45,8 +48,10 @@ fn command() -> (ForwardedCommand, Bytes) {
         acks: SessionAcks { low_water: 5, kept: vec![1, 4] },
         context: context(),
     };
-    let ForwardedCommand { name, payload, hashes, id, at, acks, context } = command.clone();
-    let bytes = command_request(&name, (&payload, hashes), (id, at), acks, &context, REMAINING);
+    let ForwardedCommand { name, payload, hashes, id, at, acks, context, placement } =
+        command.clone();
+    let bytes =
+        command_request(&name, (&payload, hashes), (id, at), acks, &context, placement, REMAINING);
     (command, bytes)
 }
 
@@ -144,8 +149,15 @@ fn a_single_request_cannot_use_the_limit_of_a_batch() {
     let id = (ID, Timestamp::from_millis(77));
     let payload = Bytes::from(vec![7; 70 << 10]);
     let context = Context::default();
-    let bytes =
-        command_request("n", (&payload, None), id, SessionAcks::default(), &context, REMAINING);
+    let bytes = command_request(
+        "n",
+        (&payload, None),
+        id,
+        SessionAcks::default(),
+        &context,
+        Placement::Leader,
+        REMAINING,
+    );
     let len = bytes.len();
     let limit = (64 << 10) + 100;
     assert_eq!(Request::decode(bytes.clone(), 100), Err(ReadRequestError::TooLarge(len, limit)));

@@ -2,7 +2,9 @@
 //! needs a new [`VERSION`].
 
 use bytes::Bytes;
-use prost::{Message, Oneof};
+use prost::{Enumeration, Message, Oneof};
+
+use crate::balance::{Announcement, LeaderHead};
 
 /// The version that a reader must support at least.
 pub(super) const VERSION: u32 = 1;
@@ -14,7 +16,7 @@ pub(super) struct Request {
     /// The time until the deadline.
     #[prost(uint64, tag = "2")]
     pub(super) remaining_us: u64,
-    #[prost(oneof = "Body", tags = "3, 4, 5, 6")]
+    #[prost(oneof = "Body", tags = "3, 4, 5, 6, 7, 8, 9")]
     pub(super) body: Option<Body>,
 }
 
@@ -35,6 +37,83 @@ pub(super) enum Body {
     /// Independent requests. A batch contains no batch.
     #[prost(message, tag = "5")]
     Batch(Batch),
+    /// Asks the leader for its head, and whether it has the handler of the command with this name.
+    #[prost(string, tag = "7")]
+    Head(String),
+    #[prost(message, tag = "8")]
+    Order(Order),
+    /// Asks any member for its announcement.
+    #[prost(message, tag = "9")]
+    Announce(Announced),
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(super) struct Order {
+    /// An entry with one effect.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub(super) entry: Bytes,
+    #[prost(uint64, tag = "2")]
+    pub(super) term: u64,
+    #[prost(enumeration = "OnConflict", tag = "3")]
+    pub(super) on_conflict: i32,
+}
+
+/// Where a command runs again if its effect conflicts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Enumeration)]
+pub(crate) enum OnConflict {
+    /// On the same node.
+    Stay = 0,
+    /// In the queue of its stream at the leader, which has its handler.
+    ToLeader = 1,
+    /// On the node for which the leader has reserved its stream.
+    ToPeer = 2,
+}
+
+/// Why a node gets a command.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Enumeration)]
+pub(crate) enum Placement {
+    /// It leads.
+    Leader = 0,
+    /// It has announced the handler.
+    Any = 1,
+    /// The leader has reserved the command's stream for it.
+    Queue = 2,
+}
+
+/// The request and the response of an exchange of announcements.
+#[derive(Clone, PartialEq, Message)]
+pub(super) struct Announced {
+    /// None from a node that is not balanced, or does not run.
+    #[prost(message, optional, boxed, tag = "1")]
+    pub(super) announcement: Option<Box<Announcement>>,
+    /// In the response of the leader.
+    #[prost(message, optional, tag = "2")]
+    pub(super) head: Option<LeaderHead>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(super) struct Ordered {
+    #[prost(enumeration = "VerdictKind", tag = "1")]
+    pub(super) kind: i32,
+    #[prost(uint64, tag = "2")]
+    pub(super) offset: u64,
+    #[prost(uint32, tag = "3")]
+    pub(super) condition: u32,
+    #[prost(uint64, tag = "4")]
+    pub(super) applied: u64,
+    #[prost(string, optional, tag = "5")]
+    pub(super) queue_at: Option<String>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Enumeration)]
+pub(super) enum VerdictKind {
+    Unknown = 0,
+    Counted = 1,
+    Duplicate = 2,
+    Conflict = 3,
+    Expired = 4,
+    PayloadMismatch = 5,
+    EngineVersion = 6,
 }
 
 /// Encoded requests, or their responses in the same order.
@@ -84,6 +163,8 @@ pub(super) struct Command {
     /// Replaces `principal` if the owner of the key is set apart from it.
     #[prost(message, optional, tag = "17")]
     pub(super) caller: Option<Caller>,
+    #[prost(enumeration = "Placement", tag = "18")]
+    pub(super) placement: i32,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -128,7 +209,7 @@ pub(super) struct Position {
 pub(super) struct Response {
     #[prost(uint32, tag = "1")]
     pub(super) version: u32,
-    #[prost(oneof = "ResponseBody", tags = "2, 3, 4, 5, 6")]
+    #[prost(oneof = "ResponseBody", tags = "2, 3, 4, 5, 6, 8, 9, 10")]
     pub(super) body: Option<ResponseBody>,
 }
 
@@ -144,6 +225,12 @@ pub(super) enum ResponseBody {
     Batch(Batch),
     #[prost(message, tag = "6")]
     Running(Running),
+    #[prost(message, tag = "8")]
+    Head(LeaderHead),
+    #[prost(message, tag = "9")]
+    Ordered(Ordered),
+    #[prost(message, tag = "10")]
+    Announced(Announced),
 }
 
 #[derive(Clone, Copy, PartialEq, Message)]

@@ -97,6 +97,17 @@ impl<M: Request> Call for SagaCall<'_, M> {
     }
 }
 
+/// Begins or joins a saga whose function is on other nodes.
+pub(crate) async fn call_saga<M: Request>(
+    agenda: &Agenda,
+    views: &Views,
+    message: M,
+    context: &Context,
+    report: &mut Option<Report>,
+) -> Answer<M::Reply, M::Error> {
+    SagaCall { caller: Caller { agenda, views, context, report }, message }.proceed().await
+}
+
 pub(super) fn decode_answer<M: Request>(answer: StepResult) -> Answer<M::Reply, M::Error> {
     answer.answer::<M::Format, _, _>().map_err(|why| {
         let message = format!("cannot decode the recorded answer of saga `{}`: {why}", M::NAME);
@@ -142,6 +153,7 @@ impl<'a> Caller<'a> {
             // A waiting caller does not count against `limits.in_flight`, which the steps need.
             drop(call);
             let (answer, offset) = self.answer(&id, digest, until).await?;
+            committer.wait_for_leader(offset).await;
             let until = committer.host.now().saturating_add(committer.limits.visible_wait);
             report.position = Some(committer.position(offset));
             report.visible = committer.deadlines.by(until, self.views.reach(offset)).await.is_ok();
@@ -171,9 +183,10 @@ impl<'a> Caller<'a> {
         let committer = &self.agenda.committer;
         committer.wait_for_agenda(call.until).await;
         committer.check_agenda()?;
+        let has_function = self.agenda.catalog.get(&began.input.name).is_ok();
         let mut saga = Instance::begin(committer, id.clone(), began);
         // The first plans save an effect. Only the leader has the journal time for their timers.
-        if committer.runs_here() {
+        if committer.runs_here() && has_function {
             let mut machine = Machine::new(self.agenda, saga);
             machine.advance();
             saga = machine.saga;

@@ -42,29 +42,37 @@ pub struct Rehearsal {
     pub findings: Vec<String>,
 }
 
-/// Checks sagas and sends as long as `goes_on` returns true for the number of checked ones.
+/// Checks sagas and sends as long as `goes_on` returns true for the number of checked ones. With
+/// `skips_unknown`, those of commands without a handler are left to other nodes.
 pub(crate) async fn rehearse(
     catalog: &Catalog,
     journal: &dyn Journal,
     goes_on: &(dyn Fn(usize) -> bool + Sync),
+    skips_unknown: bool,
 ) -> Result<Rehearsal, Fault> {
     let mut rehearsal = Rehearsal::default();
     if journal.time_ms().is_none() {
         return Ok(rehearsal);
     }
+    let is_own = |command: &str| !skips_unknown || catalog.get(command).is_ok();
     let mut scan = RecordScan::new(journal, sends::PREFIX, "");
     while goes_on(rehearsal.sends)
         && let Some(send) = scan.next::<SendRecord>().await?
     {
         rehearsal.sends += 1;
-        rehearsal.note("send", &send.name, catalog.entry_of(&send.record.command).map(drop));
+        if is_own(&send.record.command.name) {
+            rehearsal.note("send", &send.name, catalog.entry_of(&send.record.command).map(drop));
+        }
     }
     let mut scan = RecordScan::new(journal, PREFIX, "");
     while goes_on(rehearsal.sagas)
         && let Some(open) = scan.next::<SagaRecord>().await?
     {
         rehearsal.sagas += 1;
-        if let Some(saga) = Instance::load(journal, &SagaId::of_job(&open.name)).await? {
+        let id = SagaId::of_job(&open.name);
+        if is_own(&id.parts().0)
+            && let Some(saga) = Instance::load(journal, &id).await?
+        {
             rehearsal.note("saga", &open.name, check(catalog, &saga));
         }
     }
@@ -94,7 +102,9 @@ async fn update_warning(agenda: &Agenda) -> Option<Vec<String>> {
     let committer = &agenda.committer;
     let until = committer.host.now() + START_TIME_MAX;
     let goes_on = |checked| checked < START_JOBS_MAX && committer.host.now() < until;
-    let (failed, findings) = match rehearse(&agenda.catalog, &*committer.journal, &goes_on).await {
+    let rehearsal =
+        rehearse(&agenda.catalog, &*committer.journal, &goes_on, committer.balance.is_some());
+    let (failed, findings) = match rehearsal.await {
         Ok(rehearsal) => (rehearsal.failed, rehearsal.findings),
         Err(fault) => (1, vec![fault.to_string()]),
     };

@@ -11,6 +11,7 @@ use crate::agenda::catalog::Handler;
 use crate::agenda::failures::attempt_timed_out;
 use crate::agenda::stored::read;
 use crate::agenda::workers::Mailbox;
+use crate::balance::Duty;
 use crate::commit::{JoinedJob, Writes, changed_meanwhile};
 use crate::saga;
 
@@ -28,7 +29,10 @@ async fn handle(agenda: &Agenda, name: &str, pointers: &[StreamName]) -> Result<
     if let Some((offset, mut record)) = read::<SendRecord>(journal, &key(name)).await?
         && record.pointer(name).is_some_and(|own| pointers.contains(&own))
     {
-        if agenda.holds(record.incarnation).await? {
+        // Its owner gets the same pointers.
+        if !committer.owns(Duty::Sends(&record.command.name))
+            || agenda.holds(record.incarnation).await?
+        {
             return Ok(());
         }
         let span = tracing::debug_span!("send", name, command = record.command.name);

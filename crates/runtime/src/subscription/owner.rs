@@ -7,12 +7,12 @@ use std::task::Poll;
 
 use catga_core::{Fault, Offset};
 use catga_host::timeout;
-use catga_journal::Journal;
 
 use super::delivery_target::BACKOFF;
 use super::ownership_epoch::OwnershipEpoch;
 use super::{SIGNALLED, Subscription};
 use crate::SubscriberState;
+use crate::balance::Duty;
 use crate::commit::Committer;
 
 /// Why an owner stops delivering.
@@ -30,15 +30,15 @@ pub(super) enum StopReason {
 }
 
 impl Subscription {
-    /// Delivers events while this node leads. `now` is the head of the journal when the node started.
+    /// Delivers events while this node owns the subscriber. `now` is the head of the journal when the node started.
     pub(super) async fn run_owned(self: Arc<Self>, committer: Arc<Committer>, now: Offset) {
         let _ended = EndedGuard(&self);
-        let (host, journal) = (&committer.host, &committer.journal);
+        let host = &committer.host;
         let mut failures = 0;
         loop {
             // Read before the role, so that no change in between is missed.
-            let changes = journal.leadership_changes().get();
-            let reason = if committer.runs_here() {
+            let changes = committer.ownership_changes().get();
+            let reason = if committer.owns(Duty::Subscriber(self.name)) {
                 let mut epoch = OwnershipEpoch::new(&self, &committer, changes);
                 let reason = epoch.run(now).await;
                 if epoch.has_recorded() {
@@ -47,7 +47,7 @@ impl Subscription {
                 reason
             } else {
                 self.idle(SubscriberState::Idle);
-                match self.unless_stopped(&**journal, changes, pending::<()>()).await {
+                match self.unless_stopped(&committer, changes, pending::<()>()).await {
                     Ok(()) => continue,
                     Err(reason) => reason,
                 }
@@ -68,7 +68,7 @@ impl Subscription {
             );
             self.idle(SubscriberState::Retrying { attempts: failures, error });
             let wait = BACKOFF.delay(failures - 1, host.random());
-            let stopped = self.unless_stopped(&**journal, changes, pending::<()>());
+            let stopped = self.unless_stopped(&committer, changes, pending::<()>());
             let _ = timeout(&**host, wait, stopped).await;
         }
     }
@@ -80,16 +80,16 @@ impl Subscription {
         });
     }
 
-    /// Runs `future` until the node drains or leadership has changed more than `changes` times.
+    /// Runs `future` until the node drains or ownership has changed more than `changes` times.
     pub(super) async fn unless_stopped<T>(
         &self,
-        journal: &dyn Journal,
+        committer: &Committer,
         changes: Offset,
         future: impl Future<Output = T>,
     ) -> Result<T, StopReason> {
         let mut future = pin!(future);
         let mut draining = pin!(self.draining.reach(SIGNALLED));
-        let mut changed = pin!(journal.leadership_changes().reach(changes.next()));
+        let mut changed = pin!(committer.ownership_changes().reach(changes.next()));
         poll_fn(|cx| {
             if draining.as_mut().poll(cx).is_ready() {
                 return Poll::Ready(Err(StopReason::Draining));

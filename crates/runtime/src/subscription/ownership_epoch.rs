@@ -34,7 +34,7 @@ pub(super) struct OwnershipEpoch<'s> {
     pub(super) subscription: &'s Subscription,
     pub(super) committer: &'s Arc<Committer>,
     pub(super) keys: RecordKeys,
-    /// The number of leadership changes at the start; the next one ends the epoch.
+    /// The number of ownership changes at the start; the next one ends the epoch.
     changes: Offset,
     /// Where the record of the cursor was last written; none if it does not exist.
     pub(super) fence: Option<Offset>,
@@ -316,7 +316,7 @@ impl<'s> OwnershipEpoch<'s> {
         if self.subscription.draining.get() >= SIGNALLED {
             return Err(StopReason::Draining);
         }
-        if self.committer.journal.leadership_changes().get() > self.changes {
+        if self.committer.ownership_changes().get() > self.changes {
             return Err(StopReason::LeadershipChanged);
         }
         Ok(())
@@ -326,8 +326,7 @@ impl<'s> OwnershipEpoch<'s> {
         &self,
         future: impl Future<Output = T>,
     ) -> Result<T, StopReason> {
-        let journal = &*self.committer.journal;
-        self.subscription.unless_stopped(journal, self.changes, future).await
+        self.subscription.unless_stopped(self.committer, self.changes, future).await
     }
 
     fn dead_letter_limits(&self) -> DeadLetterLimits {

@@ -1,0 +1,165 @@
+use std::collections::BTreeMap;
+use std::future::pending;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use catga_core::{NodeName, Offset};
+use catga_journal::{Journal, Watermark};
+
+use super::announcement::contains;
+use super::ownership::{Ownership, saga_owner};
+use super::{Announcement, Duty};
+
+/// Knows what the balanced nodes that answer can run, and derives from that what this node owns.
+#[derive(Debug)]
+pub(crate) struct Directory {
+    state: Mutex<State>,
+    /// Counts the changes of what this node owns. Closed with the journal.
+    pub(crate) ownership_changes: Watermark,
+    /// Counts the peers that stopped answering.
+    losses: Watermark,
+}
+
+#[derive(Debug)]
+struct State {
+    own: Announcement,
+    /// True from the end of the node's start until it has stopped.
+    is_announced: bool,
+    /// The members that answered when they were last asked.
+    peers: BTreeMap<NodeName, Announcement>,
+    ownership: Ownership,
+    /// The number of commands that were passed on.
+    turn: usize,
+}
+
+impl Directory {
+    pub(super) fn new(own: Announcement) -> Self {
+        let (peers, ownership) = (BTreeMap::new(), Ownership::default());
+        let state = Mutex::new(State { own, is_announced: false, peers, ownership, turn: 0 });
+        Self { state, ownership_changes: Watermark::default(), losses: Watermark::default() }
+    }
+
+    /// The announcement of this node; none while it starts, and once it has stopped.
+    pub(crate) fn own(&self) -> Option<Announcement> {
+        let state = self.lock();
+        state.is_announced.then(|| state.own.clone())
+    }
+
+    pub(super) fn set_announced(&self, is_announced: bool) {
+        self.lock().is_announced = is_announced;
+    }
+
+    pub(crate) fn set_endpoint(&self, endpoint: &str) {
+        self.lock().own.endpoint = Some(endpoint.to_owned());
+    }
+
+    pub(crate) fn endpoint_of(&self, peer: &NodeName) -> Option<String> {
+        self.lock().peers.get(peer)?.endpoint.clone()
+    }
+
+    /// Notes what `peer` has announced, or that it announces nothing.
+    pub(super) fn set(&self, peer: &NodeName, announcement: Option<Announcement>) {
+        let mut state = self.lock();
+        match announcement {
+            Some(announcement) => drop(state.peers.insert(peer.clone(), announcement)),
+            None if state.peers.remove(peer).is_some() => {
+                self.losses.advance(self.losses.get().next());
+            }
+            None => {}
+        }
+    }
+
+    pub(super) fn peers(&self) -> Vec<NodeName> {
+        self.lock().peers.keys().cloned().collect()
+    }
+
+    pub(crate) fn knows(&self, peer: &NodeName) -> bool {
+        self.lock().peers.contains_key(peer)
+    }
+
+    /// Ready once a peer that answers now has stopped answering.
+    pub(crate) async fn lost(&self, peer: &NodeName) {
+        let mut losses = self.losses.get();
+        if !self.knows(peer) {
+            return pending().await;
+        }
+        while self.losses.reach(losses.next()).await {
+            losses = self.losses.get();
+            if !self.knows(peer) {
+                return;
+            }
+        }
+    }
+
+    /// One of the peers whose handler of `command` takes a `Tx`. They take turns.
+    pub(crate) fn next_handler(&self, command: &str) -> Option<NodeName> {
+        let mut state = self.lock();
+        state.turn = state.turn.wrapping_add(1);
+        let mut handlers = state.peers.iter().filter(|(_, peer)| contains(&peer.durable, command));
+        let turn = state.turn.checked_rem(handlers.clone().count())?;
+        handlers.nth(turn).map(|(name, _)| name.clone())
+    }
+
+    pub(crate) fn is_saga(&self, command: &str) -> bool {
+        self.lock().peers.values().any(|peer| contains(&peer.sagas, command))
+    }
+
+    pub(crate) fn is_plain(&self, command: &str) -> bool {
+        self.lock().peers.values().any(|peer| contains(&peer.plain, command))
+    }
+
+    pub(crate) fn owns(&self, duty: Duty<'_>) -> bool {
+        self.lock().ownership.includes(duty)
+    }
+
+    /// True if this node leads, or owns sends, schedules or sagas.
+    pub(crate) fn owns_jobs(&self) -> bool {
+        self.lock().ownership.has_jobs()
+    }
+
+    /// Decides anew what `node`, which is this one, owns.
+    pub(super) fn update_ownership(&self, node: &NodeName, journal: &dyn Journal) {
+        let mut state = self.lock();
+        let ownership = match state.is_announced {
+            true => Ownership::of((node, &state.own), &state.peers, &journal.leadership()),
+            false => Ownership::default(),
+        };
+        if ownership != state.ownership {
+            state.ownership = ownership;
+            self.ownership_changes.advance(self.changes().next());
+        }
+    }
+
+    fn changes(&self) -> Offset {
+        self.ownership_changes.get()
+    }
+
+    /// A peer that has sagas, and none in common with this node, which has some too.
+    pub(crate) fn peer_with_other_sagas(&self) -> Option<NodeName> {
+        let state = self.lock();
+        let own = &state.own.sagas;
+        let is_other = |sagas: &[String]| {
+            !own.is_empty() && !sagas.is_empty() && !own.iter().any(|saga| contains(sagas, saga))
+        };
+        state.peers.iter().find(|(_, peer)| is_other(&peer.sagas)).map(|(name, _)| name.clone())
+    }
+
+    /// Warns of a saga of `node`, which is this one, that the owner of the sagas lacks.
+    pub(crate) fn saga_warning(
+        &self,
+        node: &NodeName,
+        leader: Option<&NodeName>,
+    ) -> Option<String> {
+        let state = self.lock();
+        let owner = saga_owner(state.peers.iter().chain([(node, &state.own)]), leader?)?;
+        let sagas = &state.peers.get(owner)?.sagas;
+        let missing = state.own.sagas.iter().find(|saga| !contains(sagas, saga))?;
+        Some(format!(
+            "{owner} runs all sagas and lacks `{missing}`, which is blocked meanwhile: give the nodes \
+             that have sagas the same ones"
+        ))
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

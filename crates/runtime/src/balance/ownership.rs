@@ -1,0 +1,180 @@
+//! Which node runs what only one node may run. Conditions keep two owners from both proceeding, so nodes need not
+//! agree at every moment.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use catga_core::NodeName;
+use catga_journal::{Leadership, Role, Watermark};
+
+use super::Announcement;
+use super::announcement::contains;
+use crate::commit::Committer;
+
+/// Work that one node of a cluster does.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Duty<'a> {
+    /// The subscriber with this name and `each = "cluster"`.
+    Subscriber(&'a str),
+    Schedule(&'a str),
+    /// The sends of the command with this name.
+    Sends(&'a str),
+    /// All sagas, since they share the cursor of the events that they wait for.
+    Sagas,
+}
+
+/// The duties of a balanced node.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(super) struct Ownership {
+    /// The term in which this node leads.
+    leads_in: Option<u64>,
+    subscribers: Vec<String>,
+    schedules: Vec<String>,
+    /// The commands whose sends this node runs. For the leader, those whose sends it leaves to others: it takes the
+    /// sends without any handler too, so that they fail visibly.
+    commands: BTreeSet<String>,
+    has_sagas: bool,
+}
+
+impl Ownership {
+    /// The leader owns what it can run. Of the other nodes, the first by name owns what the leader cannot run.
+    pub(super) fn of(
+        (node, own): (&NodeName, &Announcement),
+        peers: &BTreeMap<NodeName, Announcement>,
+        leadership: &Leadership,
+    ) -> Self {
+        let all = peers.iter().chain([(node, own)]);
+        if leadership.role == Role::Leader {
+            let of_peers = peers.values().flat_map(Announcement::commands);
+            return Self {
+                leads_in: Some(leadership.term),
+                subscribers: own.subscribers.clone(),
+                schedules: own.schedules.clone(),
+                commands: of_peers.filter(|name| !own.has_command(name)).cloned().collect(),
+                has_sagas: saga_owner(all, node) == Some(node),
+            };
+        }
+        // A leader that announces nothing is not balanced, and runs everything itself.
+        let Some(leader) = leadership.leader.as_ref().filter(|leader| peers.contains_key(*leader))
+        else {
+            return Self::default();
+        };
+        let before = peers.iter().filter(|(name, _)| *name == leader || *name < node);
+        let is_first = |has: &dyn Fn(&Announcement) -> bool| !before.clone().any(|it| has(it.1));
+        let first_of = |list: fn(&Announcement) -> &Vec<String>| {
+            let names = list(own).iter();
+            names.filter(|name| is_first(&|peer| contains(list(peer), name))).cloned().collect()
+        };
+        let commands = own.commands().filter(|name| is_first(&|peer| peer.has_command(name)));
+        Self {
+            leads_in: None,
+            subscribers: first_of(|node| &node.subscribers),
+            schedules: first_of(|node| &node.schedules),
+            commands: commands.cloned().collect(),
+            has_sagas: saga_owner(all, leader) == Some(node),
+        }
+    }
+
+    pub(super) fn includes(&self, duty: Duty<'_>) -> bool {
+        match duty {
+            Duty::Subscriber(name) => contains(&self.subscribers, name),
+            Duty::Schedule(name) => contains(&self.schedules, name),
+            Duty::Sends(command) => self.commands.contains(command) != self.leads_in.is_some(),
+            Duty::Sagas => self.has_sagas,
+        }
+    }
+
+    pub(super) fn has_jobs(&self) -> bool {
+        self.leads_in.is_some()
+            || self.has_sagas
+            || !self.schedules.is_empty()
+            || !self.commands.is_empty()
+    }
+}
+
+/// The node with the most sagas: of several the leader, else the first by name.
+pub(super) fn saga_owner<'a>(
+    nodes: impl Iterator<Item = (&'a NodeName, &'a Announcement)>,
+    leader: &NodeName,
+) -> Option<&'a NodeName> {
+    let with_sagas = nodes.filter(|(_, node)| !node.sagas.is_empty());
+    let owner =
+        with_sagas.max_by_key(|(name, node)| (node.sagas.len(), *name == leader, Reverse(*name)));
+    owner.map(|(name, _)| name)
+}
+
+impl Committer {
+    /// True if this node does `duty`. That stays so until the next of the
+    /// [`ownership_changes`](Self::ownership_changes).
+    pub(crate) fn owns(&self, duty: Duty<'_>) -> bool {
+        match &self.balance {
+            Some(balance) => balance.directory.owns(duty),
+            None => self.runs_here(),
+        }
+    }
+
+    /// Counts the changes of what this node [`owns`](Self::owns).
+    pub(crate) fn ownership_changes(&self) -> &Watermark {
+        match &self.balance {
+            Some(balance) => &balance.directory.ownership_changes,
+            None => self.journal.leadership_changes(),
+        }
+    }
+
+    /// Identifies the period in which this node owns the same sends, schedules and sagas; none if it owns none.
+    pub(crate) fn agenda_epoch(&self) -> Option<u64> {
+        match &self.balance {
+            Some(balance) => {
+                let changes = balance.directory.ownership_changes.get();
+                balance.directory.owns_jobs().then_some(changes.0)
+            }
+            None => self.runs_here().then(|| self.journal.term()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn with(name: &str) -> Announcement {
+        let names = || vec![name.to_owned()];
+        let (durable, schedules, subscribers) = (names(), names(), names());
+        Announcement { durable, schedules, subscribers, ..Announcement::default() }
+    }
+
+    /// The nodes that own `duty` if all know each other.
+    fn owners(nodes: &[Announcement], leader: usize, duty: Duty<'_>) -> Vec<usize> {
+        let name = |number: usize| NodeName::new(format!("node{number}"));
+        let owns = |own: &usize| {
+            let peers = nodes.iter().enumerate().filter(|(number, _)| number != own);
+            let peers = peers.map(|(number, peer)| (name(number), peer.clone())).collect();
+            let role = if *own == leader { Role::Leader } else { Role::Follower };
+            let leadership = Leadership { term: 1, role, leader: Some(name(leader)) };
+            Ownership::of((&name(*own), &nodes[*own]), &peers, &leadership).includes(duty)
+        };
+        (0..nodes.len()).filter(owns).collect()
+    }
+
+    #[test]
+    fn each_duty_has_one_owner_which_is_the_leader_if_it_can() {
+        let nodes = [Announcement::default(), with("a"), with("a"), with("b")];
+        for duty in [Duty::Subscriber("a"), Duty::Schedule("a"), Duty::Sends("a")] {
+            let by_leader = [0, 1, 2, 3].map(|leader| owners(&nodes, leader, duty));
+            assert_eq!(by_leader, [[1], [1], [2], [1]], "{duty:?}");
+        }
+        assert_eq!(owners(&nodes, 0, Duty::Sends("b")), [3]);
+        assert_eq!(owners(&nodes, 2, Duty::Sends("unknown")), [2]);
+        assert_eq!(owners(&nodes, 0, Duty::Sagas), [0; 0]);
+    }
+
+    #[test]
+    fn the_node_with_the_most_sagas_owns_them() {
+        let sagas = |names: &[&str]| Announcement {
+            sagas: names.iter().map(|name| (*name).to_owned()).collect(),
+            ..Announcement::default()
+        };
+        let nodes = [sagas(&["a"]), sagas(&["a", "b"]), sagas(&["a", "b"])];
+        assert_eq!([0, 1, 2].map(|leader| owners(&nodes, leader, Duty::Sagas)), [[1], [1], [2]]);
+    }
+}

@@ -1,0 +1,56 @@
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use catga_core::{NodeName, StreamName};
+
+/// How long a reservation lasts after the last effect of its node on the stream.
+const LIFETIME: Duration = Duration::from_secs(1);
+
+/// The most reserved streams. Commands on further ones only conflict more often.
+const STREAMS_MAX: usize = 1024;
+
+/// Names the node at which the commands on a contended stream queue up, if the leader lacks their handler. Without
+/// that, the node with the shortest way to the leader would win each conflict.
+#[derive(Debug, Default)]
+pub(crate) struct Reservations(Mutex<BTreeMap<StreamName, (NodeName, Duration)>>);
+
+impl Reservations {
+    /// The node other than `from` for which `stream` is reserved. A reservation for `from` is renewed.
+    pub(crate) fn check(
+        &self,
+        stream: &StreamName,
+        from: &NodeName,
+        now: Duration,
+    ) -> Option<NodeName> {
+        let mut reserved = self.lock();
+        let (node, until) = reserved.get_mut(stream).filter(|(_, until)| *until > now)?;
+        if node != from {
+            return Some(node.clone());
+        }
+        *until = now + LIFETIME;
+        None
+    }
+
+    /// Reserves `stream` for `from`, whose effect has conflicted on it, or returns the node that has reserved it.
+    pub(crate) fn reserve(
+        &self,
+        stream: &StreamName,
+        from: &NodeName,
+        now: Duration,
+    ) -> Option<NodeName> {
+        let mut reserved = self.lock();
+        if let Some((node, _)) = reserved.get(stream).filter(|(_, until)| *until > now) {
+            return (node != from).then(|| node.clone());
+        }
+        reserved.retain(|_, (_, until)| *until > now);
+        if reserved.len() < STREAMS_MAX {
+            reserved.insert(stream.clone(), (from.clone(), now + LIFETIME));
+        }
+        None
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<StreamName, (NodeName, Duration)>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

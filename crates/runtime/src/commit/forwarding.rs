@@ -1,0 +1,110 @@
+//! Has another node run a command.
+
+use bytes::Bytes;
+use catga_core::{Context, Fault, FaultCode, NodeName, Report};
+
+use super::{AdmittedCommand, Committer};
+use crate::forward::{EncodedAnswer, LeaderCall, Placement, Resolution, Target, command_request};
+use crate::views::Views;
+
+/// The name, the payload and the context of a command.
+type Encoded<'a> = (&'a str, &'a Bytes, &'a Context);
+
+impl Committer {
+    /// Sends the command to the node `to` once; see [`LeaderCall::send`].
+    pub(crate) async fn forward(
+        &self,
+        leader_call: &mut LeaderCall<'_>,
+        call: &mut AdmittedCommand<'_>,
+        (name, payload, context): Encoded<'_>,
+        to: &NodeName,
+        placement: Placement,
+    ) -> Result<Option<EncodedAnswer>, Resolution> {
+        let remaining = call.until.saturating_sub(self.host.now());
+        let (payload, command) = ((payload, Some(call.hashes)), (call.id, call.at));
+        let request =
+            command_request(name, payload, command, self.acks(call), context, placement, remaining);
+        // Before the wait, since this future may be dropped during it.
+        call.set_in_doubt(true);
+        let sent = match self.balance.as_ref().filter(|_| placement != Placement::Leader) {
+            Some(balance) => leader_call.pass(&balance.directory, to, request).await,
+            None => leader_call.send(to, request).await,
+        };
+        if let Err(Err(fault)) = &sent {
+            leader_call.note_doubt(fault);
+        }
+        call.set_in_doubt(leader_call.is_in_doubt());
+        sent
+    }
+
+    /// Has a command without a handler on this node run by a node that announces one, by another if that fails.
+    pub(crate) async fn pass_on(
+        &self,
+        call: &mut AdmittedCommand<'_>,
+        command: Encoded<'_>,
+    ) -> Result<EncodedAnswer, Fault> {
+        let balance = self.balance.as_ref().expect("only a balanced node has remote commands");
+        let (name, directory) = (command.0, &balance.directory);
+        let mut leader_call = self.leader_call(call);
+        let mut running_at = None;
+        let resolution = loop {
+            let target = match leader_call.next_target().await {
+                Ok(target) => target,
+                Err(resolution) => break resolution,
+            };
+            let to = match (running_at.take().or_else(|| directory.next_handler(name)), target) {
+                (Some(handler), _) => handler,
+                (None, _) if directory.is_plain(name) => break Err(records_nothing(name)),
+                // A leader that is not balanced announces nothing.
+                (None, Target::Remote(leader)) if !directory.knows(&leader) => leader,
+                (None, _) => {
+                    leader_call.postpone(format!("no running node has a handler for `{name}`"));
+                    continue;
+                }
+            };
+            match self.forward(&mut leader_call, call, command, &to, Placement::Any).await {
+                Ok(Some(answer)) => {
+                    call.set_in_doubt(answer.offset.is_none() && leader_call.is_in_doubt());
+                    return Ok(answer);
+                }
+                Ok(None) => running_at = leader_call.is_running().then_some(to),
+                // The node has restarted with other services, or had not announced them yet.
+                Err(Err(fault)) if fault.code() == FaultCode::NoHandler => {
+                    leader_call.postpone(fault.message().to_owned());
+                }
+                Err(resolution) => break resolution,
+            }
+        };
+        let offset = resolution?;
+        call.set_in_doubt(false);
+        Ok(EncodedAnswer { outcome: self.outcome(offset).await?, offset: Some(offset) })
+    }
+
+    /// Waits a bounded time until this node shows the effect of another node's answer, and reports its position.
+    pub(crate) async fn report_answer(
+        &self,
+        answer: &EncodedAnswer,
+        views: &Views,
+        report: &mut Report,
+    ) {
+        // Under the same key, the first call had another id.
+        report.message_id = answer.outcome.message_id;
+        let Some(offset) = answer.offset else { return };
+        report.position = Some(self.position(offset));
+        let until = self.host.now().saturating_add(self.limits.visible_wait);
+        let visible = async {
+            self.journal.applied().reach(offset).await;
+            views.reach(offset).await;
+        };
+        report.visible = self.deadlines.by(until, visible).await.is_ok();
+    }
+}
+
+#[cold]
+fn records_nothing(name: &str) -> Fault {
+    let message = format!(
+        "the handler of `{name}` takes no `Tx`, so it runs only on the node that is called: add its service \
+         to this node, or give the handler a `Tx`"
+    );
+    Fault::new(FaultCode::NoHandler, message)
+}

@@ -1,0 +1,210 @@
+//! Runs a command in a cluster: at the leader, or on a balanced node with the leader ordering its effect.
+
+use bytes::Bytes;
+use catga_core::{
+    Answer, Context, Durable, Failure, Fault, FaultCode, Handle, Layer, NodeName, Report, Request,
+    Service,
+};
+
+use super::outcome::decode_outcome;
+use super::{DurableDispatch, Execution};
+use crate::commit::{AdmittedCommand, Orderer};
+use crate::forward::{
+    EncodedAnswer, LeaderCall, OnConflict, Placement, Resolution, Target, is_retried_at_leader,
+};
+
+/// Where a command has ended.
+pub(super) enum Routed<R, E> {
+    Here(Execution<R, E>),
+    /// Another node has run the handler.
+    Elsewhere(EncodedAnswer),
+}
+
+/// What is known of a command when it is routed.
+pub(super) struct Route {
+    pub(super) may_be_retry: bool,
+    /// The fault of an attempt on this node as the leader, if there was one.
+    pub(super) failed: Option<Fault>,
+    /// True if the command queues up on this node, so that it goes on to no node but the leader.
+    pub(super) is_queued_here: bool,
+}
+
+impl<S, E, H> DurableDispatch<S, E, H> {
+    /// [Routes](Self::route) the command of a caller of this node, and returns its answer.
+    pub(super) async fn run_routed<M>(
+        &self,
+        message: &mut Option<M>,
+        payload: &Bytes,
+        context: &Context,
+        (mut call, route): (AdmittedCommand<'_>, Route),
+        report: &mut Report,
+    ) -> Answer<M::Reply, M::Error>
+    where
+        M: Request,
+        S: Service + Handle<M, Scope = Durable>,
+        H: Layer,
+    {
+        match self.route(message, payload, context, &mut call, route).await {
+            Routed::Here(Execution::Completed(answer, None)) => answer,
+            Routed::Here(Execution::Completed(answer, Some(offset))) => {
+                self.wait_visible(offset, report).await;
+                answer
+            }
+            Routed::Here(Execution::Recorded(offset, outcome)) => {
+                self.recorded_answer::<M>(offset, &outcome, report).await
+            }
+            Routed::Here(Execution::Failed(fault)) => Err(Failure::Fault(fault)),
+            Routed::Elsewhere(answer) => {
+                self.committer.report_answer(&answer, &self.views, report).await;
+                let answer = decode_outcome::<M>(&answer.outcome, answer.offset);
+                answer.map_err(|failure| call.concluded(failure))
+            }
+        }
+    }
+
+    /// Runs the command, again after each failover, until it is answered or the deadline passes.
+    pub(super) async fn route<M>(
+        &self,
+        message: &mut Option<M>,
+        payload: &Bytes,
+        context: &Context,
+        call: &mut AdmittedCommand<'_>,
+        mut route: Route,
+    ) -> Routed<M::Reply, M::Error>
+    where
+        M: Request,
+        S: Service + Handle<M, Scope = Durable>,
+        H: Layer,
+    {
+        let committer = &*self.committer;
+        let mut leader_call = committer.leader_call(call);
+        if let Some(fault) = route.failed.take() {
+            leader_call.failed_locally(&fault);
+            route.may_be_retry = true;
+        }
+        // The node that is asked to run the handler.
+        let mut pass_to: Option<(NodeName, Placement)> = None;
+        let routed = loop {
+            let remote_leader = match leader_call.next_target().await {
+                Ok(Target::Local) => None,
+                Ok(Target::Remote(leader)) => Some(leader),
+                Err(resolution) => break self.resolved(resolution).await,
+            };
+            call.orderer = None;
+            if let Some(leader) = remote_leader {
+                if let Some((to, placement)) = self.receiver(pass_to.take(), &leader, &mut route) {
+                    let command = (M::NAME, payload, context);
+                    match committer.forward(&mut leader_call, call, command, &to, placement).await {
+                        Ok(Some(answer)) => break Routed::Elsewhere(answer),
+                        Ok(None) if to == leader || leader_call.is_running() => {
+                            pass_to = Some((to, placement));
+                        }
+                        Ok(None) => route.is_queued_here = true,
+                        Err(resolution) => break self.resolved(resolution).await,
+                    }
+                    route.may_be_retry = true;
+                    continue;
+                }
+                match self.orderer(&mut leader_call, &leader, M::NAME, &route).await {
+                    Ok(Some(Some(orderer))) => call.orderer = Some(orderer),
+                    Ok(Some(None)) => pass_to = Some((leader, Placement::Leader)),
+                    Ok(None) => {}
+                    Err(resolution) => break self.resolved(resolution).await,
+                }
+                if call.orderer.is_none() {
+                    continue;
+                }
+            }
+            let run = self.run_locally(message, payload, context, call, route.may_be_retry);
+            let fault = match run.await {
+                Execution::Failed(fault) => fault,
+                execution => break Routed::Here(execution),
+            };
+            route.may_be_retry = true;
+            match call.orderer.take() {
+                None if is_retried_at_leader(&fault) => leader_call.failed_locally(&fault),
+                Some(_) if is_retried_at_leader(&fault) => leader_call.failed_remotely(&fault),
+                Some(orderer) if orderer.queue_at.is_some() => {
+                    let placement = match orderer.on_conflict {
+                        OnConflict::ToLeader => Placement::Leader,
+                        _ => Placement::Queue,
+                    };
+                    pass_to = orderer.queue_at.map(|to| (to, placement));
+                }
+                // This node lags, and the leader does not.
+                Some(orderer)
+                    if orderer.head.has_handler
+                        && fault.code() == FaultCode::PositionNotReached =>
+                {
+                    pass_to = Some((orderer.leader, Placement::Leader));
+                }
+                _ => {
+                    leader_call.note_doubt(&fault);
+                    break Routed::Here(Execution::Failed(leader_call.conclude(fault)));
+                }
+            }
+            call.set_in_doubt(leader_call.is_in_doubt());
+        };
+        let recorded_at = match &routed {
+            Routed::Here(Execution::Completed(_, offset)) => *offset,
+            Routed::Here(Execution::Recorded(offset, _)) => Some(*offset),
+            Routed::Here(Execution::Failed(_)) => None,
+            Routed::Elsewhere(answer) => answer.offset,
+        };
+        // An answer that is not recorded says nothing about earlier attempts.
+        call.set_in_doubt(recorded_at.is_none() && leader_call.is_in_doubt());
+        match routed {
+            Routed::Here(Execution::Completed(answer, None)) => {
+                Routed::Here(Execution::Completed(answer.map_err(|it| call.concluded(it)), None))
+            }
+            routed => routed,
+        }
+    }
+
+    /// The node to which the command is sent, if it does not run here.
+    fn receiver(
+        &self,
+        pass_to: Option<(NodeName, Placement)>,
+        leader: &NodeName,
+        route: &mut Route,
+    ) -> Option<(NodeName, Placement)> {
+        let Some(balance) = &self.committer.balance else {
+            return Some((leader.clone(), Placement::Leader));
+        };
+        match pass_to? {
+            (to, Placement::Leader) => (to == *leader).then_some((to, Placement::Leader)),
+            (to, placement) if balance.directory.knows(&to) => Some((to, placement)),
+            _ => {
+                route.is_queued_here = true;
+                None
+            }
+        }
+    }
+
+    /// Asks `leader` for its head; see [`LeaderCall::head`].
+    async fn orderer(
+        &self,
+        leader_call: &mut LeaderCall<'_>,
+        leader: &NodeName,
+        command: &str,
+        route: &Route,
+    ) -> Result<Option<Option<Box<Orderer>>>, Resolution> {
+        let head = leader_call.head(&self.committer, leader, command).await?;
+        Ok(head.map(|head| {
+            let head = head?;
+            let on_conflict = match (head.has_handler, route.is_queued_here) {
+                (true, _) => OnConflict::ToLeader,
+                (false, false) => OnConflict::ToPeer,
+                (false, true) => OnConflict::Stay,
+            };
+            Some(Box::new(Orderer { leader: leader.clone(), head, on_conflict, queue_at: None }))
+        }))
+    }
+
+    async fn resolved<R, X>(&self, resolution: Resolution) -> Routed<R, X> {
+        Routed::Here(match resolution {
+            Err(fault) => Execution::Failed(fault),
+            Ok(offset) => self.recorded_execution(offset).await,
+        })
+    }
+}

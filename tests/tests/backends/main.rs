@@ -1,0 +1,10 @@
+//! Balanced execution, and whole nodes whose journal is on a server.
+
+mod former_release;
+mod shared;
+mod tallies;
+
+mod balanced;
+mod duties;
+mod random_faults;
+mod remote;
