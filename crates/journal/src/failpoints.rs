@@ -85,10 +85,44 @@ pub enum Failpoint {
     PointerBelowCursor,
     /// A send takes effect although another of its name has replaced it meanwhile.
     ReplacedSendRuns,
+    /// A record of a tape follows the record before it, even a void one.
+    ChainOverVoidRecords,
+    /// A restarted node leads by the claim of its former process.
+    ClaimOutlivesProcess,
+    /// A leader that finds another record at its place writes its entries again at once.
+    WriteOnAfterMismatch,
+    /// A restart that reads on before the place of its state delivers the entries in between again.
+    ResumeAtEarlierPlace,
+    /// A node compares only its last record with the tape.
+    LastRecordCompared,
+    /// A node claims the leadership without asking how far its peers have read.
+    ClaimWithoutAsking,
+    /// A record that was delivered on its acknowledgement is not compared when it is read.
+    EarlyDeliveryUncompared,
+    /// The parts of an abandoned attempt stay in front of the next entry.
+    PartsJoinedAcrossRewrite,
+    /// A deposed leader rejects its pending entries although the store may lose the claim.
+    RefusalByLostClaim,
+    /// A node takes the birth record from the tape, where a cut may have removed it.
+    BirthOnlyOnTape,
 }
 
 impl Failpoint {
-    /// All failpoints.
+    /// The failpoints of a log on a server, which the tests of `catga-tape` detect.
+    pub const OF_TAPE: [Self; 10] = [
+        Self::ChainOverVoidRecords,
+        Self::ClaimOutlivesProcess,
+        Self::WriteOnAfterMismatch,
+        Self::ResumeAtEarlierPlace,
+        Self::LastRecordCompared,
+        Self::ClaimWithoutAsking,
+        Self::EarlyDeliveryUncompared,
+        Self::PartsJoinedAcrossRewrite,
+        Self::RefusalByLostClaim,
+        Self::BirthOnlyOnTape,
+    ];
+
+    /// All other failpoints.
     pub const ALL: [Self; 40] = [
         Self::AckBeforeSync,
         Self::VoteAroundAppends,
@@ -175,6 +209,16 @@ impl Failpoint {
             Self::WakeUpsMerged => "wake-ups-merged",
             Self::PointerBelowCursor => "pointer-below-cursor",
             Self::ReplacedSendRuns => "replaced-send-runs",
+            Self::ChainOverVoidRecords => "chain-over-void-records",
+            Self::ClaimOutlivesProcess => "claim-outlives-process",
+            Self::WriteOnAfterMismatch => "write-on-after-mismatch",
+            Self::ResumeAtEarlierPlace => "resume-at-earlier-place",
+            Self::LastRecordCompared => "last-record-compared",
+            Self::ClaimWithoutAsking => "claim-without-asking",
+            Self::EarlyDeliveryUncompared => "early-delivery-uncompared",
+            Self::PartsJoinedAcrossRewrite => "parts-joined-across-rewrite",
+            Self::RefusalByLostClaim => "refusal-by-lost-claim",
+            Self::BirthOnlyOnTape => "birth-only-on-tape",
         }
     }
 

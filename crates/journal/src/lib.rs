@@ -41,6 +41,7 @@ pub use storage::checkpoint::{
     Backup, BackupError, Backups, DumpedEffect, ErasedPeople, FileReport, ParseWhichError, Which,
     WholeBackup, dump_history, verify_history,
 };
+pub use storage::locked_files::LockedFiles;
 pub use storage::segment;
 
 #[allow(deprecated, reason = "programs may still use the old name")]

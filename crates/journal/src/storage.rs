@@ -6,6 +6,7 @@ pub(crate) mod checkpoint;
 pub(crate) mod heads;
 pub(crate) mod history;
 pub(crate) mod index;
+pub(crate) mod locked_files;
 pub(crate) mod plural;
 pub(crate) mod record;
 pub(crate) mod rolling_hash;

@@ -258,6 +258,10 @@ pub enum AppendRejection {
     Full,
     /// The disks of so many other nodes are full that no quorum can store the entry.
     PeersFull,
+    /// The server that stores the log cannot be reached, or takes no entries. Says why.
+    Unavailable(String),
+    /// The server that stores the log is full. Says which one.
+    ServerFull(String),
 }
 
 /// The leadership as one node knows it.

@@ -27,6 +27,8 @@ pub(super) fn rejected(refusal: &AppendRejection) -> Fault {
             "the disks of a majority of the nodes are full and have no room for the next segment \
              of the log; free some space there, and commands are accepted again",
         ),
+        AppendRejection::Unavailable(why) => Fault::new(FaultCode::LogUnavailable, why.clone()),
+        AppendRejection::ServerFull(why) => Fault::new(FaultCode::StorageFull, why.clone()),
     }
 }
 

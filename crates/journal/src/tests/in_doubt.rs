@@ -77,6 +77,8 @@ async fn rejected_entry_is_reported_as_not_executed() {
         (AppendRejection::NotLeader { term: 7, leader }, FaultCode::NotLeader),
         (AppendRejection::Full, FaultCode::StorageFull),
         (AppendRejection::PeersFull, FaultCode::StorageFull),
+        (AppendRejection::Unavailable("no connection".into()), FaultCode::LogUnavailable),
+        (AppendRejection::ServerFull("no memory".into()), FaultCode::StorageFull),
         (AppendRejection::TooLarge { limit: 5 }, FaultCode::CommandTooLarge),
         (AppendRejection::Stopped, FaultCode::ShuttingDown),
     ] {

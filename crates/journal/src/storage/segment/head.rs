@@ -53,10 +53,16 @@ pub enum FileKind {
     Cursor,
     /// The people whose data was erased.
     ErasedPeople,
+    /// The identity of a data directory whose log is on a server.
+    TapeIdentity,
+    /// The point of a log on a server from which a restart reads on.
+    Bookmark,
+    /// The entries that a node has applied and its server has lost.
+    LostEntries,
 }
 
 impl FileKind {
-    const ALL: [Self; 11] = [
+    const ALL: [Self; 14] = [
         Self::Log,
         Self::History,
         Self::Index,
@@ -68,6 +74,9 @@ impl FileKind {
         Self::Backup,
         Self::Cursor,
         Self::ErasedPeople,
+        Self::TapeIdentity,
+        Self::Bookmark,
+        Self::LostEntries,
     ];
 
     const fn code(self) -> u32 {
@@ -83,6 +92,9 @@ impl FileKind {
             Self::Backup => 9,
             Self::Cursor => 10,
             Self::ErasedPeople => 11,
+            Self::TapeIdentity => 12,
+            Self::Bookmark => 13,
+            Self::LostEntries => 14,
         }
     }
 }
