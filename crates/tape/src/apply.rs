@@ -1,0 +1,172 @@
+//! The thread that owns the applier. Applying may wait for the disk, and the driver must go on
+//! meanwhile.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use catga_core::{Fault, Offset};
+use catga_journal::{Applier, Delivered, Leadership, LogIndex, LogSnapshot, PendingSnapshot, Role};
+use tokio::sync::{mpsc, oneshot};
+
+use crate::driver::Command;
+use crate::format::bookmark::Bookmark;
+use crate::pipeline::AppendReply;
+use crate::shared::Shared;
+use crate::{DataDir, faults};
+
+/// The driver reads and builds no records while this many bytes wait for the applier.
+pub(crate) const BACKLOG_BYTES_MAX: usize = 16 << 20;
+
+#[derive(Debug)]
+pub(crate) enum Work {
+    Apply(Box<Batch>),
+    /// Published here, so that a leader has applied the entries of all earlier terms.
+    Leadership(Leadership),
+    Ready,
+    /// The reply has the bookmark for a peer that installs the snapshot.
+    Snapshot(oneshot::Sender<Result<(PendingSnapshot, Bookmark), Fault>>),
+    Install(Box<(LogSnapshot, Bookmark)>, oneshot::Sender<()>),
+    Stop(Option<Fault>),
+}
+
+/// What the driver has read in one turn.
+#[derive(Debug, Default)]
+pub(crate) struct Batch {
+    pub(crate) entries: Vec<Delivered>,
+    pub(crate) replies: Vec<(AppendReply, LogIndex)>,
+    /// The last place that was read.
+    pub(crate) place: u64,
+    /// The bookmark at the last entry.
+    pub(crate) at_entry: Option<Bookmark>,
+    /// The bookmark at `place`.
+    pub(crate) latest: Option<Bookmark>,
+    /// The share of the backlog.
+    pub(crate) bytes: usize,
+    pub(crate) is_due: bool,
+    pub(crate) has_counted: bool,
+}
+
+pub(crate) struct ApplyThread {
+    pub(crate) shared: Arc<Shared>,
+    pub(crate) applier: Box<dyn Applier>,
+    pub(crate) dir: Option<DataDir>,
+    /// For restarts. It covers no later record, so that the loss of one does not prevent them.
+    pub(crate) at_entry: Bookmark,
+    /// For peers. The tape may be cut behind the last entry.
+    pub(crate) latest: Bookmark,
+}
+
+impl ApplyThread {
+    pub(crate) async fn run(mut self, mut work: mpsc::UnboundedReceiver<Work>) {
+        let failure = loop {
+            let done = match work.recv().await {
+                Some(Work::Stop(failure)) => break failure,
+                None => break None,
+                Some(work) => self.handle(work).await,
+            };
+            if let Err(fault) = done {
+                // The driver may have stopped already.
+                let _ = self.shared.commands.send(Command::Fail(fault.clone()));
+                break Some(fault);
+            }
+        };
+        drop(work);
+        if let Err(fault) = self.save_lost().await {
+            tracing::error!(node = %self.shared.name(), %fault, "cannot save the lost entries");
+        }
+        self.shared.state.send_modify(|state| state.failure = failure);
+    }
+
+    async fn handle(&mut self, work: Work) -> Result<(), Fault> {
+        // A caller that gets no reply was dropped.
+        match work {
+            Work::Apply(batch) => self.apply(*batch)?,
+            Work::Leadership(leadership) => {
+                self.shared.term.store(leadership.term, Ordering::Release);
+                self.shared.state.send_modify(|state| state.leadership = leadership);
+            }
+            Work::Ready => {
+                self.shared.state.send_modify(|state| state.is_ready = true);
+                self.shared.wake_election.notify_one();
+            }
+            Work::Snapshot(reply) => {
+                let snapshot = self.snapshot().await;
+                _ = reply.send(snapshot.map(|snapshot| (snapshot, self.latest.clone())));
+            }
+            Work::Install(state, reply) => {
+                let (snapshot, bookmark) = *state;
+                self.install(snapshot, bookmark).await?;
+                _ = reply.send(());
+            }
+            Work::Stop(_) => {}
+        }
+        Ok(())
+    }
+
+    fn apply(&mut self, batch: Batch) -> Result<(), Fault> {
+        let shared = &self.shared;
+        if !batch.entries.is_empty() {
+            self.applier.apply(&batch.entries)?;
+            shared.applied_bytes.fetch_add(batch.bytes as u64, Ordering::Relaxed);
+        }
+        shared.applied.advance(Offset(batch.place));
+        for (reply, index) in batch.replies {
+            let _ = reply.send(Ok(index));
+        }
+        if let Some(at_entry) = batch.at_entry {
+            self.latest.clone_from(&at_entry);
+            self.at_entry = at_entry;
+        }
+        if let Some(latest) = batch.latest {
+            self.latest = latest;
+        }
+        if shared.backlog.fetch_sub(batch.bytes, Ordering::AcqRel) >= BACKLOG_BYTES_MAX {
+            let _ = shared.commands.send(Command::Wake);
+        }
+        Ok(())
+    }
+
+    /// The bookmark is durable before the checkpoint begins.
+    async fn snapshot(&mut self) -> Result<PendingSnapshot, Fault> {
+        if let Some(dir) = &self.dir {
+            dir.save_bookmark(&self.at_entry).await?;
+        }
+        self.applier.snapshot()
+    }
+
+    async fn install(&mut self, snapshot: LogSnapshot, bookmark: Bookmark) -> Result<(), Fault> {
+        if let Some(dir) = &self.dir {
+            dir.save_bookmark(&bookmark).await?;
+        }
+        self.applier.install(snapshot).await?;
+        (self.at_entry, self.latest) = (bookmark.clone(), bookmark);
+        Ok(())
+    }
+
+    /// Stores the entries that the store has lost, and a checkpoint that contains them.
+    async fn save_lost(&mut self) -> Result<(), Fault> {
+        let lost = self.shared.lost.get().filter(|lost| !lost.is_empty());
+        let (Some(dir), Some(lost)) = (&self.dir, lost) else { return Ok(()) };
+        dir.save_lost_entries(lost).await?;
+        self.snapshot().await?.build().await.map(drop)
+    }
+}
+
+impl Drop for ApplyThread {
+    /// Releases all waiters, also after a panic of the applier.
+    fn drop(&mut self) {
+        let stopped = faults::unavailable("the apply thread has ended");
+        let is_expected = self.shared.view().has_stopped;
+        let _ = self.shared.commands.send(Command::Fail(stopped.clone()));
+        self.shared.state.send_modify(|state| {
+            if !is_expected {
+                state.failure.get_or_insert(stopped);
+            }
+            if state.leadership.role == Role::Leader {
+                (state.leadership.role, state.leadership.leader) = (Role::Follower, None);
+            }
+            state.has_ended = true;
+        });
+        self.shared.applied.close();
+    }
+}

@@ -1,0 +1,149 @@
+//! Begins to read a tape, after checking that it still has the records that this node has read.
+
+use std::sync::Arc;
+
+use catga_host::timeout;
+use catga_journal::failpoints::Failpoint;
+use futures_util::StreamExt;
+
+use crate::format::record::{Point, Record, RecordError};
+use crate::pipeline::{WRITE_BYTES, WRITE_RECORDS_MAX};
+use crate::shared::Shared;
+use crate::window::Window;
+use crate::{Ends, Records, StoreError, WriteError};
+
+/// What a node has read before.
+#[derive(Debug)]
+pub(crate) struct Attachment {
+    pub(crate) shared: Arc<Shared>,
+    pub(crate) window: Arc<Window>,
+    /// After a restart the window is empty, and this is where it began.
+    pub(crate) reload_from: Option<Point>,
+    /// The place of the last applied entry, which may be behind the window.
+    pub(crate) applied: u64,
+}
+
+/// A tape that agrees with what the node has read.
+pub(crate) struct Attached {
+    /// The records behind the window.
+    pub(crate) records: Records,
+    /// The last place of the tape before the comparison.
+    pub(crate) end: u64,
+    pub(crate) reloaded: Option<Window>,
+}
+
+#[derive(Debug)]
+pub(crate) enum AttachError {
+    /// Another attempt may succeed.
+    Store(String),
+    /// The tape begins behind the next place.
+    Cut,
+    /// The tape ends at this place, and this node lacks the next record, which it has read before.
+    Short(u64),
+    /// The tape has other records, from this place on or later.
+    Differs(u64),
+    Unreadable(u64, RecordError),
+}
+
+impl From<StoreError> for AttachError {
+    fn from(error: StoreError) -> Self {
+        Self::Store(error.to_string())
+    }
+}
+
+impl Attachment {
+    pub(crate) async fn run(self) -> Result<Attached, AttachError> {
+        let ends = self.shared.tape().ends().await?;
+        let end = self.window.end();
+        if ends.first > end.place + 1 {
+            return Err(AttachError::Cut);
+        }
+        if ends.last < self.applied && end.place < self.applied {
+            return Err(AttachError::Short(ends.last));
+        }
+        // Running hashes cannot be compared across a cut.
+        let (records, reloaded) = match self.reload_from.filter(|from| ends.first <= from.place + 1)
+        {
+            Some(from) => self.reload(from, ends).await.map(|(rest, all)| (rest, Some(all)))?,
+            None => (self.compare(ends).await?, None),
+        };
+        Ok(Attached { records, end: ends.last, reloaded })
+    }
+
+    /// Fills a new window from the tape, and compares the running hash at its end.
+    async fn reload(&self, from: Point, ends: Ends) -> Result<(Records, Window), AttachError> {
+        let end = self.window.end();
+        if ends.last < end.place {
+            return Err(AttachError::Short(ends.last));
+        }
+        let mut window = Window::new(from, self.window.bytes_max());
+        let mut records = self.shared.tape().read(from.place);
+        for place in from.place + 1..=end.place {
+            let record = Record::decode(self.next(&mut records, place).await?);
+            window.push(record.map_err(|error| AttachError::Unreadable(place, error))?, None, None);
+        }
+        if window.end() != end {
+            return Err(AttachError::Differs(from.place + 1));
+        }
+        Ok((records, window))
+    }
+
+    /// Compares the window with the tape, and writes the records that are missing at its end.
+    async fn compare(&self, ends: Ends) -> Result<Records, AttachError> {
+        let (start, end) = (self.window.start().place.max(ends.first - 1), self.window.end().place);
+        if ends.last < start {
+            return Err(AttachError::Short(ends.last));
+        }
+        let mut records = self.shared.tape().read(start);
+        let mut last = ends.last;
+        for place in start + 1..=end {
+            if place > last {
+                last = self.write_again(place).await?;
+            }
+            let found = self.next(&mut records, place).await?;
+            let is_compared = place == end || !Failpoint::LastRecordCompared.is_active();
+            if is_compared && self.window.record(place) != Some(&found) {
+                return Err(AttachError::Differs(place));
+            }
+        }
+        Ok(records)
+    }
+
+    /// Writes records from `first` on, and returns the new end of the tape.
+    async fn write_again(&self, first: u64) -> Result<u64, AttachError> {
+        let (mut records, mut bytes) = (Vec::new(), 0);
+        while records.len() < WRITE_RECORDS_MAX
+            && bytes < WRITE_BYTES
+            && let Some(record) = self.window.record(first + records.len() as u64)
+        {
+            bytes += record.len();
+            records.push(record.clone());
+        }
+        let (node, store, count) = (self.shared.name(), &self.shared.store, records.len());
+        tracing::warn!(%node, %store, first, count, "the store has lost records: writing them again");
+        let tape = self.shared.tape();
+        match tape.write(first, records).await {
+            Ok(()) => Ok(first + count as u64 - 1),
+            // Another node may have been faster.
+            Err(WriteError::Taken) => match tape.ends().await?.last {
+                last if last >= first => Ok(last),
+                _ => Err(AttachError::Store(format!("{store} is losing records"))),
+            },
+            Err(error) => Err(AttachError::Store(error.to_string())),
+        }
+    }
+
+    /// Reads the record at `place`, which the tape is known to have.
+    async fn next(&self, records: &mut Records, place: u64) -> Result<bytes::Bytes, AttachError> {
+        let Shared { host, options, store, .. } = &*self.shared;
+        // Longer than an adapter may take to begin reading.
+        match timeout(&**host, 4 * options.timing.answer_timeout, records.next()).await {
+            Ok(Some(Ok((at, bytes)))) if at == place => {
+                self.shared.view().progress_at = host.now();
+                Ok(bytes)
+            }
+            Ok(Some(Err(error))) => Err(error.into()),
+            _ => Err(AttachError::Store(format!("{store} does not return place {place}"))),
+        }
+    }
+}

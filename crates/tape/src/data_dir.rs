@@ -1,0 +1,181 @@
+//! The data directory of a node whose log is on a tape.
+
+mod identity;
+mod lost_entries;
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use catga_core::{Fault, FaultCode};
+use catga_host::{Files, Host};
+use catga_journal::segment::{FileKind, SegmentError, read_whole, write_whole};
+use catga_journal::{DiskOptions, LockedFiles, LogIndex};
+
+pub(crate) use self::identity::Identity;
+use crate::format::bookmark::Bookmark;
+use crate::{Options, faults};
+
+/// The version of the files that this crate writes into a data directory.
+const LAYOUT: u64 = 1;
+
+const BOOKMARK: &str = ".bookmark";
+
+/// How many bookmarks are kept: those of both checkpoints, and of some that failed.
+const BOOKMARKS_KEPT: usize = 8;
+
+/// The subdirectories, and the extension of the data in each.
+const PARTS: [(&str, &str); 4] = [
+    ("journal", ".checkpoint"),
+    ("bookmarks", BOOKMARK),
+    ("views", ".view"),
+    ("subscribers", ".cursor"),
+];
+
+/// The directory of one node, used by this process alone.
+///
+/// ```text
+/// identity      the node, the application and the incarnation
+/// lock          locked by the process that uses the directory
+/// journal/      checkpoints, history and indexes
+/// bookmarks/    for each checkpoint, where the node reads on
+/// views/        the state of projections
+/// subscribers/  the cursors of subscribers that run on every node
+/// lost-entries  written by a node that stops because the store has lost entries
+/// ```
+#[derive(Clone, Debug)]
+pub struct DataDir {
+    dir: PathBuf,
+    files: Arc<LockedFiles>,
+    /// None for a new directory.
+    pub(crate) identity: Option<Identity>,
+}
+
+impl DataDir {
+    /// Creates and locks `dir`, and checks that it belongs to the node of `options`.
+    pub(crate) async fn open(
+        host: &dyn Host,
+        dir: &Path,
+        options: &Options,
+    ) -> Result<Self, Fault> {
+        let files = host.files();
+        files.create_dir(dir).await.map_err(|error| unusable(dir, &error))?;
+        let lock = files.lock(&dir.join("lock")).map_err(|error| match error.kind() {
+            io::ErrorKind::WouldBlock => faults::unavailable(format!(
+                "the data directory {} is in use by another process: stop that process, or give \
+                 this node its own directory",
+                dir.display()
+            )),
+            _ => unusable(dir, &error),
+        })?;
+        let files = Arc::new(LockedFiles::new(files, lock));
+        let identity = Identity::read(&*files, dir)?;
+        let data = Self { dir: dir.to_owned(), files, identity };
+        match &data.identity {
+            Some(identity) => identity.check(dir, options)?,
+            None => data.check_empty()?,
+        }
+        for (part, _) in PARTS {
+            let created = data.files.create_dir(&dir.join(part)).await;
+            created.map_err(|error| unusable(dir, &error))?;
+        }
+        Ok(data)
+    }
+
+    fn check_empty(&self) -> Result<(), Fault> {
+        for (part, extension) in PARTS.into_iter().chain([("log", ".log")]) {
+            let names = self.files.list(&self.dir.join(part)).unwrap_or_default();
+            let is_data = |name: &&String| match name.strip_suffix(extension) {
+                // Programs keep their own log files in such a directory.
+                Some(stem) if part == "log" => stem.len() == 16,
+                stem => stem.is_some() && !name.starts_with('.'),
+            };
+            if let Some(name) = names.iter().find(is_data) {
+                return Err(faults::unreadable(format!(
+                    "the data directory {} has no file `identity`, but `{part}/{name}` is data of \
+                     a node: restore the file, or give this node an empty directory",
+                    self.dir.display()
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    /// The files in it. The directory stays locked until they are dropped or the log shuts down.
+    pub fn files(&self) -> Arc<dyn Files> {
+        Arc::clone(&self.files) as Arc<dyn Files>
+    }
+
+    /// The path of the directory.
+    pub fn path(&self) -> &Path {
+        &self.dir
+    }
+
+    /// The directory of the projections.
+    pub fn views(&self) -> PathBuf {
+        self.dir.join("views")
+    }
+
+    /// The directory of the cursors of subscribers that run on every node.
+    pub fn subscribers(&self) -> PathBuf {
+        self.dir.join("subscribers")
+    }
+
+    /// The options of a replica in it.
+    pub(crate) fn disk(&self, options: &Options) -> DiskOptions {
+        let disk = DiskOptions::new(self.files(), self.dir.join("journal"));
+        disk.with_pace(options.pace).with_cluster(&options.application)
+    }
+
+    pub(crate) fn release(&self) {
+        self.files.release();
+    }
+
+    /// The latest bookmark of a state up to `applied`. Without one, the node reads the whole tape.
+    pub(crate) fn bookmark(&self, applied: Option<LogIndex>) -> Option<Bookmark> {
+        let read = |path: &PathBuf| match read_whole(&*self.files, path, FileKind::Bookmark) {
+            Ok(found) => Bookmark::decode(found.filter(|(layout, _)| *layout == LAYOUT)?.1),
+            Err(error) => {
+                tracing::warn!(%error, "cannot read a bookmark; using an earlier one");
+                None
+            }
+        };
+        let paths = self.bookmark_paths();
+        paths.iter().rev().filter_map(read).find(|bookmark| bookmark.applied <= applied)
+    }
+
+    pub(crate) async fn save_bookmark(&self, bookmark: &Bookmark) -> Result<(), Fault> {
+        let Some(LogIndex { index, .. }) = bookmark.applied else { return Ok(()) };
+        let path = self.dir.join("bookmarks").join(format!("{index:016x}{BOOKMARK}"));
+        let payload = bookmark.encode();
+        let written = write_whole(&*self.files, &path, FileKind::Bookmark, LAYOUT, &payload).await;
+        written.map_err(file_fault)?;
+        for old in self.bookmark_paths().iter().rev().skip(BOOKMARKS_KEPT) {
+            // The next checkpoint tries again.
+            let _ = self.files.remove(old);
+        }
+        Ok(())
+    }
+
+    /// Oldest first.
+    fn bookmark_paths(&self) -> Vec<PathBuf> {
+        let dir = self.dir.join("bookmarks");
+        let names = self.files.list(&dir).unwrap_or_default();
+        names.iter().filter(|name| name.ends_with(BOOKMARK)).map(|name| dir.join(name)).collect()
+    }
+}
+
+fn unusable(dir: &Path, error: &io::Error) -> Fault {
+    let is_full = matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded);
+    let message = format!(
+        "the data directory {} cannot be used: {error}; it must be a directory that this user may \
+         write to",
+        dir.display()
+    );
+    Fault::new(if is_full { FaultCode::StorageFull } else { FaultCode::LogUnavailable }, message)
+}
+
+fn file_fault(error: SegmentError) -> Fault {
+    let code = if error.is_full() { FaultCode::StorageFull } else { FaultCode::Unreadable };
+    Fault::new(code, error.to_string())
+}

@@ -1,0 +1,93 @@
+use std::path::Path;
+
+use catga_core::Fault;
+use catga_host::Files;
+use catga_journal::segment::{FileKind, read_whole, write_whole};
+use prost::Message;
+
+use super::{DataDir, LAYOUT, file_fault};
+use crate::format::birth::Birth;
+use crate::{Options, faults};
+
+/// A Raft node has a file of the same name and another kind, so neither takes the directory of the
+/// other for a new one.
+const IDENTITY: &str = "identity";
+
+/// The node that a data directory belongs to.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Identity {
+    #[prost(string, tag = "1")]
+    pub(super) name: String,
+    #[prost(string, tag = "2")]
+    pub(super) application: String,
+    #[prost(fixed64, tag = "3")]
+    pub(crate) incarnation: u64,
+    #[prost(uint64, tag = "4")]
+    pub(crate) segment_bytes: u64,
+    /// True until a restore into the directory is complete.
+    #[prost(bool, tag = "5")]
+    pub(super) is_restoring: bool,
+}
+
+impl Identity {
+    pub(super) fn read(files: &dyn Files, dir: &Path) -> Result<Option<Self>, Fault> {
+        let (path, shown) = (dir.join(IDENTITY), dir.display());
+        if let Ok(Some(_)) = read_whole(files, &path, FileKind::Identity) {
+            return Err(faults::unavailable(format!(
+                "the data directory {shown} belongs to a node with a Raft log: give this node an \
+                 empty directory, or move the journal by a backup and a restore"
+            )));
+        }
+        let identity = match read_whole(files, &path, FileKind::TapeIdentity).map_err(file_fault)? {
+            None => return Ok(None),
+            Some((LAYOUT, payload)) => Self::decode(payload).map_err(|error| error.to_string()),
+            Some((layout, _)) => Err(format!(
+                "it has layout {layout}, and this build reads {LAYOUT}; run the build that wrote it"
+            )),
+        };
+        let unreadable = |why| faults::unreadable(format!("cannot read {}: {why}", path.display()));
+        identity.map(Some).map_err(unreadable)
+    }
+
+    pub(super) fn check(&self, dir: &Path, options: &Options) -> Result<(), Fault> {
+        let Self { name: owner, application: of, .. } = self;
+        let (dir, name, application) = (dir.display(), &options.replica.node, &options.application);
+        let why = if self.is_restoring {
+            format!("a restore into {dir} was interrupted: empty it, and restore the backup again")
+        } else if of != application {
+            format!(
+                "the data directory {dir} belongs to the application `{of}`, and this is \
+                 `{application}`: give this node its own directory"
+            )
+        } else if owner != name.as_str() {
+            format!(
+                "the data directory {dir} belongs to node `{owner}`, and this is `{name}`: give \
+                 `{name}` its own directory, or start the node as `{owner}`"
+            )
+        } else {
+            return Ok(());
+        };
+        Err(faults::unavailable(why))
+    }
+}
+
+impl DataDir {
+    /// Binds the directory to the node of `options` and to the incarnation of `birth`.
+    pub(crate) async fn save_identity(
+        &self,
+        options: &Options,
+        birth: &Birth,
+        is_restoring: bool,
+    ) -> Result<(), Fault> {
+        let identity = Identity {
+            name: options.replica.node.to_string(),
+            application: birth.application.clone(),
+            incarnation: birth.incarnation,
+            segment_bytes: birth.segment_bytes,
+            is_restoring,
+        };
+        let (path, payload) = (self.dir.join(IDENTITY), identity.encode_to_vec());
+        let written = write_whole(&*self.files, &path, FileKind::TapeIdentity, LAYOUT, &payload);
+        written.await.map_err(file_fault)
+    }
+}

@@ -1,0 +1,240 @@
+//! The task that reads and writes the tape. It owns the chain and the pipeline, and passes the
+//! entries that count to the apply thread.
+
+mod reading;
+mod writing;
+
+use std::future::poll_fn;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use catga_core::Fault;
+use catga_host::BoxFuture;
+use catga_journal::{AppendRejection, LogIndex};
+use futures_util::stream::FuturesUnordered;
+use tokio::sync::{mpsc, oneshot};
+
+use self::reading::Reader;
+use self::writing::Drain;
+use crate::WriteError;
+use crate::apply::{Batch, Work};
+use crate::chain::{Chain, ClaimReason};
+use crate::format::bookmark::Bookmark;
+use crate::format::record::Point;
+use crate::pipeline::{Append, Pipeline, Read};
+use crate::shared::Shared;
+use crate::window::Window;
+
+/// How often the driver repeats its steps before it yields to other tasks.
+const TURNS_MAX: usize = 8;
+
+#[derive(Debug)]
+pub(crate) enum Command {
+    Append(Append),
+    Read(Read),
+    Claim(Claim),
+    /// Builds no records until this time or the next claim, so that another node can get a place.
+    /// The reply is the last place, once all own records have counted.
+    Hold(Duration, oneshot::Sender<u64>),
+    /// Compares the tape with the window again, for this reason.
+    Recheck(&'static str),
+    /// The apply thread has room again.
+    Wake,
+    Fail(Fault),
+    Stop,
+}
+
+/// The decision to claim the leadership.
+#[derive(Debug)]
+pub(crate) struct Claim {
+    pub(crate) reason: ClaimReason,
+    /// The term to end. A later one cancels the claim.
+    pub(crate) term: u64,
+    /// The last counted record, where another one would be a sign of life that cancels the claim.
+    pub(crate) last_counted: Option<u64>,
+    /// The place up to which the node reads first.
+    pub(crate) end: u64,
+    /// Dropped when the attempt is over.
+    pub(crate) _done: oneshot::Sender<()>,
+}
+
+pub(crate) struct Driver {
+    shared: Arc<Shared>,
+    commands: mpsc::UnboundedReceiver<Command>,
+    chain: Chain,
+    /// Shared only with an attempt to attach, during which the chain does not advance.
+    window: Arc<Window>,
+    reload_from: Option<Point>,
+    reader: Reader,
+    /// The place that the reader returned last. Own records take the chain beyond it.
+    read_place: u64,
+    /// The end of the tape when the window was last compared with it.
+    compared_end: u64,
+    /// The failed attempts to attach since a record was read.
+    attach_failures: u32,
+    /// Since when the tape lacks records that this node cannot write again.
+    short_since: Option<Duration>,
+    /// The last entry that the applier has or was sent.
+    delivered: Option<LogIndex>,
+    /// True once the tape was read up to its end at the start.
+    is_ready: bool,
+    /// What the next message to the apply thread contains.
+    batch: Batch,
+    pipeline: Pipeline,
+    writes: FuturesUnordered<BoxFuture<'static, (u64, Result<(), WriteError>)>>,
+    drain: Option<Drain>,
+    claim: Option<Claim>,
+    hold: Option<(Duration, Option<oneshot::Sender<u64>>)>,
+    /// The time until which a shutdown waits for the records in flight.
+    stop_at: Option<Duration>,
+    timer: Option<(Duration, BoxFuture<'static, ()>)>,
+}
+
+impl Driver {
+    /// A driver that reads on at `bookmark`, and delivers the entries behind `applied`.
+    pub(crate) fn new(
+        shared: Arc<Shared>,
+        commands: mpsc::UnboundedReceiver<Command>,
+        bookmark: &Bookmark,
+        applied: Option<LogIndex>,
+    ) -> Self {
+        let mut driver = Self {
+            commands,
+            chain: Chain::resume(bookmark.cursor.clone()),
+            window: Arc::new(Window::new(bookmark.cursor.at, 0)),
+            reload_from: None,
+            reader: Reader::Detached,
+            read_place: 0,
+            compared_end: 0,
+            attach_failures: 0,
+            short_since: None,
+            delivered: applied,
+            is_ready: false,
+            batch: Batch::default(),
+            pipeline: Pipeline::new(shared.address().clone(), shared.tape().properties()),
+            writes: FuturesUnordered::new(),
+            drain: None,
+            claim: None,
+            hold: None,
+            stop_at: None,
+            timer: None,
+            shared,
+        };
+        driver.resume(bookmark);
+        driver
+    }
+
+    /// Runs until a shutdown or a failure. Then all callers have their answers, or get them from the
+    /// apply thread.
+    pub(crate) async fn run(mut self) {
+        let failure = poll_fn(|cx| self.poll(cx)).await.err();
+        if let Some(fault) = &failure {
+            tracing::error!(node = %self.shared.name(), %fault, "the log has stopped");
+        }
+        self.shared.view().has_stopped = true;
+        self.flush();
+        let why = "the log stopped before the entry counted";
+        self.pipeline.clear(true, &AppendRejection::Stopped, why);
+        self.commands.close();
+        while let Ok(command) = self.commands.try_recv() {
+            if let Command::Append(append) = command {
+                append.fail(&AppendRejection::Stopped, why);
+            }
+        }
+        self.send(Work::Stop(failure));
+    }
+
+    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Fault>> {
+        for _ in 0..TURNS_MAX {
+            let now = self.shared.host.now();
+            self.poll_commands(cx, now)?;
+            self.poll_writes(cx, now);
+            self.deliver_stored()?;
+            let mut is_busy = self.poll_reader(cx, now)?;
+            self.flush();
+            is_busy |= self.poll_drain(cx, now);
+            is_busy |= self.start_writes(now);
+            self.expire(now);
+            self.publish_wait(now);
+            if self.stop_at.is_some_and(|at| at <= now || !self.pipeline.has_slots()) {
+                return Poll::Ready(Ok(()));
+            }
+            if !self.poll_timer(cx, now) && !is_busy {
+                return Poll::Pending;
+            }
+        }
+        cx.waker().wake_by_ref();
+        Poll::Pending
+    }
+
+    fn poll_commands(&mut self, cx: &mut Context<'_>, now: Duration) -> Result<(), Fault> {
+        while let Poll::Ready(Some(command)) = self.commands.poll_recv(cx) {
+            let accepts = self.leads() && self.stop_at.is_none();
+            match command {
+                Command::Append(append) if accepts => self.pipeline.push_append(append),
+                Command::Append(append) if self.stop_at.is_some() => {
+                    append.fail(&AppendRejection::Stopped, "");
+                }
+                Command::Append(append) => append.fail(&self.not_leader(), ""),
+                Command::Read(read) if accepts => self.pipeline.push_read(read),
+                Command::Hold(until, reply) if accepts => self.hold = Some((until, Some(reply))),
+                Command::Claim(claim) if !self.leads() && !self.pipeline.has_slots() => {
+                    self.claim = Some(claim);
+                }
+                Command::Recheck(why) if self.reader.is_attached() => {
+                    self.reattach(why.to_owned());
+                }
+                Command::Fail(fault) => return Err(fault),
+                Command::Stop => {
+                    self.stop_at.get_or_insert(now + self.shared.options.timing.answer_timeout);
+                    let why = "the log stopped before the entry counted";
+                    self.pipeline.reject_queued(&AppendRejection::Stopped, why);
+                }
+                Command::Read(_) | Command::Hold(..) | Command::Claim(_) => {}
+                Command::Recheck(_) | Command::Wake => {}
+            }
+        }
+        Ok(())
+    }
+
+    fn expire(&mut self, now: Duration) {
+        if self.pipeline.deadline().is_some_and(|deadline| deadline <= now) {
+            let why = self.shared.obstacle(&self.shared.view());
+            self.pipeline.expire(now, &why);
+        }
+    }
+
+    fn publish_wait(&self, now: Duration) {
+        let is_waiting = !self.reader.is_attached() || !self.pipeline.is_idle();
+        let mut view = self.shared.view();
+        view.waiting_since = is_waiting.then(|| view.waiting_since.unwrap_or(now));
+    }
+
+    /// True if a time has come. A running timer is kept unless it is too late, so that a steady
+    /// load does not start one for each append.
+    fn poll_timer(&mut self, cx: &mut Context<'_>, now: Duration) -> bool {
+        let hold = self.hold.as_ref().map(|(until, _)| *until);
+        let times = [self.pipeline.deadline(), self.pipeline.retry_at(), hold, self.stop_at];
+        if let Some(next) = times.into_iter().flatten().filter(|at| *at > now).min()
+            && self.timer.as_ref().is_none_or(|(at, _)| next < *at)
+        {
+            self.timer = Some((next, self.shared.host.sleep(next - now)));
+        }
+        self.timer.take_if(|(_, sleep)| sleep.as_mut().poll(cx).is_ready()).is_some()
+    }
+
+    fn leads(&self) -> bool {
+        self.shared.leads_at(self.chain.cursor())
+    }
+
+    fn not_leader(&self) -> AppendRejection {
+        let leadership = self.shared.leadership_at(self.chain.cursor());
+        AppendRejection::NotLeader { term: leadership.term, leader: leadership.leader }
+    }
+
+    fn send(&self, work: Work) {
+        // The apply thread has ended if it failed. It then stops the driver.
+        let _ = self.shared.work.send(work);
+    }
+}

@@ -1,0 +1,322 @@
+//! The driver's reads: attaching to the tape, and what follows from each record.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use bytes::Bytes;
+use catga_core::Fault;
+use catga_host::{Backoff, BoxFuture};
+use catga_journal::failpoints::Failpoint;
+use catga_journal::{AppendRejection, Delivered, LogIndex};
+use futures_util::StreamExt;
+
+use super::Driver;
+use crate::apply::{BACKLOG_BYTES_MAX, Work};
+use crate::attach::{AttachError, Attached, Attachment};
+use crate::chain::{Chain, ClaimReason, Outcome};
+use crate::format::bookmark::Bookmark;
+use crate::format::record::Record;
+use crate::pipeline::Slot;
+use crate::window::Window;
+use crate::{Records, election, faults, snapshots};
+
+/// The most records that are read before the driver serves its callers again.
+const RECORDS_PER_TURN: usize = 256;
+
+const REATTACH: Backoff = Backoff::new(Duration::from_millis(10), Duration::from_millis(500));
+
+pub(super) enum Reader {
+    Detached,
+    Attaching(BoxFuture<'static, Result<Attached, AttachError>>),
+    /// The tape lacks the records behind the state, so a snapshot of a peer replaces it.
+    Installing(BoxFuture<'static, Result<Bookmark, Fault>>),
+    Attached(Records),
+}
+
+impl Reader {
+    pub(super) fn is_attached(&self) -> bool {
+        matches!(self, Self::Attached(_))
+    }
+}
+
+impl Driver {
+    /// Reads on at `bookmark`.
+    pub(super) fn resume(&mut self, bookmark: &Bookmark) {
+        let cursor = bookmark.cursor.clone();
+        self.reload_from = Some(bookmark.compare_from);
+        if Failpoint::ResumeAtEarlierPlace.is_active() {
+            self.delivered = bookmark.applied;
+        }
+        self.window = Arc::new(Window::new(cursor.at, self.shared.options.retained_bytes));
+        self.chain = Chain::resume(cursor);
+        self.reader = Reader::Detached;
+        self.batch.is_due = true;
+        self.leader_changed(None);
+    }
+
+    /// True if the driver should poll again.
+    pub(super) fn poll_reader(
+        &mut self,
+        cx: &mut Context<'_>,
+        now: Duration,
+    ) -> Result<bool, Fault> {
+        match &mut self.reader {
+            Reader::Attached(_) => return self.poll_records(cx),
+            Reader::Detached if self.delivered < self.shared.birth().origin => self.install(),
+            Reader::Detached => self.attach(),
+            Reader::Attaching(attaching) => {
+                let Poll::Ready(attached) = attaching.as_mut().poll(cx) else { return Ok(false) };
+                self.reader = Reader::Detached;
+                match attached {
+                    Ok(attached) => self.attached(attached),
+                    Err(error) => self.attach_failed(error, now)?,
+                }
+            }
+            Reader::Installing(installing) => {
+                let Poll::Ready(bookmark) = installing.as_mut().poll(cx) else { return Ok(false) };
+                let bookmark = bookmark?;
+                self.delivered = bookmark.applied;
+                self.resume(&bookmark);
+            }
+        }
+        Ok(true)
+    }
+
+    fn attach(&mut self) {
+        let host = &self.shared.host;
+        let repeated = self.attach_failures.checked_sub(1);
+        let pause = repeated.map(|repeated| host.sleep(REATTACH.delay(repeated, host.random())));
+        let attachment = Attachment {
+            shared: Arc::clone(&self.shared),
+            window: Arc::clone(&self.window),
+            reload_from: self.reload_from,
+            applied: self.shared.birth().place(self.delivered),
+        };
+        self.attach_failures += 1;
+        self.reader = Reader::Attaching(Box::pin(async move {
+            if let Some(pause) = pause {
+                pause.await;
+            }
+            attachment.run().await
+        }));
+    }
+
+    fn install(&mut self) {
+        self.flush();
+        let why = "the entry's place was cut from the tape before this node read it";
+        self.pipeline.clear(true, &AppendRejection::Unavailable(why.to_owned()), why);
+        self.reader = Reader::Installing(snapshots::install(&self.shared, self.delivered));
+    }
+
+    fn attached(&mut self, Attached { records, end, reloaded }: Attached) {
+        if let Some(window) = reloaded {
+            self.window = Arc::new(window);
+        }
+        (self.reload_from, self.short_since, self.drain) = (None, None, None);
+        (self.read_place, self.compared_end) = (self.chain.place(), end);
+        self.pipeline.distrust();
+        self.reader = Reader::Attached(records);
+    }
+
+    fn attach_failed(&mut self, error: AttachError, now: Duration) -> Result<(), Fault> {
+        let store = Arc::clone(&self.shared.store);
+        match error {
+            AttachError::Store(why) => self.note_error(why),
+            AttachError::Cut => self.install(),
+            AttachError::Short(end) => {
+                let since = *self.short_since.get_or_insert(now);
+                if now - since >= self.shared.options.timing.repair_timeout {
+                    return Err(self.lost(end + 1));
+                }
+                self.note_error(format!(
+                    "{store} has lost the records behind place {end}; waiting for a node that has \
+                     them"
+                ));
+            }
+            AttachError::Differs(place) => return Err(self.lost(place)),
+            AttachError::Unreadable(place, error) => {
+                return Err(faults::unreadable_record(&*store, place, error));
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn reattach(&mut self, why: String) {
+        self.note_error(why);
+        self.reader = Reader::Detached;
+    }
+
+    fn note_error(&self, error: String) {
+        let former = self.shared.view().error.replace(error.clone());
+        if former.as_ref() != Some(&error) {
+            tracing::warn!(node = %self.shared.name(), error, "cannot read the log; retrying");
+        }
+    }
+
+    /// Keeps the entries from `place` on for their export, and returns the fault.
+    fn lost(&self, place: u64) -> Fault {
+        self.shared.lost.get_or_init(|| self.window.entries_from(place));
+        faults::lost_records(&*self.shared.store, place)
+    }
+
+    /// False while the apply thread is too far behind. It wakes the driver.
+    pub(super) fn has_room(&self) -> bool {
+        self.shared.backlog.load(Ordering::Acquire) < BACKLOG_BYTES_MAX
+    }
+
+    fn poll_records(&mut self, cx: &mut Context<'_>) -> Result<bool, Fault> {
+        for _ in 0..RECORDS_PER_TURN {
+            let has_room = self.has_room();
+            if self.batch.bytes >= BACKLOG_BYTES_MAX {
+                break;
+            }
+            let Reader::Attached(records) = &mut self.reader else { break };
+            let next = if has_room { records.poll_next_unpin(cx) } else { Poll::Pending };
+            match next {
+                Poll::Pending => return Ok(false),
+                Poll::Ready(Some(Ok((place, bytes)))) if place == self.read_place + 1 => {
+                    self.read(place, bytes)?;
+                    self.deliver_stored()?;
+                }
+                Poll::Ready(Some(Err(error))) => self.reattach(error.to_string()),
+                Poll::Ready(_) => self.reattach(format!("{} skips records", self.shared.store)),
+            }
+        }
+        Ok(true)
+    }
+
+    fn read(&mut self, place: u64, bytes: Bytes) -> Result<(), Fault> {
+        self.read_place = place;
+        if place <= self.chain.place() {
+            let differs = self.window.record(place).is_some_and(|own| *own != bytes);
+            if differs && !Failpoint::EarlyDeliveryUncompared.is_active() {
+                return Err(self.lost(place));
+            }
+            return Ok(());
+        }
+        let record = Record::decode(bytes);
+        let record =
+            record.map_err(|error| faults::unreadable_record(&*self.shared.store, place, error))?;
+        if place == 1 && record != self.shared.birth().record() {
+            return Err(faults::other_birth(&*self.shared.store));
+        }
+        // Either the writer or this node has read records that the store has lost since.
+        let is_contradicted = record.header.is_some_and(|it| self.window.contradicts(it.seen));
+        if is_contradicted && place > self.compared_end {
+            self.reattach(format!("the writer of place {place} has read other records"));
+            return Ok(());
+        }
+        self.advance(record)
+    }
+
+    /// Takes acknowledged own records as read, if all places before them are.
+    pub(super) fn deliver_stored(&mut self) -> Result<(), Fault> {
+        while self.reader.is_attached()
+            && let Some(record) = self.pipeline.next_stored()
+        {
+            self.advance(record.clone())?;
+        }
+        Ok(())
+    }
+
+    fn advance(&mut self, record: Record) -> Result<(), Fault> {
+        let outcome = self.chain.read(&record);
+        let index = self.shared.birth().index(self.chain.cursor().term, self.chain.place());
+        let mut own = self.pipeline.take_own(&record);
+        let (is_entry, is_joined) =
+            (matches!(outcome, Outcome::Entry(_)), record.header.is_some_and(|it| it.parts > 1));
+        let joined = match &outcome {
+            Outcome::Entry(entry) if is_joined => Some(entry.clone()),
+            _ => None,
+        };
+        Arc::make_mut(&mut self.window).push(record, is_entry.then_some(index), joined);
+        self.attach_failures = 0;
+        self.batch.is_due = true;
+        self.batch.has_counted |= outcome != Outcome::Void;
+        match outcome {
+            Outcome::End => {
+                let why = "a restore ended the journal before the entry counted";
+                self.pipeline.depose(&AppendRejection::Stopped, why);
+                let store = &self.shared.store;
+                return Err(faults::incarnation_ended(&**store, self.shared.birth().incarnation));
+            }
+            Outcome::Claim(reason) => self.leader_changed(Some(reason)),
+            Outcome::Entry(entry) => self.deliver(index, entry, own.as_mut()),
+            Outcome::Counted | Outcome::Void => {}
+        }
+        match own {
+            // The callers may have been dropped.
+            Some(own) => own.reads.into_iter().for_each(|read| _ = read.reply.send(index)),
+            None if self.leads() => self.pipeline.displace(),
+            None if self.pipeline.has_slots() => self.pipeline.clear(true, &self.not_leader(), ""),
+            None => {}
+        }
+        Ok(())
+    }
+
+    fn deliver(&mut self, index: LogIndex, mut entry: Bytes, own: Option<&mut Slot>) {
+        // A node without the bookmark of its state reads entries again that it has.
+        if Some(index) < self.delivered {
+            return;
+        }
+        if Some(index) > self.delivered {
+            if let Some(append) = own.and_then(|slot| slot.append.take()) {
+                // The applier recognizes its own entries fastest by their address.
+                entry = append.entry;
+                self.batch.replies.push((append.reply, index));
+            }
+            self.batch.bytes += entry.len() + size_of::<Delivered>();
+            self.batch.entries.push(Delivered { index, entry });
+            self.delivered = Some(index);
+        }
+        self.batch.at_entry = Some(self.bookmark());
+    }
+
+    fn leader_changed(&mut self, reason: Option<ClaimReason>) {
+        let why = "another node claimed the leadership before the entry counted";
+        self.pipeline.depose(&self.not_leader(), why);
+        self.hold = None;
+        self.flush();
+        let shared = &self.shared;
+        election::leader_changed(shared, reason.filter(|_| self.is_ready));
+        let leadership = shared.leadership_at(self.chain.cursor());
+        if let Some(reason) = reason.filter(|_| self.is_ready) {
+            let leader = leadership.leader.as_ref().map(catga_core::NodeName::as_str);
+            let (node, term) = (shared.name(), leadership.term);
+            tracing::info!(%node, term, leader, ?reason, "a node has claimed the leadership");
+        }
+        self.send(Work::Leadership(leadership));
+    }
+
+    fn bookmark(&self) -> Bookmark {
+        let compare_from = self.reload_from.unwrap_or_else(|| self.window.start());
+        Bookmark { applied: self.delivered, cursor: self.chain.cursor().clone(), compare_from }
+    }
+
+    /// Passes what was read to the apply thread and the other tasks.
+    pub(super) fn flush(&mut self) {
+        let (place, applied) = (self.chain.place(), self.shared.birth().place(self.delivered));
+        if self.batch.is_due {
+            let mut batch = std::mem::take(&mut self.batch);
+            batch.place = place;
+            let is_whole = !self.chain.is_inside_entry() && place >= applied;
+            batch.latest = is_whole.then(|| self.bookmark());
+            batch.bytes += size_of::<Work>();
+            let (now, mut view) = (self.shared.host.now(), self.shared.view());
+            view.cursor.clone_from(self.chain.cursor());
+            (view.highest_place, view.progress_at, view.error) = (place.max(applied), now, None);
+            if batch.has_counted {
+                view.heard_at = now;
+            }
+            drop(view);
+            self.shared.backlog.fetch_add(batch.bytes, Ordering::AcqRel);
+            self.send(Work::Apply(Box::new(batch)));
+        }
+        if !self.is_ready && self.reader.is_attached() && place >= self.compared_end.max(1) {
+            self.is_ready = true;
+            self.send(Work::Ready);
+        }
+    }
+}

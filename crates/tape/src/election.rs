@@ -1,0 +1,122 @@
+//! Decides when this node claims the leadership. Only the store's compare-and-set decides whether
+//! the claim counts.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use catga_host::timeout;
+use catga_journal::failpoints::Failpoint;
+use tokio::sync::oneshot;
+
+use crate::chain::ClaimReason;
+use crate::driver::{Claim, Command};
+use crate::peers::heartbeats;
+use crate::shared::{Shared, View};
+
+/// Claims after a silence that are closer than this double the election timeout.
+const CONTESTED_WITHIN: Duration = Duration::from_secs(10);
+
+const DOUBLINGS_MAX: u32 = 3;
+
+/// The longest random delay of a claim for a vacant leadership, so that claims rarely collide.
+const VACANT_DELAY: Duration = Duration::from_millis(8);
+
+/// Notes a new leader. `reason` is none if its claim is older than this node's start.
+pub(crate) fn leader_changed(shared: &Shared, reason: Option<ClaimReason>) {
+    let (now, mut view) = (shared.host.now(), shared.view());
+    (view.heard_at, view.is_leader_gone) = (now, false);
+    view.is_leader_unconfirmed = reason.is_some();
+    if reason == Some(ClaimReason::Silence) {
+        let earlier = view.contested.filter(|(_, at)| now - *at < CONTESTED_WITHIN);
+        view.contested = Some((earlier.map_or(0, |(doublings, _)| doublings + 1), now));
+    }
+    drop(view);
+    shared.wake_heartbeats.notify_one();
+}
+
+/// Runs until it is aborted.
+pub(crate) async fn run(shared: Arc<Shared>) {
+    let (host, timing) = (&*shared.host, shared.options.timing);
+    loop {
+        let share = (host.random() >> 32) as f64 / f64::from(u32::MAX);
+        let view = loop {
+            let view = shared.view().clone();
+            let wait = match is_candidate(&shared, &view) {
+                true => due_in(&shared, &view, share),
+                false => timing.election_timeout,
+            };
+            if wait.is_zero() {
+                break view;
+            }
+            // Either way the view is read again.
+            let _ = timeout(host, wait, shared.wake_election.notified()).await;
+        };
+        if is_vacant(&view) {
+            host.sleep(VACANT_DELAY.mul_f64(share)).await;
+        }
+        try_claim(&shared, &view).await;
+        host.sleep(timing.heartbeat_interval / 5).await;
+    }
+}
+
+fn is_candidate(shared: &Shared, view: &View) -> bool {
+    shared.is_ready() && !view.is_retired && !view.has_stopped && !shared.leads_at(&view.cursor)
+}
+
+fn is_vacant(view: &View) -> bool {
+    view.is_leader_gone || view.cursor.leader.is_none()
+}
+
+fn due_in(shared: &Shared, view: &View, share: f64) -> Duration {
+    if is_vacant(view) {
+        return Duration::ZERO;
+    }
+    let now = shared.host.now();
+    let contested = view.contested.filter(|(_, at)| now.saturating_sub(*at) < CONTESTED_WITHIN);
+    let doublings = contested.map_or(0, |(doublings, _)| doublings.min(DOUBLINGS_MAX));
+    let silence = shared.options.timing.election_timeout * (1 << doublings);
+    (view.heard_at + silence.mul_f64(1.0 + share)).saturating_sub(now)
+}
+
+/// Claims, unless the leader shows a sign of life or a peer has read records that the tape lacks.
+async fn try_claim(shared: &Arc<Shared>, view: &View) {
+    let timing = shared.options.timing;
+    // Asked first: a place that a peer names must then be on the tape.
+    let highest = heartbeats::survey(shared).await;
+    let is_peer_ahead = |end| highest > end && !Failpoint::ClaimWithoutAsking.is_active();
+    let end = match shared.tape().ends().await {
+        Ok(ends) if !is_peer_ahead(ends.last) => ends.last,
+        Ok(ends) => {
+            let (node, end) = (shared.name(), ends.last);
+            tracing::warn!(%node, highest, end, "a peer has read beyond the end of the tape: no claim");
+            return shared.host.sleep(timing.election_timeout).await;
+        }
+        Err(_) => return shared.host.sleep(timing.heartbeat_interval).await,
+    };
+    let now = shared.view().clone();
+    let (reason, last_counted) = match is_vacant(&now) {
+        true => (ClaimReason::Vacant, None),
+        false if now.heard_at == view.heard_at => {
+            (ClaimReason::Silence, Some(view.cursor.last_counted))
+        }
+        false => return,
+    };
+    if is_candidate(shared, &now) {
+        claim(shared, reason, view.cursor.term, last_counted, end).await;
+    }
+}
+
+/// Makes one attempt to end `term`, after reading up to the place `end`.
+pub(crate) async fn claim(
+    shared: &Shared,
+    reason: ClaimReason,
+    term: u64,
+    last_counted: Option<u64>,
+    end: u64,
+) {
+    shared.tape().announce(end);
+    let (_done, done) = oneshot::channel();
+    // The outcome shows in the view.
+    let _ = shared.commands.send(Command::Claim(Claim { reason, term, last_counted, end, _done }));
+    let _ = timeout(&*shared.host, shared.options.timing.answer_timeout, done).await;
+}

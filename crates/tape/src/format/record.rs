@@ -1,0 +1,165 @@
+//! The records of a tape. `docs/internals/tape.md` has the layout.
+
+use bytes::{Buf, BufMut, Bytes};
+use xxhash_rust::xxh3::xxh3_64;
+
+use crate::Life;
+
+/// The format of records, pointers and birth records that this build writes and reads.
+pub(crate) const FORMAT: u8 = 1;
+
+/// The size of a record without its body.
+pub(crate) const HEADER_BYTES: usize = 74;
+
+const MAGIC: &[u8; 4] = b"ctgt";
+
+/// Where the bytes begin that the checksum covers. All formats agree up to the first of them, the
+/// format number.
+const CHECKED_FROM: usize = 12;
+
+/// A place, and the running hash over all records up to it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Point {
+    pub(crate) place: u64,
+    pub(crate) hash: u64,
+}
+
+impl Point {
+    /// The point after one more record.
+    pub(crate) fn next(self, record_hash: u64) -> Self {
+        let both = u128::from(record_hash) << 64 | u128::from(self.hash);
+        Self { place: self.place + 1, hash: xxh3_64(&both.to_le_bytes()) }
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Kind {
+    /// The first record of a tape.
+    Birth = 1,
+    /// Makes its writer the leader of a new term.
+    Claim = 2,
+    /// Ends the incarnation.
+    End = 3,
+    /// An entry, or a part of one.
+    Entry = 4,
+    /// Confirms the leadership of its writer, for a read index.
+    Barrier = 5,
+}
+
+impl Kind {
+    pub(crate) const ALL: [Self; 5] =
+        [Self::Birth, Self::Claim, Self::End, Self::Entry, Self::Barrier];
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Header {
+    pub(crate) kind: Kind,
+    /// How often the writer has abandoned records. So a new record never equals an abandoned one,
+    /// whose successors would count behind it.
+    pub(crate) attempt: u32,
+    pub(crate) term: u64,
+    /// The place that the record was written for.
+    pub(crate) place: u64,
+    /// The hash of the last record that counts before it.
+    pub(crate) after: u64,
+    /// How far the writer had read.
+    pub(crate) seen: Point,
+    pub(crate) life: Life,
+    /// The number of this part of an entry, from 1.
+    pub(crate) part: u32,
+    pub(crate) parts: u32,
+}
+
+impl Header {
+    /// The header of a record that follows no other and has no writer.
+    pub(crate) fn unchained(kind: Kind, place: u64) -> Self {
+        let (seen, life) = (Point::default(), Life(0));
+        Self { kind, attempt: 0, term: 0, place, after: 0, seen, life, part: 1, parts: 1 }
+    }
+}
+
+/// The bytes at a place.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Record {
+    /// None for the bytes of another program, which are void.
+    pub(crate) header: Option<Header>,
+    pub(crate) hash: u64,
+    pub(crate) bytes: Bytes,
+}
+
+/// The reason why a node cannot read past a record. Skipping it could hide an entry that other
+/// nodes have applied.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum RecordError {
+    #[error("it is corrupt; repair the server's data, or restore a backup")]
+    Corrupt,
+    #[error(
+        "it was written by a newer catga (format {0}, this build reads {FORMAT}); nothing was \
+         changed; start a newer build"
+    )]
+    NewerFormat(u8),
+}
+
+impl Record {
+    pub(crate) fn new(header: Header, body: &[u8]) -> Self {
+        let mut bytes = Vec::with_capacity(HEADER_BYTES + body.len());
+        bytes.put_slice(MAGIC);
+        bytes.put_u64_le(0);
+        bytes.put_u8(FORMAT);
+        bytes.put_u8(header.kind as u8);
+        bytes.put_u32_le(header.attempt);
+        let Header { term, place, after, seen, life, .. } = header;
+        for number in [term, place, after, seen.place, seen.hash, life.0] {
+            bytes.put_u64_le(number);
+        }
+        bytes.put_u32_le(header.part);
+        bytes.put_u32_le(header.parts);
+        bytes.put_slice(body);
+        let hash = xxh3_64(&bytes[CHECKED_FROM..]);
+        bytes[MAGIC.len()..CHECKED_FROM].copy_from_slice(&hash.to_le_bytes());
+        Self { header: Some(header), hash, bytes: bytes.into() }
+    }
+
+    pub(crate) fn decode(bytes: Bytes) -> Result<Self, RecordError> {
+        let checked = bytes.get(CHECKED_FROM..).filter(|checked| !checked.is_empty());
+        let hash = checked.map(xxh3_64);
+        let hash = hash.filter(|hash| bytes[MAGIC.len()..CHECKED_FROM] == hash.to_le_bytes());
+        match (bytes.starts_with(MAGIC), hash) {
+            (false, None) => Ok(Self { header: None, hash: xxh3_64(&bytes), bytes }),
+            (true, Some(hash)) => {
+                Ok(Self { header: Some(decode_header(&bytes[CHECKED_FROM..])?), hash, bytes })
+            }
+            _ => Err(RecordError::Corrupt),
+        }
+    }
+
+    pub(crate) fn kind(&self) -> Option<Kind> {
+        self.header.map(|header| header.kind)
+    }
+
+    /// The bytes behind the header; empty for those of another program.
+    pub(crate) fn body(&self) -> Bytes {
+        self.header.map(|_| self.bytes.slice(HEADER_BYTES..)).unwrap_or_default()
+    }
+}
+
+fn decode_header(mut rest: &[u8]) -> Result<Header, RecordError> {
+    match rest.get_u8() {
+        FORMAT if rest.len() >= HEADER_BYTES - CHECKED_FROM - 1 => {}
+        format if format > FORMAT => return Err(RecordError::NewerFormat(format)),
+        _ => return Err(RecordError::Corrupt),
+    }
+    let code = rest.get_u8();
+    let kind = Kind::ALL.into_iter().find(|kind| *kind as u8 == code);
+    Ok(Header {
+        kind: kind.ok_or(RecordError::Corrupt)?,
+        attempt: rest.get_u32_le(),
+        term: rest.get_u64_le(),
+        place: rest.get_u64_le(),
+        after: rest.get_u64_le(),
+        seen: Point { place: rest.get_u64_le(), hash: rest.get_u64_le() },
+        life: Life(rest.get_u64_le()),
+        part: rest.get_u32_le(),
+        parts: rest.get_u32_le(),
+    })
+}

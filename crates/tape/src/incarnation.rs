@@ -1,0 +1,136 @@
+//! The pointer and the first record of a tape: how an incarnation of the journal is found and begun.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use catga_core::Fault;
+use catga_host::{Backoff, Host, timeout};
+use catga_journal::DiskOptions;
+use futures_util::StreamExt;
+
+use crate::format::birth::{Birth, PointerValue};
+use crate::format::record::{Kind, Record};
+use crate::{Options, Store, StoreError, Tape, WriteError, faults};
+
+const RETRY: Backoff = Backoff::new(Duration::from_millis(20), Duration::from_secs(1));
+
+/// How many places before the end of a tape are searched for an end record. Only writes that were
+/// in flight follow it.
+const END_SEARCH: u64 = 512;
+
+/// How long a record may take that the tape is known to have.
+const READ_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The calls of a start or a restore. Each is repeated while the store is unavailable, for
+/// [`Options::start_wait`].
+#[derive(Clone, Copy)]
+pub(crate) struct Setup<'a> {
+    pub(crate) host: &'a dyn Host,
+    pub(crate) store: &'a dyn Store,
+    pub(crate) options: &'a Options,
+}
+
+impl Setup<'_> {
+    pub(crate) async fn retry<T, F>(self, mut call: impl FnMut() -> F) -> Result<T, StoreError>
+    where
+        F: Future<Output = Result<T, StoreError>>,
+    {
+        let (deadline, mut failures) = (self.host.now() + self.options.start_wait, 0);
+        loop {
+            match call().await {
+                Err(StoreError::Unavailable(error)) if self.host.now() < deadline => {
+                    if failures == 0 {
+                        let (node, wait) = (&self.options.replica.node, self.options.start_wait);
+                        tracing::warn!(%node, error, "the store is unavailable; retrying for {wait:?}");
+                    }
+                }
+                result => return result,
+            }
+            self.host.sleep(RETRY.delay(failures, self.host.random())).await;
+            failures += 1;
+        }
+    }
+
+    /// The revision and the value of the pointer; 0 and none if there is no journal.
+    pub(crate) async fn pointer(self) -> Result<(u64, Option<PointerValue>), Fault> {
+        let Self { store, options, .. } = self;
+        let Some(pointer) = self.retry(|| store.pointer()).await? else { return Ok((0, None)) };
+        let value = PointerValue::decode(&pointer.value);
+        let value =
+            value.map_err(|why| faults::unreadable(format!("cannot open {store}: {why}")))?;
+        let (found, own) = (&value.birth.application, &options.application);
+        if found != own {
+            return Err(faults::unavailable(format!(
+                "{store} holds the journal of the application `{found}`, and this is `{own}`: \
+                 choose another name for the application"
+            )));
+        }
+        Ok((pointer.revision, Some(value)))
+    }
+
+    /// Sets the pointer if it has `revision`. The next read tells whether it had.
+    pub(crate) async fn swap(self, revision: u64, value: &PointerValue) -> Result<(), Fault> {
+        self.retry(|| self.store.swap_pointer(revision, value.encode())).await?;
+        Ok(())
+    }
+
+    /// The birth of a new, empty incarnation.
+    pub(crate) fn new_birth(self) -> Birth {
+        Birth {
+            application: self.options.application.clone(),
+            incarnation: self.host.random(),
+            limits: self.options.replica.limits,
+            segment_bytes: DiskOptions::new(self.host.files(), "".into()).segment_bytes,
+            origin: None,
+        }
+    }
+
+    /// Creates the tape of `birth` with its first record. Several nodes may do so at once.
+    pub(crate) async fn create_tape(self, birth: &Birth) -> Result<(), Fault> {
+        let tape = self.retry(|| self.store.create(birth.incarnation)).await?;
+        let write = || async {
+            match tape.write(1, vec![birth.record().bytes]).await {
+                Ok(()) | Err(WriteError::Taken) => Ok(()),
+                Err(WriteError::Refused(error)) => Err(error),
+                Err(WriteError::Unknown(why)) => Err(StoreError::Unavailable(why)),
+            }
+        };
+        Ok(self.retry(write).await?)
+    }
+
+    pub(crate) async fn open_tape(self, birth: &Birth) -> Result<Arc<dyn Tape>, Fault> {
+        match self.retry(|| self.store.open(birth.incarnation)).await {
+            Err(StoreError::Missing(why)) => Err(faults::unreadable(format!(
+                "{} has lost the journal ({why}): bring its data back, or restore a backup",
+                self.store
+            ))),
+            opened => Ok(opened?),
+        }
+    }
+}
+
+/// True if `store` holds a journal that no restore has ended. Creates nothing.
+///
+/// # Errors
+/// When the store cannot be reached or refuses the access.
+pub async fn has_journal(host: &dyn Host, store: &dyn Store) -> Result<bool, StoreError> {
+    let Some(pointer) = store.pointer().await? else { return Ok(false) };
+    // A newer build may have written it.
+    let Ok(pointer) = PointerValue::decode(&pointer.value) else { return Ok(true) };
+    let tape = match store.open(pointer.birth.incarnation).await {
+        Err(StoreError::Missing(_)) => return Ok(true),
+        opened => opened?,
+    };
+    let ends = tape.ends().await?;
+    let after = ends.last.saturating_sub(END_SEARCH).max(ends.first - 1);
+    let mut records = tape.read(after);
+    for _ in after..ends.last {
+        let Ok(Some(next)) = timeout(host, READ_TIMEOUT, records.next()).await else {
+            return Err(StoreError::Unavailable(format!("{store} does not return its records")));
+        };
+        if Record::decode(next?.1).is_ok_and(|record| record.kind() == Some(Kind::End)) {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}

@@ -1,0 +1,252 @@
+use std::fmt;
+use std::future::pending;
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, Mutex};
+
+use bytes::Bytes;
+use catga_core::Fault;
+use catga_host::{BoxFuture, Host, timeout};
+use catga_journal::{
+    AppendError, AppendRejection, Applier, Delivered, Guarantees, Held, Leadership, Log, LogIndex,
+};
+use tokio::sync::oneshot;
+
+use crate::apply::{ApplyThread, BACKLOG_BYTES_MAX};
+use crate::driver::{Command, Driver};
+use crate::format::bookmark::Bookmark;
+use crate::peers::heartbeats;
+use crate::pipeline::Append;
+use crate::shared::{APPENDS_MAX, READS_MAX, Receivers, Shared, State, lock};
+use crate::tasks::OwnedTask;
+use crate::{
+    Courier, DataDir, Options, Peers, Store, election, faults, open, read_index, snapshots,
+    watchdog,
+};
+
+/// The applied bytes from which a node without a data directory is degraded.
+const MEMORY_BYTES_DEGRADED: u64 = 1 << 30;
+
+/// A [`Log`] on a [`Tape`](crate::Tape) that all nodes of an application read.
+///
+/// The node whose claim counted last appends; the others reject entries. Nodes need no quorum: one
+/// node that reaches the store is enough. [`open`](crate::open()) builds a journal on this log.
+///
+/// Dropping the log ends its tasks as a crash does.
+pub struct TapeLog {
+    shared: Arc<Shared>,
+    dir: Option<DataDir>,
+    /// Emptied by a shutdown.
+    tasks: Mutex<Vec<OwnedTask>>,
+}
+
+impl TapeLog {
+    /// Opens the log for any applier, without a data directory. It reads the tape from its start,
+    /// delivers the entries that `applier` lacks, and returns when it has reached the end.
+    ///
+    /// # Errors
+    /// As [`open`](crate::open()).
+    pub fn open(
+        host: Arc<dyn Host>,
+        store: Arc<dyn Store>,
+        courier: Arc<dyn Courier>,
+        options: Options,
+        applier: Box<dyn Applier>,
+    ) -> BoxFuture<'static, Result<Self, Fault>> {
+        Box::pin(async move {
+            let (shared, receivers) = Shared::new(host, store, Arc::clone(&courier), options);
+            let opened = async {
+                open::join(&shared, None).await?;
+                Self::start(shared, receivers, applier, None).await
+            };
+            let opened = Box::pin(opened).await;
+            if opened.is_err() {
+                courier.close().await;
+            }
+            opened
+        })
+    }
+
+    /// Starts the tasks, and waits until the node has caught up.
+    pub(crate) async fn start(
+        shared: Arc<Shared>,
+        receivers: Receivers,
+        applier: Box<dyn Applier>,
+        dir: Option<DataDir>,
+    ) -> Result<Self, Fault> {
+        let (host, applied) = (&shared.host, applier.applied());
+        let saved = dir.as_ref().and_then(|dir| dir.bookmark(applied));
+        let bookmark = saved.unwrap_or_else(|| Bookmark::start_of(shared.birth()));
+        lock(&shared.transfers).pieces = applier.pieces();
+        let driver = Driver::new(Arc::clone(&shared), receivers.commands, &bookmark, applied);
+        let apply = ApplyThread {
+            shared: Arc::clone(&shared),
+            applier,
+            dir: dir.clone(),
+            at_entry: bookmark.clone(),
+            latest: bookmark,
+        };
+        let tasks = [
+            host.spawn_thread("apply", Box::pin(apply.run(receivers.work))),
+            host.spawn("tape-driver", Box::pin(driver.run())),
+            host.spawn("tape-heartbeats", Box::pin(heartbeats::run(Arc::clone(&shared)))),
+            host.spawn("tape-election", Box::pin(election::run(Arc::clone(&shared)))),
+            host.spawn("tape-watchdog", Box::pin(watchdog::run(Arc::clone(&shared)))),
+        ];
+        let log = Self { shared, dir, tasks: Mutex::new(tasks.map(OwnedTask).into()) };
+        if let Err(fault) = log.caught_up().await {
+            log.shutdown().await;
+            return Err(fault);
+        }
+        // So that this node and its peers know each other when it begins to serve.
+        heartbeats::survey(&log.shared).await;
+        Ok(log)
+    }
+
+    async fn caught_up(&self) -> Result<(), Fault> {
+        let Shared { host, options, .. } = &*self.shared;
+        loop {
+            let deadline = self.shared.view().progress_at + options.start_wait;
+            let wait = deadline.saturating_sub(host.now());
+            if wait.is_zero() {
+                let why = self.shared.obstacle(&self.shared.view());
+                let wait = options.start_wait;
+                return Err(faults::unavailable(format!("no progress for {wait:?}: {why}")));
+            }
+            let settled = self.state_where(|state| state.is_ready || state.has_ended);
+            match timeout(&**host, wait, settled).await {
+                Ok(state) if state.has_ended => return Err(self.shared.stopped()),
+                Ok(_) => return Ok(()),
+                Err(_) => {}
+            }
+        }
+    }
+
+    async fn state_where(&self, condition: impl FnMut(&State) -> bool) -> State {
+        let mut states = self.shared.state.subscribe();
+        let state = states.wait_for(condition).await;
+        state.expect("the log holds the sender").clone()
+    }
+
+    /// The other nodes of the application.
+    pub fn peers(&self) -> Peers {
+        Peers::new(Arc::clone(&self.shared))
+    }
+
+    /// The entries that this node has applied and the store has lost, after the log has stopped for
+    /// that reason. Those that the node applied before its last start are not among them.
+    pub fn lost_entries(&self) -> Vec<Delivered> {
+        self.shared.lost.get().cloned().unwrap_or_default()
+    }
+}
+
+impl Log for TapeLog {
+    async fn append(&self, entry: Bytes) -> Result<LogIndex, AppendError> {
+        let Shared { host, options, append_permits, commands, .. } = &*self.shared;
+        let refused = |rejection| Err(AppendError::Refused(rejection));
+        if entry.len() > options.entry_bytes_max {
+            return refused(AppendRejection::TooLarge { limit: options.entry_bytes_max });
+        }
+        if let Some(why) = self.unavailable() {
+            return refused(AppendRejection::Unavailable(why));
+        }
+        let Ok(_permit) = Arc::clone(append_permits).try_acquire_owned() else {
+            return refused(AppendRejection::Overloaded);
+        };
+        let (reply, result) = oneshot::channel();
+        let deadline = host.now() + options.timing.answer_timeout;
+        let append = Append { entry, deadline, reply, may_count: false, _permit };
+        if commands.send(Command::Append(append)).is_err() {
+            return refused(AppendRejection::Stopped);
+        }
+        let stopped =
+            || AppendError::InDoubt("the log stopped before the entry was applied".into());
+        result.await.unwrap_or_else(|_| Err(stopped()))
+    }
+
+    async fn read_index(&self) -> Result<LogIndex, Fault> {
+        read_index::read_index(&self.shared).await
+    }
+
+    fn leadership(&self) -> Leadership {
+        self.shared.state.borrow().leadership.clone()
+    }
+
+    async fn leadership_changed(&self, known: &Leadership) {
+        self.state_where(|state| state.leadership != *known).await;
+    }
+
+    fn term(&self) -> u64 {
+        self.shared.term.load(Ordering::Acquire)
+    }
+
+    async fn snapshot(&self) -> Result<(), Fault> {
+        if self.dir.is_none() {
+            return Ok(());
+        }
+        snapshots::make(&self.shared).await.map(drop)
+    }
+
+    async fn trim(&self, _upto: LogIndex) {
+        // Other nodes may still need the records that this node's checkpoint covers.
+    }
+
+    fn unavailable(&self) -> Option<String> {
+        self.shared.stalled(self.shared.options.timing.answer_timeout)
+    }
+
+    fn degraded(&self) -> Option<String> {
+        let applied = self.shared.applied_bytes.load(Ordering::Relaxed);
+        (self.dir.is_none() && applied >= MEMORY_BYTES_DEGRADED).then(|| {
+            "the node keeps more than 1 GiB of history in memory, and reads all of it at each \
+             start: give it a data directory"
+                .to_owned()
+        })
+    }
+
+    async fn failed(&self) -> Fault {
+        match self.state_where(|state| state.has_ended).await.failure {
+            Some(fault) => fault,
+            None => pending().await,
+        }
+    }
+
+    fn held(&self) -> Vec<Held> {
+        let Shared { append_permits, read_permits, backlog, .. } = &*self.shared;
+        vec![
+            Held::new("appends", APPENDS_MAX - append_permits.available_permits(), APPENDS_MAX),
+            Held::new("read indexes", READS_MAX - read_permits.available_permits(), READS_MAX),
+            Held::new("bytes to apply", backlog.load(Ordering::Relaxed), BACKLOG_BYTES_MAX),
+        ]
+    }
+
+    fn guarantees(&self) -> Guarantees {
+        self.shared.tape().properties().guarantees
+    }
+
+    async fn shutdown(&self) {
+        // The driver may have stopped already.
+        let _ = self.shared.commands.send(Command::Stop);
+        self.state_where(|state| state.has_ended).await;
+        let tasks = std::mem::take(&mut *lock(&self.tasks));
+        if tasks.is_empty() {
+            return;
+        }
+        drop(tasks);
+        heartbeats::leave(&self.shared).await;
+        self.shared.courier.close().await;
+        // The handler and the transfers hold parts of the node.
+        drop(lock(&self.shared.handler).take());
+        drop(std::mem::take(&mut *lock(&self.shared.transfers)));
+        self.dir.iter().for_each(DataDir::release);
+    }
+}
+
+impl fmt::Debug for TapeLog {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("TapeLog")
+            .field("address", self.shared.address())
+            .field("leadership", &self.leadership())
+            .field("applied", &self.shared.applied.get())
+            .finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,208 @@
+//! Starts a node.
+
+use std::sync::Arc;
+
+use catga_core::Fault;
+use catga_engine::MAX_ENTRY_BYTES;
+use catga_host::{BoxFuture, Host};
+use catga_journal::failpoints::Failpoint;
+use catga_journal::{Journal, Replica};
+use futures_util::future::join_all;
+
+use crate::format::birth::{Birth, PointerValue};
+use crate::incarnation::Setup;
+use crate::peers::heartbeats::{self, DISCOVER_WITHIN};
+use crate::peers::server::Server;
+use crate::peers::wire::Status;
+use crate::shared::{Receivers, Shared, lock};
+use crate::tasks::on_thread;
+use crate::{Address, Courier, DataDir, Options, Peers, Store, TapeLog, faults};
+
+/// The least limit of a record or a message that leaves room for a body.
+const LIMIT_BYTES_MIN: usize = 1024;
+
+const NAME_BYTES_MAX: usize = 512;
+
+/// The most entries that a replica has in flight. More would only make them smaller.
+const APPENDS_IN_FLIGHT_MAX: usize = 4;
+
+/// A running node.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Opened {
+    /// The journal, with access to its log.
+    pub replica: Arc<Replica<TapeLog>>,
+    /// The same journal. A program that converts `replica` itself compiles all of its code again.
+    pub journal: Arc<dyn Journal>,
+    /// The other nodes.
+    pub peers: Peers,
+    /// The data directory, if the options name one.
+    pub dir: Option<DataDir>,
+}
+
+/// Opens the journal of an application in `store`, or creates it, and returns once this node has
+/// applied all of it. [`Journal::shutdown`] closes the courier and releases the data directory.
+///
+/// # Errors
+/// - Another process answers to the name of the node.
+/// - The data directory is in use, or belongs to another node, application or incarnation.
+/// - The store has lost records that the node has applied, or a newer build has written them.
+/// - The start made no progress for [`Options::start_wait`].
+///
+/// The courier is closed then.
+///
+/// # Cancel safety
+/// Dropping the future stops the node, without closing the courier.
+pub fn open(
+    host: Arc<dyn Host>,
+    store: Arc<dyn Store>,
+    courier: Arc<dyn Courier>,
+    options: Options,
+) -> BoxFuture<'static, Result<Opened, Fault>> {
+    Box::pin(async move {
+        let (shared, receivers) =
+            Shared::new(Arc::clone(&host), store, Arc::clone(&courier), options);
+        // Reading the last checkpoint may take long.
+        let opened = on_thread(&*host, "open", open_here(shared, receivers)).await;
+        if opened.is_err() {
+            courier.close().await;
+        }
+        opened
+    })
+}
+
+async fn open_here(shared: Arc<Shared>, receivers: Receivers) -> Result<Opened, Fault> {
+    let options = &shared.options;
+    let dir = match &options.data_dir {
+        Some(path) => Some(DataDir::open(&*shared.host, path, options).await?),
+        None => None,
+    };
+    let opened = async {
+        Box::pin(join(&shared, dir.as_ref())).await?;
+        let birth = shared.birth();
+        let mut replica = options.replica.clone().with_incarnation(birth.incarnation);
+        replica.limits = birth.limits;
+        let writes = shared.tape().properties().writes_in_flight_max;
+        replica.appends_in_flight_max = writes.clamp(1, APPENDS_IN_FLIGHT_MAX);
+        replica.disk =
+            dir.as_ref().map(|dir| dir.disk(options).with_segment_bytes(birth.segment_bytes));
+        let start = |applier| {
+            TapeLog::start(Arc::clone(&shared), receivers, Box::new(applier), dir.clone())
+        };
+        Box::pin(Replica::open(Arc::clone(&shared.host), replica, start)).await
+    };
+    // So that the node can be started again at once.
+    let replica = opened.await.inspect_err(|_| dir.iter().for_each(DataDir::release))?;
+    let (journal, peers) = (Arc::clone(&replica) as Arc<dyn Journal>, replica.log().peers());
+    Ok(Opened { replica, journal, peers, dir })
+}
+
+/// Takes the name of the node, and opens the tape of the current incarnation.
+pub(crate) async fn join(shared: &Arc<Shared>, dir: Option<&DataDir>) -> Result<(), Fault> {
+    check_options(shared)?;
+    let Shared { host, store, courier, options, .. } = &**shared;
+    let setup = Setup { host: &**host, store: &**store, options };
+    let server = Arc::new(Server(Arc::downgrade(shared)));
+    setup.retry(|| courier.serve(Arc::clone(&server) as _)).await?;
+    let others = Box::pin(find_others(shared)).await?;
+    let birth = Box::pin(find_birth(setup, dir, &others)).await?;
+    let tape = setup.open_tape(&birth).await?;
+    if tape.properties().record_bytes_max < LIMIT_BYTES_MIN {
+        let why = format!("{store} must take records of {LIMIT_BYTES_MIN} bytes: raise its limit");
+        return Err(faults::unavailable(why));
+    }
+    if Failpoint::BirthOnlyOnTape.is_active() && tape.ends().await?.first > 1 {
+        return Err(faults::other_birth(&**store));
+    }
+    if let Some(dir) = dir.filter(|dir| dir.identity.is_none()) {
+        dir.save_identity(options, &birth, false).await?;
+    }
+    shared.journal.get_or_init(|| (birth, tape));
+    shared.view().progress_at = host.now();
+    Ok(())
+}
+
+fn check_options(shared: &Shared) -> Result<(), Fault> {
+    let (options, name) = (&shared.options, shared.name());
+    let why = if *name != options.replica.node {
+        format!("the courier belongs to {name}, and the options name {}", options.replica.node)
+    } else if name.as_str().len() > NAME_BYTES_MAX {
+        format!("the name of a node has at most {NAME_BYTES_MAX} bytes")
+    } else if options.entry_bytes_max > MAX_ENTRY_BYTES {
+        format!("entry_bytes_max is at most {MAX_ENTRY_BYTES}")
+    } else if options.timing.heartbeat_interval.is_zero()
+        || options.timing.check_interval.is_zero()
+        || options.timing.election_timeout < options.timing.heartbeat_interval
+    {
+        "the intervals must be above zero, and the election timeout at least a heartbeat".to_owned()
+    } else if shared.courier.message_bytes_max() < LIMIT_BYTES_MIN {
+        format!("the messages between nodes must hold {LIMIT_BYTES_MIN} bytes: raise their limit")
+    } else {
+        return Ok(());
+    };
+    Err(Fault::invalid(why))
+}
+
+/// Returns the processes that answer, unless one of them has the name of this node.
+async fn find_others(shared: &Shared) -> Result<Vec<(Address, Status)>, Fault> {
+    let found = shared.courier.discover(DISCOVER_WITHIN).await;
+    let within = shared.options.timing.election_timeout * 2;
+    let statuses = join_all(found.iter().map(|it| heartbeats::ask(shared, it, within))).await;
+    let (own, mut others) = (shared.address(), Vec::new());
+    for (address, status) in found.into_iter().zip(statuses) {
+        lock(&shared.members).add(&address);
+        let Ok(status) = status else { continue };
+        if address.name == own.name {
+            let name = &own.name;
+            let why = format!("{name} runs already: stop it, or set NODE_ID to another name");
+            return Err(faults::unavailable(why));
+        }
+        others.push((address, status));
+    }
+    Ok(others)
+}
+
+/// Reads the pointer. The first node sets it, and any node completes the birth that it names.
+async fn find_birth(
+    setup: Setup<'_>,
+    dir: Option<&DataDir>,
+    others: &[(Address, Status)],
+) -> Result<Birth, Fault> {
+    let store = setup.store;
+    let known =
+        dir.and_then(|dir| Some((dir.path().display(), dir.identity.as_ref()?.incarnation)));
+    let running = others.iter().find(|(_, status)| status.incarnation.is_some());
+    loop {
+        let (revision, pointer) = setup.pointer().await?;
+        let pointer = match (pointer, &known, running) {
+            (Some(pointer), Some((dir, own)), _) if pointer.birth.incarnation != *own => {
+                let current = pointer.birth.incarnation;
+                return Err(faults::unavailable(format!(
+                    "the data directory {dir} belongs to the incarnation {own:016x} of the journal, \
+                     and {store} has {current:016x}: after a restore, start this node with an empty \
+                     directory; else check the address of the server"
+                )));
+            }
+            (Some(pointer), ..) if pointer.has_tape => return Ok(pointer.birth),
+            (Some(PointerValue { birth, .. }), ..) => {
+                setup.create_tape(&birth).await?;
+                PointerValue { birth, has_tape: true }
+            }
+            (None, Some((dir, _)), _) => {
+                return Err(no_journal(store, &format!("the data directory {dir} belongs to one")));
+            }
+            (None, _, Some((other, _))) => {
+                return Err(no_journal(store, &format!("{} runs with one", other.name)));
+            }
+            (None, None, None) => PointerValue { birth: setup.new_birth(), has_tape: false },
+        };
+        setup.swap(revision, &pointer).await?;
+    }
+}
+
+fn no_journal(store: &dyn Store, evidence: &str) -> Fault {
+    faults::unavailable(format!(
+        "{store} has no journal, but {evidence}: check the address of the server; if it has lost \
+         its data, bring that back or restore a backup"
+    ))
+}

@@ -1,0 +1,88 @@
+use std::path::PathBuf;
+use std::time::Duration;
+
+use bytes::Bytes;
+use catga_core::NodeName;
+use catga_journal::{CheckpointPace, LogLimits, ReplicaOptions};
+
+/// The options of a node whose log is on a tape.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Options {
+    /// The name of the application. A journal or a data directory of another one is refused.
+    pub application: String,
+    /// The name of the node and the options of its journal. The incarnation, the disk and the number
+    /// of appends in flight are set when it is opened. The limits apply only to a new journal.
+    pub replica: ReplicaOptions,
+    /// The directory for checkpoints. Without one, the node keeps its history in memory and reads
+    /// the whole tape at each start.
+    pub data_dir: Option<PathBuf>,
+    /// How often checkpoints are written.
+    pub pace: CheckpointPace,
+    /// What the node first [announces](crate::Peers::announce) to its peers.
+    pub announcement: Bytes,
+    /// How long a start may go without progress; 60 s by default.
+    pub start_wait: Duration,
+    /// The timeouts of a running node.
+    pub timing: Timing,
+    /// The size of the largest entry; 16 MiB by default, 64 MiB at most.
+    pub entry_bytes_max: usize,
+    /// How many bytes of the last records the node keeps in memory, to detect and repair a store
+    /// that has lost them; 64 MiB by default.
+    pub retained_bytes: usize,
+}
+
+/// The timeouts of a node. They decide when it acts, never which records count.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Timing {
+    /// How often a follower asks the leader for its status; 50 ms by default.
+    pub heartbeat_interval: Duration,
+    /// A follower claims the leadership after a silence of one to two times this; 250 ms by default.
+    pub election_timeout: Duration,
+    /// How long an append or a read index may take; 3 s by default.
+    pub answer_timeout: Duration,
+    /// How often a node looks for new peers, reads the pointer, and checks the end of the tape; 2 s
+    /// by default.
+    pub check_interval: Duration,
+    /// How long a node waits for its peers to write lost records again that it no longer has
+    /// itself; 10 s by default.
+    pub repair_timeout: Duration,
+}
+
+impl Default for Timing {
+    fn default() -> Self {
+        Self {
+            heartbeat_interval: Duration::from_millis(50),
+            election_timeout: Duration::from_millis(250),
+            answer_timeout: Duration::from_secs(3),
+            check_interval: Duration::from_secs(2),
+            repair_timeout: Duration::from_secs(10),
+        }
+    }
+}
+
+impl Options {
+    /// The default options for the node `node` of `application`.
+    pub fn new(application: impl Into<String>, node: NodeName) -> Self {
+        Self {
+            application: application.into(),
+            // A caller retries at the next leader, so it must learn of a doubt at once.
+            replica: ReplicaOptions::new(node).with_doubtful_max(0),
+            data_dir: None,
+            pace: CheckpointPace::default(),
+            announcement: Bytes::new(),
+            start_wait: Duration::from_secs(60),
+            timing: Timing::default(),
+            entry_bytes_max: LogLimits::default().entry_bytes_max,
+            retained_bytes: 64 << 20,
+        }
+    }
+
+    /// Keeps checkpoints in `dir`.
+    #[must_use]
+    pub fn with_data_dir(mut self, dir: impl Into<PathBuf>) -> Self {
+        self.data_dir = Some(dir.into());
+        self
+    }
+}

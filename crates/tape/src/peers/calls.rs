@@ -1,0 +1,110 @@
+//! Sends requests of any size over the courier.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+
+use super::wire::{self, ENVELOPE_BYTES, Request, Response, Topic};
+use crate::shared::{Shared, lock};
+use crate::{Address, CallError};
+
+/// The size of the largest request or response.
+pub(crate) fn message_bytes_max(shared: &Shared) -> usize {
+    shared.options.entry_bytes_max + (1 << 20)
+}
+
+/// The most bytes of a message that go into one call of the courier.
+pub(crate) fn part_bytes(shared: &Shared) -> usize {
+    shared.courier.message_bytes_max() - ENVELOPE_BYTES - shared.name().as_str().len()
+}
+
+/// Sends `body`, and returns the response. A rejection by the peer is [`CallError::NotSent`].
+pub(crate) async fn call(
+    shared: &Shared,
+    to: &Address,
+    topic: Topic,
+    mut body: Bytes,
+    within: Duration,
+) -> Result<Bytes, CallError> {
+    let (limit, part_bytes) = (message_bytes_max(shared), part_bytes(shared));
+    if body.len() > limit {
+        return Err(CallError::NotSent(format!("it exceeds the limit of {limit} bytes")));
+    }
+    let exchange = Exchange { shared, to, deadline: shared.host.now() + within };
+    let (mut id, mut offset) = (0, 0);
+    if body.len() > part_bytes {
+        id = lock(&shared.split).next_id();
+    }
+    while body.len() > part_bytes {
+        let part =
+            Request { id, offset, has_more: true, ..request(topic, body.split_to(part_bytes)) };
+        // The handler gets the request only with its last part.
+        exchange.send(part).await.map_err(|error| match error {
+            CallError::Unknown(why) => CallError::NotSent(why),
+            definite => definite,
+        })?;
+        offset += part_bytes as u64;
+    }
+    let mut response = exchange.send(Request { id, offset, ..request(topic, body) }).await?;
+    if response.rest.is_none() {
+        return Ok(response.body);
+    }
+    let mut whole = response.body.to_vec();
+    while let Some(id) = response.rest {
+        let next =
+            exchange.send(Request { id, ..request(Topic::ResponsePart, Bytes::new()) }).await;
+        response =
+            next.map_err(|error| CallError::Unknown(format!("a part is missing: {error}")))?;
+        whole.extend_from_slice(&response.body);
+        if whole.len() > limit {
+            return Err(CallError::Unknown(format!("it exceeds the limit of {limit} bytes")));
+        }
+    }
+    Ok(whole.into())
+}
+
+fn request(topic: Topic, body: Bytes) -> Request {
+    Request { topic: topic.into(), body, ..Request::default() }
+}
+
+/// The calls of the courier for one request.
+struct Exchange<'a> {
+    shared: &'a Shared,
+    to: &'a Address,
+    deadline: Duration,
+}
+
+impl Exchange<'_> {
+    async fn send(&self, request: Request) -> Result<Response, CallError> {
+        let shared = self.shared;
+        let within = self.deadline.saturating_sub(shared.host.now());
+        if within.is_zero() {
+            return Err(CallError::NotSent("its time has passed".to_owned()));
+        }
+        let request = Request {
+            name: shared.name().to_string(),
+            life: shared.address().life.0,
+            incarnation: shared.incarnation(),
+            place: shared.view().cursor.at.place,
+            ..request
+        };
+        let response = shared.courier.call(self.to, wire::encode(&request), within).await?;
+        let response: Response = wire::decode(response).map_err(CallError::Unknown)?;
+        if let Some(why) = response.rejection {
+            return Err(CallError::NotSent(why));
+        }
+        if let Some(why) = response.failure {
+            return Err(CallError::Unknown(why));
+        }
+        announce(shared, response.place);
+        Ok(response)
+    }
+}
+
+/// Tells the tape that a peer has read `place`, if this node has not.
+pub(crate) fn announce(shared: &Shared, place: u64) {
+    let is_ahead = place > shared.view().cursor.at.place;
+    if let Some((_, tape)) = shared.journal.get().filter(|_| is_ahead) {
+        tape.announce(place);
+    }
+}

@@ -1,0 +1,154 @@
+//! Exchanges the status with the other nodes: often with the leader, less often with the rest.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use catga_host::{BoxFuture, timeout};
+use futures_util::StreamExt;
+use futures_util::future::{join_all, select};
+use futures_util::stream::FuturesUnordered;
+
+use super::calls;
+use super::wire::{self, Phase, Status, Topic};
+use crate::shared::{Shared, lock};
+use crate::{Address, CallError};
+
+/// How long a node waits for the processes that it looks for.
+pub(crate) const DISCOVER_WITHIN: Duration = Duration::from_millis(150);
+
+/// How many heartbeat intervals pass between the requests to a node that does not lead.
+const FOLLOWER_INTERVALS: u32 = 10;
+
+/// Runs until it is aborted.
+pub(crate) async fn run(shared: Arc<Shared>) {
+    let (host, interval) = (&*shared.host, shared.options.timing.heartbeat_interval);
+    // One for each process, and the search for new ones, which never ends.
+    let mut running = FuturesUnordered::<BoxFuture<'_, ()>>::new();
+    running.push(Box::pin(discover(&shared)));
+    loop {
+        let leader = shared.view().cursor.leader.clone().filter(|it| it != shared.address());
+        let intervals = (interval * FOLLOWER_INTERVALS, interval);
+        let due = lock(&shared.members).take_due(leader.as_ref(), intervals, host.now());
+        for to in due {
+            let shared = &shared;
+            running.push(Box::pin(async move {
+                // The result is noted.
+                let _ = ask(shared, &to, shared.options.timing.election_timeout * 2).await;
+                lock(&shared.members).asked(&to);
+            }));
+        }
+        let drive = Box::pin(async { while running.next().await.is_some() {} });
+        let woken = Box::pin(shared.wake_heartbeats.notified());
+        let _ = timeout(host, interval, select(drive, woken)).await;
+    }
+}
+
+async fn discover(shared: &Shared) {
+    loop {
+        shared.host.sleep(shared.options.timing.check_interval).await;
+        let found = shared.courier.discover(DISCOVER_WITHIN).await;
+        let now = shared.host.now();
+        lock(&shared.split).expire(now);
+        lock(&shared.transfers).expire(now);
+        let mut members = lock(&shared.members);
+        members.expire(shared.name(), now);
+        found.iter().for_each(|address| members.add(address));
+    }
+}
+
+/// Asks all peers at once. Returns the highest place that a running one has read.
+pub(crate) async fn survey(shared: &Shared) -> u64 {
+    let peers = lock(&shared.members).addresses();
+    let within = shared.options.timing.heartbeat_interval * 2;
+    let statuses = join_all(peers.iter().map(|peer| ask(shared, peer, within))).await;
+    let running = statuses.into_iter().flatten().filter(|status| {
+        status.incarnation == shared.incarnation() && status.phase() < Phase::Stopped
+    });
+    running.map(|status| status.place).max().unwrap_or(0)
+}
+
+/// Tells all peers that this node has shut down.
+pub(crate) async fn leave(shared: &Shared) {
+    let peers = lock(&shared.members).addresses();
+    let status = Status { phase: Phase::Left.into(), ..own_status(shared) };
+    let within = shared.options.timing.election_timeout;
+    let tell = |peer| calls::call(shared, peer, Topic::Status, wire::encode(&status), within);
+    join_all(peers.iter().map(tell)).await;
+}
+
+/// Exchanges the status with `to`, and notes the result.
+pub(crate) async fn ask(
+    shared: &Shared,
+    to: &Address,
+    within: Duration,
+) -> Result<Status, CallError> {
+    let own = own_status(shared);
+    let own = wire::encode(&lock(&shared.members).complete(to, own));
+    let response = calls::call(shared, to, Topic::Status, own, within).await;
+    let status = response.and_then(|body| wire::decode::<Status>(body).map_err(CallError::Unknown));
+    match &status {
+        Ok(status) => heard(shared, to, status.clone()),
+        Err(error) => {
+            lock(&shared.members).unanswered(to, *error == CallError::Gone);
+            if *error == CallError::Gone {
+                leader_gone(shared, to, false);
+            }
+        }
+    }
+    status
+}
+
+/// Notes the status of `from`, and returns that of this node.
+pub(crate) fn answer(shared: &Shared, from: &Address, status: Status) -> Bytes {
+    heard(shared, from, status);
+    let own = own_status(shared);
+    wire::encode(&lock(&shared.members).complete(from, own))
+}
+
+fn heard(shared: &Shared, from: &Address, status: Status) {
+    if status.incarnation.is_none() || status.incarnation != shared.incarnation() {
+        return lock(&shared.members).unanswered(from, false);
+    }
+    let (now, has_stopped) = (shared.host.now(), status.phase() >= Phase::Stopped);
+    let mut view = shared.view();
+    if view.cursor.leader.as_ref() == Some(from) && status.leads {
+        (view.heard_at, view.is_leader_unconfirmed, view.is_leader_gone) = (now, false, false);
+    }
+    let place = view.cursor.at.place;
+    drop(view);
+    lock(&shared.members).heard(from, status, place, now);
+    if has_stopped {
+        leader_gone(shared, from, true);
+    }
+}
+
+/// Starts an election if `address` is that of the leader.
+fn leader_gone(shared: &Shared, address: &Address, is_certain: bool) {
+    let mut view = shared.view();
+    if view.cursor.leader.as_ref() == Some(address) && (is_certain || !view.is_leader_unconfirmed) {
+        view.is_leader_gone = true;
+        shared.wake_election.notify_one();
+    }
+}
+
+fn own_status(shared: &Shared) -> Status {
+    // A leader that has lost the store must not keep the others from claiming.
+    let is_stalled = shared.stalled(shared.options.timing.answer_timeout / 3).is_some();
+    let (is_ready, view) = (shared.is_ready(), shared.view());
+    let phase = match (view.has_stopped, view.is_retired, is_ready) {
+        (true, ..) => Phase::Stopped,
+        (_, true, _) => Phase::Retired,
+        (.., true) => Phase::Running,
+        _ => Phase::Starting,
+    };
+    Status {
+        incarnation: shared.incarnation(),
+        phase: phase.into(),
+        place: view.highest_place,
+        applied_place: shared.applied.get().0,
+        leads: shared.leads_at(&view.cursor) && !is_stalled && !view.has_stopped,
+        engine_version: shared.options.replica.engine_version_max,
+        ..Status::default()
+    }
+}

@@ -1,0 +1,237 @@
+//! The processes that this node has heard of.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use bytes::Bytes;
+use catga_core::NodeName;
+use catga_journal::{MemberState, MemberStatus};
+
+use super::wire::{Phase, Status};
+use crate::Address;
+
+/// The most processes in the table. Further ones are ignored.
+pub(crate) const PROCESSES_MAX: usize = 1024;
+
+/// A member is unreachable when it was not heard for this long.
+const SILENT_AFTER: Duration = Duration::from_secs(2);
+
+/// How long an unreachable member is listed.
+const LISTED_FOR: Duration = Duration::from_secs(7 * 24 * 60 * 60);
+
+/// How long a process that has left stays in the table, so that a late message does not revive it.
+const LEFT_FOR: Duration = Duration::from_secs(30);
+
+/// A member lags when it is more places behind than this.
+const LAG_PLACES: u64 = 1024;
+
+/// A node of the application.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Member {
+    /// Its name, its state and its engine version.
+    pub status: MemberStatus,
+    /// What it has [announced](crate::Peers::announce) last.
+    pub announcement: Bytes,
+}
+
+#[derive(Debug)]
+pub(crate) struct Members {
+    processes: BTreeMap<Address, Process>,
+    /// This node's announcement, and its number.
+    pub(crate) announcement: (Bytes, u64),
+}
+
+#[derive(Debug, Default)]
+struct Process {
+    /// Its last status, with the newest announcement that was received. None until it has answered
+    /// as a node of this incarnation.
+    status: Option<Status>,
+    heard_at: Duration,
+    is_gone: bool,
+    is_lagging: bool,
+    /// When it was last asked; none if that is due.
+    asked_at: Option<Duration>,
+    is_being_asked: bool,
+}
+
+impl Process {
+    fn phase(&self) -> Option<Phase> {
+        self.status.as_ref().map(Status::phase)
+    }
+
+    fn is_member(&self) -> bool {
+        self.phase().is_some_and(|phase| phase != Phase::Left)
+    }
+
+    fn is_reachable(&self, now: Duration) -> bool {
+        let is_alive = self.phase().is_some_and(|phase| phase < Phase::Stopped);
+        is_alive && !self.is_gone && now.saturating_sub(self.heard_at) < SILENT_AFTER
+    }
+}
+
+impl Members {
+    pub(crate) fn new(announcement: Bytes) -> Self {
+        Self { processes: BTreeMap::new(), announcement: (announcement, 1) }
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.processes.len()
+    }
+
+    pub(crate) fn announce(&mut self, announcement: Bytes) {
+        self.announcement = (announcement, self.announcement.1 + 1);
+        self.processes.values_mut().for_each(|process| process.asked_at = None);
+    }
+
+    /// Adds a process that may exist.
+    pub(crate) fn add(&mut self, address: &Address) {
+        if self.len() < PROCESSES_MAX && !self.processes.contains_key(address) {
+            self.processes.insert(address.clone(), Process::default());
+        }
+    }
+
+    /// Adds the announcements to a status for `to`.
+    pub(crate) fn complete(&self, to: &Address, status: Status) -> Status {
+        let known = self.processes.get(to).and_then(|process| process.status.as_ref());
+        let (announcement, number) = &self.announcement;
+        let has_ours = known.is_some_and(|known| known.known_number == *number);
+        Status {
+            announcement_number: *number,
+            announcement: (!has_ours).then(|| announcement.clone()),
+            known_number: known.map_or(0, |known| known.announcement_number),
+            ..status
+        }
+    }
+
+    /// Notes the status of a node of this incarnation. This node has read up to `place`.
+    pub(crate) fn heard(&mut self, from: &Address, mut status: Status, place: u64, now: Duration) {
+        self.add(from);
+        let Some(process) = self.processes.get_mut(from) else { return };
+        if process.phase() == Some(Phase::Left) {
+            return;
+        }
+        let former = process.status.take().unwrap_or_default();
+        if status.announcement.is_none() || status.announcement_number < former.announcement_number
+        {
+            status.announcement_number = former.announcement_number;
+            status.announcement = former.announcement;
+        }
+        process.is_lagging = status.phase() == Phase::Starting
+            || place.saturating_sub(status.applied_place) > LAG_PLACES;
+        (process.status, process.heard_at, process.is_gone) = (Some(status), now, false);
+    }
+
+    /// Notes that `address` did not answer as a node of this incarnation.
+    pub(crate) fn unanswered(&mut self, address: &Address, is_gone: bool) {
+        match self.processes.get_mut(address) {
+            Some(process) if process.status.is_some() => process.is_gone |= is_gone,
+            _ => drop(self.processes.remove(address)),
+        }
+    }
+
+    /// Returns the processes that are due to be asked, after `interval` or `leader_interval`, and
+    /// counts them as being asked.
+    pub(crate) fn take_due(
+        &mut self,
+        leader: Option<&Address>,
+        (interval, leader_interval): (Duration, Duration),
+        now: Duration,
+    ) -> Vec<Address> {
+        leader.inspect(|leader| self.add(leader));
+        let mut due = Vec::new();
+        for (address, process) in &mut self.processes {
+            let is_leader = leader == Some(address);
+            let interval = if is_leader { leader_interval } else { interval };
+            let is_due = process.asked_at.is_none_or(|at| now.saturating_sub(at) >= interval);
+            let has_left = process.phase() == Some(Phase::Left) && !is_leader;
+            if is_due && !process.is_being_asked && !has_left {
+                (process.asked_at, process.is_being_asked) = (Some(now), true);
+                due.push(address.clone());
+            }
+        }
+        due
+    }
+
+    pub(crate) fn asked(&mut self, address: &Address) {
+        if let Some(process) = self.processes.get_mut(address) {
+            process.is_being_asked = false;
+        }
+    }
+
+    /// The processes that may be running.
+    pub(crate) fn addresses(&self) -> Vec<Address> {
+        let running = self.processes.iter().filter(|(_, it)| it.phase() != Some(Phase::Left));
+        running.map(|(address, _)| address.clone()).collect()
+    }
+
+    /// The reachable peers that have caught up and may lead, the most advanced first.
+    pub(crate) fn candidates(&self, now: Duration) -> Vec<Address> {
+        let mut running: Vec<_> = self.processes.iter().collect();
+        running.retain(|(_, it)| it.is_reachable(now) && it.phase() == Some(Phase::Running));
+        running.sort_by_key(|(_, it)| {
+            std::cmp::Reverse(it.status.as_ref().map(|it| it.applied_place))
+        });
+        running.into_iter().map(|(address, _)| address.clone()).collect()
+    }
+
+    /// The process of the member `name`.
+    pub(crate) fn resolve(&self, name: &NodeName) -> Option<&Address> {
+        let named =
+            self.processes.iter().filter(|(it, process)| it.name == *name && process.is_member());
+        named.max_by_key(|(_, it)| (!it.is_gone, it.heard_at)).map(|(address, _)| address)
+    }
+
+    /// The members other than `own`.
+    pub(crate) fn list(
+        &self,
+        own: &NodeName,
+        leader: Option<&Address>,
+        now: Duration,
+    ) -> Vec<Member> {
+        let current = |address: &Address| {
+            address.name != *own && self.resolve(&address.name) == Some(address)
+        };
+        let member = |(address, process): (&Address, &Process)| {
+            let status = process.status.as_ref()?;
+            let state = match (process.is_reachable(now), process.is_lagging) {
+                (false, _) => MemberState::Unreachable,
+                (true, true) => MemberState::Lagging,
+                (true, false) => MemberState::Available,
+            };
+            let member = MemberStatus::new(address.name.clone(), state, leader == Some(address));
+            Some(Member {
+                status: member.with_engine_version(status.engine_version),
+                announcement: status.announcement.clone().unwrap_or_default(),
+            })
+        };
+        self.processes.iter().filter(|(address, _)| current(address)).filter_map(member).collect()
+    }
+
+    /// Removes the member `name`, unless it is reachable.
+    pub(crate) fn forget(&mut self, name: &NodeName, now: Duration) {
+        self.processes.retain(|address, it| address.name != *name || it.is_reachable(now));
+    }
+
+    /// Removes the processes that were replaced by a later one of their node, or were not heard for
+    /// too long.
+    pub(crate) fn expire(&mut self, own: &NodeName, now: Duration) {
+        let is_expired = |address: &Address, process: &Process| {
+            let silence = now.saturating_sub(process.heard_at);
+            let is_replaced = address.name == *own
+                || self.processes.iter().any(|(other, later)| {
+                    other.name == address.name
+                        && later.status.is_some()
+                        && later.heard_at > process.heard_at
+                });
+            match process.phase() {
+                None => false,
+                Some(Phase::Left) => silence >= LEFT_FOR,
+                Some(_) => silence >= LISTED_FOR || (is_replaced && !process.is_reachable(now)),
+            }
+        };
+        let expired = self.processes.iter().filter(|(address, it)| is_expired(address, it));
+        let expired: Vec<_> = expired.map(|(address, _)| address.clone()).collect();
+        self.processes.retain(|address, _| !expired.contains(address));
+    }
+}

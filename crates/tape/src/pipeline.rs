@@ -1,0 +1,355 @@
+//! The records that a node is writing. The driver does the I/O.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use bytes::Bytes;
+use catga_host::Backoff;
+use catga_journal::failpoints::Failpoint;
+use catga_journal::{AppendError, AppendRejection, LogIndex, Survives};
+use tokio::sync::{OwnedSemaphorePermit, oneshot};
+
+use crate::chain::{ClaimReason, Cursor};
+use crate::format::record::{HEADER_BYTES, Header, Kind, Record};
+use crate::{Address, StoreError, TapeProperties, WriteError};
+
+/// The most records in one call of `Tape::write`.
+pub(crate) const WRITE_RECORDS_MAX: usize = 64;
+
+/// A call of `Tape::write` takes no further record once it has this size.
+pub(crate) const WRITE_BYTES: usize = 4 << 20;
+
+const RETRY: Backoff = Backoff::new(Duration::from_millis(2), Duration::from_millis(100));
+
+pub(crate) type AppendReply = oneshot::Sender<Result<LogIndex, AppendError>>;
+
+/// An entry whose caller waits.
+#[derive(Debug)]
+pub(crate) struct Append {
+    pub(crate) entry: Bytes,
+    pub(crate) deadline: Duration,
+    pub(crate) reply: AppendReply,
+    /// True if an abandoned attempt would count should the store lose the record that voided it.
+    pub(crate) may_count: bool,
+    pub(crate) _permit: OwnedSemaphorePermit,
+}
+
+impl Append {
+    /// Rejects the entry, unless an attempt may still count.
+    pub(crate) fn fail(self, rejection: &AppendRejection, why: &str) {
+        let error = match self.may_count {
+            true => AppendError::InDoubt(why.to_owned()),
+            false => AppendError::Refused(rejection.clone()),
+        };
+        // The caller may have been dropped.
+        let _ = self.reply.send(Err(error));
+    }
+}
+
+/// A caller that waits for a read index. It is dropped if this node does not lead.
+#[derive(Debug)]
+pub(crate) struct Read {
+    pub(crate) reply: oneshot::Sender<LogIndex>,
+    pub(crate) _permit: OwnedSemaphorePermit,
+}
+
+/// A record whose place has not been read yet.
+#[derive(Debug)]
+pub(crate) struct Slot {
+    pub(crate) record: Record,
+    /// The entry that the record completes, while its caller waits.
+    pub(crate) append: Option<Append>,
+    /// The callers that asked before the record was built.
+    pub(crate) reads: Vec<Read>,
+    place: u64,
+    state: SlotState,
+    /// False while each write of it was refused.
+    may_be_stored: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum SlotState {
+    Unsent,
+    /// In the write with this number.
+    Sent(u64),
+    Stored,
+}
+
+/// One call of `Tape::write`.
+#[derive(Debug)]
+pub(crate) struct Write {
+    pub(crate) number: u64,
+    pub(crate) first: u64,
+    pub(crate) records: Vec<Bytes>,
+}
+
+#[derive(Debug)]
+pub(crate) struct Pipeline {
+    writer: Address,
+    properties: TapeProperties,
+    /// The entries without a record, oldest first.
+    queue: VecDeque<Append>,
+    reads: Vec<Read>,
+    /// At consecutive places from the one after the cursor.
+    slots: VecDeque<Slot>,
+    attempt: u32,
+    writes: u64,
+    writes_in_flight: usize,
+    /// The failed writes since a record last counted.
+    failures: u32,
+    retry_at: Option<Duration>,
+    /// Set after records were abandoned. New ones would race them for each place, so none is built
+    /// until the tape was read to its end.
+    is_draining: bool,
+}
+
+impl Pipeline {
+    pub(crate) fn new(writer: Address, properties: TapeProperties) -> Self {
+        Self {
+            writer,
+            properties,
+            queue: VecDeque::new(),
+            reads: Vec::new(),
+            slots: VecDeque::new(),
+            attempt: 0,
+            writes: 0,
+            writes_in_flight: 0,
+            failures: 0,
+            retry_at: None,
+            is_draining: false,
+        }
+    }
+
+    pub(crate) fn push_append(&mut self, append: Append) {
+        self.queue.push_back(append);
+    }
+
+    pub(crate) fn push_read(&mut self, read: Read) {
+        self.reads.push(read);
+    }
+
+    pub(crate) fn push_claim(&mut self, cursor: &Cursor, reason: ClaimReason) {
+        let body = reason.body(&self.writer.name);
+        self.build(cursor, Kind::Claim, (1, 1), &body);
+    }
+
+    pub(crate) fn has_slots(&self) -> bool {
+        !self.slots.is_empty()
+    }
+
+    pub(crate) fn is_idle(&self) -> bool {
+        self.slots.is_empty() && self.queue.is_empty() && self.reads.is_empty()
+    }
+
+    /// The next write. New records are built only if `may_build`, and only when they can be sent at
+    /// once: until then their entries can be rejected definitely, and share a write.
+    pub(crate) fn next_write(
+        &mut self,
+        cursor: &Cursor,
+        may_build: bool,
+        now: Duration,
+    ) -> Option<Write> {
+        let is_full = self.writes_in_flight >= self.properties.writes_in_flight_max.max(1);
+        if self.is_draining || is_full || (self.retry_at.is_some() && !self.is_settled(now)) {
+            return None;
+        }
+        self.retry_at = None;
+        let is_unsent = |slot: &Slot| slot.state == SlotState::Unsent;
+        if may_build && !self.slots.iter().any(is_unsent) {
+            self.build_waiting(cursor);
+        }
+        let from = self.slots.iter().position(is_unsent)?;
+        let (number, first) = (self.writes, self.slots[from].place);
+        let (mut records, mut bytes) = (Vec::new(), 0);
+        for slot in self.slots.range_mut(from..).take(WRITE_RECORDS_MAX) {
+            if !is_unsent(slot) || bytes >= WRITE_BYTES {
+                break;
+            }
+            slot.state = SlotState::Sent(number);
+            bytes += slot.record.bytes.len();
+            records.push(slot.record.bytes.clone());
+        }
+        self.writes += 1;
+        self.writes_in_flight += 1;
+        Some(Write { number, first, records })
+    }
+
+    fn build_waiting(&mut self, cursor: &Cursor) {
+        let (first, mut bytes) = (self.slots.len(), 0);
+        while self.slots.len() - first < WRITE_RECORDS_MAX
+            && bytes < WRITE_BYTES
+            && let Some(append) = self.queue.pop_front()
+        {
+            let part_bytes = self.properties.record_bytes_max - HEADER_BYTES;
+            let parts = append.entry.len().div_ceil(part_bytes).max(1) as u32;
+            let mut bodies = append.entry.chunks(part_bytes);
+            for part in 1..=parts {
+                self.build(cursor, Kind::Entry, (part, parts), bodies.next().unwrap_or_default());
+            }
+            bytes += append.entry.len();
+            let last = self.slots.len() - 1;
+            self.slots[last].append = Some(append);
+        }
+        if self.slots.is_empty() && !self.reads.is_empty() {
+            self.build(cursor, Kind::Barrier, (1, 1), &[]);
+        }
+        if let Some(slot) = self.slots.get_mut(first) {
+            slot.reads = std::mem::take(&mut self.reads);
+        }
+    }
+
+    fn build(&mut self, cursor: &Cursor, kind: Kind, (part, parts): (u32, u32), body: &[u8]) {
+        let (place, after) = match self.slots.back() {
+            Some(before) => (before.place + 1, before.record.hash),
+            None => (cursor.at.place + 1, cursor.last_counted),
+        };
+        let term = cursor.term + u64::from(kind == Kind::Claim);
+        let (attempt, seen, life) = (self.attempt, cursor.at, self.writer.life);
+        let header = Header { kind, attempt, term, place, after, seen, life, part, parts };
+        self.slots.push_back(Slot {
+            record: Record::new(header, body),
+            append: None,
+            reads: Vec::new(),
+            place,
+            state: SlotState::Unsent,
+            may_be_stored: false,
+        });
+    }
+
+    /// Takes the result of the write `number`. A record that may be stored is repeated unchanged
+    /// until its place is read.
+    pub(crate) fn written(&mut self, number: u64, result: &Result<(), WriteError>, now: Duration) {
+        self.writes_in_flight -= 1;
+        let is_of_write = |slot: &Slot| slot.state == SlotState::Sent(number);
+        let Some(first) = self.slots.iter().position(is_of_write) else { return };
+        let is_refused = matches!(result, Err(WriteError::Refused(_)));
+        for slot in self.slots.iter_mut().filter(|slot| is_of_write(slot)) {
+            slot.state = if result.is_ok() { SlotState::Stored } else { SlotState::Unsent };
+            slot.may_be_stored |= !is_refused;
+        }
+        let Err(error) = result else { return };
+        self.retry_at = Some(now + RETRY.delay(self.failures, 0));
+        self.failures += 1;
+        if let WriteError::Refused(error) = error
+            && !self.slots[first].may_be_stored
+        {
+            // The later records follow one that is never stored, so they never count.
+            self.abandon(first, false);
+            if let StoreError::Full(why) | StoreError::Unusable(why) = error {
+                self.reject_queued(&rejection(error), why);
+            }
+        }
+    }
+
+    /// The next record, if the store has acknowledged it.
+    pub(crate) fn next_stored(&self) -> Option<&Record> {
+        let next = self.slots.front().filter(|slot| slot.state == SlotState::Stored);
+        next.map(|slot| &slot.record)
+    }
+
+    /// Removes the next slot, if `record` is its record.
+    pub(crate) fn take_own(&mut self, record: &Record) -> Option<Slot> {
+        self.slots.front().filter(|slot| slot.record.hash == record.hash)?;
+        (self.failures, self.retry_at) = (0, None);
+        self.slots.pop_front()
+    }
+
+    /// Abandons all records, since another one is at the place of the first. Their entries get new
+    /// records later.
+    pub(crate) fn displace(&mut self) {
+        if self.has_slots() {
+            self.abandon(0, !self.store_syncs());
+            self.is_draining &= !Failpoint::WriteOnAfterMismatch.is_active();
+        }
+    }
+
+    fn abandon(&mut self, from: usize, may_count: bool) {
+        for mut slot in self.slots.drain(from..).rev() {
+            self.reads.append(&mut slot.reads);
+            if let Some(mut append) = slot.append {
+                append.may_count |= may_count;
+                self.queue.push_front(append);
+            }
+        }
+        self.attempt = self.attempt.wrapping_add(1);
+        self.is_draining = true;
+    }
+
+    /// Fails all callers, because a record has counted after which no own one can.
+    pub(crate) fn depose(&mut self, rejection: &AppendRejection, why: &str) {
+        let is_proof = self.store_syncs() || Failpoint::RefusalByLostClaim.is_active();
+        self.clear(!is_proof, rejection, why);
+    }
+
+    /// Fails all callers. The entries that have records are in doubt if these `may_count`.
+    pub(crate) fn clear(&mut self, may_count: bool, rejection: &AppendRejection, why: &str) {
+        self.abandon(0, may_count);
+        self.reject_queued(rejection, why);
+        (self.is_draining, self.retry_at, self.failures) = (false, None, 0);
+    }
+
+    /// Fails the callers that have no record.
+    pub(crate) fn reject_queued(&mut self, rejection: &AppendRejection, why: &str) {
+        self.queue.drain(..).for_each(|append| append.fail(rejection, why));
+        self.reads.clear();
+    }
+
+    /// Disregards the acknowledgements of all writes so far: the store may have lost their records.
+    pub(crate) fn distrust(&mut self) {
+        for slot in &mut self.slots {
+            slot.may_be_stored |= slot.state != SlotState::Unsent;
+            slot.state = SlotState::Unsent;
+        }
+    }
+
+    /// True if abandoned records have all been answered, so that the end of the tape is final.
+    pub(crate) fn needs_end(&self, now: Duration) -> bool {
+        self.is_draining && self.is_settled(now)
+    }
+
+    /// Allows new records, since the tape was read to its end.
+    pub(crate) fn drained(&mut self) {
+        self.is_draining = false;
+    }
+
+    /// Fails the appends whose deadline has passed. Their records stay: a place gets no other bytes
+    /// while these may be stored.
+    pub(crate) fn expire(&mut self, now: Duration, why: &str) {
+        let rejection = AppendRejection::Unavailable(why.to_owned());
+        for slot in &mut self.slots {
+            if let Some(append) = slot.append.take_if(|append| append.deadline <= now) {
+                Append { may_count: true, ..append }.fail(&rejection, why);
+            }
+        }
+        while self.queue.front().is_some_and(|append| append.deadline <= now)
+            && let Some(append) = self.queue.pop_front()
+        {
+            append.fail(&rejection, why);
+        }
+    }
+
+    /// The earliest deadline of an append.
+    pub(crate) fn deadline(&self) -> Option<Duration> {
+        let written = self.slots.iter().filter_map(|slot| slot.append.as_ref());
+        written.chain(&self.queue).next().map(|append| append.deadline)
+    }
+
+    pub(crate) fn retry_at(&self) -> Option<Duration> {
+        self.retry_at
+    }
+
+    fn is_settled(&self, now: Duration) -> bool {
+        self.writes_in_flight == 0 && self.retry_at.is_none_or(|at| at <= now)
+    }
+
+    fn store_syncs(&self) -> bool {
+        self.properties.guarantees.survives >= Survives::PowerLoss
+    }
+}
+
+fn rejection(error: &StoreError) -> AppendRejection {
+    match error {
+        StoreError::Full(why) => AppendRejection::ServerFull(why.clone()),
+        other => AppendRejection::Unavailable(other.to_string()),
+    }
+}

@@ -1,0 +1,75 @@
+//! The read index: the place of a record that the leader built after the question, and that counts.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use catga_core::{Fault, FaultCode, Offset};
+use catga_host::timeout;
+use catga_journal::LogIndex;
+use prost::Message;
+use tokio::sync::oneshot;
+
+use crate::driver::Command;
+use crate::faults;
+use crate::format::birth::IndexMessage;
+use crate::peers::calls;
+use crate::peers::wire::Topic;
+use crate::pipeline::Read;
+use crate::shared::Shared;
+
+/// The pause before a node asks again, when the leader may have changed.
+const RETRY_AFTER: Duration = Duration::from_millis(10);
+
+/// Returns a read index once this node has applied it.
+pub(crate) async fn read_index(shared: &Arc<Shared>) -> Result<LogIndex, Fault> {
+    let mut why = None;
+    let read = async {
+        let index = loop {
+            match confirm(shared).await {
+                Ok(index) => break index,
+                Err(_) if shared.commands.is_closed() => return Err(shared.stopped()),
+                Err(fault) if fault.code() == FaultCode::Overloaded => return Err(fault),
+                Err(fault) => why = Some(fault.message().to_owned()),
+            }
+            shared.host.sleep(RETRY_AFTER).await;
+        };
+        why = Some("this node is behind the leader".to_owned());
+        let is_reached = shared.applied.reach(Offset(shared.birth().place(Some(index)))).await;
+        if is_reached && !shared.applied.is_closed() { Ok(index) } else { Err(shared.stopped()) }
+    };
+    let read = timeout(&*shared.host, shared.options.timing.answer_timeout, read).await;
+    read.unwrap_or_else(|_| {
+        let why = why.unwrap_or_else(|| shared.obstacle(&shared.view()));
+        Err(faults::unavailable(format!("cannot confirm the read index: {why}")))
+    })
+}
+
+/// Asks the leader, which may be this node.
+async fn confirm(shared: &Arc<Shared>) -> Result<LogIndex, Fault> {
+    let cursor = shared.view().cursor.clone();
+    if shared.leads_at(&cursor) || shared.commands.is_closed() {
+        return confirm_here(shared).await;
+    }
+    let leader = cursor.leader.ok_or_else(|| faults::unavailable("no node leads"))?;
+    // A paused leader is replaced sooner than the caller gives up.
+    let within = shared.options.timing.answer_timeout / 3;
+    let reply = calls::call(shared, &leader, Topic::ReadIndex, Bytes::new(), within).await;
+    let failed = |why: &dyn std::fmt::Display| {
+        faults::unavailable(format!("cannot ask the leader {}: {why}", leader.name))
+    };
+    let index = IndexMessage::decode(reply.map_err(|error| failed(&error))?);
+    Ok(index.map_err(|error| failed(&error))?.into())
+}
+
+/// Confirms the leadership of this node by a record.
+pub(crate) async fn confirm_here(shared: &Shared) -> Result<LogIndex, Fault> {
+    let Ok(_permit) = Arc::clone(&shared.read_permits).try_acquire_owned() else {
+        let message = "too many reads wait for the log; retry later";
+        return Err(Fault::new(FaultCode::Overloaded, message));
+    };
+    let (reply, index) = oneshot::channel();
+    // A driver that has stopped drops the read.
+    let _ = shared.commands.send(Command::Read(Read { reply, _permit }));
+    index.await.map_err(|_| faults::unavailable(format!("{} does not lead", shared.name())))
+}

@@ -1,0 +1,137 @@
+//! Begins a new incarnation of the journal with the state of a backup.
+
+use std::sync::Arc;
+
+use catga_core::{Fault, FaultCode, Offset};
+use catga_host::{BoxFuture, Host};
+use catga_journal::{
+    Backup, BackupError, Backups, Journal, LogLimits, MemoryLog, Replica, WholeBackup,
+};
+use futures_util::future::join_all;
+
+use crate::format::birth::{Birth, PointerValue};
+use crate::format::record::{Header, Kind, Record};
+use crate::incarnation::Setup;
+use crate::{DataDir, Options, Store, StoreError, WriteError, faults};
+
+/// For how many places an end record is written at once, since a leader may take the first ones.
+const END_PLACES: u64 = 8;
+
+/// Restores `backup` into the empty data directory of `options`, and makes it the state of a new
+/// incarnation in `store`. Returns that incarnation. Blocks the current thread.
+///
+/// The nodes of the former incarnation stop, and its tape stays in the store. Start the restored
+/// node first. The others start with empty data directories and fetch the state from it.
+///
+/// # Errors
+/// When the options name no data directory, it has data, the backup has changed, or the store is
+/// unavailable for [`Options::start_wait`]. No node starts on the directory then.
+///
+/// # Cancel safety
+/// As after an error. The former incarnation may have ended.
+pub fn restore<'a>(
+    host: &'a Arc<dyn Host>,
+    store: &'a dyn Store,
+    backup: &'a WholeBackup,
+    options: &'a Options,
+) -> BoxFuture<'a, Result<u64, Fault>> {
+    Box::pin(async move {
+        let setup = Setup { host: &**host, store, options };
+        let dir = open_dir(&**host, options).await?;
+        if dir.identity.is_some() {
+            let dir = dir.path().display();
+            let why =
+                format!("{dir} has data of a node: restore the backup into an empty directory");
+            return Err(faults::unavailable(why));
+        }
+        // Before anything is written, so that a wrong address leaves the directory empty.
+        setup.pointer().await?;
+        let mut birth = setup.new_birth();
+        dir.save_identity(options, &birth, true).await?;
+        let (files, erased) = (dir.files(), backup.erased_people().map_err(backup_fault)?);
+        if !erased.is_empty() {
+            // The node erases them again when it starts.
+            erased.write(&*files, dir.path()).await.map_err(|error| backup_fault(error.into()))?;
+        }
+        let state = backup.restore(&files, &dir.disk(options).dir, birth.incarnation).await;
+        birth.origin = state.map_err(backup_fault)?.upto;
+        Box::pin(switch_to(setup, &birth)).await?;
+        dir.save_identity(options, &birth, false).await?;
+        Ok(birth.incarnation)
+    })
+}
+
+/// Ends the current incarnation, if there is one, and points the store to that of `birth`.
+async fn switch_to(setup: Setup<'_>, birth: &Birth) -> Result<(), Fault> {
+    // First, so that a store without room for it keeps its journal.
+    setup.create_tape(birth).await?;
+    loop {
+        let (revision, pointer) = setup.pointer().await?;
+        match pointer {
+            Some(pointer) if pointer.birth == *birth => return Ok(()),
+            Some(former) => end(setup, former.birth.incarnation).await?,
+            None => {}
+        }
+        setup.swap(revision, &PointerValue { birth: birth.clone(), has_tape: true }).await?;
+    }
+}
+
+async fn end(setup: Setup<'_>, incarnation: u64) -> Result<(), Fault> {
+    let tape = match setup.retry(|| setup.store.open(incarnation)).await {
+        Err(StoreError::Missing(_)) => return Ok(()),
+        opened => opened?,
+    };
+    let write = || async {
+        let last = tape.ends().await?.last;
+        let writes = (last + 1..=last + END_PLACES).map(|place| {
+            tape.write(place, vec![Record::new(Header::unchained(Kind::End, place), &[]).bytes])
+        });
+        let results = join_all(writes).await;
+        match &results[0] {
+            _ if results.contains(&Ok(())) => Ok(()),
+            Err(WriteError::Refused(error)) => Err(error.clone()),
+            _ => Err(StoreError::Unavailable(format!(
+                "cannot end the journal in {}: stop the nodes that write to it",
+                setup.store
+            ))),
+        }
+    };
+    Ok(setup.retry(write).await?)
+}
+
+/// Backs up the last checkpoint in the data directory of `options`, whose node is not running. It
+/// needs no store, so it also serves a node that has stopped because the store lost its entries.
+///
+/// # Errors
+/// When the directory is in use or has no checkpoint, or the backup cannot be written.
+pub fn back_up_stopped<'a>(
+    host: &'a Arc<dyn Host>,
+    options: &'a Options,
+    into: Backups,
+) -> BoxFuture<'a, Result<Backup, Fault>> {
+    Box::pin(async move {
+        let dir = open_dir(&**host, options).await?;
+        let Some(identity) = &dir.identity else { return Err(backup_fault(BackupError::Nothing)) };
+        let disk = dir.disk(options).with_segment_bytes(identity.segment_bytes);
+        let replica =
+            options.replica.clone().with_incarnation(identity.incarnation).with_disk(disk);
+        let node = replica.node.clone();
+        let log =
+            |applier| std::future::ready(Ok(MemoryLog::open(node, applier, LogLimits::default())));
+        let replica = Replica::open(Arc::clone(host), replica, log).await?;
+        let backup = replica.backup(into, Offset::ZERO).await;
+        replica.shutdown().await;
+        dir.release();
+        backup.map_err(backup_fault)
+    })
+}
+
+async fn open_dir(host: &dyn Host, options: &Options) -> Result<DataDir, Fault> {
+    let dir = options.data_dir.as_ref();
+    let dir = dir.ok_or_else(|| Fault::invalid("backups need the data directory of a node"))?;
+    DataDir::open(host, dir, options).await
+}
+
+fn backup_fault(error: BackupError) -> Fault {
+    Fault::new(FaultCode::BackupFailed, error.to_string())
+}

@@ -1,0 +1,218 @@
+//! The state that the tasks of one node share.
+
+use std::sync::atomic::{AtomicU64, AtomicUsize};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::Duration;
+
+use catga_core::{Fault, FaultCode, NodeName};
+use catga_host::Host;
+use catga_journal::failpoints::Failpoint;
+use catga_journal::{Delivered, Leadership, Role, Watermark};
+use tokio::sync::{Notify, Semaphore, mpsc, watch};
+
+use crate::apply::Work;
+use crate::chain::Cursor;
+use crate::driver::Command;
+use crate::format::birth::Birth;
+use crate::peers::members::Members;
+use crate::peers::split::SplitMessages;
+use crate::snapshots::Transfers;
+use crate::{Address, Courier, Options, RequestHandler, Store, Tape};
+
+/// The most appends that wait at a time.
+pub(crate) const APPENDS_MAX: usize = 1024;
+
+/// The most callers that wait for a read index at a time, those of peers included.
+pub(crate) const READS_MAX: usize = 16_384;
+
+pub(crate) struct Shared {
+    pub(crate) host: Arc<dyn Host>,
+    pub(crate) store: Arc<dyn Store>,
+    pub(crate) courier: Arc<dyn Courier>,
+    pub(crate) options: Options,
+    /// Set once the pointer was read. Until then the node only answers for its name.
+    pub(crate) journal: OnceLock<(Birth, Arc<dyn Tape>)>,
+    /// Bounded by the permits, and by one command for each task or request of a peer.
+    pub(crate) commands: mpsc::UnboundedSender<Command>,
+    /// Bounded by `backlog`.
+    pub(crate) work: mpsc::UnboundedSender<Work>,
+    /// The bytes that wait for the apply thread.
+    pub(crate) backlog: AtomicUsize,
+    pub(crate) applied_bytes: AtomicU64,
+    /// The place up to which all entries are applied. Closed when the log stops.
+    pub(crate) applied: Watermark,
+    pub(crate) append_permits: Arc<Semaphore>,
+    pub(crate) read_permits: Arc<Semaphore>,
+    pub(crate) state: watch::Sender<State>,
+    /// The term of `state`.
+    pub(crate) term: AtomicU64,
+    view: Mutex<View>,
+    pub(crate) members: Mutex<Members>,
+    pub(crate) split: Mutex<SplitMessages>,
+    pub(crate) transfers: Mutex<Transfers>,
+    pub(crate) handler: Mutex<Option<Arc<dyn RequestHandler>>>,
+    pub(crate) lost: OnceLock<Vec<Delivered>>,
+    pub(crate) wake_heartbeats: Notify,
+    pub(crate) wake_election: Notify,
+}
+
+/// What callers see of the log. It follows the apply thread.
+#[derive(Clone, Debug)]
+pub(crate) struct State {
+    pub(crate) leadership: Leadership,
+    /// True once the node has applied what the tape had at its start.
+    pub(crate) is_ready: bool,
+    pub(crate) failure: Option<Fault>,
+    pub(crate) has_ended: bool,
+}
+
+/// What the node has read and heard. It follows the driver.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct View {
+    pub(crate) cursor: Cursor,
+    /// The highest place that this node is known to have read, also before a restart.
+    pub(crate) highest_place: u64,
+    /// The last sign of life of the leader.
+    pub(crate) heard_at: Duration,
+    /// True if the leader has claimed just now and has not answered yet. Then an address without a
+    /// process may mean that the two nodes cannot reach each other.
+    pub(crate) is_leader_unconfirmed: bool,
+    pub(crate) is_leader_gone: bool,
+    /// The number of claims after a silence that followed each other closely, and the time of the
+    /// last.
+    pub(crate) contested: Option<(u32, Duration)>,
+    /// Since when the node waits for the store.
+    pub(crate) waiting_since: Option<Duration>,
+    /// When the node last read or received something.
+    pub(crate) progress_at: Duration,
+    /// The last error since a record was read.
+    pub(crate) error: Option<String>,
+    /// True if the node is about to stop, and claims no more.
+    pub(crate) is_retired: bool,
+    pub(crate) has_stopped: bool,
+}
+
+/// The receivers of a node's channels, until its tasks start.
+#[derive(Debug)]
+pub(crate) struct Receivers {
+    pub(crate) commands: mpsc::UnboundedReceiver<Command>,
+    pub(crate) work: mpsc::UnboundedReceiver<Work>,
+}
+
+impl Shared {
+    pub(crate) fn new(
+        host: Arc<dyn Host>,
+        store: Arc<dyn Store>,
+        courier: Arc<dyn Courier>,
+        options: Options,
+    ) -> (Arc<Self>, Receivers) {
+        let (commands, commands_rx) = mpsc::unbounded_channel();
+        let (work, work_rx) = mpsc::unbounded_channel();
+        let leadership = Leadership { term: 0, role: Role::Follower, leader: None };
+        let state = State { leadership, is_ready: false, failure: None, has_ended: false };
+        let shared = Self {
+            view: Mutex::new(View { progress_at: host.now(), ..View::default() }),
+            members: Mutex::new(Members::new(options.announcement.clone())),
+            host,
+            store,
+            courier,
+            options,
+            journal: OnceLock::new(),
+            commands,
+            work,
+            backlog: AtomicUsize::new(0),
+            applied_bytes: AtomicU64::new(0),
+            applied: Watermark::default(),
+            append_permits: Arc::new(Semaphore::new(APPENDS_MAX)),
+            read_permits: Arc::new(Semaphore::new(READS_MAX)),
+            state: watch::Sender::new(state),
+            term: AtomicU64::new(0),
+            split: Mutex::default(),
+            transfers: Mutex::default(),
+            handler: Mutex::default(),
+            lost: OnceLock::new(),
+            wake_heartbeats: Notify::new(),
+            wake_election: Notify::new(),
+        };
+        (Arc::new(shared), Receivers { commands: commands_rx, work: work_rx })
+    }
+
+    pub(crate) fn address(&self) -> &Address {
+        self.courier.address()
+    }
+
+    pub(crate) fn name(&self) -> &NodeName {
+        &self.address().name
+    }
+
+    pub(crate) fn birth(&self) -> &Birth {
+        &self.journal.get().expect("the tasks start after the pointer was read").0
+    }
+
+    pub(crate) fn tape(&self) -> &Arc<dyn Tape> {
+        &self.journal.get().expect("the tasks start after the pointer was read").1
+    }
+
+    pub(crate) fn incarnation(&self) -> Option<u64> {
+        self.journal.get().map(|(birth, _)| birth.incarnation)
+    }
+
+    pub(crate) fn view(&self) -> MutexGuard<'_, View> {
+        lock(&self.view)
+    }
+
+    pub(crate) fn is_ready(&self) -> bool {
+        self.state.borrow().is_ready
+    }
+
+    /// True if this process wrote the last claim before `cursor`.
+    pub(crate) fn leads_at(&self, cursor: &Cursor) -> bool {
+        cursor.leader.as_ref().is_some_and(|leader| {
+            leader == self.address()
+                || (Failpoint::ClaimOutlivesProcess.is_active() && leader.name == *self.name())
+        })
+    }
+
+    pub(crate) fn leadership_at(&self, cursor: &Cursor) -> Leadership {
+        let leads = self.leads_at(cursor);
+        let leader = cursor.leader.as_ref().map(|leader| leader.name.clone());
+        Leadership {
+            term: cursor.term,
+            role: if leads { Role::Leader } else { Role::Follower },
+            // A former process of this node has ended.
+            leader: leader.filter(|name| leads || name != self.name()),
+        }
+    }
+
+    /// The reason why the node waits for the store, once it has for `at_least`.
+    pub(crate) fn stalled(&self, at_least: Duration) -> Option<String> {
+        let view = self.view();
+        let since = view.waiting_since?.max(view.progress_at);
+        (self.host.now().saturating_sub(since) >= at_least).then(|| self.obstacle(&view))
+    }
+
+    /// What keeps the node from making progress.
+    pub(crate) fn obstacle(&self, view: &View) -> String {
+        view.error.clone().unwrap_or_else(|| format!("{} does not answer", self.store))
+    }
+
+    /// The fault of a call after the log has stopped.
+    pub(crate) fn stopped(&self) -> Fault {
+        let failure = self.state.borrow().failure.clone();
+        failure.unwrap_or_else(|| Fault::new(FaultCode::ShuttingDown, "the log has stopped"))
+    }
+}
+
+impl std::fmt::Debug for Shared {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Shared")
+            .field("address", self.address())
+            .field("store", &self.store)
+            .finish_non_exhaustive()
+    }
+}
+
+/// Locks `mutex`. No update under these locks can stop halfway.
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

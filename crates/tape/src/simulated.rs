@@ -1,0 +1,305 @@
+//! A store and a courier in memory, with the faults of real servers. On a simulated host, a run
+//! follows from its seed.
+
+mod courier;
+mod store;
+mod tape;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
+
+use bytes::Bytes;
+use catga_core::NodeName;
+use catga_host::Host;
+use catga_journal::{Guarantees, Survives};
+use tokio::sync::{mpsc, watch};
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+use crate::shared::lock;
+use crate::{Address, Courier, Ends, Life, Pointer, Store, StoreError, TapeProperties};
+
+/// The time of a message in one direction.
+const LATENCY: Duration = Duration::from_millis(1);
+
+/// The simulated server of one application. Clones share it.
+#[derive(Clone)]
+pub struct Server(Arc<Inner>);
+
+/// The probabilities, from 0 to 1, of what goes wrong. By default nothing does.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub struct Faults {
+    /// A write or a request arrives up to `delay_max` late, so that later ones overtake it.
+    pub delayed: f64,
+    /// The longest delay.
+    pub delay_max: Duration,
+    /// A write arrives a second time, up to `delay_max` later.
+    pub repeated: f64,
+    /// The last records of a write are lost, or all; or a request is.
+    pub lost: f64,
+    /// The answer to a write or a request is lost.
+    pub answer_lost: f64,
+    /// The server refuses a write.
+    pub refused: f64,
+    /// A reader loses its connection at a record.
+    pub read_broken: f64,
+}
+
+impl Faults {
+    /// All faults, each often enough to occur in a short run.
+    pub const ALL: Self = Self {
+        delayed: 0.05,
+        delay_max: Duration::from_millis(400),
+        repeated: 0.05,
+        lost: 0.02,
+        answer_lost: 0.03,
+        refused: 0.02,
+        read_broken: 0.002,
+    };
+}
+
+/// The numbers of calls of [`Tape::write`](crate::Tape::write) that have reached the server.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Counts {
+    /// Those that were stored.
+    pub stored: u64,
+    /// Those whose place was not the next one.
+    pub taken: u64,
+}
+
+struct Inner {
+    host: Arc<dyn Host>,
+    state: Mutex<State>,
+    /// Wakes the readers.
+    changes: watch::Sender<()>,
+}
+
+struct State {
+    seed: u64,
+    draws: u64,
+    faults: Faults,
+    properties: TapeProperties,
+    message_bytes_max: usize,
+    refusal: Option<StoreError>,
+    pointer: Option<Pointer>,
+    tapes: BTreeMap<u64, Stored>,
+    /// The incarnation of the tape that was created last.
+    newest: u64,
+    /// Counts the restarts of the server, which end all reads.
+    restarts: u64,
+    counts: Counts,
+    processes: BTreeMap<Address, mpsc::Sender<courier::Call>>,
+    without_store: BTreeSet<NodeName>,
+    without_peers: BTreeSet<NodeName>,
+    /// The nodes whose readers return nothing, though their writes arrive.
+    without_records: BTreeSet<NodeName>,
+}
+
+/// A tape. The records below `first` are cut.
+struct Stored {
+    first: u64,
+    records: Vec<Bytes>,
+}
+
+impl Stored {
+    fn ends(&self) -> Ends {
+        Ends { first: self.first, last: self.records.len() as u64 }
+    }
+}
+
+impl Server {
+    /// An empty server that syncs. Its tasks run on `host`, which must not crash with a node.
+    pub fn new(host: Arc<dyn Host>, seed: u64) -> Self {
+        let state = State {
+            seed,
+            draws: 0,
+            faults: Faults::default(),
+            properties: TapeProperties {
+                guarantees: Guarantees::new("simulated", Survives::PowerLoss),
+                record_bytes_max: 64 << 10,
+                writes_in_flight_max: 4,
+            },
+            message_bytes_max: 64 << 10,
+            refusal: None,
+            pointer: None,
+            tapes: BTreeMap::new(),
+            newest: 0,
+            restarts: 0,
+            counts: Counts::default(),
+            processes: BTreeMap::new(),
+            without_store: BTreeSet::new(),
+            without_peers: BTreeSet::new(),
+            without_records: BTreeSet::new(),
+        };
+        Self(Arc::new(Inner { host, state: Mutex::new(state), changes: watch::Sender::new(()) }))
+    }
+
+    /// The store and the courier for a new process of the node `name` on `host`. The address of the
+    /// process is gone when the host crashes.
+    pub fn connect(
+        &self,
+        host: &Arc<dyn Host>,
+        name: NodeName,
+    ) -> (Arc<dyn Store>, Arc<dyn Courier>) {
+        let address = Address { name: name.clone(), life: Life(self.state().random()) };
+        let courier =
+            courier::SimulatedCourier { server: self.clone(), host: Arc::clone(host), address };
+        (Arc::new(store::SimulatedStore { server: self.clone(), client: name }), Arc::new(courier))
+    }
+
+    /// Changes the properties of all tapes, for the nodes that start later.
+    pub fn set_properties(&self, change: impl FnOnce(&mut TapeProperties)) {
+        change(&mut self.state().properties);
+    }
+
+    /// Sets the size of the largest message between nodes.
+    pub fn set_message_bytes_max(&self, bytes: usize) {
+        self.state().message_bytes_max = bytes;
+    }
+
+    /// Sets what goes wrong from now on.
+    pub fn set_faults(&self, faults: Faults) {
+        self.state().faults = faults;
+    }
+
+    /// Refuses all writes with `error`, or none.
+    pub fn refuse_writes(&self, error: Option<StoreError>) {
+        self.state().refusal = error;
+    }
+
+    /// Ends the addresses of all processes of `name`, as their death does.
+    pub fn disconnect(&self, name: &NodeName) {
+        self.state().processes.retain(|address, _| address.name != *name);
+    }
+
+    /// Cuts the node `name` off from the store and from its peers.
+    pub fn isolate(&self, name: &NodeName) {
+        self.isolate_from_store(name);
+        self.isolate_from_peers(name);
+    }
+
+    /// Cuts the node `name` off from the store.
+    pub fn isolate_from_store(&self, name: &NodeName) {
+        self.change(|state| _ = state.without_store.insert(name.clone()));
+    }
+
+    /// Drops the requests between `name` and the other nodes.
+    pub fn isolate_from_peers(&self, name: &NodeName) {
+        self.state().without_peers.insert(name.clone());
+    }
+
+    /// Holds back the records that `name` reads. Its other calls work.
+    pub fn stall_reads(&self, name: &NodeName) {
+        self.state().without_records.insert(name.clone());
+    }
+
+    /// Ends all isolations and stalls.
+    pub fn heal(&self) {
+        self.change(|state| {
+            state.without_store.clear();
+            state.without_peers.clear();
+            state.without_records.clear();
+        });
+    }
+
+    /// Restarts the server without the last `count` records of the newest tape. All reads end.
+    pub fn lose_tail(&self, count: usize) {
+        self.edit(|records| records.truncate(records.len().saturating_sub(count)));
+        self.change(|state| state.restarts += 1);
+    }
+
+    /// Changes the records of the newest tape, the first of which has place 1. Readers do not
+    /// notice.
+    ///
+    /// # Panics
+    /// If there is no tape.
+    pub fn edit<T>(&self, edit: impl FnOnce(&mut Vec<Bytes>) -> T) -> T {
+        self.change(|state| edit(&mut state.newest_tape().records))
+    }
+
+    /// Removes the records of the newest tape below the place `below`.
+    ///
+    /// # Panics
+    /// If there is no tape.
+    pub fn cut(&self, below: u64) {
+        self.change(|state| tape::cut(state.newest_tape(), below));
+    }
+
+    /// Removes all tapes, and keeps the pointer.
+    pub fn lose_tapes(&self) {
+        self.change(|state| state.tapes.clear());
+    }
+
+    /// The numbers of writes so far.
+    pub fn counts(&self) -> Counts {
+        self.state().counts
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        lock(&self.0.state)
+    }
+
+    fn change<T>(&self, change: impl FnOnce(&mut State) -> T) -> T {
+        let result = change(&mut self.state());
+        self.0.changes.send_replace(());
+        result
+    }
+
+    /// Runs `call` at the server for `client`, one round trip away.
+    async fn round_trip<T>(
+        &self,
+        client: &NodeName,
+        call: impl FnOnce(&mut State) -> Result<T, StoreError>,
+    ) -> Result<T, StoreError> {
+        self.0.host.sleep(LATENCY).await;
+        let result = self.change(|state| state.check_reach(client).and_then(|()| call(state)));
+        self.0.host.sleep(LATENCY).await;
+        result
+    }
+}
+
+impl State {
+    fn random(&mut self) -> u64 {
+        self.draws += 1;
+        xxh3_64_with_seed(&self.draws.to_le_bytes(), self.seed)
+    }
+
+    fn fraction(&mut self) -> f64 {
+        (self.random() >> 11) as f64 / (1_u64 << 53) as f64
+    }
+
+    fn happens(&mut self, probability: fn(&Faults) -> f64) -> bool {
+        self.fraction() < probability(&self.faults)
+    }
+
+    /// A random delay, if the fault with that probability happens.
+    fn delay(&mut self, probability: fn(&Faults) -> f64) -> Option<Duration> {
+        let fraction = self.fraction();
+        // Squared, so that short delays, which reorder neighbours, are frequent.
+        self.happens(probability).then(|| self.faults.delay_max.mul_f64(fraction * fraction))
+    }
+
+    fn check_reach(&self, client: &NodeName) -> Result<(), StoreError> {
+        match self.without_store.contains(client) {
+            true => Err(StoreError::Unavailable("cannot reach the simulated server".to_owned())),
+            false => Ok(()),
+        }
+    }
+
+    fn tape(&mut self, incarnation: u64) -> Result<&mut Stored, StoreError> {
+        let missing = || StoreError::Missing(format!("there is no tape {incarnation:016x}"));
+        self.tapes.get_mut(&incarnation).ok_or_else(missing)
+    }
+
+    fn newest_tape(&mut self) -> &mut Stored {
+        self.tape(self.newest).expect("a node has created a tape")
+    }
+}
+
+impl fmt::Debug for Server {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Server").finish_non_exhaustive()
+    }
+}

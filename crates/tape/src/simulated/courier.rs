@@ -1,0 +1,122 @@
+use std::future::{pending, ready};
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use catga_core::NodeName;
+use catga_host::{BoxFuture, Host, timeout};
+use tokio::sync::mpsc::error::TrySendError;
+use tokio::sync::{mpsc, oneshot};
+
+use super::{LATENCY, Server, State};
+use crate::{Address, CallError, Courier, CourierHandler, StoreError};
+
+/// The most requests that wait for a paused process.
+const WAITING_MAX: usize = 4096;
+
+pub(super) type Call = (Bytes, oneshot::Sender<Bytes>);
+
+#[derive(Debug)]
+pub(super) struct SimulatedCourier {
+    pub(super) server: Server,
+    /// The host of the process, on which its handler runs.
+    pub(super) host: Arc<dyn Host>,
+    pub(super) address: Address,
+}
+
+impl Courier for SimulatedCourier {
+    fn address(&self) -> &Address {
+        &self.address
+    }
+
+    fn serve(&self, handler: Arc<dyn CourierHandler>) -> BoxFuture<'_, Result<(), StoreError>> {
+        let (sender, mut calls) = mpsc::channel::<Call>(WAITING_MAX);
+        self.server.state().processes.insert(self.address.clone(), sender);
+        let host = Arc::clone(&self.host);
+        let serve = async move {
+            while let Some((request, reply)) = calls.recv().await {
+                let response = handler.handle(request);
+                let respond = async { _ = reply.send(response.await) };
+                drop(host.spawn("simulated-request", Box::pin(respond)));
+            }
+        };
+        drop(self.host.spawn("simulated-courier", Box::pin(serve)));
+        Box::pin(ready(Ok(())))
+    }
+
+    fn discover(&self, _within: Duration) -> BoxFuture<'_, Vec<Address>> {
+        Box::pin(async {
+            self.host.sleep(2 * LATENCY).await;
+            let mut state = self.server.state();
+            state.processes.retain(|_, calls| !calls.is_closed());
+            let others = state.processes.keys().filter(|other| **other != self.address);
+            others
+                .filter(|other| state.connects(&self.address.name, &other.name))
+                .cloned()
+                .collect()
+        })
+    }
+
+    fn call(
+        &self,
+        to: &Address,
+        request: Bytes,
+        within: Duration,
+    ) -> BoxFuture<'static, Result<Bytes, CallError>> {
+        if request.len() > self.message_bytes_max() {
+            return Box::pin(ready(Err(CallError::NotSent("it is too large".to_owned()))));
+        }
+        let (server, from, to) = (self.server.clone(), self.address.name.clone(), to.clone());
+        Box::pin(async move {
+            let response = timeout(&*server.0.host, within, exchange(&server, &from, &to, request));
+            response.await.unwrap_or_else(|_| Err(CallError::Unknown("it timed out".to_owned())))
+        })
+    }
+
+    fn message_bytes_max(&self) -> usize {
+        self.server.state().message_bytes_max
+    }
+
+    fn close(&self) -> BoxFuture<'_, ()> {
+        self.server.state().processes.remove(&self.address);
+        Box::pin(ready(()))
+    }
+}
+
+/// Never ends if a message is lost.
+async fn exchange(
+    server: &Server,
+    from: &NodeName,
+    to: &Address,
+    request: Bytes,
+) -> Result<Bytes, CallError> {
+    let travel = |lost: fn(&super::Faults) -> f64| async move {
+        let delay = server.state().delay(|faults| faults.delayed);
+        server.0.host.sleep(LATENCY + delay.unwrap_or_default()).await;
+        let is_lost = server.state().happens(lost);
+        if is_lost || !server.state().connects(from, &to.name) {
+            pending::<()>().await;
+        }
+    };
+    travel(|faults| faults.lost).await;
+    let (reply, response) = oneshot::channel();
+    let sent = server.state().processes.get(to).map(|calls| calls.try_send((request, reply)));
+    match sent {
+        Some(Ok(())) => {}
+        Some(Err(TrySendError::Full(_))) => return Err(CallError::NotSent("it is busy".into())),
+        None | Some(Err(TrySendError::Closed(_))) => return Err(CallError::Gone),
+    }
+    let response =
+        response.await.map_err(|_| CallError::Unknown("the process has ended".into()))?;
+    travel(|faults| faults.answer_lost).await;
+    if response.len() > server.state().message_bytes_max {
+        return Err(CallError::Unknown("the response is too large".to_owned()));
+    }
+    Ok(response)
+}
+
+impl State {
+    fn connects(&self, one: &NodeName, other: &NodeName) -> bool {
+        !self.without_peers.contains(one) && !self.without_peers.contains(other)
+    }
+}

@@ -1,0 +1,187 @@
+use std::future::ready;
+use std::sync::Mutex;
+use std::time::Duration;
+
+use bytes::Bytes;
+use catga_core::NodeName;
+use catga_host::{BoxFuture, timeout};
+use futures_util::stream::{self, StreamExt};
+use tokio::sync::{oneshot, watch};
+
+use super::{LATENCY, Server, State, Stored};
+use crate::shared::lock;
+use crate::{Ends, Records, StoreError, Tape, TapeProperties, WriteError};
+
+/// How long a client waits for the answer to a write.
+const WRITE_TIMEOUT: Duration = Duration::from_millis(100);
+
+#[derive(Debug)]
+pub(super) struct SimulatedTape {
+    pub(super) server: Server,
+    pub(super) client: NodeName,
+    pub(super) incarnation: u64,
+    /// Resolves when the last write without a delay has arrived, so that such writes keep their order.
+    pub(super) last_write: Mutex<Option<oneshot::Receiver<()>>>,
+}
+
+impl Tape for SimulatedTape {
+    fn write(
+        &self,
+        first: u64,
+        mut records: Vec<Bytes>,
+    ) -> BoxFuture<'static, Result<(), WriteError>> {
+        let mut state = self.server.state();
+        if let Err(error) = self.admit(&mut state, &records) {
+            return Box::pin(ready(Err(WriteError::Refused(error))));
+        }
+        let (delay, repeat) = (state.delay(|it| it.delayed), state.delay(|it| it.repeated));
+        let mut is_answered = !state.happens(|faults| faults.answer_lost);
+        if state.happens(|faults| faults.lost) {
+            records.truncate(state.random() as usize % records.len().max(1));
+            is_answered = false;
+        }
+        drop(state);
+        let (arrived, arrival) = oneshot::channel::<()>();
+        let before = delay.is_none().then(|| lock(&self.last_write).replace(arrival)).flatten();
+        let (server, incarnation) = (self.server.clone(), self.incarnation);
+        let (answer, answered) = oneshot::channel();
+        let travel = async move {
+            server.0.host.sleep(LATENCY + delay.unwrap_or_default()).await;
+            if let Some(before) = before {
+                let _ = before.await;
+            }
+            let result = server.change(|state| store(state, incarnation, first, &records));
+            drop(arrived);
+            server.0.host.sleep(LATENCY).await;
+            if is_answered {
+                let _ = answer.send(result);
+            }
+            if let Some(repeat) = repeat {
+                server.0.host.sleep(repeat).await;
+                let _ = server.change(|state| store(state, incarnation, first, &records));
+            }
+        };
+        let host = self.server.0.host.clone();
+        drop(host.spawn("simulated-write", Box::pin(travel)));
+        Box::pin(async move {
+            let answer = timeout(&*host, WRITE_TIMEOUT, answered).await.ok().and_then(Result::ok);
+            answer.unwrap_or_else(|| Err(WriteError::Unknown("the server did not answer".into())))
+        })
+    }
+
+    fn read(&self, after: u64) -> Records {
+        let reader = Reader {
+            server: self.server.clone(),
+            client: self.client.clone(),
+            incarnation: self.incarnation,
+            restarts: self.server.state().restarts,
+            changes: self.server.0.changes.subscribe(),
+            place: after,
+            arrived: after,
+        };
+        let next = |reader: Option<Reader>| async {
+            let mut reader = reader?;
+            let next = reader.next().await;
+            let rest = next.is_ok().then_some(reader);
+            Some((next, rest))
+        };
+        stream::unfold(Some(reader), next).boxed()
+    }
+
+    fn ends(&self) -> BoxFuture<'_, Result<Ends, StoreError>> {
+        let ends = |state: &mut State| Ok(state.tape(self.incarnation)?.ends());
+        Box::pin(self.server.round_trip(&self.client, ends))
+    }
+
+    fn cut(&self, below: u64) -> BoxFuture<'_, Result<(), StoreError>> {
+        let cut =
+            move |state: &mut State| state.tape(self.incarnation).map(|tape| cut(tape, below));
+        Box::pin(self.server.round_trip(&self.client, cut))
+    }
+
+    fn properties(&self) -> TapeProperties {
+        self.server.state().properties
+    }
+}
+
+impl SimulatedTape {
+    fn admit(&self, state: &mut State, records: &[Bytes]) -> Result<(), StoreError> {
+        state.check_reach(&self.client)?;
+        if records.iter().any(|record| record.len() > state.properties.record_bytes_max) {
+            return Err(StoreError::Unusable("the record is too large".to_owned()));
+        }
+        if state.happens(|faults| faults.refused) {
+            return Err(StoreError::Unavailable("the simulated server is busy".to_owned()));
+        }
+        state.refusal.clone().map_or(Ok(()), Err)
+    }
+}
+
+fn store(
+    state: &mut State,
+    incarnation: u64,
+    first: u64,
+    records: &[Bytes],
+) -> Result<(), WriteError> {
+    let tape = state.tape(incarnation).map_err(WriteError::Refused)?;
+    if first != tape.ends().last + 1 {
+        state.counts.taken += 1;
+        return Err(WriteError::Taken);
+    }
+    tape.records.extend_from_slice(records);
+    state.counts.stored += 1;
+    Ok(())
+}
+
+pub(super) fn cut(tape: &mut Stored, below: u64) {
+    tape.first = tape.first.max(below.min(tape.ends().last));
+}
+
+struct Reader {
+    server: Server,
+    client: NodeName,
+    incarnation: u64,
+    restarts: u64,
+    changes: watch::Receiver<()>,
+    place: u64,
+    /// The last place that has had the time to reach the client.
+    arrived: u64,
+}
+
+impl Reader {
+    async fn next(&mut self) -> Result<(u64, Bytes), StoreError> {
+        loop {
+            self.changes.mark_unchanged();
+            match self.look()? {
+                Some((_, record)) if self.place < self.arrived => {
+                    self.place += 1;
+                    return Ok((self.place, record));
+                }
+                Some((last, _)) => {
+                    self.server.0.host.sleep(LATENCY).await;
+                    self.arrived = last;
+                }
+                // The reader holds the server, so the sender stays.
+                None => drop(self.changes.changed().await),
+            }
+        }
+    }
+
+    /// The end of the tape and the next record, if there is one.
+    fn look(&self) -> Result<Option<(u64, Bytes)>, StoreError> {
+        let mut state = self.server.state();
+        state.check_reach(&self.client)?;
+        let is_due = self.place < self.arrived;
+        if state.restarts != self.restarts || (is_due && state.happens(|it| it.read_broken)) {
+            return Err(StoreError::Unavailable("the connection was lost".to_owned()));
+        }
+        if state.without_records.contains(&self.client) {
+            return Ok(None);
+        }
+        let tape = state.tape(self.incarnation)?;
+        if self.place + 1 < tape.first {
+            return Err(StoreError::Missing(format!("place {} was cut", self.place + 1)));
+        }
+        Ok(tape.records.get(self.place as usize).map(|record| (tape.ends().last, record.clone())))
+    }
+}

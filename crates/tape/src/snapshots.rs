@@ -1,0 +1,24 @@
+//! Snapshots between peers, for a node whose state is below the first place of the tape.
+
+mod receiver;
+mod sender;
+
+use catga_core::Fault;
+use catga_journal::LogSnapshot;
+use tokio::sync::oneshot;
+
+use crate::apply::Work;
+use crate::format::bookmark::Bookmark;
+use crate::shared::Shared;
+
+pub(crate) use self::receiver::install;
+pub(crate) use self::sender::{Transfers, close, offer, read};
+
+/// Makes a snapshot of the applied state. With a data directory it is a durable checkpoint.
+pub(crate) async fn make(shared: &Shared) -> Result<(LogSnapshot, Bookmark), Fault> {
+    let (reply, frozen) = oneshot::channel();
+    // An apply thread that has ended drops the reply.
+    let _ = shared.work.send(Work::Snapshot(reply));
+    let (snapshot, bookmark) = frozen.await.map_err(|_| shared.stopped())??;
+    Ok((snapshot.build().await?, bookmark))
+}

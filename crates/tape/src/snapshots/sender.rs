@@ -1,0 +1,107 @@
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use bytes::Bytes;
+use catga_core::Fault;
+use catga_journal::{Outgoing, PiecePlace, Pieces};
+
+use crate::peers::calls;
+use crate::peers::wire::{self, Offer, SnapshotRead};
+use crate::shared::{Shared, lock};
+use crate::tasks::on_thread;
+
+/// The most snapshots that a node holds open for its peers.
+const TRANSFERS_MAX: usize = 4;
+
+/// How long a snapshot stays open without a request.
+const IDLE_MAX: Duration = Duration::from_secs(60);
+
+/// The size of the largest part.
+const PART_BYTES: usize = 1 << 20;
+
+/// The snapshots that peers are fetching.
+#[derive(Default)]
+pub(crate) struct Transfers {
+    /// Those of the applier, where its snapshots have pieces.
+    pub(crate) pieces: Option<Arc<dyn Pieces>>,
+    /// By id, with the time of the last request.
+    open: BTreeMap<u64, (Arc<Transfer>, Duration)>,
+    last_id: u64,
+}
+
+struct Transfer {
+    data: Bytes,
+    /// Locked while a part is read.
+    pieces: Option<Mutex<Box<dyn Outgoing>>>,
+}
+
+impl Transfers {
+    pub(crate) fn expire(&mut self, now: Duration) {
+        self.open.retain(|_, (_, at)| now.saturating_sub(*at) < IDLE_MAX);
+    }
+
+    fn check_room(&self) -> Result<(), String> {
+        match self.open.len() {
+            TRANSFERS_MAX.. => Err(format!("it is sending {TRANSFERS_MAX} snapshots already")),
+            _ => Ok(()),
+        }
+    }
+}
+
+/// Makes a snapshot, and holds it open.
+pub(crate) async fn offer(shared: &Shared) -> Result<Bytes, String> {
+    if !shared.is_ready() {
+        return Err("it is starting".to_owned());
+    }
+    lock(&shared.transfers).check_room()?;
+    let (snapshot, bookmark) = super::make(shared).await.map_err(|fault| fault.to_string())?;
+    let (upto, pieces) = (snapshot.upto, lock(&shared.transfers).pieces.clone());
+    let transfer = on_thread(&*shared.host, "snapshot-open", async move {
+        let Some(pieces) = pieces else {
+            return Ok(Transfer { data: snapshot.data, pieces: None });
+        };
+        let outgoing = pieces.open(&snapshot)?;
+        Ok(Transfer { data: outgoing.snapshot().data.clone(), pieces: Some(Mutex::new(outgoing)) })
+    });
+    let transfer = transfer.await.map_err(|fault| fault.to_string())?;
+    let mut transfers = lock(&shared.transfers);
+    transfers.check_room()?;
+    transfers.last_id += 1;
+    let offer = Offer {
+        id: transfers.last_id,
+        upto: upto.map(Into::into),
+        bookmark: bookmark.encode(),
+        length: transfer.data.len() as u64,
+        has_pieces: transfer.pieces.is_some(),
+    };
+    transfers.open.insert(offer.id, (Arc::new(transfer), shared.host.now()));
+    Ok(wire::encode(&offer))
+}
+
+/// Returns a part of an open snapshot.
+pub(crate) async fn read(shared: &Shared, request: Bytes) -> Result<Bytes, String> {
+    let SnapshotRead { id, piece, offset } = wire::decode(request)?;
+    let transfer = lock(&shared.transfers).open.get_mut(&id).map(|(transfer, at)| {
+        *at = shared.host.now();
+        Arc::clone(transfer)
+    });
+    let transfer = transfer.ok_or("the snapshot has expired")?;
+    let bytes = calls::part_bytes(shared).min(PART_BYTES);
+    let Some(piece) = piece else {
+        let from = usize::try_from(offset).unwrap_or(usize::MAX).min(transfer.data.len());
+        return Ok(transfer.data.slice(from..transfer.data.len().min(from + bytes)));
+    };
+    let part = on_thread(&*shared.host, "snapshot-read", async move {
+        let pieces = transfer.pieces.as_ref();
+        let pieces = pieces.ok_or_else(|| Fault::invalid("the snapshot has no pieces"))?;
+        lock(pieces).read(PiecePlace { piece, offset }, bytes)
+    });
+    part.await.map_err(|fault| fault.to_string())
+}
+
+pub(crate) fn close(shared: &Shared, request: Bytes) -> Result<(), String> {
+    let SnapshotRead { id, .. } = wire::decode(request)?;
+    lock(&shared.transfers).open.remove(&id);
+    Ok(())
+}

@@ -1,0 +1,139 @@
+//! The answers to appends.
+
+use bytes::Bytes;
+use catga_host::Host;
+use catga_journal::{AppendError, AppendRejection, Log};
+use catga_tape::StoreError;
+use catga_tape::simulated::Faults;
+use catga_testkit::run;
+use tokio::task::yield_now;
+
+use crate::cluster::{Cluster, ms, name};
+
+#[test]
+fn append_takes_one_round_trip_and_does_not_wait_for_the_reader() {
+    run(1, async |host| {
+        let cluster = Cluster::new(1, 1).started().await;
+        cluster.server.stall_reads(&name(0));
+        let (start, writes) = (host.now(), cluster.server.counts().stored);
+        cluster.append(0, &["a", "b", "c"]).await;
+        assert_eq!(host.now() - start, 3 * ms(2));
+        assert_eq!(cluster.server.counts().stored - writes, 3);
+    });
+}
+
+#[test]
+fn entries_that_wait_share_a_write() {
+    run(1, async |_| {
+        let cluster = Cluster::new(1, 1);
+        cluster.server.set_properties(|tape| tape.writes_in_flight_max = 1);
+        let cluster = cluster.started().await;
+        let writes = cluster.server.counts().stored;
+        for append in ["a", "b", "c", "d", "e"].map(|entry| cluster.begin(0, entry)) {
+            append.await.unwrap().unwrap();
+        }
+        assert!(cluster.server.counts().stored - writes <= 2);
+        cluster.assert_entries(&["a", "b", "c", "d", "e"]).await;
+    });
+}
+
+#[test]
+pub(crate) fn entries_behind_a_foreign_record_count_once_after_one_failed_write() {
+    run(1, async |_| {
+        let cluster = Cluster::new(2, 1).started().await;
+        cluster.server.edit(|records| records.push("foreign".into()));
+        let (taken, mut appends) = (cluster.server.counts().taken, Vec::new());
+        for entry in ["a", "b", "c"] {
+            appends.push(cluster.begin(0, entry));
+            // Each entry gets a write of its own, before the leader reads the foreign record.
+            for _ in 0..5 {
+                yield_now().await;
+            }
+        }
+        for append in appends {
+            append.await.unwrap().unwrap();
+        }
+        cluster.assert_entries(&["a", "b", "c"]).await;
+        assert_eq!(cluster.server.counts().taken - taken, 1, "the writes that failed");
+    });
+}
+
+#[test]
+pub(crate) fn entry_that_is_interrupted_between_its_parts_is_written_again_whole() {
+    run(1, async |_| {
+        let cluster = Cluster::new(2, 1);
+        cluster.server.set_properties(|tape| {
+            (tape.record_bytes_max, tape.writes_in_flight_max) = (1024, 1);
+        });
+        let cluster = cluster.started().await;
+        let (entry, end) = (Bytes::from_iter((0..100_000).map(|n| n as u8)), cluster.end());
+        let append = cluster.begin(0, entry.clone());
+        cluster.wait_until("the first parts are stored", || cluster.end() > end).await;
+        cluster.server.edit(|records| records.push("foreign".into()));
+        append.await.unwrap().unwrap();
+        cluster.log(1).read_index().await.unwrap();
+        assert!(cluster.end() > end + 150, "the entry was not interrupted");
+        assert!(cluster.entries(1) == [entry], "the follower has another entry");
+    });
+}
+
+#[test]
+fn lost_write_is_repeated_and_is_in_doubt_after_the_timeout() {
+    run(1, async |_| {
+        let cluster = Cluster::new(1, 1).started().await;
+        cluster.server.set_faults(Faults { lost: 1.0, ..Faults::default() });
+        let answer = cluster.log(0).append("a".into()).await;
+        assert!(matches!(answer, Err(AppendError::InDoubt(_))), "{answer:?}");
+        cluster.server.set_faults(Faults::default());
+        cluster.assert_entries(&["a"]).await;
+    });
+}
+
+#[test]
+fn append_without_a_connection_is_refused_and_the_log_is_unavailable() {
+    run(1, async |_| {
+        let cluster = Cluster::new(1, 1).started().await;
+        let log = cluster.log(0);
+        cluster.server.isolate(&name(0));
+        let why = "cannot reach the simulated server".to_owned();
+        let refused = Err(AppendError::Refused(AppendRejection::Unavailable(why.clone())));
+        assert_eq!(log.append("a".into()).await, refused);
+        assert!(log.read_index().await.unwrap_err().message().contains(&why));
+        assert_eq!(log.unavailable(), Some(why));
+        cluster.server.heal();
+        cluster.wait_until("the log is available", || log.unavailable().is_none()).await;
+        cluster.append(0, &["b"]).await;
+        cluster.assert_entries(&["b"]).await;
+    });
+}
+
+#[test]
+fn full_store_refuses_at_once() {
+    run(1, async |host| {
+        let cluster = Cluster::new(1, 1).started().await;
+        cluster.server.refuse_writes(Some(StoreError::Full("no room".to_owned())));
+        let start = host.now();
+        let refused = AppendError::Refused(AppendRejection::ServerFull("no room".to_owned()));
+        assert_eq!(cluster.log(0).append("a".into()).await, Err(refused));
+        assert!(host.now() - start < ms(10));
+        cluster.server.refuse_writes(None);
+        cluster.append(0, &["b"]).await;
+        cluster.assert_entries(&["b"]).await;
+    });
+}
+
+#[test]
+fn deposed_leader_refuses_its_pending_entry_if_the_store_syncs() {
+    run(1, async |_| {
+        let cluster = Cluster::new(2, 1).started().await;
+        cluster.server.stall_reads(&name(0));
+        cluster.server.isolate_from_peers(&name(0));
+        cluster.wait_until("the follower claims", || cluster.leads(1)).await;
+        let append = cluster.begin(0, "a");
+        cluster.host.advance(ms(50)).await;
+        cluster.server.heal();
+        let not_leader = AppendRejection::NotLeader { term: 2, leader: Some(name(1)) };
+        assert_eq!(append.await.unwrap(), Err(AppendError::Refused(not_leader)));
+        cluster.assert_entries(&[]).await;
+    });
+}

@@ -1,0 +1,15 @@
+//! `TapeLog` on the simulated server and simulated machines. One seed determines a whole run.
+
+mod cluster;
+mod nodes;
+
+mod appends;
+mod conformance;
+mod data_dirs;
+mod elections;
+mod failpoints;
+mod lost_records;
+mod peers;
+mod random_faults;
+mod restores;
+mod starts;
