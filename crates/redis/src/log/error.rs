@@ -7,6 +7,9 @@ use crate::location::Location;
 /// The commands that the log needs, as rules of `ACL SETUSER`.
 const COMMANDS: &str = "+info +select +eval +exists +pttl +hget +hgetall +hset +@stream";
 
+/// A missing right has no code within a script. These are the texts of Redis 7.0 and of later servers.
+const DENIED_IN_SCRIPT: [&str; 2] = ["The user executing the script", "ACL failure in script"];
+
 /// Why a call has no result.
 #[derive(Debug)]
 pub(super) enum Failure {
@@ -43,8 +46,7 @@ pub(super) fn failed(error: &RedisError, location: &Location, names: &Names) -> 
         "NOTAPE" => StoreError::Missing(format!("Redis at {location} has no stream {why}")),
         "WRONGTYPE" => not_a_journal(location, names),
         "NOAUTH" => wrong_login(location, "it requires a password"),
-        // Within a script, servers before 7.2 have no code for it.
-        _ if code == "NOPERM" || why.contains("The user executing the script") => {
+        _ if code == "NOPERM" || DENIED_IN_SCRIPT.iter().any(|text| why.contains(text)) => {
             let (user, prefix) = (location.user.as_deref().unwrap_or("default"), &names.prefix);
             StoreError::Unusable(format!(
                 "Redis at {location}: {why}: let an administrator run `ACL SETUSER {user} ~{prefix}* {COMMANDS}`"

@@ -12,8 +12,8 @@ use crate::location::Location;
 #[cfg(test)]
 mod fuzz;
 
-/// The first version with `XTRIM MINID`.
-const VERSION_MIN: (u32, u32) = (6, 2);
+/// The first version in which an error within a script keeps its code.
+const VERSION_MIN: (u32, u32) = (7, 0);
 
 /// The answer to `INFO`. Managed servers permit that, while many of them forbid `CONFIG`.
 pub(super) struct Info(pub(super) String);
@@ -30,7 +30,7 @@ impl Info {
         let mut numbers = version.split('.').map(|number| number.parse().unwrap_or_default());
         if numbers.next().zip(numbers.next()).is_some_and(|found| found < VERSION_MIN) {
             let why = format!(
-                "Redis at {location} has the version {version}: upgrade it to 6.2 or later"
+                "Redis at {location} has the version {version}: upgrade it to 7.0 or later"
             );
             return Err(StoreError::Unusable(why));
         }

@@ -21,13 +21,13 @@ const FORMAT: u64 = 1;
 /// Takes the expected revision, the next one, the value and the format.
 const SWAP: &str = "
     if (redis.call('HGET', KEYS[1], 'revision') or '0') ~= ARGV[1] then return 0 end
-    local set = redis.pcall('HSET', KEYS[1], 'revision', ARGV[2], 'value', ARGV[3], 'format', ARGV[4])
-    return type(set) == 'table' and set or 1";
+    redis.call('HSET', KEYS[1], 'revision', ARGV[2], 'value', ARGV[3], 'format', ARGV[4])
+    return 1";
 
 /// A stream stays when its last entry is trimmed. The id 0-1 is below all places.
 const CREATE: &str = "
     if redis.call('EXISTS', KEYS[1]) == 1 then return '' end
-    return redis.pcall('XADD', KEYS[1], 'MAXLEN', 0, '0-1', 'bytes', '')";
+    return redis.call('XADD', KEYS[1], 'MAXLEN', 0, '0-1', 'bytes', '')";
 
 /// What `PTTL` answers for a key that does not exist, and for one that does not expire.
 const NO_KEY: i64 = -2;

@@ -25,7 +25,7 @@ macro_rules! with_last_place {
     };
 }
 
-/// Takes the first place and the records. `pcall` keeps the code of an error, which `call` hides before version 7.
+/// Takes the first place and the records. An error after the first record loses its code, since it is no refusal.
 const WRITE: &str = with_last_place!(
     "
     if tonumber(ARGV[1]) ~= last + 1 then return 0 end
@@ -44,7 +44,7 @@ const ENDS: &str = with_last_place!(
 /// Takes the place below which it cuts.
 const CUT: &str = with_last_place!(
     "
-    return redis.pcall('XTRIM', KEYS[1], 'MINID', string.format('%.0f', math.min(tonumber(ARGV[1]), last)))"
+    return redis.call('XTRIM', KEYS[1], 'MINID', string.format('%.0f', math.min(tonumber(ARGV[1]), last)))"
 );
 
 /// Runs `source` on `key`. It is sent each time: `EVALSHA` would need a second round trip after a restart.

@@ -10,7 +10,7 @@ fn a_server_is_accepted_only_with_a_policy_that_keeps_the_journal() {
         let policies = [("noeviction", true), ("volatile-lru", true), ("allkeys-lru", false)];
         let (policy, is_safe) = *choices.one_of(&policies);
         let (version, is_new) =
-            *choices.one_of(&[("6.0.16", false), ("6.2.0", true), ("10.0.1", true)]);
+            *choices.one_of(&[("6.2.16", false), ("7.0.0", true), ("10.0.1", true)]);
         let info = Info(format!(
             "# Server\r\nredis_version:{version}\r\nmaxmemory_policy_x:noeviction\r\nmaxmemory_policy:{policy}\r\n"
         ));
