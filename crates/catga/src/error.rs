@@ -12,6 +12,8 @@ enum Kind {
     Start(StartError),
     #[cfg(feature = "http")]
     Serve(catga_http::ServeError),
+    #[cfg(feature = "http")]
+    ApiKeys(catga_http::ApiKeysError),
     #[cfg(feature = "cluster")]
     Environment(crate::EnvironmentError),
     Variable(catga_host::VariableError),
@@ -36,6 +38,8 @@ impl Error {
             Kind::Start(error) => error,
             #[cfg(feature = "http")]
             Kind::Serve(error) => error,
+            #[cfg(feature = "http")]
+            Kind::ApiKeys(error) => error,
             #[cfg(feature = "cluster")]
             Kind::Environment(error) => error,
             Kind::Variable(error) => error,
@@ -65,6 +69,13 @@ impl From<StartError> for Error {
 impl From<catga_http::ServeError> for Error {
     fn from(error: catga_http::ServeError) -> Self {
         Self(Kind::Serve(error))
+    }
+}
+
+#[cfg(feature = "http")]
+impl From<catga_http::ApiKeysError> for Error {
+    fn from(error: catga_http::ApiKeysError) -> Self {
+        Self(Kind::ApiKeys(error))
     }
 }
 

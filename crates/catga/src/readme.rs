@@ -19,3 +19,8 @@ pages! {
     PersonalData: "docs/personal-data.md",
     Testing: "docs/testing.md",
 }
+
+#[cfg(feature = "tokens")]
+pages! {
+    Callers: "docs/callers.md",
+}

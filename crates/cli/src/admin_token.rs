@@ -34,7 +34,7 @@ pub(crate) async fn token_for(api: &mut NodeApi, dir: &Path) -> Result<String, S
     }
     let mut path = dir.join(TOKEN_FILE);
     if !path.exists() {
-        path = directory_of(&api.status().await?.node_id, dir).join(TOKEN_FILE);
+        path = directory_of(&api.name().await?, dir).join(TOKEN_FILE);
     }
     read_text(&path).map_err(|error| {
         format!(

@@ -10,6 +10,7 @@ use clap::Subcommand;
 use crate::enroll::{self, Enroll};
 use crate::events::{self, EventsCommand};
 use crate::join_token::{self, TokenCommand};
+use crate::keys::{self, KeysCommand};
 use crate::letters::{self, LettersCommand};
 use crate::members::{self, MembersCommand};
 use crate::node_name::node_name;
@@ -189,6 +190,15 @@ pub enum Command {
         #[command(subcommand)]
         command: TokenCommand,
     },
+    /// Create API keys, with which callers authenticate.
+    Keys {
+        /// The format of the result.
+        #[command(flatten)]
+        output: Output,
+        /// What to do.
+        #[command(subcommand)]
+        command: KeysCommand,
+    },
     /// Get the certificate of a new node with a join token.
     ///
     /// If there is no response, repeat the command: it reuses the key of the node, for which the token stays
@@ -251,6 +261,7 @@ impl Command {
                 certificates::make_for_development(program, &dir, &names, keep_ca_key)
             }
             Self::Token { command } => join_token::run(command, &data_dirs()?).await,
+            Self::Keys { output, command } => keys::run(command, output),
             Self::Enroll(enroll) => enroll::run(program, enroll).await,
             Self::Completions { shell } => program.complete(shell),
         }

@@ -27,6 +27,7 @@ mod enroll;
 mod events;
 mod inspect;
 mod join_token;
+mod keys;
 mod letters;
 mod members;
 mod node;

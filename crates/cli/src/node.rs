@@ -12,6 +12,7 @@ use tokio::time::timeout;
 use crate::Status;
 use crate::admin_token::token_for;
 use crate::client::{Answer, Call, Client, RequestError};
+use crate::command::data_dirs;
 use crate::output::printable;
 
 /// The timeout of a connection attempt to one of several addresses of a node.
@@ -55,8 +56,35 @@ impl NodeApi {
     }
 
     pub(crate) async fn status(&mut self) -> Result<Status, String> {
-        let answer = self.send(&Call::get("/cluster/status")).await?;
+        let (answer, _) = self.read_status().await?;
         answer.json().ok_or_else(|| rejection(&answer))
+    }
+
+    /// The response to `/cluster/status`, and whether it has needed the admin token, as a server with callers does.
+    pub(crate) async fn read_status(&mut self) -> Result<(Answer, bool), String> {
+        let call = Call::get("/cluster/status");
+        let answer = self.send(&call).await?;
+        if answer.status != StatusCode::UNAUTHORIZED {
+            return Ok((answer, false));
+        }
+        let dir = data_dirs().map_err(|error| error.to_string())?;
+        Ok((self.send_as_operator(call, &dir).await?, true))
+    }
+
+    /// The name of the node, from a probe: it needs no credential.
+    pub(crate) async fn name(&mut self) -> Result<String, String> {
+        #[derive(Deserialize)]
+        struct Probe {
+            node: String,
+        }
+        let answer = self.send(&Call::get("/livez")).await?;
+        match answer.json::<Probe>() {
+            Some(probe) => Ok(probe.node),
+            None if answer.status.is_success() => {
+                Err(format!("{}: the node is starting; try again later", self.at))
+            }
+            None => Err(rejection(&answer)),
+        }
     }
 }
 

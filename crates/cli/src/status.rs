@@ -1,13 +1,15 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use hyper::StatusCode;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::client::{Call, Client};
+use crate::command::data_dirs;
 use crate::node::{NodeApi, rejection};
 use crate::output::table;
-use crate::{Done, Output};
+use crate::{Done, Output, operator_token};
 
 /// The timeout of [`Status::of`].
 const STATUS_TIMEOUT: Duration = Duration::from_millis(500);
@@ -37,13 +39,20 @@ pub struct Status {
 }
 
 impl Status {
-    /// The status of the node at `address`; none if it does not answer within half a second.
+    /// The status of the node at `address`; none if it does not answer within half a second. A node that asks for
+    /// a credential gets `ADMIN_TOKEN`.
     ///
     /// # Cancel safety
     /// Nothing is lost.
     pub async fn of(address: SocketAddr) -> Option<Self> {
         let mut client = Client::new(vec![address]).timeout(STATUS_TIMEOUT);
-        client.send(&Call::get("/cluster/status")).await.ok()?.json()
+        let call = Call::get("/cluster/status");
+        let answer = client.send(&call).await.ok()?;
+        if answer.status != StatusCode::UNAUTHORIZED {
+            return answer.json();
+        }
+        let call = call.header("authorization", format!("Bearer {}", operator_token().ok()??));
+        client.send(&call).await.ok()?.json()
     }
 }
 
@@ -90,8 +99,11 @@ pub struct Journal {
 /// Shows the responses of the node `at` to `/cluster/status` and `/health`.
 pub(crate) async fn show(at: &str, output: Output) -> Done {
     let mut api = NodeApi::new(at, OPERATOR_TIMEOUT).await?;
-    let status = api.send(&Call::get("/cluster/status")).await?;
-    let health = api.send(&Call::get("/health")).await?;
+    let (status, needs_token) = api.read_status().await?;
+    let health = match needs_token {
+        true => api.send_as_operator(Call::get("/health"), &data_dirs()?).await?,
+        false => api.send(&Call::get("/health")).await?,
+    };
     // A node that is still starting returns an error instead.
     let read = status.json::<Value>().zip(status.json::<Status>());
     let (json, status) = read.ok_or_else(|| rejection(&status))?;

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use catga::http::{AdminToken, Server, post};
+use catga::http::{AdminToken, ApiKeys, Server, post};
 use catga::prelude::*;
 use catga::utoipa::{self, ToSchema};
 use catga::{Backups, Limits, Personal, RootKeys, Routes};
@@ -284,6 +284,49 @@ async fn an_operator_delivers_dead_letters_again() -> Result<(), Box<dyn Error>>
     let missing = catga(&["letters", "unknown", "--at", at], &data);
     assert!(String::from_utf8(missing.stderr)?.contains("called `unknown`"));
     server.abort();
+    node.shutdown().await;
+    Ok(())
+}
+
+async fn wait_until_serving(node: &Node) -> &str {
+    loop {
+        match node.endpoint() {
+            Some(at) => return at,
+            None => tokio::time::sleep(Duration::from_millis(5)).await,
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_operator_adds_a_key_and_looks_after_a_node_with_callers() -> Result<(), Box<dyn Error>>
+{
+    let dir = tempfile::tempdir()?;
+    let (data, file) = (dir.path().join("data"), dir.path().join("keys.toml"));
+    let add = ["keys", "add", "billing", "--grant", "a, b,", "--file", &file.to_string_lossy()];
+    let key = String::from_utf8(catga(&add, &data).stdout)?;
+    assert!(fs::read_to_string(&file)?.contains(r#"grants = ["a", "b"]"#));
+
+    let node = Catga::builder().data_dir(&*data.join("node1")).start().await?;
+    let routes = Routes::new("Visits").callers(ApiKeys::in_file(&file)?);
+    let server = Server::new(node.clone(), routes)
+        .listen(([127, 0, 0, 1], 0).into())
+        .admin(AdminToken::of_node(&node).ok_or("no token")?)
+        .drain_on(std::future::pending());
+    tokio::spawn(server.run());
+    let at = wait_until_serving(&node).await;
+    let mut client = Client::new(vec![at.replace("http://localhost", "127.0.0.1").parse()?]);
+    assert_eq!(client.send(&Call::get("/metrics")).await?.status, 401);
+    assert_eq!(
+        client.send(&Call::get("/metrics").header("x-api-key", key.trim())).await?.status,
+        200
+    );
+    for command in ["status", "members"] {
+        // It finds the token in the directory with the name of the node.
+        let mut catga = Command::new(env!("CARGO_BIN_EXE_catga"));
+        let output =
+            catga.env_clear().env("DATA_DIR", &data).args([command, "--at", at]).output()?;
+        assert!(output.status.success(), "{output:?}");
+    }
     node.shutdown().await;
     Ok(())
 }

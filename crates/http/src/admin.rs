@@ -1,7 +1,7 @@
 //! Operator routes over HTTP: cluster membership, backups, dead letters, personal data, the history,
 //! sagas, sends and schedules.
 //!
-//! They exist only on a server with an admin token.
+//! They exist only on a server with an admin token or a grant of operators.
 
 mod backup;
 mod dead_letters;
@@ -20,7 +20,6 @@ use std::time::Duration;
 use axum::Router;
 use axum::extract::{Path, Request, State};
 use axum::http::{Method, StatusCode};
-use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodRouter, delete, post};
 use catga_core::FaultCode;
@@ -42,14 +41,13 @@ use crate::routes::Settings;
 struct AdminState {
     node: Node,
     observer: Arc<Observer>,
-    token: AdminToken,
     /// Set by the program, never by a request.
     backups: Option<BackupDirectory>,
     history: HistoryState,
     body_wait: Duration,
 }
 
-/// The operator routes, which require a token.
+/// The operator routes, which the caller of [`routers`] must guard.
 pub(crate) struct AdminRouters {
     /// At paths that no route of the program may have.
     pub(crate) reserved: Router,
@@ -59,14 +57,12 @@ pub(crate) struct AdminRouters {
 
 pub(crate) fn routers(
     observer: &Arc<Observer>,
-    token: AdminToken,
     settings: &Settings,
     aggregates: Aggregates,
 ) -> AdminRouters {
     let state = AdminState {
         node: observer.node.clone(),
         observer: observer.clone(),
-        token,
         body_wait: settings.body_wait,
         backups: settings.backups.clone(),
         history: HistoryState::new(aggregates, settings.drain.clone()),
@@ -76,9 +72,7 @@ pub(crate) fn routers(
         for (operation, handler) in routes {
             router = router.route(operation.path, handler);
         }
-        router
-            .route_layer(from_fn_with_state(state.clone(), require_token))
-            .with_state(state.clone())
+        router.with_state(state.clone())
     };
     AdminRouters { reserved: router(routes()), unreserved: router(unreserved_routes()) }
 }
@@ -148,12 +142,6 @@ const LEAD: BuiltIn = BuiltIn {
     summary: "Transfers leadership to a voter",
     ..REMOVE
 };
-
-async fn require_token(State(state): State<AdminState>, request: Request, next: Next) -> Response {
-    let Err(why) = state.token.verify(request.headers()) else { return next.run(request).await };
-    let trace = trace_of(&request).unwrap_or_else(|| state.observer.new_trace());
-    Problem::unauthorized(why, trace).into_response()
-}
 
 async fn remove(
     State(state): State<AdminState>,

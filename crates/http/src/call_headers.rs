@@ -4,15 +4,22 @@ use std::time::Duration;
 use axum::http::{HeaderMap, HeaderValue};
 use catga_core::{Context, ReadLevel, TraceContext};
 
-use crate::body;
 use crate::invalid::Invalid;
 use crate::prefer::{self, Wait};
+use crate::{Principal, body};
 
 /// A longer `X-Correlation-Id` is cut.
 const CORRELATION_BYTES_MAX: usize = 255;
 
 /// The wait for a saga with `respond-async`. Its begin must be recorded in that time.
 const ASYNC_WAIT: Duration = Duration::from_secs(1);
+
+/// The owner of the keys of requests without a credential, on a server with callers. They must not reach the commands
+/// and sagas of the program's own keys. It is stored, and no caller has this name: an id has no blanks.
+const ANONYMOUS: &str = "anonymous caller";
+
+/// All such requests share their keys, so a key must be hard to guess.
+const ANONYMOUS_KEY_BYTES_MIN: usize = 16;
 
 /// The options of a call, from the headers of its request.
 #[derive(Default)]
@@ -60,6 +67,21 @@ impl CallHeaders {
     pub(crate) fn set_principal(&mut self, principal: Option<Arc<str>>) {
         self.has_context |= principal.is_some();
         self.context.principal = principal;
+    }
+
+    pub(crate) fn set_caller(&mut self, caller: &Principal) {
+        caller.write_to(&mut self.context);
+        self.has_context = true;
+    }
+
+    /// Marks a request without a credential, on a server with callers.
+    pub(crate) fn set_anonymous(&mut self) {
+        self.context.key_owner = Some(ANONYMOUS.into());
+        self.has_context = true;
+        if self.context.key.as_ref().is_some_and(|key| key.len() < ANONYMOUS_KEY_BYTES_MIN) {
+            let detail = "must have at least 16 characters without a credential; use a UUID";
+            self.invalid.push(Invalid::header("Idempotency-Key", detail));
+        }
     }
 
     pub(crate) fn context(&self) -> &Context {

@@ -1,5 +1,6 @@
 mod built_in;
 mod saga;
+mod security;
 
 use std::collections::BTreeMap;
 
@@ -8,13 +9,14 @@ use utoipa::openapi::header::HeaderBuilder;
 use utoipa::openapi::path::{OperationBuilder, Parameter, ParameterBuilder, ParameterIn};
 use utoipa::openapi::request_body::RequestBodyBuilder;
 use utoipa::openapi::schema::{ComponentsBuilder, ObjectBuilder, Schema, Type};
-use utoipa::openapi::security::{Http, HttpAuthScheme, SecurityRequirement, SecurityScheme};
 use utoipa::openapi::{
     Content, HttpMethod, InfoBuilder, OpenApiBuilder, Paths, Ref, RefOr, Required, Response,
     ResponseBuilder, Server, Tag,
 };
 
 pub(crate) use self::built_in::{BuiltIn, QueryParam};
+use self::security::Security;
+use crate::access::{Access, Audience};
 use crate::fields::{Field, Schemas};
 use crate::operation::Operation;
 use crate::problem::ProblemBody;
@@ -23,43 +25,40 @@ use crate::schema::{named, without};
 /// The group of the built-in routes.
 const CLUSTER_TAG: &str = "cluster";
 
-/// The name of the security scheme for operator routes.
-const OPERATORS: &str = "operators";
-
 /// The OpenAPI document of the messages and the built-in routes, as JSON.
 pub(crate) fn write(
     title: &str,
     version: &str,
     operations: &[&Operation],
     built_in: &[BuiltIn],
+    access: &Access,
 ) -> String {
+    let security = Security::of(access);
     let mut schemas = Vec::new();
     let problem = named::<ProblemBody>(&mut schemas);
     let mut paths = Paths::new();
     for operation in operations {
         schemas.extend(operation.schemas.iter().cloned());
-        let described = describe(title, operation, &problem, &mut schemas);
+        let policy = &operation.policy;
+        let secured = |described| security.require(described, policy.audience(), &policy.grants);
+        let described = secured(describe(title, operation, &problem, &mut schemas));
         paths.add_path_operation(&operation.path, methods(&operation.method), described);
         if let Some(path) = &operation.answer_path {
             let name = format!("{}Answer", operation.name);
             if !operations.iter().any(|own| own.hides(&name, path)) {
                 let builder = saga::answer_request(operation).operation_id(Some(name)).tag(title);
                 let described = with_responses(builder, operation, &problem, &mut schemas);
-                paths.add_path_operation(path, vec![HttpMethod::Get], described);
+                paths.add_path_operation(path, vec![HttpMethod::Get], secured(described));
             }
         }
     }
     for operation in built_in {
-        let described = operation.describe(&problem, &mut schemas);
+        let audience = if operation.for_operators { Audience::Operators } else { access.pages };
+        let described = security.require(operation.describe(&problem, &mut schemas), audience, &[]);
         paths.add_path_operation(operation.path, methods(&operation.method), described);
     }
-    let mut components =
+    let components =
         ComponentsBuilder::new().schemas_from_iter(schemas.into_iter().collect::<BTreeMap<_, _>>());
-    let for_operators = operations.iter().any(|operation| operation.for_operators);
-    if for_operators || built_in.iter().any(|operation| operation.for_operators) {
-        let bearer = SecurityScheme::Http(Http::new(HttpAuthScheme::Bearer));
-        components = components.security_scheme(OPERATORS, bearer);
-    }
     OpenApiBuilder::new()
         .info(InfoBuilder::new().title(title).version(version).build())
         // Relative to the document, because a proxy may serve the node under a prefix.
@@ -67,7 +66,7 @@ pub(crate) fn write(
         // Swagger UI shows the groups in this order.
         .tags(Some([Tag::new(title), Tag::new(CLUSTER_TAG)]))
         .paths(paths)
-        .components(Some(components.build()))
+        .components(Some(security.add_schemes(components).build()))
         .build()
         .to_json()
         .expect("a document can be written as JSON")
@@ -79,7 +78,7 @@ fn describe(
     problem: &RefOr<Schema>,
     schemas: &mut Schemas,
 ) -> utoipa::openapi::path::Operation {
-    let params = operation.path_params();
+    let mut params = operation.path_params();
     let mut builder = OperationBuilder::new()
         .operation_id(Some(&operation.name))
         .tag(title)
@@ -89,6 +88,8 @@ fn describe(
         builder =
             builder.parameter(in_path(name).schema(schema.or_else(|| Some(RefOr::T(text())))));
     }
+    // Neither these nor the fields of the path are in the body or the query string.
+    params.extend(operation.policy.fields.names());
     let is_in_path = |name: &String| params.contains(&name.as_str());
     if operation.is_command {
         if let Some(body) = body(operation, &params, schemas) {
@@ -120,9 +121,6 @@ fn with_responses(
         Some(_) => ("200", "The reply"),
         None => ("204", "Done"),
     };
-    if operation.for_operators {
-        builder = builder.security(admin_token());
-    }
     let mut success = response(description, operation.reply.clone());
     if operation.creates {
         success
@@ -202,10 +200,6 @@ fn in_header(name: &str, description: &str) -> Parameter {
 
 fn in_path(name: &str) -> ParameterBuilder {
     ParameterBuilder::new().name(name).parameter_in(ParameterIn::Path).required(Required::True)
-}
-
-fn admin_token() -> SecurityRequirement {
-    SecurityRequirement::new::<_, [&str; 0], _>(OPERATORS, [])
 }
 
 fn response(description: &str, schema: Option<RefOr<Schema>>) -> Response {

@@ -1,16 +1,17 @@
+mod reading;
 mod saga;
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::Body;
-use axum::extract::{FromRequestParts, RawPathParams, Request};
+use axum::extract::Request;
 use axum::http::request::Parts;
-use axum::http::{HeaderMap, HeaderValue, StatusCode};
+use axum::http::{HeaderMap, HeaderValue, Method, StatusCode};
 use axum::response::Response;
 use catga_core::{Answer, CatchPanic, Decryption, Failure, Fault, FaultCode, Outcome, Report};
 
-use crate::AdminToken;
+use crate::access::{AccessError, Admitted, CallerFields, Guard};
 use crate::body::{self, BodyError};
 use crate::call_headers::CallHeaders;
 use crate::coding::{self, CodingError};
@@ -18,12 +19,12 @@ use crate::dispatch::Dispatch;
 use crate::fields::Fields;
 use crate::forwarded_prefix::add_forwarded_prefix;
 use crate::invalid::Invalid;
-use crate::message;
 use crate::observer::{Observer, RouteMetrics};
-use crate::params::Params;
+use crate::operation::Operation;
 use crate::principal::PrincipalReader;
 use crate::problem::Problem;
-use crate::reply::{VISIBLE, json, set_location, set_position};
+use crate::reply::{VISIBLE, json, keep_private, set_location, set_position};
+use crate::routes::Assembly;
 use crate::saga_accepted::accepted;
 
 /// Derives the `Location` of what a command created from its reply.
@@ -32,17 +33,17 @@ pub(crate) type Location<M> =
 
 /// Serves one message at one path: reads it from the request, calls its handler and writes the response.
 pub(crate) struct Endpoint<M: catga_core::Request> {
-    pub(crate) observer: Arc<Observer>,
-    pub(crate) metrics: RouteMetrics,
-    pub(crate) created: Option<Location<M>>,
-    pub(crate) fields: Arc<Fields>,
+    observer: Arc<Observer>,
+    metrics: RouteMetrics,
+    created: Option<Location<M>>,
+    fields: Arc<Fields>,
     /// The required fields, if the message is an object of fields.
-    pub(crate) required: Option<Vec<String>>,
-    pub(crate) has_path_params: bool,
-    pub(crate) body_wait: Duration,
-    pub(crate) principal: Option<PrincipalReader>,
-    /// Set if the route is for operators.
-    pub(crate) admin_token: Option<AdminToken>,
+    required: Option<Vec<String>>,
+    has_path_params: bool,
+    body_wait: Duration,
+    principal: Option<PrincipalReader>,
+    guard: Arc<Guard>,
+    caller_fields: CallerFields,
     /// Set if the handler is a saga.
     pub(crate) saga: Option<AnswerRoute>,
 }
@@ -55,7 +56,7 @@ pub(crate) struct AnswerRoute {
 
 /// Why a request gets a problem document in place of a reply.
 enum CallError<E> {
-    Unauthorized(&'static str),
+    Access(AccessError),
     Invalid(Vec<Invalid>),
     Body(BodyError),
     Coding(CodingError),
@@ -63,7 +64,40 @@ enum CallError<E> {
     Fault(Fault),
 }
 
+impl<E> From<AccessError> for CallError<E> {
+    fn from(error: AccessError) -> Self {
+        Self::Access(error)
+    }
+}
+
 impl<M: catga_core::Request> Endpoint<M> {
+    pub(crate) fn new(
+        operation: &Operation,
+        created: Option<Location<M>>,
+        assembly: &Assembly,
+    ) -> Self {
+        let Assembly { observer, access, settings, .. } = assembly;
+        let Operation { method, path, policy, .. } = operation;
+        let usual = if created.is_some() { StatusCode::CREATED } else { StatusCode::OK };
+        let guard = Guard::new(access, policy.audience()).needing(M::NAME, &policy.grants);
+        Self {
+            observer: observer.clone(),
+            metrics: observer.route(method, path, usual),
+            created,
+            fields: operation.fields.clone(),
+            required: operation.required(),
+            has_path_params: !operation.path_params().is_empty(),
+            body_wait: settings.body_wait,
+            principal: settings.principal.clone(),
+            guard: Arc::new(guard),
+            caller_fields: policy.fields.clone(),
+            saga: operation.answer_path.clone().map(|path| AnswerRoute {
+                metrics: observer.route(&Method::GET, &path, StatusCode::ACCEPTED),
+                path,
+            }),
+        }
+    }
+
     pub(crate) async fn call<D: Dispatch<M>>(&self, request: Request) -> Response {
         let started = self.observer.node.host().now();
         let (mut parts, body) = request.into_parts();
@@ -94,7 +128,7 @@ impl<M: catga_core::Request> Endpoint<M> {
         let mut response = answered.unwrap_or_else(|error| {
             let trace = *trace.get_or_insert_with(|| self.observer.new_trace());
             match error {
-                CallError::Unauthorized(why) => Problem::unauthorized(why, trace),
+                CallError::Access(error) => error.problem(trace),
                 CallError::Invalid(errors) => Problem::invalid(errors, trace),
                 CallError::Body(error) => error.problem(trace),
                 CallError::Coding(error) => error.problem(trace),
@@ -115,6 +149,9 @@ impl<M: catga_core::Request> Endpoint<M> {
         if let Some(applied) = headers.preference_applied() {
             response.headers_mut().insert("preference-applied", applied);
         }
+        if self.guard.access.callers.is_some() && headers.context().principal.is_some() {
+            keep_private(&mut response);
+        }
         let id = report.map(|report| report.message_id);
         metrics.record(response.status(), started, trace, id);
         response
@@ -127,7 +164,7 @@ impl<M: catga_core::Request> Endpoint<M> {
         headers: &mut CallHeaders,
         report: &mut Option<Report>,
     ) -> Result<Response, CallError<M::Error>> {
-        self.authenticate(parts, headers)?;
+        let admitted = self.admit(parts, headers).await?;
         if self.saga.is_some() {
             headers.allow_async();
         }
@@ -143,7 +180,8 @@ impl<M: catga_core::Request> Endpoint<M> {
             let limit = node.limits().command_bytes;
             body = coding::decode(&parts.headers, body, limit).map_err(CallError::Coding)?;
         }
-        let message = self.message::<D>(parts, &body, headers).await.map_err(CallError::Invalid)?;
+        let invalid = std::mem::take(&mut headers.invalid);
+        let message = self.message::<D>(parts, &body, &admitted, invalid).await?;
         let replied = D::call(node, message, headers).await;
         *report = replied.report;
         if let (Some(route), Some(report)) = (&self.saga, report)
@@ -156,18 +194,26 @@ impl<M: catga_core::Request> Endpoint<M> {
         self.respond::<D>(replied.answer, parts).await
     }
 
-    fn authenticate(
+    /// Authenticates and authorizes the request, and sets the caller of the call.
+    async fn admit(
         &self,
         parts: &Parts,
         headers: &mut CallHeaders,
-    ) -> Result<(), CallError<M::Error>> {
-        if let Some(token) = &self.admin_token {
-            token.verify(&parts.headers).map_err(CallError::Unauthorized)?;
+    ) -> Result<Admitted, CallError<M::Error>> {
+        let admitted = match self.guard.is_idle() {
+            true => Admitted::Anonymous,
+            // Boxed, so that it does not enlarge the future of a server without callers.
+            false => Box::pin(self.guard.admit(parts)).await?,
+        };
+        match &admitted {
+            Admitted::Caller(caller) => headers.set_caller(caller),
+            Admitted::Anonymous if self.guard.access.callers.is_some() => headers.set_anonymous(),
+            Admitted::Anonymous | Admitted::Operator => {}
         }
         if let Some(principal) = &self.principal {
             headers.set_principal(principal.read(&parts.headers));
         }
-        Ok(())
+        Ok(admitted)
     }
 
     async fn respond<D: Dispatch<M>>(
@@ -182,42 +228,6 @@ impl<M: catga_core::Request> Endpoint<M> {
         self.reply(&reply, &parts.headers)
             .await
             .map_err(|fault| CallError::Fault(after_handler::<M, D>(fault)))
-    }
-
-    async fn message<D: Dispatch<M>>(
-        &self,
-        parts: &mut Parts,
-        body: &[u8],
-        headers: &mut CallHeaders,
-    ) -> Result<M, Vec<Invalid>> {
-        let mut invalid = std::mem::take(&mut headers.invalid);
-        let path = if self.has_path_params {
-            RawPathParams::from_request_parts(parts, &()).await.ok()
-        } else {
-            None
-        };
-        let fields = &self.fields;
-        let query = parts.uri.query().filter(|_| !D::IS_COMMAND);
-        if let (Some(path), None, true) = (&path, query, body.is_empty() && invalid.is_empty())
-            && let Some(message) = message::from_path(fields, path.iter())
-        {
-            return Ok(message);
-        }
-        let mut given = Vec::new();
-        match &path {
-            Some(path) => given.extend(path.iter().map(|(k, v)| (k.into(), v.into()))),
-            None if self.has_path_params => invalid.push(Invalid::body("the path is not UTF-8")),
-            None => {}
-        }
-        let params = if D::IS_COMMAND {
-            Params::of_command(fields, given)
-        } else {
-            Params::of_query(fields, given, query.unwrap_or_default(), &mut invalid)
-        };
-        match message::read(body, &params, self.required.as_deref(), &mut invalid) {
-            Some(message) => Ok(message),
-            None => Err(invalid),
-        }
     }
 
     async fn reply(&self, reply: &M::Reply, request: &HeaderMap) -> Result<Response, Fault> {

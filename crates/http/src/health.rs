@@ -1,9 +1,13 @@
+use std::sync::Arc;
+
 use axum::http::StatusCode;
+use axum::http::request::Parts;
 use axum::routing::get;
 use axum::{Json, Router};
 use catga_runtime::{Node, NodeState};
 use serde::Serialize;
 
+use crate::access::{Access, Audience, Guard};
 use crate::drain::DrainState;
 
 /// The body of every health response.
@@ -33,14 +37,25 @@ struct HealthState {
     node: Node,
     version: String,
     drain: DrainState,
+    access: Arc<Access>,
 }
 
 /// `/health` reports everything; each probe of an orchestrator has a route of its own.
-pub(crate) fn router(node: &Node, version: String, drain: &DrainState) -> Router {
-    let state = HealthState { node: node.clone(), version, drain: drain.clone() };
+pub(crate) fn router(
+    node: &Node,
+    version: String,
+    drain: &DrainState,
+    access: &Arc<Access>,
+) -> Router {
+    let state = HealthState {
+        node: node.clone(),
+        version,
+        drain: drain.clone(),
+        access: Arc::clone(access),
+    };
     let (ready, started, alive) = (state.clone(), state.clone(), state.clone());
     Router::new()
-        .route("/health", get(async move || state.health()))
+        .route("/health", get(async move |request: Parts| state.health(&request).await))
         .route("/readyz", get(async move || ready.ready()))
         .route("/startupz", get(async move || started.started()))
         // Always healthy: a restart does not help a node without a quorum.
@@ -61,16 +76,30 @@ pub(crate) fn starting() -> Router {
 }
 
 impl HealthState {
-    fn health(&self) -> (StatusCode, Json<Health>) {
-        let health = self.node.health();
+    async fn health(&self, request: &Parts) -> (StatusCode, Json<Health>) {
+        let mut degraded = self.node.health().degraded;
+        // The error of a subscriber or a saga may quote the data of any caller.
+        if !degraded.is_empty()
+            && self.access.pages != Audience::Anyone
+            && !self.is_of_operator(request).await
+        {
+            degraded =
+                vec![format!("checks that fail: {}; only operators see why", degraded.len())];
+        }
+        degraded.extend(self.access.callers.iter().flat_map(|callers| callers.warnings()));
         let mut reasons = self.not_ready();
-        let status = match (reasons.is_empty(), health.degraded.is_empty()) {
+        let status = match (reasons.is_empty(), degraded.is_empty()) {
             (false, _) => Status::Unhealthy,
             (true, false) => Status::Degraded,
             (true, true) => Status::Healthy,
         };
-        reasons.extend(health.degraded);
+        reasons.extend(degraded);
         self.response(status, reasons)
+    }
+
+    async fn is_of_operator(&self, request: &Parts) -> bool {
+        self.access.has_operators()
+            && Guard::new(&self.access, Audience::Operators).admit(request).await.is_ok()
     }
 
     fn ready(&self) -> (StatusCode, Json<Health>) {

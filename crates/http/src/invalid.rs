@@ -25,6 +25,12 @@ impl Invalid {
         Self { header: None, field: Some(field.into()), detail: detail.into() }
     }
 
+    /// A field that the server fills from the credential.
+    #[cold]
+    pub(crate) fn filled(field: &str) -> Self {
+        Self::field(field, "is taken from the credential; leave it out")
+    }
+
     #[cold]
     pub(crate) fn body(detail: impl Into<String>) -> Self {
         Self { header: None, field: None, detail: detail.into() }

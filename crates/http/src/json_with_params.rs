@@ -85,7 +85,9 @@ impl<'de, A: MapAccess<'de>> MapAccess<'de> for MergedMap<'_, A> {
                 .map(Some);
             };
             let value: Value = self.json.next_value()?;
-            if !is_same(&value, text) {
+            if self.params.is_filled(&key) {
+                self.contradictions.borrow_mut().push(Invalid::filled(&key));
+            } else if !is_same(&value, text) {
                 let detail = format!("the path says `{text}`, and the body says `{value}`");
                 self.contradictions.borrow_mut().push(Invalid::field(&*key, detail));
             }
@@ -102,7 +104,7 @@ impl<'de, A: MapAccess<'de>> MapAccess<'de> for MergedMap<'_, A> {
     }
 }
 
-fn is_same(value: &Value, text: &str) -> bool {
+pub(crate) fn is_same(value: &Value, text: &str) -> bool {
     match value {
         Value::String(value) => value == text,
         Value::Number(number) => number.to_string() == text,

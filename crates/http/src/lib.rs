@@ -5,6 +5,8 @@
 //! the process is asked to stop; [`Server`] has more options. [`StartupListener`] serves the port of a node
 //! that is still starting.
 //!
+//! [`Routes::callers`] authenticates callers, and closes all routes to others.
+//!
 //! The options of a request are headers:
 //!
 //! | header | on | effect |
@@ -37,6 +39,12 @@ mod operation;
 mod route;
 mod routes;
 mod schema;
+
+mod access;
+mod callers;
+#[cfg(feature = "tokens")]
+mod pem;
+mod watched_files;
 
 mod dispatch;
 mod endpoint;
@@ -84,6 +92,11 @@ mod startup_listener;
 mod upgrade;
 
 pub use admin::{AdminToken, AdminTokenError};
+#[cfg(feature = "tokens")]
+pub use callers::Tokens;
+pub use callers::{
+    ApiKeys, ApiKeysError, Authentication, AuthenticationError, Authenticator, Principal,
+};
 pub use error::{RoutesError, ServeError};
 pub use from_env::{backups_from_env, check_environment};
 pub use route::{Route, delete, get, patch, post, put};

@@ -2,7 +2,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::extract::{MatchedPath, Request, State};
-use axum::http::{Method, StatusCode};
+use axum::http::{HeaderMap, Method, StatusCode};
 use axum::middleware::Next;
 use axum::response::Response;
 use catga_core::{MessageId, TraceContext};
@@ -148,7 +148,11 @@ pub(crate) fn new_trace(host: &dyn Host) -> u128 {
 
 /// The trace id in `traceparent`.
 pub(crate) fn trace_of(request: &Request) -> Option<u128> {
-    let header = request.headers().get("traceparent")?.to_str().ok()?;
+    trace_in(request.headers())
+}
+
+pub(crate) fn trace_in(headers: &HeaderMap) -> Option<u128> {
+    let header = headers.get("traceparent")?.to_str().ok()?;
     TraceContext::parse(header).map(|trace| trace.trace_id)
 }
 

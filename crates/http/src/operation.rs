@@ -6,6 +6,7 @@ use utoipa::ToSchema;
 use utoipa::openapi::RefOr;
 use utoipa::openapi::schema::Schema;
 
+use crate::access::Policy;
 use crate::fields::{Fields, Schemas};
 use crate::reply;
 use crate::route::Route;
@@ -19,7 +20,7 @@ pub(crate) struct Operation {
     pub(crate) summary: Option<String>,
     pub(crate) is_command: bool,
     pub(crate) creates: bool,
-    pub(crate) for_operators: bool,
+    pub(crate) policy: Policy,
     /// Where callers get the answer, if the node handles the message by a saga.
     pub(crate) answer_path: Option<String>,
     /// The name of the message.
@@ -56,7 +57,7 @@ impl Operation {
             summary: route.summary.clone().or(summary),
             is_command: route.is_command,
             creates: route.created.is_some(),
-            for_operators: route.for_operators,
+            policy: route.policy.clone(),
             answer_path: None,
             message: M::NAME,
             is_handled_by: Node::handles::<M>,

@@ -17,6 +17,8 @@ pub(crate) struct Params<'a> {
     pub(crate) given: Vec<Param<'a>>,
     /// True if there is no body: a missing list is empty then.
     pub(crate) is_query: bool,
+    /// The names of those that the server has filled from the credential.
+    filled: Vec<&'a str>,
 }
 
 impl<'a> Params<'a> {
@@ -43,12 +45,27 @@ impl<'a> Params<'a> {
             }
             true
         });
-        Self { fields, given, is_query: true }
+        Self { fields, given, is_query: true, filled: Vec::new() }
     }
 
     /// The parameters of a command, which are all in the path.
     pub(crate) fn of_command(fields: &'a Fields, given: Vec<Param<'a>>) -> Self {
-        Self { fields, given, is_query: false }
+        Self { fields, given, is_query: false, filled: Vec::new() }
+    }
+
+    /// Sets a field that the client must not give; adds it to `invalid` if it has.
+    pub(crate) fn fill(&mut self, name: &'a str, text: &'a str, invalid: &mut Vec<Invalid>) {
+        if self.get(name).is_some() {
+            invalid.push(Invalid::filled(name));
+            self.given.retain(|(known, _)| known != name);
+        }
+        let at = self.given.partition_point(|(known, _)| &**known < name);
+        self.given.insert(at, (name.into(), text.into()));
+        self.filled.push(name);
+    }
+
+    pub(crate) fn is_filled(&self, name: &str) -> bool {
+        self.filled.contains(&name)
     }
 
     /// The text of the field `name`, if it is given.

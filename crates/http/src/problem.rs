@@ -124,11 +124,6 @@ impl Problem {
         }
     }
 
-    #[cold]
-    pub(crate) fn unauthorized(why: &str, trace: u128) -> Self {
-        Self::new(StatusCode::UNAUTHORIZED, "unauthorized", why, trace)
-    }
-
     /// Marks the problem as temporary.
     pub(crate) fn retryable(mut self) -> Self {
         self.body.retryable = true;

@@ -2,7 +2,7 @@ use std::any::TypeId;
 use std::io::Write;
 
 use axum::body::Body;
-use axum::http::header::{CONTENT_TYPE, LOCATION};
+use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE, LOCATION};
 use axum::http::{HeaderName, HeaderValue, StatusCode};
 use axum::response::Response;
 use catga_core::{Fault, Position};
@@ -44,6 +44,11 @@ pub(crate) fn set_location(response: &mut Response, location: String) -> Result<
         .map_err(|error| Fault::internal(format!("the location is not a header value: {error}")))?;
     response.headers_mut().insert(LOCATION, value);
     Ok(())
+}
+
+/// Keeps the response to a caller out of shared caches. They recognize no credential but `Authorization`.
+pub(crate) fn keep_private(response: &mut Response) {
+    response.headers_mut().entry(CACHE_CONTROL).or_insert(HeaderValue::from_static("private"));
 }
 
 pub(crate) fn set_position(response: &mut Response, position: Position) {

@@ -7,6 +7,7 @@ use axum::http::request::Parts;
 use axum::routing::{MethodFilter, MethodRouter, on};
 use catga_core::{Command, Query};
 
+use crate::access::Policy;
 use crate::dispatch::{AskQuery, Dispatch, SendCommand};
 use crate::endpoint::{Endpoint, Location};
 
@@ -23,7 +24,7 @@ pub struct Route<M: catga_core::Request> {
     pub(crate) created: Option<Location<M>>,
     pub(crate) operation: Option<String>,
     pub(crate) summary: Option<String>,
-    pub(crate) for_operators: bool,
+    pub(crate) policy: Policy,
 }
 
 type Mount<M> = fn(Arc<Endpoint<M>>) -> MethodRouter;
@@ -83,7 +84,7 @@ impl<M: catga_core::Request> Route<M> {
             created,
             operation,
             summary,
-            for_operators: false,
+            policy: Policy::default(),
         }
     }
 
@@ -98,10 +99,38 @@ impl<M: catga_core::Request> Route<M> {
         self
     }
 
-    /// Restricts the route to operators: it requires the [admin token](crate::Server::admin), and does not
-    /// exist on a server without one.
+    /// Restricts the route to operators: it requires the [admin token](crate::Server::admin) or the
+    /// [grant of operators](crate::Server::operators), and does not exist on a server without either.
     pub fn for_operators(mut self) -> Self {
-        self.for_operators = true;
+        self.policy.for_operators = true;
+        self
+    }
+
+    /// Serves requests without a credential too, on a server with [callers](crate::Routes::callers). A wrong
+    /// credential is still rejected.
+    pub fn open(mut self) -> Self {
+        self.policy.is_open = true;
+        self
+    }
+
+    /// Admits only callers with this grant. Called again, they need all of the grants.
+    pub fn needs(mut self, grant: impl Into<String>) -> Self {
+        self.policy.grants.push(grant.into());
+        self
+    }
+
+    /// Fills the field with this JSON name with the id of the caller. The body and the query string must not have
+    /// it; if the path has it, it must be that id.
+    ///
+    /// The handler still compares the field with the owner of what it reads or changes.
+    pub fn caller_is(mut self, field: impl Into<String>) -> Self {
+        self.policy.fields.caller = Some(field.into());
+        self
+    }
+
+    /// As [`caller_is`](Self::caller_is), with the tenant of the caller. A caller without one is denied.
+    pub fn tenant_is(mut self, field: impl Into<String>) -> Self {
+        self.policy.fields.tenant = Some(field.into());
         self
     }
 

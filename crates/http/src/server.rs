@@ -68,6 +68,7 @@ pub struct Server {
     grace: Option<Duration>,
     origins: Option<Vec<String>>,
     admin: Option<AdminToken>,
+    operator_grant: Option<String>,
     backups: Option<Backups>,
     drain_on: Option<BoxFuture<'static, ()>>,
 }
@@ -83,6 +84,7 @@ impl Server {
             grace: None,
             origins: None,
             admin: None,
+            operator_grant: None,
             backups: None,
             drain_on: None,
         }
@@ -160,6 +162,13 @@ impl Server {
         self
     }
 
+    /// Makes the [callers](Routes::callers) with this grant operators too, beside those with the
+    /// [admin token](Self::admin). They may read all events, and change the cluster.
+    pub fn operators(mut self, grant: impl Into<String>) -> Self {
+        self.operator_grant = Some(grant.into());
+        self
+    }
+
     /// Lets operators back up the node into this directory by `POST /cluster/backup`. The response is `201`
     /// when the backup is complete, `404` if no directory is set, and `409` during another backup into it.
     ///
@@ -211,8 +220,18 @@ impl Server {
     }
 
     async fn run_until_stopped(self) -> Result<(), ServeError> {
-        let Self { node, routes, address, mut limits, grace, origins, admin, backups, drain_on } =
-            self;
+        let Self {
+            node,
+            routes,
+            address,
+            mut limits,
+            grace,
+            origins,
+            admin,
+            operator_grant,
+            backups,
+            drain_on,
+        } = self;
         let variables = Environment::of_process();
         limits.idle_timeout = limits.idle_timeout.or(from_env::idle_timeout(&variables)?);
         let grace = grace.or(from_env::drain_wait(&variables)?).unwrap_or(DRAIN_STEP_MAX);
@@ -225,13 +244,18 @@ impl Server {
             Some(backups) => Some(BackupDirectory::open(&node, backups).await),
             None => None,
         };
-        let settings = Settings { body_wait, admin, backups, ..Settings::default() };
+        let settings =
+            Settings { body_wait, admin, operator_grant, backups, ..Settings::default() };
+        let knows_callers = routes.knows_callers();
         let apps = routes.assemble(node.clone(), &settings)?;
         let Apps { regular, spare } = match &*origins {
             [] => apps,
             some => apps.map(|app| origins::allow(some, app)),
         };
-        if settings.backups.is_some() && settings.admin.is_none() {
+        if settings.backups.is_some()
+            && settings.admin.is_none()
+            && settings.operator_grant.is_none()
+        {
             tracing::warn!("no backups can be made: they need an admin token, and none is set");
         }
         let mut stop = ShutdownSignal::listen(&node, drain_on).map_err(ServeError::Signals)?;
@@ -241,6 +265,13 @@ impl Server {
         let api = format!("{endpoint}/swagger-ui");
         let connections_max = connections.max();
         tracing::info!(node = %node.name(), address = %local, api, connections_max, "serving");
+        if !knows_callers && !local.ip().is_loopback() {
+            tracing::warn!(
+                address = %local,
+                "the server authenticates no callers: every client that reaches it may send every message \
+                 that has a route; add `Routes::callers` unless a proxy or a layer authenticates them"
+            );
+        }
         connections.report_to(&node);
         node.set_endpoint(endpoint);
 

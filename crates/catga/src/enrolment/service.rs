@@ -79,7 +79,7 @@ impl Enrolment {
         let create = post::<CreateJoinToken>().for_operators();
         routes
             .route("/cluster/join-tokens", create)
-            .route(JoinRequest::PATH, post::<IssueCertificate>())
+            .route(JoinRequest::PATH, post::<IssueCertificate>().open())
     }
 
     fn check_signature(&self, request: &IssueCertificate) -> Result<(), EnrolmentError> {

@@ -3,9 +3,10 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use axum::http::HeaderMap;
-use axum::http::header::AUTHORIZATION;
 use catga_runtime::Node;
 use sha2::{Digest, Sha256};
+
+use crate::callers::bearer;
 
 /// The file in a data directory.
 const FILE: &str = "admin-token";
@@ -80,8 +81,7 @@ impl AdminToken {
     /// # Errors
     /// Why the request is not authorized.
     pub(crate) fn verify(&self, headers: &HeaderMap) -> Result<(), &'static str> {
-        let given = headers.get(AUTHORIZATION).and_then(|value| value.to_str().ok());
-        match given.and_then(bearer) {
+        match bearer(headers) {
             Some(given) if self.matches(given) => Ok(()),
             Some(_) => Err("the token is not the admin token of this node"),
             None => Err(
@@ -94,12 +94,6 @@ impl AdminToken {
     fn matches(&self, given: &str) -> bool {
         <[u8; 32]>::from(Sha256::digest(given)) == self.0
     }
-}
-
-/// The token after the scheme `Bearer`, whose case is ignored (RFC 9110, 11.1 and 11.4).
-fn bearer(credentials: &str) -> Option<&str> {
-    let (scheme, given) = credentials.trim().split_once([' ', '\t'])?;
-    scheme.eq_ignore_ascii_case("Bearer").then(|| given.trim_start())
 }
 
 /// Writes a new random token to `path`. A crash leaves the whole file or none.

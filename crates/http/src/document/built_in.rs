@@ -4,9 +4,7 @@ use utoipa::openapi::request_body::RequestBodyBuilder;
 use utoipa::openapi::schema::{ObjectBuilder, Schema, Type};
 use utoipa::openapi::{Content, RefOr, Required};
 
-use super::{
-    CLUSTER_TAG, Schemas, admin_token, in_path, problem_response, response, text, trace_context,
-};
+use super::{CLUSTER_TAG, Schemas, in_path, problem_response, response, text, trace_context};
 use crate::admin::takes_body;
 
 /// The OpenAPI description of a route that is not a message.
@@ -64,7 +62,6 @@ impl BuiltIn {
         }
         if self.for_operators {
             builder = builder
-                .security(admin_token())
                 .parameter(trace_context())
                 .response("4XX", problem_response("The request was rejected", problem))
                 .response("5XX", problem_response("The node cannot serve the request", problem));

@@ -36,10 +36,10 @@ impl<M: Command> Endpoint<M> {
         headers: &mut CallHeaders,
         report: &mut Option<Report>,
     ) -> Result<Response, CallError<M::Error>> {
-        self.authenticate(parts, headers)?;
+        self.admit(parts, headers).await?;
         let (node, key) =
             (&self.observer.node, read_key(parts, headers).map_err(CallError::Invalid)?);
-        let saga = node.sagas().get(M::NAME, &key, headers.context().principal.as_deref());
+        let saga = node.sagas().get(M::NAME, &key, headers.context().owner_of_key());
         // The key of a saga never expires. So after this, the call cannot begin one.
         let status = saga.status().await.map_err(CallError::Fault)?;
         let mut answer = None;

@@ -2,7 +2,10 @@
 
 mod admin;
 mod bodies;
+mod callers;
 mod calls;
+mod client;
+mod clock;
 mod fuzz;
 mod history;
 mod logging;
@@ -17,6 +20,7 @@ mod serving;
 mod shop;
 mod startup_listener;
 mod statuses;
+mod store;
 mod stream;
 mod unread;
 mod wait;

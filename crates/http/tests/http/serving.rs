@@ -19,7 +19,7 @@ use crate::wait::wait_until;
 pub(crate) struct Serving {
     node: Node,
     gate: Arc<Gate>,
-    port: u16,
+    pub(crate) port: u16,
     stop: Arc<Notify>,
     ended: JoinHandle<Result<(), ServeError>>,
 }

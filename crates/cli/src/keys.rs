@@ -1,0 +1,46 @@
+use std::io::{self, Write};
+use std::path::PathBuf;
+
+use catga::Timestamp;
+use catga::http::{ApiKeys, Principal};
+use clap::Subcommand;
+use serde_json::json;
+
+use crate::{Done, Output};
+
+/// The commands for API keys.
+#[derive(Debug, Subcommand)]
+pub enum KeysCommand {
+    /// Generate a key, print it once, and add its hash to the file of keys.
+    ///
+    /// Nodes that read the file accept the key within a second. To revoke it, delete its entry.
+    Add {
+        /// The id of the caller. A caller may have several keys.
+        id: String,
+        /// A grant of the caller; repeat the option or separate grants by commas.
+        #[arg(long = "grant", value_name = "GRANT", value_delimiter = ',')]
+        grants: Vec<String>,
+        /// The tenant of the caller.
+        #[arg(long)]
+        tenant: Option<String>,
+        /// When the key expires, such as 2030-01-31T00:00:00Z.
+        #[arg(long, value_name = "TIME")]
+        expires: Option<Timestamp>,
+        /// The file that the program gives to `ApiKeys::in_file`. It is created if it is missing.
+        #[arg(long, default_value = "keys.toml")]
+        file: PathBuf,
+    },
+}
+
+pub(crate) fn run(command: KeysCommand, output: Output) -> Done {
+    let KeysCommand::Add { id, grants, tenant, expires, file } = command;
+    let grants = grants.iter().flat_map(|grants| grants.split_whitespace());
+    let mut caller = Principal::new(id.trim()).with_grants(grants);
+    caller.tenant = tenant.map(|tenant| tenant.trim().into());
+    caller.until = expires;
+    let key = ApiKeys::add(&file, &caller)?;
+    // Standard output has only the key, for scripts.
+    let _ =
+        writeln!(io::stderr(), "{} has the hash of this key, which is shown once:", file.display());
+    output.write(&json!({ "id": &*caller.id, "key": key }), || key.clone())
+}

@@ -1,0 +1,35 @@
+//! Authorization: which callers a route admits.
+
+mod caller_fields;
+mod error;
+mod guard;
+mod middleware;
+mod policy;
+
+pub(crate) use self::caller_fields::{CallerFields, FilledField};
+pub(crate) use self::error::AccessError;
+pub(crate) use self::guard::{Admitted, Audience, Guard};
+pub(crate) use self::middleware::guarded;
+pub(crate) use self::policy::Policy;
+use crate::AdminToken;
+use crate::callers::Callers;
+
+/// What the guards of one server share.
+pub(crate) struct Access {
+    /// None if the server authenticates no callers.
+    pub(crate) callers: Option<Callers>,
+    pub(crate) admin_token: Option<AdminToken>,
+    /// The grant that makes a caller an operator.
+    pub(crate) operator_grant: Option<String>,
+    /// True if no two tenants have a caller with the same id.
+    pub(crate) ids_are_global: bool,
+    /// Who may read metrics, status and documents.
+    pub(crate) pages: Audience,
+}
+
+impl Access {
+    /// False if the routes for operators do not exist.
+    pub(crate) fn has_operators(&self) -> bool {
+        self.admin_token.is_some() || self.operator_grant.is_some()
+    }
+}

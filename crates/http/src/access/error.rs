@@ -1,0 +1,41 @@
+use axum::http::StatusCode;
+use catga_core::{Fault, FaultCode};
+
+use crate::problem::Problem;
+
+/// Why a request is not admitted.
+#[derive(Debug)]
+pub(crate) enum AccessError {
+    /// It has no credential, or a wrong one.
+    Unauthenticated(String),
+    /// The caller lacks a permission.
+    Denied(String),
+    /// The credential cannot be checked now.
+    Unavailable(String),
+    /// The authenticator of the program has panicked.
+    Panicked(String),
+}
+
+impl AccessError {
+    pub(crate) fn unauthenticated(why: &str) -> Self {
+        Self::Unauthenticated(why.to_owned())
+    }
+
+    #[cold]
+    pub(crate) fn problem(self, trace: u128) -> Problem {
+        match self {
+            Self::Unauthenticated(why) => {
+                Problem::new(StatusCode::UNAUTHORIZED, "unauthorized", &why, trace)
+            }
+            Self::Denied(why) => Problem::fault(&Fault::denied(why), false, trace),
+            Self::Unavailable(why) => {
+                let status = StatusCode::SERVICE_UNAVAILABLE;
+                Problem::new(status, "authentication-unavailable", &why, trace).retryable()
+            }
+            Self::Panicked(panic) => {
+                let why = format!("an authenticator panicked: {panic}");
+                Problem::fault(&Fault::new(FaultCode::Panicked, why), false, trace)
+            }
+        }
+    }
+}

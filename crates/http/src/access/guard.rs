@@ -1,0 +1,105 @@
+use std::sync::Arc;
+
+use axum::http::request::Parts;
+
+use super::{Access, AccessError};
+use crate::Principal;
+
+/// Whom a route admits.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Audience {
+    /// Also requests without a credential.
+    Anyone,
+    /// Authenticated callers; anyone on a server without them.
+    Callers,
+    /// As `Callers`, and the admin token.
+    CallersAndOperators,
+    /// The admin token, and callers with the grant of operators.
+    Operators,
+}
+
+/// Who has sent a request that is admitted.
+#[derive(Clone, Debug)]
+pub(crate) enum Admitted {
+    Anonymous,
+    /// It has the admin token.
+    Operator,
+    Caller(Principal),
+}
+
+/// Authenticates and authorizes the requests of one route.
+pub(crate) struct Guard {
+    pub(crate) access: Arc<Access>,
+    audience: Audience,
+    /// The route, in errors.
+    subject: String,
+    /// A caller needs all of them.
+    grants: Vec<String>,
+}
+
+impl Guard {
+    pub(crate) fn new(access: &Arc<Access>, audience: Audience) -> Self {
+        let grants = access.operator_grant.iter().filter(|_| audience == Audience::Operators);
+        let (grants, subject) = (grants.cloned().collect(), "this route".to_owned());
+        Self { access: Arc::clone(access), audience, subject, grants }
+    }
+
+    /// Requires `grants` for the message `name`.
+    pub(crate) fn needing(mut self, name: &str, grants: &[String]) -> Self {
+        self.subject = format!("`{name}`");
+        self.grants.extend_from_slice(grants);
+        self
+    }
+
+    /// True if it admits every request as anonymous.
+    pub(crate) fn is_idle(&self) -> bool {
+        self.access.callers.is_none() && self.audience != Audience::Operators
+    }
+
+    pub(crate) async fn admit(&self, request: &Parts) -> Result<Admitted, AccessError> {
+        let admitted = self.authenticate(request).await?;
+        self.authorize(&admitted)?;
+        Ok(admitted)
+    }
+
+    async fn authenticate(&self, request: &Parts) -> Result<Admitted, AccessError> {
+        let Access { callers, admin_token, operator_grant, .. } = &*self.access;
+        if let Some(token) = admin_token.as_ref().filter(|_| self.audience != Audience::Callers) {
+            match token.verify(&request.headers) {
+                Ok(()) => return Ok(Admitted::Operator),
+                Err(why) if self.audience == Audience::Operators && operator_grant.is_none() => {
+                    return Err(AccessError::unauthenticated(why));
+                }
+                Err(_) => {}
+            }
+        }
+        let Some(callers) = callers else { return Ok(Admitted::Anonymous) };
+        Ok(callers.identify(request).await?.map_or(Admitted::Anonymous, Admitted::Caller))
+    }
+
+    fn authorize(&self, admitted: &Admitted) -> Result<(), AccessError> {
+        let subject = &self.subject;
+        match admitted {
+            Admitted::Operator => Ok(()),
+            Admitted::Anonymous if self.audience == Audience::Anyone || self.is_idle() => Ok(()),
+            Admitted::Anonymous => {
+                let advice = self.access.callers.as_ref().map(|callers| callers.advice());
+                let advice = advice.as_deref().unwrap_or("send the admin token");
+                Err(AccessError::Unauthenticated(format!("{subject} needs a caller: {advice}")))
+            }
+            Admitted::Caller(_)
+                if self.audience == Audience::Operators && self.access.operator_grant.is_none() =>
+            {
+                Err(AccessError::Denied(format!("{subject} needs the admin token")))
+            }
+            Admitted::Caller(caller) => {
+                match self.grants.iter().find(|grant| !caller.grants.contains(grant)) {
+                    Some(grant) => {
+                        Err(AccessError::Denied(format!("{subject} needs the grant `{grant}`")))
+                    }
+                    None => Ok(()),
+                }
+            }
+        }
+    }
+}

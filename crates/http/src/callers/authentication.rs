@@ -1,0 +1,54 @@
+use std::fmt;
+use std::sync::Arc;
+
+use catga_host::Host;
+
+use super::authenticator::ProgramVerifier;
+use super::{Authenticator, Verifier};
+
+/// Makes the verifier of a running server, or says what is wrong with its options.
+type Start = Box<dyn FnOnce(&Arc<dyn Host>) -> Result<Box<dyn Verifier>, String> + Send>;
+
+/// One kind of credential, for [`Routes::callers`](crate::Routes::callers): API keys, tokens, or an
+/// [`Authenticator`].
+///
+/// Programs need the type only to give a prefix to an authenticator:
+///
+/// ```
+/// # use catga_http::{Authentication, Authenticator, Routes};
+/// # fn example(by_session: impl Authenticator) -> Routes {
+/// Routes::new("Shop").callers(Authentication::from(by_session).prefix("web:"))
+/// # }
+/// ```
+#[must_use = "it authenticates no caller before it is given to `Routes::callers`"]
+pub struct Authentication {
+    pub(super) start: Start,
+    pub(super) prefix: String,
+}
+
+impl Authentication {
+    pub(super) fn new<V: Verifier>(
+        start: impl FnOnce(&Arc<dyn Host>) -> Result<V, String> + Send + 'static,
+    ) -> Self {
+        let start: Start = Box::new(move |host| Ok(Box::new(start(host)?)));
+        Self { start, prefix: String::new() }
+    }
+
+    /// Puts `prefix` before the ids of these callers, so that they differ from those of another kind.
+    pub fn prefix(mut self, prefix: impl Into<String>) -> Self {
+        self.prefix = prefix.into();
+        self
+    }
+}
+
+impl<A: Authenticator> From<A> for Authentication {
+    fn from(authenticator: A) -> Self {
+        Self::new(|host| Ok(ProgramVerifier { authenticator, host: Arc::clone(host) }))
+    }
+}
+
+impl fmt::Debug for Authentication {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Authentication").field("prefix", &self.prefix).finish_non_exhaustive()
+    }
+}

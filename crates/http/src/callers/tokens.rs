@@ -1,0 +1,168 @@
+mod claims;
+mod fetch;
+#[cfg(test)]
+mod fuzz;
+mod jwt;
+mod key_set;
+mod key_source;
+mod key_store;
+#[cfg(test)]
+mod tests;
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use axum::http::request::Parts;
+use catga_host::{BoxFuture, Host};
+use sha2::{Digest, Sha256};
+use utoipa::openapi::security::{HttpAuthScheme, HttpBuilder, SecurityScheme};
+
+use self::claims::ClaimRules;
+use self::jwt::Jwt;
+use self::key_source::{KeyLocation, KeySource};
+use self::key_store::KeyStore;
+use super::{Authentication, Found, Tenants, Verifier, bearer};
+use crate::access::AccessError;
+
+/// Authenticates callers by the JSON Web Tokens (RFC 7519) of one issuer, sent as `Authorization: Bearer TOKEN`.
+///
+/// The id of a caller is the claim `sub`, and its grants are those in `scope`, `scp` and `roles`. The issuer's keys
+/// are read every five minutes, and when a token names an unknown one.
+///
+/// ```
+/// use catga_http::{Routes, Tokens};
+///
+/// let tokens = Tokens::of("https://login.example/realms/shop", "orders-api")
+///     .tenant("org_id")
+///     .grants_in("realm_access.roles");
+/// let routes = Routes::new("Shop").callers(tokens);
+/// ```
+#[derive(Clone, Debug)]
+#[must_use = "it authenticates no caller before it is given to `Routes::callers`"]
+pub struct Tokens {
+    rules: ClaimRules,
+    keys: KeyLocation,
+    ca: Option<PathBuf>,
+    prefix: String,
+}
+
+impl Tokens {
+    /// Accepts the tokens that `issuer` (`iss`) has signed for `audience` (`aud`). The keys are found by OpenID
+    /// Connect discovery, at `ISSUER/.well-known/openid-configuration`.
+    pub fn of(issuer: impl AsRef<str>, audience: impl AsRef<str>) -> Self {
+        let rules = ClaimRules::new(issuer.as_ref().trim(), audience.as_ref().trim());
+        Self { rules, keys: KeyLocation::Discovery, ca: None, prefix: String::new() }
+    }
+
+    /// Reads the key set (JWKS) at `url` in place of discovery. It must be `https`, except at `localhost`.
+    pub fn keys_at(mut self, url: impl Into<String>) -> Self {
+        self.keys = KeyLocation::Url(url.into());
+        self
+    }
+
+    /// Reads the key set (JWKS) from a file in place of discovery.
+    pub fn keys_in(mut self, path: impl Into<PathBuf>) -> Self {
+        self.keys = KeyLocation::File(path.into());
+        self
+    }
+
+    /// Trusts the CAs in this PEM file for the HTTPS of the issuer, in place of those of the system.
+    pub fn issuer_ca(mut self, path: impl Into<PathBuf>) -> Self {
+        self.ca = Some(path.into());
+        self
+    }
+
+    /// Takes the tenant from this claim, which each token must then have. Dots lead into objects.
+    pub fn tenant(mut self, claim: impl Into<String>) -> Self {
+        self.rules.tenant = Some(claim.into());
+        self
+    }
+
+    /// Takes grants from this claim too: a list, or a text with blanks between them. Dots lead into objects.
+    pub fn grants_in(mut self, claim: impl Into<String>) -> Self {
+        self.rules.grants.push(claim.into());
+        self
+    }
+
+    /// Puts `prefix` before the ids of these callers, so that they differ from those of another kind.
+    pub fn prefix(mut self, prefix: impl Into<String>) -> Self {
+        self.prefix = prefix.into();
+        self
+    }
+}
+
+impl From<Tokens> for Authentication {
+    fn from(Tokens { rules, keys, ca, prefix }: Tokens) -> Self {
+        let start = move |host: &Arc<dyn Host>| {
+            if rules.issuer.is_empty() || rules.audience.is_empty() {
+                return Err("`Tokens::of` needs an issuer and an audience".to_owned());
+            }
+            let source = KeySource::new(&rules.issuer, keys, ca.as_deref())
+                .map_err(|why| format!("cannot use the keys of {}: {why}", rules.issuer))?;
+            let keys = KeyStore::start(host, &rules.issuer, source);
+            Ok(TokenVerifier { host: Arc::clone(host), rules, keys })
+        };
+        Self::new(start).prefix(prefix)
+    }
+}
+
+struct TokenVerifier {
+    host: Arc<dyn Host>,
+    rules: ClaimRules,
+    keys: KeyStore,
+}
+
+impl TokenVerifier {
+    async fn find(&self, request: &Parts) -> Result<Found, AccessError> {
+        let is_jwt = |token: &&str| token.bytes().filter(|byte| *byte == b'.').count() == 2;
+        let Some(token) = bearer(&request.headers).filter(is_jwt) else {
+            return Ok(Found::Nothing);
+        };
+        let hash = Sha256::digest(token).into();
+        if let Some(caller) = self.keys.current().and_then(|keys| keys.remembered(&hash))
+            && caller.until.is_some_and(|until| self.host.wall_ms() < until.as_millis())
+        {
+            return Ok(Found::Caller(caller));
+        }
+        let jwt = match Jwt::parse(token) {
+            Ok(jwt) if self.rules.is_issuer_of(&jwt.claims) => jwt,
+            Ok(_) => {
+                return Ok(Found::Foreign(format!("the token is not from {}", self.rules.issuer)));
+            }
+            Err(why) => return Ok(Found::Foreign(why)),
+        };
+        let keys = self.keys.with_key(jwt.key_id.as_deref()).await?;
+        keys.set.verify(&jwt).map_err(AccessError::Unauthenticated)?;
+        let caller = self.rules.caller(&jwt.claims, self.host.wall_ms());
+        let caller = caller.map_err(AccessError::Unauthenticated)?;
+        keys.remember(hash, &caller, self.host.wall_ms());
+        Ok(Found::Caller(caller))
+    }
+}
+
+impl Verifier for TokenVerifier {
+    fn verify<'a>(&'a self, request: &'a Parts) -> BoxFuture<'a, Result<Found, AccessError>> {
+        Box::pin(self.find(request))
+    }
+
+    fn expected(&self) -> &'static str {
+        "a token as `Authorization: Bearer …`"
+    }
+
+    fn scheme(&self) -> (&'static str, SecurityScheme) {
+        let ClaimRules { issuer, audience, .. } = &self.rules;
+        let scheme = HttpBuilder::new()
+            .scheme(HttpAuthScheme::Bearer)
+            .bearer_format("JWT")
+            .description(Some(format!("A token of {issuer} for the audience `{audience}`")));
+        ("tokens", SecurityScheme::Http(scheme.build()))
+    }
+
+    fn tenants(&self) -> Tenants {
+        if self.rules.tenant.is_some() { Tenants::Present } else { Tenants::Never }
+    }
+
+    fn warning(&self) -> Option<String> {
+        self.keys.warning()
+    }
+}

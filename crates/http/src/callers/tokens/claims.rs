@@ -1,0 +1,108 @@
+//! Validates the claims of a token (RFC 7519, 4.1), and makes a caller of them.
+
+use catga_core::Timestamp;
+use serde_json::Value;
+
+use super::jwt::Claims;
+use crate::Principal;
+
+/// By how much the clocks of the issuer and of this node may differ.
+const LEEWAY_MS: u64 = 60_000;
+
+#[derive(Clone, Debug)]
+pub(super) struct ClaimRules {
+    pub(super) issuer: String,
+    pub(super) audience: String,
+    pub(super) tenant: Option<String>,
+    pub(super) grants: Vec<String>,
+}
+
+impl ClaimRules {
+    pub(super) fn new(issuer: &str, audience: &str) -> Self {
+        let grants = ["scope", "scp", "roles"].map(str::to_owned).into();
+        Self { issuer: issuer.to_owned(), audience: audience.to_owned(), tenant: None, grants }
+    }
+
+    pub(super) fn is_issuer_of(&self, claims: &Claims) -> bool {
+        claims
+            .get("iss")
+            .and_then(Value::as_str)
+            .is_some_and(|iss| is_same_issuer(iss, &self.issuer))
+    }
+
+    /// The caller in `claims`, whose signature and issuer are verified.
+    ///
+    /// # Errors
+    /// Which claim is missing or wrong.
+    pub(super) fn caller(&self, claims: &Claims, now_ms: u64) -> Result<Principal, String> {
+        let missing = |claim: &str| format!("the token has no valid claim `{claim}`");
+        let expires_ms = claims.get("exp").and_then(millis).ok_or_else(|| missing("exp"))?;
+        let until_ms = expires_ms.saturating_add(LEEWAY_MS);
+        if now_ms >= until_ms {
+            let minutes = (now_ms - expires_ms) / 60_000;
+            return Err(format!("the token expired {minutes} min ago: get a new one"));
+        }
+        if let Some(nbf) = claims.get("nbf") {
+            let begins_ms = millis(nbf).ok_or_else(|| missing("nbf"))?;
+            if begins_ms > now_ms.saturating_add(LEEWAY_MS) {
+                let minutes = (begins_ms - now_ms) / 60_000;
+                return Err(format!("the token is valid only in {minutes} min: check the clocks"));
+            }
+        }
+        let audiences = claims.get("aud").map(texts).unwrap_or_default();
+        if audiences.is_empty() {
+            return Err(missing("aud"));
+        }
+        if !audiences.contains(&self.audience.as_str()) {
+            let (given, own) = (audiences.join("`, `"), &self.audience);
+            return Err(format!("the token is for `{given}`, and this service is `{own}`"));
+        }
+        let id = claims.get("sub").and_then(name).ok_or_else(|| missing("sub"))?;
+        let mut caller = Principal::new(id).with_expiry(Timestamp::from_millis(until_ms));
+        if let Some(claim) = &self.tenant {
+            caller = caller
+                .with_tenant(find(claims, claim).and_then(name).ok_or_else(|| missing(claim))?);
+        }
+        let grants = self.grants.iter().filter_map(|claim| find(claims, claim));
+        let caller = caller.with_grants(grants.flat_map(|grants| match grants {
+            Value::String(grants) => grants.split_whitespace().collect(),
+            list => texts(list),
+        }));
+        caller.check().map(|()| caller)
+    }
+}
+
+/// Ignores a trailing slash, which some issuers have and people omit.
+pub(super) fn is_same_issuer(one: &str, other: &str) -> bool {
+    one.trim_end_matches('/') == other.trim_end_matches('/')
+}
+
+/// The claim with this name, which may be a URL with dots; else the one at this path.
+fn find<'c>(claims: &'c Claims, name: &str) -> Option<&'c Value> {
+    claims.get(name).or_else(|| {
+        let mut path = name.split('.');
+        let first = claims.get(path.next()?)?;
+        path.try_fold(first, |value, field| value.get(field))
+    })
+}
+
+/// A time in seconds, which may have a fraction.
+fn millis(time: &Value) -> Option<u64> {
+    time.as_f64().map(|seconds| (seconds * 1e3) as u64)
+}
+
+fn name(value: &Value) -> Option<String> {
+    match value {
+        Value::String(text) => Some(text.clone()),
+        Value::Number(number) if !number.is_f64() => Some(number.to_string()),
+        _ => None,
+    }
+}
+
+/// One text, or those in a list.
+fn texts(value: &Value) -> Vec<&str> {
+    match value {
+        Value::Array(items) => items.iter().filter_map(Value::as_str).collect(),
+        one => one.as_str().into_iter().collect(),
+    }
+}

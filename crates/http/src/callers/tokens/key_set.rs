@@ -1,0 +1,137 @@
+//! The public keys of an issuer (RFC 7517), and the signatures that they verify (RFC 7518, 3; RFC 8037).
+
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use ring::signature::{self, RsaPublicKeyComponents, UnparsedPublicKey, VerificationAlgorithm};
+use serde::Deserialize;
+use serde_json::Value;
+
+use super::jwt::Jwt;
+
+/// Limits the work for a token that names no key.
+const KEYS_MAX: usize = 64;
+
+const ALGORITHMS: [&str; 10] =
+    ["RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "ES256", "ES384", "EdDSA", "Ed25519"];
+
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct KeySet(Vec<Key>);
+
+#[derive(Debug, PartialEq, Eq)]
+struct Key {
+    id: Option<String>,
+    /// The only algorithm that it may be used with.
+    algorithm: Option<String>,
+    public: PublicKey,
+}
+
+/// There is no shared secret: a service that can verify such a token can forge one.
+#[derive(Debug, PartialEq, Eq)]
+enum PublicKey {
+    Rsa {
+        n: Vec<u8>,
+        e: Vec<u8>,
+    },
+    /// An uncompressed point, as `P384`.
+    P256(Vec<u8>),
+    P384(Vec<u8>),
+    Ed25519(Vec<u8>),
+}
+
+impl KeySet {
+    /// Reads the keys for signatures, and ignores others (RFC 7517, 5).
+    ///
+    /// # Errors
+    /// When `json` is no key set, or has no usable key.
+    pub(super) fn parse(json: &[u8]) -> Result<Self, String> {
+        #[derive(Deserialize)]
+        struct Document {
+            keys: Vec<Value>,
+        }
+        let document: Document = serde_json::from_slice(json)
+            .map_err(|_| "it is not a key set (JWKS), which is JSON with a list `keys`")?;
+        let keys: Vec<_> = document.keys.iter().filter_map(Key::read).collect();
+        match keys.len() {
+            0 => Err("the key set has no RSA, P-256, P-384 or Ed25519 key for signatures".into()),
+            1..=KEYS_MAX => Ok(Self(keys)),
+            count => Err(format!("the key set has {count} keys, and the limit is {KEYS_MAX}")),
+        }
+    }
+
+    pub(super) fn has(&self, id: &str) -> bool {
+        self.0.iter().any(|key| key.id.as_deref() == Some(id))
+    }
+
+    /// # Errors
+    /// Why the signature is not one of the issuer.
+    pub(super) fn verify(&self, jwt: &Jwt<'_>) -> Result<(), String> {
+        if !ALGORITHMS.contains(&jwt.algorithm.as_str()) {
+            let all = ALGORITHMS.join(", ");
+            return Err(format!("the token must be signed with one of {all}"));
+        }
+        let is_named =
+            |key: &&Key| jwt.key_id.is_none() || key.id.is_none() || key.id == jwt.key_id;
+        let mut named = self.0.iter().filter(is_named).peekable();
+        if named.peek().is_none() {
+            return Err("the issuer does not publish the key of the token (`kid`)".to_owned());
+        }
+        match named.any(|key| key.has_signed(jwt)) {
+            true => Ok(()),
+            false => Err("the signature of the token is invalid".to_owned()),
+        }
+    }
+}
+
+impl Key {
+    fn read(jwk: &Value) -> Option<Self> {
+        let text = |name: &str| jwk.get(name)?.as_str();
+        // Some issuers pad.
+        let bytes = |name: &str| URL_SAFE_NO_PAD.decode(text(name)?.trim_end_matches('=')).ok();
+        // Some write a zero before a number whose first bit is set (RFC 7518, 6.3.1.1).
+        let number = |name| Some(bytes(name)?.into_iter().skip_while(|byte| *byte == 0).collect());
+        let point = || Some([vec![4], bytes("x")?, bytes("y")?].concat());
+        let operations = jwk.get("key_ops").and_then(Value::as_array);
+        if text("use").is_some_and(|purpose| purpose != "sig")
+            || operations.is_some_and(|all| !all.iter().any(|one| one == "verify"))
+        {
+            return None;
+        }
+        let public = match (text("kty")?, text("crv")) {
+            ("RSA", _) => PublicKey::Rsa { n: number("n")?, e: number("e")? },
+            ("EC", Some("P-256")) => PublicKey::P256(point()?),
+            ("EC", Some("P-384")) => PublicKey::P384(point()?),
+            ("OKP", Some("Ed25519")) => PublicKey::Ed25519(bytes("x")?),
+            _ => return None,
+        };
+        let (id, algorithm) = (text("kid").map(str::to_owned), text("alg").map(str::to_owned));
+        Some(Self { id, algorithm, public })
+    }
+
+    fn has_signed(&self, jwt: &Jwt<'_>) -> bool {
+        if self.algorithm.as_ref().is_some_and(|own| *own != jwt.algorithm) {
+            return false;
+        }
+        let (message, signature) = (jwt.signed.as_bytes(), &*jwt.signature);
+        let verify = |algorithm: &'static dyn VerificationAlgorithm, key: &[u8]| {
+            UnparsedPublicKey::new(algorithm, key).verify(message, signature).is_ok()
+        };
+        match (&self.public, jwt.algorithm.as_str()) {
+            (PublicKey::P256(key), "ES256") => verify(&signature::ECDSA_P256_SHA256_FIXED, key),
+            (PublicKey::P384(key), "ES384") => verify(&signature::ECDSA_P384_SHA384_FIXED, key),
+            (PublicKey::Ed25519(key), "EdDSA" | "Ed25519") => verify(&signature::ED25519, key),
+            (PublicKey::Rsa { n, e }, algorithm) => {
+                let parameters = match algorithm {
+                    "RS256" => &signature::RSA_PKCS1_2048_8192_SHA256,
+                    "RS384" => &signature::RSA_PKCS1_2048_8192_SHA384,
+                    "RS512" => &signature::RSA_PKCS1_2048_8192_SHA512,
+                    "PS256" => &signature::RSA_PSS_2048_8192_SHA256,
+                    "PS384" => &signature::RSA_PSS_2048_8192_SHA384,
+                    "PS512" => &signature::RSA_PSS_2048_8192_SHA512,
+                    _ => return false,
+                };
+                RsaPublicKeyComponents { n, e }.verify(parameters, message, signature).is_ok()
+            }
+            _ => false,
+        }
+    }
+}

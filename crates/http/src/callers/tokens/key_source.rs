@@ -1,0 +1,79 @@
+//! Where the keys of an issuer are read.
+
+use std::path::{Path, PathBuf};
+
+use catga_host::{Host, read_text};
+use serde::Deserialize;
+
+use super::claims::is_same_issuer;
+use super::fetch::{Fetcher, SecureUrl};
+use super::key_set::KeySet;
+
+/// The location as the program gives it.
+#[derive(Clone, Debug)]
+pub(super) enum KeyLocation {
+    Discovery,
+    Url(String),
+    File(PathBuf),
+}
+
+pub(super) enum KeySource {
+    Discovery { issuer: String, url: SecureUrl, fetcher: Fetcher },
+    Url { url: SecureUrl, fetcher: Fetcher },
+    File(PathBuf),
+}
+
+/// The metadata of an issuer (OpenID Connect Discovery 1.0, section 3).
+#[derive(Deserialize)]
+struct Metadata {
+    issuer: String,
+    jwks_uri: String,
+}
+
+impl KeySource {
+    /// # Errors
+    /// When a URL or a file is unusable. An issuer that cannot be reached is no error.
+    pub(super) fn new(issuer: &str, keys: KeyLocation, ca: Option<&Path>) -> Result<Self, String> {
+        Ok(match keys {
+            KeyLocation::Discovery => {
+                let base = issuer.trim_end_matches('/');
+                let url = SecureUrl::parse(&format!("{base}/.well-known/openid-configuration"))
+                    .map_err(|why| format!("{why}; or name the keys by `keys_at` or `keys_in`"))?;
+                Self::Discovery { issuer: issuer.to_owned(), url, fetcher: Fetcher::new(ca)? }
+            }
+            KeyLocation::Url(url) => {
+                Self::Url { url: SecureUrl::parse(&url)?, fetcher: Fetcher::new(ca)? }
+            }
+            KeyLocation::File(path) => read_file(&path).map(|_| Self::File(path))?,
+        })
+    }
+
+    pub(super) async fn read(&self, host: &dyn Host) -> Result<KeySet, String> {
+        match self {
+            Self::Discovery { issuer, url, fetcher } => {
+                let metadata: Metadata = serde_json::from_slice(&fetcher.get(host, url).await?)
+                    .map_err(|_| format!("{url}: it is not JSON with `issuer` and `jwks_uri`"))?;
+                if !is_same_issuer(&metadata.issuer, issuer) {
+                    return Err(format!("{url}: it names the issuer {:?}", metadata.issuer));
+                }
+                let keys = SecureUrl::parse(&metadata.jwks_uri)?;
+                if keys.is_loopback() && !url.is_loopback() {
+                    return Err(format!("{url}: it names keys on this machine, {keys}"));
+                }
+                fetch(host, fetcher, &keys).await
+            }
+            Self::Url { url, fetcher } => fetch(host, fetcher, url).await,
+            Self::File(path) => read_file(path),
+        }
+    }
+}
+
+async fn fetch(host: &dyn Host, fetcher: &Fetcher, url: &SecureUrl) -> Result<KeySet, String> {
+    KeySet::parse(&fetcher.get(host, url).await?).map_err(|why| format!("{url}: {why}"))
+}
+
+fn read_file(path: &Path) -> Result<KeySet, String> {
+    let text = read_text(path).map_err(|error| error.to_string());
+    let keys = text.and_then(|text| KeySet::parse(text.as_bytes()));
+    keys.map_err(|why| format!("{}: {why}", path.display()))
+}

@@ -1,0 +1,211 @@
+//! Makes the routers of a server from its routes.
+
+use std::collections::HashSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Router;
+use axum::middleware::{from_fn_with_state, map_response_with_state};
+use catga_host::BoxFuture;
+use catga_runtime::Node;
+
+use super::{ErasedRoute, Routes};
+use crate::access::{Access, Audience, Guard, guarded};
+use crate::admin::BackupDirectory;
+use crate::connections::BODY_WAIT;
+use crate::document::BuiltIn;
+use crate::drain::{DrainGate, DrainState};
+use crate::observer::{Observer, observe};
+use crate::operation::Operation;
+use crate::principal::PrincipalReader;
+use crate::saga_accepted::answer_path;
+use crate::{
+    AdminToken, RoutesError, admin, cluster_status, connection_limiter, document, drain, fallback,
+    health, metrics_page, swagger, upgrade,
+};
+
+/// The settings of the server that its routes need.
+#[derive(Clone, Debug)]
+pub(crate) struct Settings {
+    pub(crate) body_wait: Duration,
+    pub(crate) admin: Option<AdminToken>,
+    pub(crate) operator_grant: Option<String>,
+    pub(crate) backups: Option<BackupDirectory>,
+    pub(crate) drain: DrainState,
+    pub(crate) principal: Option<PrincipalReader>,
+}
+
+impl Default for Settings {
+    fn default() -> Self {
+        Self {
+            body_wait: BODY_WAIT,
+            admin: None,
+            operator_grant: None,
+            backups: None,
+            drain: DrainState::default(),
+            principal: None,
+        }
+    }
+}
+
+/// What the routes of one server share.
+pub(crate) struct Assembly {
+    pub(crate) node: Node,
+    pub(crate) observer: Arc<Observer>,
+    pub(crate) access: Arc<Access>,
+    pub(crate) settings: Settings,
+}
+
+/// The routers of a server.
+pub(crate) struct Apps {
+    pub(crate) regular: Router,
+    /// For connections above the limit.
+    pub(crate) spare: Router,
+}
+
+impl Apps {
+    pub(crate) fn map(self, change: impl Fn(Router) -> Router) -> Self {
+        Self { regular: change(self.regular), spare: change(self.spare) }
+    }
+}
+
+impl Routes {
+    pub(crate) fn assemble(mut self, node: Node, settings: &Settings) -> Result<Apps, RoutesError> {
+        let settings = Settings { principal: self.principal.take(), ..settings.clone() };
+        let mut faults = Vec::new();
+        let access = std::mem::take(&mut self.access).start(&node, &settings, &mut faults);
+        let document = self.describe(&node, &access, faults)?;
+        let observer = Observer::new(node.clone());
+        Ok(Assembly { node, observer, access, settings }.apps(self, document))
+    }
+
+    /// Checks the routes, and writes their OpenAPI document.
+    fn describe(
+        &mut self,
+        node: &Node,
+        access: &Access,
+        mut faults: Vec<String>,
+    ) -> Result<String, RoutesError> {
+        for ErasedRoute { operation, .. } in &self.routes {
+            operation.policy.faults(operation, access, &mut faults);
+        }
+        if !access.has_operators() {
+            self.routes.retain(|route| !route.operation.policy.for_operators);
+        }
+        let sagas = node.sagas().commands();
+        for ErasedRoute { operation, .. } in &mut self.routes {
+            let is_saga = operation.is_command && sagas.contains(&operation.message);
+            operation.answer_path = is_saga.then(|| answer_path(&operation.name));
+        }
+        let operations: Vec<_> = self.routes.iter().map(|route| &route.operation).collect();
+        let mut built_in: Vec<_> =
+            std::iter::once(cluster_status::OPERATION).chain(admin::operations()).collect();
+        check(node, &operations, &built_in, faults)?;
+        built_in.extend(admin::unreserved_operations(&operations, &self.aggregates));
+        built_in.retain(|operation| access.has_operators() || !operation.for_operators);
+        Ok(document::write(&self.title, &self.version, &operations, &built_in, access))
+    }
+}
+
+impl Assembly {
+    fn apps(&self, routes: Routes, document: String) -> Apps {
+        let Self { node, observer, access, settings } = self;
+        let (mut messages, mut answers) = (Router::new(), Router::new());
+        for ErasedRoute { operation, mount } in routes.routes {
+            let (call, answer) = mount(&operation, self);
+            messages = messages.route(&operation.path, call);
+            if let Some((path, answer)) = operation.answer_path.zip(answer) {
+                answers = answers.route(&path, answer);
+            }
+        }
+        let health = health::router(node, routes.version, &settings.drain, access);
+        let peers = peers(node);
+        let spare = connection_limiter::router(node.host(), health.clone().merge(peers.clone()));
+        let pages = cluster_status::router(node, &settings.drain)
+            .merge(metrics_page::router(node))
+            .merge(swagger::router(document));
+        let own = |router: Router<Node>, audience| {
+            let router = router.with_state(node.clone());
+            self.until_draining(self.guarded(router, audience))
+        };
+        let others = own(routes.others, Audience::Callers)
+            .merge(own(routes.open_others, Audience::Anyone))
+            .merge(health)
+            .merge(match access.pages {
+                // A scraper or a proxy may send credentials of its own.
+                Audience::Anyone => pages,
+                audience => self.guarded(pages, audience),
+            });
+        let (others, unreserved) = match access.has_operators() {
+            true => {
+                let routers = admin::routers(observer, settings, routes.aggregates);
+                let guarded = |router| self.guarded(router, Audience::Operators);
+                (others.merge(guarded(routers.reserved)), guarded(routers.unreserved))
+            }
+            false => (others, Router::new()),
+        };
+        let observed = |router: Router| router.layer(from_fn_with_state(observer.clone(), observe));
+        // Peers are not observed: their connections last.
+        let regular = self.until_draining(messages).merge(observed(others)).merge(peers);
+        let hidden = observed(unreserved).merge(self.until_draining(answers));
+        let regular = fallback::add(regular, hidden, observer);
+        let close = map_response_with_state(settings.drain.clone(), drain::close_connection);
+        Apps { regular: regular.layer(close), spare }
+    }
+
+    fn guarded(&self, router: Router, audience: Audience) -> Router {
+        guarded(router, Guard::new(&self.access, audience), self.node.host())
+    }
+
+    fn until_draining(&self, router: Router) -> Router {
+        let gate =
+            DrainGate { state: self.settings.drain.clone(), observer: self.observer.clone() };
+        router.layer(from_fn_with_state(gate, drain::admit))
+    }
+}
+
+/// The route that peers connect to, if the node has peers.
+fn peers(node: &Node) -> Router {
+    if !node.has_peers() {
+        return Router::new();
+    }
+    let (host, node) = (node.host().clone(), node.clone());
+    let accept = move |connection| -> BoxFuture<'static, ()> {
+        let closed = node.accept_peer(connection);
+        Box::pin(async move {
+            closed.await;
+        })
+    };
+    upgrade::router(&host, Arc::new(accept))
+}
+
+/// Reports all invalid routes at once.
+fn check(
+    node: &Node,
+    operations: &[&Operation],
+    built_in: &[BuiltIn],
+    mut faults: Vec<String>,
+) -> Result<(), RoutesError> {
+    let mut paths = HashSet::new();
+    let mut names: HashSet<_> = built_in.iter().map(|operation| operation.name).collect();
+    for operation in operations {
+        operation.faults(&mut faults);
+        let Operation { method, path, name, message, is_handled_by, .. } = *operation;
+        if !is_handled_by(node) {
+            faults.push(format!(
+                "no service of this node handles `{message}`, which is served at {method} {path}: add \
+                 the service to the builder of the node"
+            ));
+        }
+        if !paths.insert((method, path)) {
+            faults.push(format!("two messages are served at {method} {path}"));
+        }
+        if !names.insert(name.as_str()) {
+            faults.push(format!(
+                "two operations are called `{name}`; give one of them another name with \
+                 `.operation(…)`"
+            ));
+        }
+    }
+    if faults.is_empty() { Ok(()) } else { Err(RoutesError(faults)) }
+}

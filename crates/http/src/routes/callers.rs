@@ -1,0 +1,106 @@
+//! The options of routes that concern callers.
+
+use std::sync::Arc;
+
+use axum::Router;
+use catga_runtime::Node;
+
+use super::{Routes, Settings};
+use crate::Authentication;
+use crate::access::{Access, Audience};
+use crate::callers::Callers;
+
+#[derive(Default)]
+pub(super) struct AccessOptions {
+    callers: Vec<Authentication>,
+    ids_are_global: bool,
+    has_open_pages: bool,
+}
+
+impl Routes {
+    /// Authenticates callers by one kind of credential: [`ApiKeys`](crate::ApiKeys), `Tokens`, or an
+    /// [`Authenticator`](crate::Authenticator) of the program. Call it once for each kind; the first one whose
+    /// credential a request has decides.
+    ///
+    /// Every route then needs a caller, unless it is [open](crate::Route::open). Metrics, status and OpenAPI need a
+    /// caller or the admin token. Probes stay open.
+    ///
+    /// ```
+    /// # use catga_core::{Command, Query};
+    /// # use catga_http::{ApiKeys, ApiKeysError, Routes, get, post};
+    /// # use utoipa::ToSchema;
+    /// # fn routes<ShipOrder, GetOrder, GetCatalogue>() -> Result<Routes, ApiKeysError>
+    /// # where ShipOrder: Command<Reply = ()> + ToSchema, GetOrder: Query<Reply = String> + ToSchema,
+    /// #       GetCatalogue: Query<Reply = String> + ToSchema {
+    /// Ok(Routes::new("Shop")
+    ///     .callers(ApiKeys::in_file("keys.toml")?)
+    ///     .route("/orders/{orderId}", get::<GetOrder>().caller_is("customerId"))
+    ///     .route("/orders/{orderId}/ship", post::<ShipOrder>().needs("orders:ship"))
+    ///     .route("/catalogue", get::<GetCatalogue>().open()))
+    /// # }
+    /// ```
+    pub fn callers(mut self, authentication: impl Into<Authentication>) -> Self {
+        self.access.callers.push(authentication.into());
+        self
+    }
+
+    /// Declares that no two tenants have a caller with the same id, so that [`caller_is`](crate::Route::caller_is)
+    /// needs no [`tenant_is`](crate::Route::tenant_is) beside it.
+    pub fn ids_are_global(mut self) -> Self {
+        self.access.ids_are_global = true;
+        self
+    }
+
+    /// Serves `/metrics`, `/cluster/status`, `/openapi.json`, `/swagger-ui` and all reasons of `/health` without a
+    /// credential, also on a server with [callers](Self::callers).
+    pub fn open_pages(mut self) -> Self {
+        self.access.has_open_pages = true;
+        self
+    }
+
+    /// As [`merge`](Self::merge), for routes that need no caller.
+    pub fn merge_open(mut self, router: Router<Node>) -> Self {
+        self.open_others = self.open_others.merge(router);
+        self
+    }
+}
+
+impl AccessOptions {
+    pub(super) fn has_callers(&self) -> bool {
+        !self.callers.is_empty()
+    }
+
+    /// Starts the authentication, and adds what is wrong with it to `faults`.
+    pub(super) fn start(
+        self,
+        node: &Node,
+        settings: &Settings,
+        faults: &mut Vec<String>,
+    ) -> Arc<Access> {
+        let has_callers = self.has_callers();
+        let mut check = |is_wrong: bool, fault: &str| faults.extend(is_wrong.then(|| fault.into()));
+        check(
+            has_callers && settings.principal.is_some(),
+            "`Routes::callers` replaces `Routes::principal`; remove one",
+        );
+        check(
+            has_callers && node.cluster().trusts_network(),
+            "`Routes::callers` needs authenticated peers: with `trust_network`, any client can join \
+             the cluster, also through a proxy, and act as any caller; set CLUSTER_SECRET or TLS",
+        );
+        check(
+            !has_callers && settings.operator_grant.is_some(),
+            "`Server::operators` needs callers; add `Routes::callers`",
+        );
+        Arc::new(Access {
+            callers: has_callers.then(|| Callers::start(self.callers, node.host(), faults)),
+            admin_token: settings.admin.clone(),
+            operator_grant: settings.operator_grant.clone(),
+            ids_are_global: self.ids_are_global,
+            pages: match has_callers && !self.has_open_pages {
+                true => Audience::CallersAndOperators,
+                false => Audience::Anyone,
+            },
+        })
+    }
+}

@@ -1,0 +1,69 @@
+//! Combinations that would protect less than they seem to are errors at the start.
+
+use std::net::{SocketAddr, TcpListener};
+
+use axum::http::request::Parts;
+use catga::prelude::*;
+use catga::{Cluster, Node};
+use catga_http::{Authentication, Principal, Routes, Server, Tokens, get, post};
+
+use super::issuer::key_set;
+use crate::store::{GetOrder, Place, WhoAmI, builder, by_header};
+
+fn error(node: &Node, routes: Routes) -> String {
+    routes.into_router(node.clone()).expect_err("they are invalid").to_string()
+}
+
+#[tokio::test]
+async fn contradicting_options_name_their_route() {
+    let node = builder().start().await.expect("it starts");
+    let dir = tempfile::tempdir().expect("a directory");
+    let file = dir.path().join("keys.json");
+    std::fs::write(&file, serde_json::json!(key_set(&[1])).to_string()).expect("it is written");
+    let tokens = || Tokens::of("login", "store").keys_in(&file);
+    let (none, closed) = (|| Routes::new(""), || Routes::new("").callers(by_header));
+    let prefixed = |prefix| {
+        Authentication::from(async |_: &Parts| Ok(Some(Principal::new("a")))).prefix(prefix)
+    };
+    let (me, order) = (get::<WhoAmI>, || get::<GetOrder>().caller_is("customer"));
+    for (routes, expected) in [
+        (none().route("/a", me().needs("a")), "GET /a: `.needs(…)` needs callers"),
+        (none().route("/a", order()), "GET /a: `.caller_is(…)` needs callers"),
+        (closed().route("/a", order().open()), "`.open()` contradicts `.caller_is(…)`"),
+        (closed().route("/a", me().needs("a").open()), "`.open()` contradicts `.needs(…)`"),
+        (closed().route("/a", me().open().for_operators()), "contradicts `.for_operators()`"),
+        (closed().route("/a", post::<Place>().caller_is("user")), "has no field `user`"),
+        (closed().route("/a", order().tenant_is("customer")), "name the same field"),
+        (none().callers(tokens().tenant("org")).route("/a", order()), "add `.tenant_is(…)`"),
+        (none().callers(tokens()).route("/a", order().tenant_is("tenant")), "`Tokens::tenant`"),
+        (closed().callers(tokens()), "give all but one a prefix"),
+        (none().callers(prefixed("a:")).callers(prefixed("a:b:")), "neither may begin"),
+        (closed().principal(|_| None), "replaces `Routes::principal`"),
+        (none().callers(Tokens::of("login", "store")), "must be a URL with `https`"),
+        (none().callers(tokens().keys_in(dir.path().join("missing"))), "missing: No such file"),
+    ] {
+        let error = error(&node, routes);
+        assert!(error.contains(expected), "{expected}: {error}");
+    }
+    let global = none().callers(tokens().tenant("org")).ids_are_global().route("/a", order());
+    assert!(global.into_router(node.clone()).is_ok());
+    let error = Server::new(node, none()).operators("admin").run().await.expect_err("no callers");
+    assert!(error.to_string().contains("`Server::operators` needs callers"), "{error}");
+}
+
+#[tokio::test]
+async fn callers_need_a_cluster_that_authenticates_its_peers() {
+    for has_secret in [false, true] {
+        let dir = tempfile::tempdir().expect("a directory");
+        let free = TcpListener::bind("127.0.0.1:0").and_then(|it| it.local_addr());
+        let address: SocketAddr = free.expect("a port");
+        let cluster = Cluster::new("store", [format!("http://{address}")]).listen(address);
+        let cluster = cluster.data_dir(dir.path()).trust_network();
+        let cluster = if has_secret { cluster.secret("0123456789abcdef") } else { cluster };
+        let node = Box::pin(builder().cluster(cluster).start()).await.expect("it starts");
+        let routes = Routes::new("").callers(by_header).into_router(node.clone());
+        let error = routes.err().map(|error| error.to_string());
+        assert_eq!(error.is_some_and(|it| it.contains("set CLUSTER_SECRET or TLS")), !has_secret);
+        node.shutdown().await;
+    }
+}

@@ -1,0 +1,134 @@
+//! Tokens, and the keys of their issuer.
+
+use std::fs;
+use std::sync::Arc;
+
+use catga_host::Host;
+use catga_http::{Routes, Tokens, get};
+use rustls::ServerConfig;
+use rustls::pki_types::PrivatePkcs8KeyDer;
+use serde_json::json;
+
+use super::issuer::{Issuer, bearer, key_set};
+use crate::client::wait_until_served;
+use crate::store::{Served, WhoAmI};
+
+fn routes(tokens: Tokens) -> Routes {
+    Routes::new("Store").callers(tokens).route("/me", get::<WhoAmI>())
+}
+
+async fn status(served: &Served, token: &str) -> u16 {
+    served.get("/me", &[("authorization", token)]).await.status.as_u16()
+}
+
+#[tokio::test]
+async fn a_token_gives_its_caller_until_it_expires() {
+    let issuer = Issuer::start(Some(vec![1]), None).await;
+    let tokens = Tokens::of(format!("{}/", issuer.url), "store").tenant("org");
+    let served = Served::start(routes(tokens)).await;
+    let claims = json!({"org": "acme", "scope": "a b", "exp": served.host.wall_ms() / 1000 + 100});
+    let token = bearer(&issuer.url, 1, &claims);
+    for _ in 0..2 {
+        let got = served.get("/me", &[("authorization", &token)]).await;
+        assert_eq!(got.json(), r#"7 (acme) {"a", "b"}"#);
+    }
+    served.host.advance(280);
+    let got = served.get("/me", &[("authorization", &token)]).await;
+    assert_eq!(got.problem(), (401, "the token expired 3 min ago: get a new one".into()));
+    assert_eq!(got.header("www-authenticate"), Some("Bearer"));
+}
+
+#[tokio::test]
+async fn keys_rotate_and_unknown_ones_do_not_flood_the_issuer() {
+    let issuer = Issuer::start(Some(vec![1]), None).await;
+    let served = Served::start(routes(Tokens::of(&issuer.url, "store"))).await;
+    let [old, new, unknown] = [1, 2, 3].map(|key| bearer(&issuer.url, key, &json!({})));
+    assert_eq!(status(&served, &old).await, 200);
+    issuer.publish(Some(vec![1, 2]));
+    served.host.advance(10);
+    assert_eq!(status(&served, &new).await, 200, "the first request waits for the new key");
+    let (began, reads) = (served.host.now(), issuer.reads());
+    for _ in 0..20 {
+        assert_eq!(status(&served, &unknown).await, 401);
+    }
+    let pauses = (served.host.now() - began).as_secs().div_ceil(10) as usize;
+    assert!(issuer.reads() <= reads + pauses, "{} reads", issuer.reads());
+
+    assert_eq!(status(&served, &old).await, 200);
+    issuer.publish(Some(vec![2]));
+    served.host.advance(300);
+    wait_until_served("the old key is revoked", async || status(&served, &old).await == 401).await;
+    assert_eq!(status(&served, &new).await, 200);
+}
+
+#[tokio::test]
+async fn an_outage_of_the_issuer_is_503_and_known_keys_hold_for_an_hour() {
+    let issuer = Issuer::start(None, None).await;
+    let served = Served::start(routes(Tokens::of(&issuer.url, "store"))).await;
+    let token = bearer(&issuer.url, 1, &json!({}));
+    let got = served.get("/me", &[("authorization", &token)]).await;
+    assert_eq!((got.status.as_u16(), got.header("retry-after")), (503, Some("1")));
+    assert_eq!(got.json()["code"], "authentication-unavailable");
+    let health = async || served.get("/health", &[]).await.text();
+    let reasons = health().await;
+    assert!(
+        reasons.contains("Degraded") && reasons.contains(" since 20") && reasons.contains("502")
+    );
+
+    issuer.publish(Some(vec![1]));
+    served.host.advance(10);
+    assert_eq!(status(&served, &token).await, 200);
+    assert!(health().await.contains("Healthy"));
+
+    issuer.publish(None);
+    served.host.advance(3000);
+    wait_until_served("a read has failed", async || health().await.contains("Degraded")).await;
+    assert_eq!(status(&served, &token).await, 200);
+    served.host.advance(601);
+    assert_eq!(status(&served, &token).await, 503);
+}
+
+#[tokio::test]
+async fn keys_come_by_https_only_from_a_trusted_issuer() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let certified = || rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).expect("valid");
+    let (own, other) = (certified(), certified());
+    let key = PrivatePkcs8KeyDer::from(own.signing_key.serialize_der());
+    let config =
+        ServerConfig::builder_with_provider(rustls::crypto::ring::default_provider().into())
+            .with_safe_default_protocol_versions()
+            .and_then(|it| {
+                it.with_no_client_auth().with_single_cert(vec![own.cert.der().clone()], key.into())
+            });
+    let issuer = Issuer::start(Some(vec![1]), Some(Arc::new(config.expect("valid")).into())).await;
+    for (trusted, expected) in [(own, 200), (other, 503)] {
+        let ca = dir.path().join("ca.pem");
+        fs::write(&ca, trusted.cert.pem()).expect("it is written");
+        let tokens = Tokens::of("login", "store").keys_at(format!("{}/keys", issuer.url));
+        let served = Served::start(routes(tokens.issuer_ca(ca))).await;
+        assert_eq!(status(&served, &bearer("login", 1, &json!({}))).await, expected);
+    }
+}
+
+#[tokio::test]
+async fn each_issuer_has_its_own_keys_and_ids() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let tokens = |issuer: &str, key: u8| {
+        let file = dir.path().join(issuer);
+        fs::write(&file, format!("\u{feff}{}\r\n", json!(key_set(&[key])))).expect("it is written");
+        Tokens::of(issuer, "store").keys_in(file)
+    };
+    let routes = routes(tokens("web", 1)).callers(tokens("staff", 2).prefix("staff:"));
+    let served = Served::start(routes).await;
+    let get = async |issuer, key, claims| {
+        served.get("/me", &[("authorization", &bearer(issuer, key, &claims))]).await
+    };
+    assert_eq!(get("web", 1, json!({})).await.json(), "7 {}");
+    assert_eq!(get("staff", 2, json!({})).await.json(), "staff:7 {}");
+    assert_eq!(get("staff", 1, json!({})).await.status, 401);
+    assert_eq!(get("web", 1, json!({"sub": "staff:7"})).await.status, 401);
+    assert_eq!(
+        get("mail", 1, json!({})).await.problem(),
+        (401, "the token is not from web".into())
+    );
+}
