@@ -135,6 +135,7 @@ pub use catga_runtime::{
     Schedule, ScheduleStatus, SendStatus, Sending, Sends, StartError, StartFault, StateError,
     StateHistory, StepState, StepStatus, SubscriberState, SubscriberStatus, Wiring,
 };
+pub use catga_runtime::{Breaker, Outside, OutsideError, Rate, Retry};
 
 // Used by generated code and by backends.
 #[doc(hidden)]

@@ -7,4 +7,5 @@ pub use crate::{
 };
 #[cfg(feature = "cluster")]
 pub use crate::{InCluster, OnDisk};
+pub use crate::{Outside, OutsideError};
 pub use serde::{Deserialize, Serialize};

@@ -12,6 +12,7 @@ pages! {
     Concepts: "docs/concepts.md",
     ServicesAndEvents: "docs/services-and-events.md",
     ProjectionsAndSubscribers: "docs/projections-and-subscribers.md",
+    Resilience: "docs/resilience.md",
     Sagas: "docs/sagas.md",
     SendsAndSchedules: "docs/sends-and-schedules.md",
     Http: "docs/http.md",

@@ -129,6 +129,8 @@ codes! {
     NotLeader = "not-leader", Unavailable, NotExecuted;
     /// The log accepts no entries now.
     LogUnavailable = "log-unavailable", Unavailable, NotExecuted;
+    /// Another system was not called: its circuit breaker is open, or a limit of its calls is reached.
+    DependencyUnavailable = "dependency-unavailable", Unavailable, NotExecuted;
     /// The deadline passed before the command was proposed.
     DeadlineBeforeStart = "deadline-before-start", Deadline, NotExecuted;
     /// The deadline passed while the outcome was in doubt.

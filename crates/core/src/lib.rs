@@ -37,6 +37,7 @@ pub mod saga;
 mod table;
 mod tx;
 
+mod call_site;
 mod context;
 mod current_call;
 mod grants;
@@ -54,6 +55,7 @@ mod slot;
 
 pub use aggregate::{Aggregate, FoldError, Folds};
 pub use answer::{Answer, DomainError, Failure, NoError, RefusalKind};
+pub use call_site::{AtSite, CallSite};
 pub use check::{FieldFault, FieldFaults};
 pub use context::{Context, Envelope, TraceContext};
 pub use contract::{Contract, ContractList, Offers};

@@ -60,10 +60,7 @@ impl<F: Format> Saga<F> {
         name: &(impl StreamKey + ?Sized),
         mut call: impl FnMut() -> C + Send + 's,
     ) -> Step<'s, Answer<T, E>> {
-        let call = Call::new(move || {
-            let answer = call();
-            Box::pin(async move { StepResult::of_attempt::<F, T, E>(answer.await) })
-        });
+        let call = Call::new(move || Box::pin(StepResult::attempt::<F, T, E>(call())));
         let request = StepRequest::new(Action::Call, "run", 0);
         Step::new(&self.link, Ok(request), StepResult::answer::<F, T, E>).calling(call).named(name)
     }

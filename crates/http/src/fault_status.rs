@@ -42,6 +42,7 @@ pub(crate) fn of_code(code: FaultCode) -> StatusCode {
         | FaultCode::NotLeader
         | FaultCode::UpgradePending
         | FaultCode::LogUnavailable
+        | FaultCode::DependencyUnavailable
         | FaultCode::DeadlineBeforeStart => StatusCode::SERVICE_UNAVAILABLE,
         FaultCode::DeadlineInDoubt
         | FaultCode::Expired

@@ -32,6 +32,7 @@ impl Node {
         health.degraded.extend(self.nearly_full());
         health.degraded.extend(self.0.projections.warnings());
         health.degraded.extend(self.0.tables.warnings());
+        health.degraded.extend(self.0.dependencies.warnings());
         health.degraded.extend(self.0.subscriptions.warnings());
         health.degraded.extend(self.0.agenda.health_warnings());
         health.degraded.extend(self.0.committer.clock_warning());

@@ -44,6 +44,9 @@ mod saga;
 mod schedule;
 mod sends;
 
+mod outside;
+mod rate;
+
 mod events;
 mod people;
 
@@ -81,8 +84,12 @@ pub use node_handle::NodeHandle;
 pub use node_handle::OwnNode;
 pub use open_listener::OpenListener;
 pub use options::CallOptions;
+pub use outside::{Breaker, Outside, OutsideError, Retry};
 pub use peers::{PeerCalls, PeerRequests};
 pub use people::People;
+pub use rate::Rate;
+#[doc(hidden)]
+pub use rate::TokenBucket;
 #[doc(hidden)]
 pub use saga::hook::{AttemptFuture, DueAttempt, Moment, SagaHook};
 pub use saga::{

@@ -21,6 +21,7 @@ use crate::commit::Committer;
 use crate::forward::{RemoteHandlers, confirmed_head};
 use crate::lifecycle::Lifecycle;
 use crate::metrics::Metrics;
+use crate::outside::Dependencies;
 use crate::projector::Projections;
 use crate::status::NodeState;
 use crate::subscription::Subscriptions;
@@ -48,6 +49,7 @@ pub(crate) struct Inner {
     pub(crate) committer: Arc<Committer>,
     pub(crate) projections: Projections,
     pub(crate) tables: Tables,
+    pub(crate) dependencies: Dependencies,
     pub(crate) subscriptions: Subscriptions,
     pub(crate) agenda: Arc<Agenda>,
     pub(crate) metrics: Metrics,

@@ -27,7 +27,9 @@ use std::pin::pin;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
-use catga_core::{Each, Event, Layer, Offset, OnFailure, RecordedEvent, StartFrom, Subscriber};
+use catga_core::{
+    Each, Event, Layer, Offset, OnFailure, RecordedEvent, StartFrom, Subscriber, SubscriberError,
+};
 use catga_host::{Host, Task, timeout};
 use catga_journal::Watermark;
 use futures_util::future::select;
@@ -122,6 +124,14 @@ impl Subscription {
         let error = error.to_owned();
         self.set(|status| {
             status.state = SubscriberState::Retrying { attempts: attempt, error };
+        });
+    }
+
+    fn postponed(&self, attempt: u32, error: &SubscriberError, wait: Duration) {
+        let error = error.to_string();
+        tracing::debug!(subscriber = self.name, error, "delivery postponed for {wait:?}");
+        self.set(|status| {
+            status.state = SubscriberState::Retrying { attempts: attempt - 1, error }
         });
     }
 

@@ -11,6 +11,7 @@ use catga_core::{
 use catga_journal::Watermark;
 
 use crate::node::Inner;
+use crate::outside::Dependencies;
 use crate::projector::Projector;
 use crate::tables::{TableDefinition, TableState};
 use crate::views::Views;
@@ -26,6 +27,7 @@ pub struct Wiring {
     pub(crate) tables: Vec<Arc<TableState>>,
     /// Stores the tables; none if the program has chosen no database.
     pub(crate) table_backend: Option<Arc<dyn TableBackend>>,
+    pub(crate) dependencies: Dependencies,
     /// The Rust type of each message name.
     names: BTreeMap<&'static str, (TypeId, &'static str)>,
     /// The contracts of all clients.
@@ -43,6 +45,7 @@ impl Wiring {
             projectors: Vec::new(),
             tables: Vec::new(),
             table_backend: None,
+            dependencies: Dependencies::default(),
             names: BTreeMap::new(),
             contracts: Vec::new(),
             views: Vec::new(),

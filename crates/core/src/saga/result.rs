@@ -1,8 +1,10 @@
+use std::time::Duration;
+
 use bytes::Bytes;
 
 use crate::{
-    Answer, DomainError, Event, Failure, Fault, Format, ReadBackError, RecordedEvent, Wire,
-    read_back,
+    Answer, CallSite, DomainError, Event, Failure, Fault, Format, ReadBackError, RecordedEvent,
+    Wire, read_back,
 };
 
 /// The encoded result of a step, or the encoded answer of a saga.
@@ -23,6 +25,13 @@ pub enum StepResult {
 pub enum AttemptError {
     /// Another attempt may succeed.
     Transient(String),
+    /// Another system cannot be called now. The attempt does not count.
+    Postponed {
+        /// Why.
+        error: String,
+        /// The time until the next attempt.
+        wait: Duration,
+    },
     /// Every attempt of this build would end in the same way.
     Permanent(String),
 }
@@ -42,6 +51,22 @@ impl StepResult {
         };
         let why = |error: ReadBackError| error.fault(format_args!("the answer"));
         encoded.map_err(|error| why(error).message().to_owned())
+    }
+
+    /// Runs one attempt at a send or a step, and encodes its answer.
+    ///
+    /// # Errors
+    /// As for [`of_attempt`](Self::of_attempt), or that the attempt is postponed.
+    pub async fn attempt<F: Format, T: Wire, E: DomainError>(
+        answer: impl Future<Output = Answer<T, E>>,
+    ) -> Result<Self, AttemptError> {
+        let (answer, postponed) = CallSite::Attempt.scope(answer).await;
+        match (Self::of_attempt::<F, T, E>(answer), postponed) {
+            (Err(AttemptError::Transient(error)), Some(wait)) => {
+                Err(AttemptError::Postponed { error, wait })
+            }
+            (result, _) => result,
+        }
     }
 
     /// Encodes the answer of one attempt at a step.

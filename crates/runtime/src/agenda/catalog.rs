@@ -80,7 +80,7 @@ impl Catalog {
                     }
                     None => slot.as_mut().poll(cx).expect("a pending call is in its slot"),
                 });
-                StepResult::of_attempt::<M::Format, _, _>(current.scope(answer).await)
+                StepResult::attempt::<M::Format, _, _>(current.scope(answer)).await
             })
         })));
     }

@@ -44,6 +44,12 @@ impl Failures {
         failing < committer.limits.retry_period
     }
 
+    /// Sets the time of the next attempt, after one that does not count.
+    pub(crate) fn postpone(&mut self, error: &str, wait: Duration, committer: &Committer) {
+        self.next_attempt = Now::of(committer).after(wait);
+        self.last_error = shortened(error);
+    }
+
     pub(crate) fn are_many(&self) -> bool {
         self.attempts >= WARN_ATTEMPTS
     }

@@ -86,6 +86,7 @@ impl Assembly {
         handlers: Arc<H>,
     ) {
         let made = make(&mut self.wiring);
+        self.wiring.dependencies.check(&mut self.wiring.faults);
         let views = self.wiring.take_views();
         match made {
             Ok(service) => S::register(&mut ServiceRegistrar {
@@ -177,6 +178,7 @@ impl Assembly {
     ) -> Node {
         let journal = committer.journal.clone();
         let metrics = Metrics::new();
+        self.wiring.dependencies.start(&host, &metrics);
         let mut registry = self.registry;
         let mut remote_handlers = RemoteHandlers::new();
         let mut joined = JoinedHandlers::new();
@@ -228,6 +230,7 @@ impl Assembly {
             committer,
             projections: Projections(self.wiring.projectors),
             tables: Tables(self.wiring.tables),
+            dependencies: self.wiring.dependencies,
             subscriptions: self.subscriptions,
             agenda,
             metrics,

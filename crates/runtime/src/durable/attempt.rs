@@ -2,8 +2,8 @@ use std::sync::Arc;
 
 use catga_core::saga::StepResult;
 use catga_core::{
-    Answer, CatchPanic, Context, Durable, Fault, FaultCode, Handle, Layer, Offset, Request,
-    Service, Source, StreamName, Tx, handler_panicked,
+    Answer, CallSite, CatchPanic, Context, Durable, Fault, FaultCode, Handle, Layer, Offset,
+    Request, Service, Source, StreamName, Tx, handler_panicked,
 };
 use catga_engine::{InvalidEffect, RecordedAnswer, Verdict};
 use catga_journal::failpoints::Failpoint;
@@ -62,9 +62,9 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         let incarnation = committer.journal.incarnation();
         let mut tx = Tx::new(call.id, incarnation, call.at, views, context.clone(), source);
         let handled = HandlerCall { service: &*self.service, message, context, tx: &mut tx };
-        let handled = CatchPanic::new(self.handlers.around(handled));
+        let handled = CatchPanic::new(CallSite::Transaction.scope(self.handlers.around(handled)));
         let answer = match committer.deadlines.by(call.until, handled).await {
-            Ok(Ok(answer)) => answer,
+            Ok(Ok((answer, _))) => answer,
             Ok(Err(panic)) => handler_panicked::<M, _, _>(&panic),
             Err(_) => return Ok(Execution::Failed(too_late())),
         };

@@ -1,4 +1,5 @@
 use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
 
 use catga_core::saga::{AttemptError, StepResult};
 use catga_core::{CatchPanic, Context, Fault, FaultCode, NO_CONTEXT, StreamName};
@@ -63,7 +64,8 @@ struct DueSend<'a> {
 impl DueSend<'_> {
     /// Makes one attempt, and records its success or its failure.
     async fn run(mut self) -> Result<(), Fault> {
-        let attempted = self.attempt().await;
+        let mut postponed = None;
+        let attempted = self.attempt(&mut postponed).await;
         let (agenda, send, command) = (self.agenda, self.name, self.record.command.name.clone());
         let committer = &agenda.committer;
         let error = match attempted {
@@ -78,6 +80,13 @@ impl DueSend<'_> {
             Err(error) => error,
         };
         let failures = &mut self.record.failures;
+        if let Some(wait) = postponed {
+            failures.postpone(&error, wait, committer);
+            let due = Some(failures.next_attempt);
+            self.record.write(committer, send, due, &mut self.removal);
+            agenda.metrics.count_send("postponed");
+            return committer.commit_writes(self.removal, &self.context).await.map(drop);
+        }
         let due = failures.add(&error, committer).then_some(failures.next_attempt);
         let attempts = failures.attempts;
         self.record.write(committer, send, due, &mut self.removal);
@@ -100,8 +109,9 @@ impl DueSend<'_> {
         Ok(())
     }
 
-    /// Runs the command and removes the send. Returns the rejection, if there is one.
-    async fn attempt(&self) -> Result<Option<String>, String> {
+    /// Runs the command and removes the send. Returns the rejection, if there is one. Sets `postponed` after a failure
+    /// that does not count.
+    async fn attempt(&self, postponed: &mut Option<Duration>) -> Result<Option<String>, String> {
         let Self { agenda, record, context, removal, .. } = self;
         let (committer, command) = (&agenda.committer, &record.command);
         let entry = agenda.catalog.entry_of(command)?;
@@ -137,6 +147,10 @@ impl DueSend<'_> {
                             // The handler has answered, and the answer is not recorded.
                             Ok(Err(AttemptError::Permanent(_))) => None,
                             Ok(Err(AttemptError::Transient(error))) => return Err(error),
+                            Ok(Err(AttemptError::Postponed { error, wait })) => {
+                                *postponed = Some(wait);
+                                return Err(error);
+                            }
                             Err(_) => return Err(attempt_timed_out(committer)),
                         };
                     self.commit(removal).await?;

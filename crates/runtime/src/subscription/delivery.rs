@@ -52,6 +52,11 @@ impl OwnershipEpoch<'_> {
                 Err(DeliveryError::Unreadable(error)) => {
                     return Ok(DeliveryOutcome::Unreadable(error));
                 }
+                Err(DeliveryError::Postponed(error, wait)) => {
+                    subscription.postponed(attempt, &error, wait);
+                    self.unless_stopped(committer.host.sleep(wait)).await?;
+                    continue;
+                }
                 Err(DeliveryError::Failed(error)) => error,
             };
             failed += 1;

@@ -2,7 +2,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use catga_core::{
-    Delivery, Layer, RecordedEvent, Scope, Subscriber, SubscriberError, Tx, deliver_recorded,
+    CallSite, Delivery, Layer, RecordedEvent, Scope, Subscriber, SubscriberError, Tx,
+    deliver_recorded,
 };
 use catga_host::{Backoff, BoxFuture};
 
@@ -27,6 +28,8 @@ pub(super) trait DeliveryTarget: Send + Sync {
 pub(super) enum DeliveryError {
     /// The subscriber failed; another attempt may succeed.
     Failed(SubscriberError),
+    /// Another system cannot be called now. The attempt does not count, and is repeated after this time.
+    Postponed(SubscriberError, Duration),
     /// The event cannot be decoded; another attempt is useless.
     Unreadable(String),
 }
@@ -59,9 +62,13 @@ impl<H: Subscriber, L: Layer> DeliveryTarget for LayeredSubscriber<H, L> {
             let context = recorded.meta.context();
             let scope = H::Scope::argument(tx).expect("a subscriber that takes a `Tx` gets one");
             let (subscriber, layers) = (&self.subscriber, &*self.layers);
-            deliver_recorded(subscriber, layers, &event, &delivery, &context, scope)
-                .await
-                .map_err(DeliveryError::Failed)
+            let delivered =
+                deliver_recorded(subscriber, layers, &event, &delivery, &context, scope);
+            let (delivered, postponed) = CallSite::Attempt.scope(delivered).await;
+            delivered.map_err(|error| match postponed {
+                Some(wait) => DeliveryError::Postponed(error, wait),
+                None => DeliveryError::Failed(error),
+            })
         })
     }
 }

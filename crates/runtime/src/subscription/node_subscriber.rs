@@ -125,6 +125,10 @@ impl Subscription {
                     self.pause(format!("it failed {attempt} times; last error: {error}")).await?;
                     attempt = 1;
                 }
+                Err(DeliveryError::Postponed(error, wait)) => {
+                    self.postponed(attempt, &error, wait);
+                    self.unless_draining(host.sleep(wait)).await?;
+                }
                 Err(DeliveryError::Unreadable(error)) => {
                     self.pause(error).await?;
                     attempt = 1;

@@ -186,6 +186,12 @@ impl Machine<'_> {
         let finished = match attempted {
             Ok(result) => self.change_for(step, result).map(|change| self.complete(step, change)),
             Err(AttemptError::Transient(error)) => self.fail(step, &error),
+            Err(AttemptError::Postponed { error, wait }) => {
+                self.agenda.metrics.count_step("postponed");
+                let failures = self.saga.record.failures.entry(step).or_default();
+                failures.postpone(&error, wait, &self.agenda.committer);
+                Ok(())
+            }
             Err(AttemptError::Permanent(error)) => Err(self.unrecordable(step, &error)),
         };
         if let Err(block) = finished {

@@ -1,0 +1,110 @@
+//! What this thread is polling, for the guard around calls of other systems.
+
+use std::cell::Cell;
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+thread_local! {
+    static CURRENT: Cell<State> = const { Cell::new(State::at(CallSite::Other)) };
+}
+
+/// The kind of code that calls another system. It decides which component retries a failed call.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CallSite {
+    /// A query, a command without a `Tx`, or a task of the program. The node does not retry it.
+    Other,
+    /// A handler with a `Tx`, which runs again after each conflict.
+    Transaction,
+    /// An attempt at a delivery, a send or a step, which the node retries.
+    Attempt,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct State {
+    site: CallSite,
+    has_called: bool,
+    /// Zero if the attempt is not postponed. Small, since the future of each command contains it.
+    postponed_ms: u32,
+}
+
+impl State {
+    const fn at(site: CallSite) -> Self {
+        Self { site, has_called: false, postponed_ms: 0 }
+    }
+}
+
+impl CallSite {
+    /// The site of the future that this thread is polling.
+    pub fn current() -> Self {
+        CURRENT.get().site
+    }
+
+    /// Polls `future` at this site. Its output comes with the time for which it was [postponed](Self::postpone).
+    pub fn scope<F: Future>(self, future: F) -> AtSite<F> {
+        AtSite { state: State::at(self), future }
+    }
+
+    /// If the current attempt fails, it does not count, and the next one begins after `wait`.
+    pub fn postpone(wait: Duration) {
+        let ms = u32::try_from(wait.as_nanos().div_ceil(1_000_000)).unwrap_or(u32::MAX).max(1);
+        Self::change_attempt(|state| state.postponed_ms = state.postponed_ms.max(ms));
+    }
+
+    /// Notes that the current attempt has called another system.
+    pub fn note_call() {
+        Self::change_attempt(|state| state.has_called = true);
+    }
+
+    /// True if postponing the current attempt would repeat a call.
+    pub fn has_called() -> bool {
+        CURRENT.get().has_called
+    }
+
+    fn change_attempt(change: impl FnOnce(&mut State)) {
+        let mut state = CURRENT.get();
+        if state.site == Self::Attempt {
+            change(&mut state);
+            CURRENT.set(state);
+        }
+    }
+}
+
+pin_project_lite::pin_project! {
+    /// The future of [`CallSite::scope`].
+    #[derive(Debug)]
+    #[must_use = "futures do nothing unless polled"]
+    pub struct AtSite<F> {
+        state: State,
+        #[pin]
+        future: F,
+    }
+}
+
+impl<F: Future> Future for AtSite<F> {
+    type Output = (F::Output, Option<Duration>);
+
+    #[inline]
+    fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
+        let this = self.project();
+        let output = {
+            let _entered = Entered { outer: CURRENT.replace(*this.state), inner: this.state };
+            ready!(this.future.poll(cx))
+        };
+        let ms = this.state.postponed_ms;
+        Poll::Ready((output, (ms > 0).then(|| Duration::from_millis(ms.into()))))
+    }
+}
+
+/// Restores the outer site, also after a panic.
+struct Entered<'a> {
+    outer: State,
+    inner: &'a mut State,
+}
+
+impl Drop for Entered<'_> {
+    #[inline]
+    fn drop(&mut self) {
+        *self.inner = CURRENT.replace(self.outer);
+    }
+}

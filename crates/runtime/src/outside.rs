@@ -1,0 +1,163 @@
+//! The guard around calls of other systems.
+
+mod breaker;
+mod call;
+mod dependency;
+mod error;
+mod metrics;
+mod registry;
+mod retry;
+
+use std::convert::Infallible;
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+pub use self::breaker::Breaker;
+use self::dependency::Dependency;
+pub use self::error::OutsideError;
+pub(crate) use self::registry::Dependencies;
+pub use self::retry::Retry;
+use crate::{Rate, Wiring};
+
+/// The default time of one attempt.
+const TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Guards the calls of another system, whose errors have the type `E`.
+///
+/// Each attempt has a [`timeout`](Self::timeout), and the [`concurrency`](Self::concurrency) is limited.
+/// [`retry`](Self::retry), [`breaker`](Self::breaker) and [`rate`](Self::rate) switch on the rest. All guards with one
+/// name on one node share the circuit breaker and the limits. `docs/resilience.md` has the rules.
+///
+/// ```
+/// use catga::prelude::*;
+///
+/// #[derive(Query, Serialize, Deserialize)]
+/// #[query(name = "terms.get", reply = String)]
+/// struct GetTerms {}
+///
+/// struct Shop { archive: Outside<std::io::Error> }
+///
+/// #[service]
+/// impl Shop {
+///     async fn terms(&self, _query: GetTerms) -> Answer<String> {
+///         Ok(self.archive.call(|| download("terms.txt")).await?)
+///     }
+/// }
+///
+/// let is_outage = |error: &std::io::Error| error.kind() != std::io::ErrorKind::NotFound;
+/// let builder = Catga::builder()
+///     .service(move |n| Shop { archive: n.outside("archive").retry(is_outage).breaker(is_outage) });
+/// # async fn download(_: &str) -> std::io::Result<String> { Ok(String::new()) }
+/// ```
+pub struct Outside<E = Infallible> {
+    dependency: Arc<Dependency>,
+    timeout: Duration,
+    retry: Option<(Retry, Predicate<E>)>,
+    is_outage: Option<Predicate<E>>,
+}
+
+type Predicate<E> = Arc<dyn Fn(&E) -> bool + Send + Sync>;
+
+impl Wiring {
+    /// Returns a guard for the calls of the system `name`, as errors, logs and metrics call it.
+    pub fn outside<E>(&mut self, name: &'static str) -> Outside<E> {
+        Outside::of(self.dependencies.named(name))
+    }
+}
+
+impl<E> Outside<E> {
+    /// Creates a guard that belongs to no node, for a test that builds a service by hand. It uses the clock of the tokio
+    /// runtime of its first call.
+    pub fn detached(name: &'static str) -> Self {
+        Self::of(Dependencies::default().named(name))
+    }
+
+    fn of(dependency: Arc<Dependency>) -> Self {
+        Self { dependency, timeout: TIMEOUT, retry: None, is_outage: None }
+    }
+
+    /// Sets the time of each attempt, by default 10 s.
+    ///
+    /// # Panics
+    /// If it is zero.
+    #[must_use]
+    #[track_caller]
+    pub fn timeout(self, timeout: Duration) -> Self {
+        assert!(!timeout.is_zero(), "the timeout of `{}` must be above zero", self.dependency.name);
+        Self { timeout, ..self }
+    }
+
+    /// Retries a call after a timeout, and after an error for which `is_transient` is true: 3 attempts, with delays from
+    /// 2 s. The call must be safe to repeat.
+    ///
+    /// A delivery, a send and a step make one attempt, since the node retries them.
+    #[must_use]
+    pub fn retry(self, is_transient: impl Fn(&E) -> bool + Send + Sync + 'static) -> Self {
+        self.retry_with(Retry::default(), is_transient)
+    }
+
+    /// As [`retry`](Self::retry), with other numbers.
+    #[must_use]
+    pub fn retry_with(
+        self,
+        retry: Retry,
+        is_transient: impl Fn(&E) -> bool + Send + Sync + 'static,
+    ) -> Self {
+        Self { retry: Some((retry, Arc::new(is_transient))), ..self }
+    }
+
+    /// Stops calling for 60 s after 5 failures in a row, and then lets one call probe the system. A failure is a timeout,
+    /// or an error for which `is_outage` is true. Any other error is an answer of a working system.
+    #[must_use]
+    pub fn breaker(self, is_outage: impl Fn(&E) -> bool + Send + Sync + 'static) -> Self {
+        Self { is_outage: Some(Arc::new(is_outage)), ..self }
+    }
+
+    /// As [`breaker`](Self::breaker), with other numbers.
+    #[must_use]
+    pub fn breaker_with(
+        self,
+        breaker: Breaker,
+        is_outage: impl Fn(&E) -> bool + Send + Sync + 'static,
+    ) -> Self {
+        self.dependency.set_breaker(breaker);
+        self.breaker(is_outage)
+    }
+
+    /// Limits the rate of attempts on this node. [`Rate::default`] is 100 a second with a burst of 200.
+    #[must_use]
+    pub fn rate(self, rate: Rate) -> Self {
+        self.dependency.set_rate(rate);
+        self
+    }
+
+    /// Sets how many attempts run at once on this node, by default 100, and how many wait for them, by default 1,000.
+    ///
+    /// # Panics
+    /// If `running` is zero.
+    #[must_use]
+    #[track_caller]
+    pub fn concurrency(self, running: u32, waiting: u32) -> Self {
+        assert!(running > 0, "the concurrency of `{}` must be above zero", self.dependency.name);
+        self.dependency.set_concurrency(running, waiting);
+        self
+    }
+}
+
+impl<E> Clone for Outside<E> {
+    fn clone(&self) -> Self {
+        Self {
+            dependency: self.dependency.clone(),
+            timeout: self.timeout,
+            retry: self.retry.clone(),
+            is_outage: self.is_outage.clone(),
+        }
+    }
+}
+
+impl<E> fmt::Debug for Outside<E> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Outside").field(&self.dependency.name).finish()
+    }
+}

@@ -1,0 +1,58 @@
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::gauge::Gauge;
+use prometheus_client::registry::Registry;
+
+type Label = (&'static str, &'static str);
+
+/// The metrics of all systems that a node calls.
+#[derive(Debug, Default)]
+pub(super) struct MetricFamilies {
+    attempts: Family<[Label; 2], Counter>,
+    rejected: Family<[Label; 2], Counter>,
+    breaker_open: Family<[Label; 1], Gauge>,
+    waiting: Family<[Label; 1], Gauge>,
+}
+
+/// The metrics of one system.
+#[derive(Debug)]
+pub(super) struct DependencyMetrics {
+    pub(super) succeeded: Counter,
+    pub(super) failed: Counter,
+    pub(super) timed_out: Counter,
+    pub(super) rejected_by_breaker: Counter,
+    pub(super) rejected_by_rate: Counter,
+    pub(super) rejected_by_concurrency: Counter,
+    pub(super) breaker_open: Gauge,
+    /// The length of the queue, which its limit is checked against.
+    pub(super) waiting: Gauge,
+}
+
+impl MetricFamilies {
+    pub(super) fn of(&self, name: &'static str) -> DependencyMetrics {
+        let name = ("name", name);
+        let attempts = |outcome| self.attempts.get_or_create(&[name, ("outcome", outcome)]).clone();
+        let rejected = |reason| self.rejected.get_or_create(&[name, ("reason", reason)]).clone();
+        DependencyMetrics {
+            succeeded: attempts("ok"),
+            failed: attempts("error"),
+            timed_out: attempts("timeout"),
+            rejected_by_breaker: rejected("breaker"),
+            rejected_by_rate: rejected("rate"),
+            rejected_by_concurrency: rejected("concurrency"),
+            breaker_open: self.breaker_open.get_or_create(&[name]).clone(),
+            waiting: self.waiting.get_or_create(&[name]).clone(),
+        }
+    }
+
+    pub(super) fn register(&self, registry: &mut Registry) {
+        let help = "Attempts to call another system";
+        registry.register("outside_attempts", help, self.attempts.clone());
+        let help = "Calls of another system that were not made";
+        registry.register("outside_rejected", help, self.rejected.clone());
+        let help = "1 while the circuit breaker of another system is open";
+        registry.register("outside_breaker_open", help, self.breaker_open.clone());
+        let help = "Calls of another system that wait at its concurrency limit";
+        registry.register("outside_waiting", help, self.waiting.clone());
+    }
+}

@@ -1,0 +1,46 @@
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use catga_host::Host;
+
+use super::dependency::Dependency;
+use super::metrics::MetricFamilies;
+use crate::StartFault;
+use crate::metrics::Metrics;
+
+/// The systems that a node calls, by name.
+#[derive(Default)]
+pub(crate) struct Dependencies {
+    all: BTreeMap<&'static str, Arc<Dependency>>,
+    metrics: MetricFamilies,
+}
+
+impl Dependencies {
+    pub(super) fn named(&mut self, name: &'static str) -> Arc<Dependency> {
+        let new = || Arc::new(Dependency::new(name, self.metrics.of(name)));
+        self.all.entry(name).or_insert_with(new).clone()
+    }
+
+    /// Adds a fault for each setting to which two guards of one name have given different values.
+    pub(crate) fn check(&self, faults: &mut Vec<StartFault>) {
+        for (name, dependency) in &self.all {
+            faults.extend(dependency.take_conflicts().into_iter().map(|setting| {
+                let why = format!(
+                    "its guards set different values with `.{setting}(…)`, and share one; set it once, or use two names"
+                );
+                StartFault::BadOption { option: "outside", value: (*name).to_owned(), why }
+            }));
+        }
+    }
+
+    pub(crate) fn start(&self, host: &Arc<dyn Host>, metrics: &Metrics) {
+        self.all.values().for_each(|dependency| dependency.set_host(host));
+        if !self.all.is_empty() {
+            metrics.register(|registry| self.metrics.register(registry));
+        }
+    }
+
+    pub(crate) fn warnings(&self) -> impl Iterator<Item = String> {
+        self.all.values().flat_map(|dependency| dependency.warnings())
+    }
+}

@@ -1,0 +1,67 @@
+use crate::fixture::*;
+
+async fn successes(rig: &Rig, calls: usize) -> usize {
+    join_all((0..calls).map(|_| rig.charge())).await.iter().flatten().count()
+}
+
+#[test]
+fn a_hundred_calls_run_at_once_and_a_thousand_wait() {
+    with(
+        |bank| bank,
+        async |rig| {
+            rig.bank.state().latency = 500 * MS;
+            let meanwhile = async {
+                rig.host.advance(MS).await;
+                assert_eq!(rig.calls(), 100);
+                rig.assert_metric(r#"catga_outside_waiting{name="bank"} 1000"#);
+                let warning = "1000 calls of `bank` are waiting; the limit is 1000";
+                assert_eq!(rig.node.health().degraded, [warning]);
+                let (fault, took) = rig.fault().await;
+                assert_eq!(
+                    (fault.code(), took),
+                    (FaultCode::DependencyUnavailable, Duration::ZERO)
+                );
+            };
+            assert_eq!(join(successes(rig, 1200), meanwhile).await.0, 1100);
+            rig.assert_metric(r#"catga_outside_waiting{name="bank"} 0"#);
+        },
+    );
+}
+
+#[test]
+fn a_call_waits_in_the_queue_for_the_time_of_an_attempt() {
+    with(
+        |bank| bank.concurrency(1, 50),
+        async |rig| {
+            rig.bank.state().latency = 4 * SECOND;
+            assert_eq!(successes(rig, 10).await, 3);
+        },
+    );
+}
+
+#[test]
+fn the_program_can_raise_the_concurrency_and_do_without_a_queue() {
+    with(
+        |bank| bank.concurrency(150, 0),
+        async |rig| {
+            rig.bank.state().latency = SECOND;
+            assert_eq!(successes(rig, 200).await, 150);
+        },
+    );
+}
+
+#[test]
+fn the_default_rate_is_a_hundred_a_second_with_a_burst_of_two_hundred() {
+    with(
+        |bank| bank.rate(Rate::default()),
+        async |rig| {
+            for (pause, allowed) in [(MS, 200), (SECOND, 100), (HOUR, 200)] {
+                rig.host.advance(pause).await;
+                assert_eq!(successes(rig, 300).await, allowed);
+            }
+            let (fault, _) = rig.fault().await;
+            assert_eq!(fault.code(), FaultCode::DependencyUnavailable);
+            assert_eq!(fault.retry_after(), Some(10 * MS));
+        },
+    );
+}
