@@ -197,12 +197,7 @@ async fn connect(
     let mut link = directory.transport.link(&endpoint);
     // A link reports a crash only of a process that it was connected to.
     let is_new = *link.borrow() == LinkState::Connecting;
-    if is_new
-        && host
-            .connect(&endpoint)
-            .await
-            .is_err_and(|error| error.kind() == ErrorKind::ConnectionRefused)
-    {
+    if is_new && refuses_connections(host, &endpoint).await {
         return Err(CallError::Gone);
     }
     let state = link
@@ -216,6 +211,17 @@ async fn connect(
         Ok(_) => Ok(endpoint),
         Err(_) => Err(CallError::NotSent("this node has too many links".to_owned())),
     }
+}
+
+/// Connects in a task of `host`, since the caller may be on a thread whose runtime has no I/O.
+async fn refuses_connections(host: &dyn Host, endpoint: &Endpoint) -> bool {
+    let (connecting, (sender, refused)) = (host.connect(endpoint), tokio::sync::oneshot::channel());
+    let probe = async move {
+        let error = connecting.await.err();
+        let _ = sender.send(error.is_some_and(|it| it.kind() == ErrorKind::ConnectionRefused));
+    };
+    drop(host.spawn("probe", Box::pin(probe)));
+    refused.await.unwrap_or_default()
 }
 
 /// True if the link to the address of `process` shows that it has ended.
