@@ -29,7 +29,25 @@ pub struct DataDir {
     segment_bytes: u64,
     key_retention: Option<Duration>,
     engine_version_max: Option<u32>,
+    /// Some if the builder had chosen servers before this directory, which then has only the node's checkpoints.
+    #[cfg(feature = "servers")]
+    servers: Option<SameServers>,
 }
+
+/// Equal only to its clones.
+#[cfg(feature = "servers")]
+#[derive(Clone, Debug)]
+struct SameServers(Arc<crate::Servers>);
+
+#[cfg(feature = "servers")]
+impl PartialEq for SameServers {
+    fn eq(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.0, &other.0)
+    }
+}
+
+#[cfg(feature = "servers")]
+impl Eq for SameServers {}
 
 /// The minimum length of a log segment.
 const SEGMENT_MIN: u64 = 4096;
@@ -48,6 +66,8 @@ impl DataDir {
             segment_bytes: storage.segment_bytes,
             key_retention: None,
             engine_version_max: None,
+            #[cfg(feature = "servers")]
+            servers: None,
         }
     }
 
@@ -125,6 +145,26 @@ impl DataDir {
     }
 }
 
+#[cfg(feature = "servers")]
+impl DataDir {
+    pub(crate) fn without_servers(self) -> Self {
+        Self { servers: None, ..self }
+    }
+
+    /// Keeps the servers of the `former` backend, if it has any.
+    fn with_servers_of(self, former: &dyn std::any::Any) -> Self {
+        let servers = former.downcast_ref::<crate::Servers>();
+        let servers = servers.map(|servers| SameServers(Arc::new(servers.clone())));
+        Self { servers: servers.or_else(|| former.downcast_ref::<Self>()?.servers.clone()), ..self }
+    }
+
+    /// The servers that were chosen, with this directory.
+    fn servers(&self) -> Option<crate::Servers> {
+        let servers = crate::Servers::clone(&self.servers.as_ref()?.0);
+        Some(servers.with_data(self.clone().without_servers()))
+    }
+}
+
 impl From<&DataDir> for MachineNeeds {
     fn from(data: &DataDir) -> Self {
         Self { data_dir: data.dir.clone(), peers: Vec::new() }
@@ -139,6 +179,10 @@ impl<P: Into<PathBuf>> From<P> for DataDir {
 
 impl Backend for DataDir {
     fn check(&self, faults: &mut Vec<StartFault>) {
+        #[cfg(feature = "servers")]
+        if let Some(servers) = self.servers() {
+            return servers.check(faults);
+        }
         let mut invalid = |option, value: String, why: &str| {
             faults.push(StartFault::BadOption { option, value, why: why.to_owned() });
         };
@@ -157,7 +201,18 @@ impl Backend for DataDir {
         }
     }
 
+    #[cfg(feature = "servers")]
+    fn set_limits(&mut self, limits: &catga_runtime::Limits) {
+        if let Some(SameServers(servers)) = &mut self.servers {
+            Arc::make_mut(servers).set_limits(limits);
+        }
+    }
+
     async fn open(self, host: Arc<dyn Host>, node: NodeName) -> Result<Parts, Fault> {
+        #[cfg(feature = "servers")]
+        if let Some(opening) = self.servers().map(|it| it.open_boxed(host.clone(), node.clone())) {
+            return opening.await;
+        }
         log_checks(&host, MachineNeeds::from(&self));
         let (replica, dir) = open_single_node(host, self.options(node)).await?;
         Ok(in_data_dir(Parts::new(journal_of(&replica)), &dir))
@@ -192,6 +247,9 @@ pub trait OnDisk {
     type Builder;
 
     /// Stores the data of the node in the directory `dir`. What it acknowledges survives a power failure.
+    ///
+    /// With `.nats(…)` or `.postgres(…)`, before or after this, the journal is on the servers, and `dir` has the
+    /// node's checkpoints.
     #[must_use]
     fn data_dir(self, dir: impl Into<DataDir>) -> Self::Builder;
 }
@@ -200,6 +258,9 @@ impl<B: Backend, E: Layer, H: Layer> OnDisk for Builder<B, E, H> {
     type Builder = Builder<DataDir, E, H>;
 
     fn data_dir(self, dir: impl Into<DataDir>) -> Self::Builder {
-        self.backend(dir.into())
+        let dir = dir.into();
+        #[cfg(feature = "servers")]
+        let dir = dir.with_servers_of(self.current_backend());
+        self.backend(dir)
     }
 }

@@ -1,5 +1,5 @@
-//! A framework for commands, queries, events and projections. The same program runs as a single process or as an
-//! embedded Raft cluster.
+//! A framework for commands, queries, events and projections. The same program runs as a single process, as an
+//! embedded Raft cluster, or on NATS, PostgreSQL or Redis.
 //!
 //! ```
 //! use catga::prelude::*;
@@ -57,8 +57,7 @@ mod cluster;
 mod data_dir;
 mod error;
 mod formats;
-#[cfg(all(feature = "cluster", feature = "postgres"))]
-#[allow(dead_code, reason = "no backend opens links yet")]
+#[cfg(feature = "postgres")]
 mod links;
 mod personal;
 #[cfg(all(doctest, feature = "http", feature = "logging"))]
@@ -66,6 +65,8 @@ mod readme;
 mod saga;
 #[cfg(feature = "http")]
 mod serve;
+#[cfg(feature = "servers")]
+mod tape;
 
 #[cfg(feature = "enrolment")]
 pub mod enrolment;
@@ -98,6 +99,10 @@ pub use crate::saga::Journalled;
 pub use crate::saga::Saga;
 #[cfg(feature = "http")]
 pub use crate::serve::serve;
+#[cfg(feature = "nats")]
+pub use crate::tape::{JournalStore, Nats};
+#[cfg(feature = "servers")]
+pub use crate::tape::{OnServers, Servers};
 #[cfg(feature = "http")]
 pub use axum;
 #[cfg(feature = "tls")]
@@ -106,6 +111,8 @@ pub use catga_cluster::{Tls, certificate_name};
 pub use catga_http::{self as http, Routes};
 #[cfg(feature = "postgres")]
 pub use catga_postgres::Postgres;
+#[cfg(feature = "redis")]
+pub use catga_redis::Redis;
 /// The macros of utoipa expand to paths that begin with `utoipa`: `use catga::utoipa::{self, ToSchema};`.
 #[cfg(feature = "http")]
 pub use utoipa;

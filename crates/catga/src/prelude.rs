@@ -1,5 +1,7 @@
 //! The items that most programs need: `use catga::prelude::*;`.
 
+#[cfg(feature = "servers")]
+pub use crate::OnServers;
 pub use crate::{
     Answer, CallOptions, Catga, Client, Command, Delivery, DomainError, Event, EventMeta, Failure,
     Fault, FieldFaults, Id, NoError, Node, Query, Rows, Saga, Table, Tag, Timestamp, Tx, Uuid,

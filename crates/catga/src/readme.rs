@@ -25,3 +25,8 @@ pages! {
 pages! {
     Callers: "docs/callers.md",
 }
+
+#[cfg(feature = "nats")]
+pages! {
+    Backends: "docs/backends.md",
+}

@@ -6,6 +6,8 @@ mod dump;
 mod events;
 mod restore;
 mod sagas;
+#[cfg(feature = "servers")]
+mod servers;
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -24,6 +26,8 @@ pub use self::events::{
 };
 pub use self::restore::{Restored, restore, restore_on};
 pub use self::sagas::check_sagas;
+#[cfg(feature = "servers")]
+pub use self::servers::{back_up_stopped, lost_entries, restore_to, restore_to_on};
 pub use catga_cluster::RestoreError;
 pub use catga_journal::{FileReport, ParseWhichError, Which};
 
@@ -56,6 +60,15 @@ pub fn verify(dir: impl AsRef<Path>) -> Result<Vec<FileReport>, Fault> {
 /// Opens a data directory that no node uses.
 fn inspect(files: &Arc<dyn Files>, dir: &Path) -> Result<Inspection, Fault> {
     use std::io::ErrorKind::{NotADirectory, NotFound};
+    #[cfg(feature = "servers")]
+    if let Ok(Some(_)) = catga_tape::DataDir::owner(&**files, dir) {
+        let dir = dir.display();
+        let message = format!(
+            "{dir} belongs to a node whose journal is on servers: make a backup, such as by `backup --stopped \
+             {dir} --into BACKUP_DIR`, and inspect that"
+        );
+        return Err(Fault::new(FaultCode::Unreadable, message));
+    }
     match files.list(dir) {
         Err(error) if matches!(error.kind(), NotADirectory | NotFound) => {
             let message = format!("no such directory: {}", dir.display());

@@ -3,8 +3,8 @@
 use std::path::Path;
 use std::time::Duration;
 
-use catga::Backup;
 use catga::tools::{self, Which};
+use catga::{Backup, Backups, Environment, Servers};
 use hyper::StatusCode;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -47,6 +47,15 @@ pub(crate) async fn make(at: &str, data_dirs: &Path, output: Output) -> Done {
     })
 }
 
+/// Adds the last checkpoint of the stopped node in `dir` to the backups in `into`.
+pub(crate) async fn make_of_stopped(dir: &Path, into: &Path, output: Output) -> Done {
+    let backup = tools::back_up_stopped(dir, Backups::new(into)).await?;
+    output.write(&as_json(&backup), || {
+        let Backup { number, at, position, .. } = &backup;
+        format!("backup {number} of {at}: everything up to position {position}")
+    })
+}
+
 /// Lists the backups in `dir`, and the error of each that cannot be read.
 pub(crate) fn list(dir: &Path, output: Output) -> Done {
     let backups = tools::backups(dir)?;
@@ -80,15 +89,22 @@ pub(crate) fn list(dir: &Path, output: Output) -> Done {
     Ok(backups.values().all(Result::is_ok))
 }
 
-/// Creates the data directory `into` of a new node from a backup, and prints how to start the node.
+/// Creates the data directory `into` of a new node from a backup, and prints how to start the node. `to` is the
+/// kind of the servers that get the journal.
 pub(crate) async fn restore(
     program: &Program,
     (from, which): (&Path, Which),
-    into: &Path,
-    name: &str,
+    (into, name): (&Path, &str),
+    to: Option<&str>,
     output: Output,
 ) -> Done {
-    let restored = tools::restore(from, which, into, name).await?;
+    let restored = match to {
+        Some(kind) => {
+            let servers = Servers::of_kind(&kind.to_lowercase(), &Environment::of_process())?;
+            tools::restore_to(servers, from, which, into, name).await?
+        }
+        None => tools::restore(from, which, into, name).await?,
+    };
     let backup = &restored.backup;
     let json = json!({
         "backup": as_json(backup),

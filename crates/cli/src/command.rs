@@ -107,6 +107,12 @@ pub enum Command {
         /// The address of the node that makes the backup. Any node can do it.
         #[arg(long, default_value = "http://localhost:5001")]
         at: String,
+        /// Back up the last checkpoint in this data directory instead, for a stopped node whose journal is on servers.
+        #[arg(long, value_name = "DATA_DIR", requires = "into", conflicts_with = "at")]
+        stopped: Option<PathBuf>,
+        /// The directory of the backups, with --stopped.
+        #[arg(long, value_name = "BACKUP_DIR", requires = "stopped")]
+        into: Option<PathBuf>,
         /// The format of the result.
         #[command(flatten)]
         output: Output,
@@ -135,6 +141,10 @@ pub enum Command {
         /// The backup to restore: `latest`, or a number that `backups` shows.
         #[arg(long, default_value = "latest")]
         which: Which,
+        /// Make it the journal on the servers that the variables of the nodes name, such as Nats__Url or
+        /// Postgres__Connection, and Catga__App. This ends their current journal, whose nodes stop.
+        #[arg(long, value_parser = ["nats", "postgres"], ignore_case = true)]
+        to: Option<String>,
         /// The format of the result.
         #[command(flatten)]
         output: Output,
@@ -158,6 +168,11 @@ pub enum Command {
     /// Print the journal of a stopped node as JSON, one line for each effect.
     Dump {
         /// The directory [default: DATA_DIR].
+        dir: Option<PathBuf>,
+    },
+    /// Print what a node had read and its store had lost when the node stopped, one line of JSON for each effect.
+    LostEntries {
+        /// The directory of the node [default: DATA_DIR].
         dir: Option<PathBuf>,
     },
     /// Check that this program can read all recorded events, or take samples of them for its tests.
@@ -242,7 +257,10 @@ impl Command {
             Self::People { at, output, command } => {
                 people::run(command, &at, &data_dirs()?, output).await
             }
-            Self::Backup { at, output } => backups::make(&at, &data_dirs()?, output).await,
+            Self::Backup { stopped: Some(dir), into: Some(into), output, .. } => {
+                backups::make_of_stopped(&dir, &into, output).await
+            }
+            Self::Backup { at, output, .. } => backups::make(&at, &data_dirs()?, output).await,
             Self::Backups { dir, output } => {
                 let dir = dir.map_or_else(
                     || Environment::of_process().path("BACKUP_DIR"),
@@ -251,11 +269,13 @@ impl Command {
                 let dir = dir?.ok_or("name the directory of the backups, or set BACKUP_DIR")?;
                 backups::list(&dir, output)
             }
-            Self::Restore { from, into, name, which, output } => {
-                backups::restore(program, (&from, which), &into, &name, output).await
+            Self::Restore { from, into, name, which, to, output } => {
+                backups::restore(program, (&from, which), (&into, &name), to.as_deref(), output)
+                    .await
             }
             Self::Verify { dir, output } => inspect::verify(&data_dir(dir)?, output),
             Self::Dump { dir } => inspect::dump(&data_dir(dir)?),
+            Self::LostEntries { dir } => inspect::lost_entries(&data_dir(dir)?),
             Self::Events { command } => events::run(program, command),
             Self::Certificates { dir, keep_ca_key, names } => {
                 certificates::make_for_development(program, &dir, &names, keep_ca_key)

@@ -1,6 +1,6 @@
 //! Inspects the files of stopped nodes and of backups.
 
-use std::io::{self, BufWriter};
+use std::io::{self, BufWriter, Write};
 use std::path::Path;
 
 use catga::tools;
@@ -33,5 +33,13 @@ pub(crate) fn verify(dir: &Path, output: Output) -> Done {
 /// Prints the journal as JSON, one line for each effect.
 pub(crate) fn dump(dir: &Path) -> Done {
     tools::dump(dir, &mut BufWriter::new(io::stdout().lock()))?;
+    Ok(true)
+}
+
+/// Prints the effects that the store of a stopped node has lost, one line of JSON for each.
+pub(crate) fn lost_entries(dir: &Path) -> Done {
+    if tools::lost_entries(dir, &mut BufWriter::new(io::stdout().lock()))? == 0 {
+        writeln!(io::stderr(), "{} has no entries that the store has lost", dir.display())?;
+    }
     Ok(true)
 }

@@ -77,7 +77,7 @@ pub(crate) struct Durability {
     /// The kind of log.
     #[schema(example = "raft")]
     log: String,
-    /// `nothing`, `process-end`, `power-loss` or `failover`.
+    /// `nothing`, `process-end`, `minority`, `power-loss` or `failover`.
     #[schema(example = "failover")]
     survives: String,
 }

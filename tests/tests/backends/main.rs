@@ -6,5 +6,7 @@ mod tallies;
 
 mod balanced;
 mod duties;
+mod on_tape;
 mod random_faults;
+mod real_servers;
 mod remote;

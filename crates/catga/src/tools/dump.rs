@@ -3,7 +3,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use catga_core::{RecordedEvent, TraceContext};
-use catga_engine::RecordedAnswer;
+use catga_engine::{Metadata, RecordedAnswer};
 use catga_host::{Disk, Files};
 use catga_journal::DumpedEffect;
 use catga_runtime::payload_json;
@@ -39,13 +39,18 @@ pub fn dump(dir: impl AsRef<Path>, out: &mut dyn Write) -> Result<u64, Error> {
     Ok(count)
 }
 
-fn line(effect: &DumpedEffect, out: &mut dyn Write) -> io::Result<()> {
-    let (kind, answer) = match &effect.answer {
+/// The kind of an answer, and its payload.
+pub(super) fn answer_json(answer: &RecordedAnswer) -> (&'static str, Value) {
+    match answer {
         RecordedAnswer::None => ("none", Value::Null),
         RecordedAnswer::Reply(payload) => ("reply", payload_json(payload)),
         RecordedAnswer::Rejection(payload) => ("refusal", payload_json(payload)),
-    };
-    let mut line = json!({
+    }
+}
+
+fn line(effect: &DumpedEffect, out: &mut dyn Write) -> io::Result<()> {
+    let (kind, answer) = answer_json(&effect.answer);
+    let line = json!({
         "offset": effect.offset.0,
         "id": effect.message_id.to_string(),
         "at": effect.at.to_string(),
@@ -53,7 +58,15 @@ fn line(effect: &DumpedEffect, out: &mut dyn Write) -> io::Result<()> {
         "answer": answer,
         "events": effect.events.iter().map(event).collect::<Vec<_>>(),
     });
-    let metadata = &effect.metadata;
+    write_line(line, &effect.metadata, out)
+}
+
+/// Writes the object `line` with the fields of `metadata`.
+pub(super) fn write_line(
+    mut line: Value,
+    metadata: &Metadata,
+    out: &mut dyn Write,
+) -> io::Result<()> {
     let texts = [
         ("correlation", metadata.correlation.as_deref().map(str::to_owned)),
         ("causation", metadata.causation.map(|id| id.to_string())),

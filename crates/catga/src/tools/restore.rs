@@ -78,7 +78,7 @@ pub async fn restore_on(
 }
 
 /// Rejects names with which the node could not start, or that its peers would reject.
-fn check_name(name: &NodeName) -> io::Result<()> {
+pub(super) fn check_name(name: &NodeName) -> io::Result<()> {
     let text = name.as_str();
     if !text.trim().is_empty() && !text.contains(char::is_control) {
         return Ok(());

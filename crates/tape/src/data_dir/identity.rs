@@ -1,6 +1,6 @@
 use std::path::Path;
 
-use catga_core::Fault;
+use catga_core::{Fault, NodeName};
 use catga_host::Files;
 use catga_journal::segment::{FileKind, read_whole, write_whole};
 use prost::Message;
@@ -72,6 +72,15 @@ impl Identity {
 }
 
 impl DataDir {
+    /// The application and the node that `dir` belongs to; none if it has no identity. Changes
+    /// nothing.
+    ///
+    /// # Errors
+    /// When the identity cannot be read, or is that of a node with a Raft log.
+    pub fn owner(files: &dyn Files, dir: &Path) -> Result<Option<(String, NodeName)>, Fault> {
+        Ok(Identity::read(files, dir)?.map(|it| (it.application, NodeName::new(it.name))))
+    }
+
     /// Binds the directory to the node of `options` and to the incarnation of `birth`.
     pub(crate) async fn save_identity(
         &self,

@@ -1,0 +1,226 @@
+//! The backend of nodes whose journal is on servers that run already: NATS, PostgreSQL or Redis.
+
+mod backend;
+mod connect;
+mod former_members;
+#[cfg(feature = "nats")]
+mod nats;
+mod node_name;
+mod peers;
+
+use std::any::Any;
+use std::sync::Arc;
+use std::time::Duration;
+
+use catga_core::Layer;
+use catga_host::{Environment, VariableError};
+use catga_runtime::{Backend, Builder, Limits};
+use catga_tape::{Courier, Store};
+
+#[cfg(feature = "nats")]
+pub use self::nats::{JournalStore, Nats};
+use crate::DataDir;
+#[cfg(feature = "postgres")]
+use crate::{Postgres, links::LinkOptions};
+
+/// The name of an application that is given none.
+const DEFAULT_APPLICATION: &str = "catga";
+
+/// The servers that store the journal of an application and connect its nodes.
+///
+/// [`OnServers::nats`] and [`OnServers::postgres`] create this. Programs name it to choose between them at run time, or
+/// for its options:
+///
+/// ```no_run
+/// # #[cfg(all(feature = "nats", feature = "postgres"))]
+/// # async fn example(has_nats: bool) -> catga::Result<()> {
+/// use catga::prelude::*;
+/// use catga::{Nats, Postgres, Servers};
+///
+/// let servers = match has_nats {
+///     true => Servers::from(Nats::from_env()?),
+///     false => Servers::from(Postgres::new("postgres://app@db/orders")),
+/// };
+/// let node = Catga::builder().servers(servers.app("orders")).data_dir("data").start().await?;
+/// # Ok(())
+/// # }
+/// ```
+#[derive(Clone, Debug)]
+pub struct Servers {
+    kind: Kind,
+    application: Option<String>,
+    /// The source of `Catga__App`, `NODE_ID` and the node's address.
+    variables: Environment,
+    data: Option<DataDir>,
+    start_wait: Duration,
+    #[cfg(feature = "postgres")]
+    links: LinkOptions,
+}
+
+#[derive(Clone, Debug)]
+enum Kind {
+    #[cfg(feature = "nats")]
+    Nats(Box<Nats>),
+    #[cfg(feature = "postgres")]
+    Postgres(Postgres),
+    Connected(Arc<dyn Store>, Arc<dyn Courier>),
+}
+
+impl Servers {
+    fn new(kind: Kind, variables: Environment) -> Self {
+        Self {
+            kind,
+            application: None,
+            variables,
+            data: None,
+            start_wait: Limits::default().start_wait,
+            #[cfg(feature = "postgres")]
+            links: LinkOptions::default(),
+        }
+    }
+
+    /// The servers behind the ports of the crate `catga-tape`, such as simulated ones. The courier must have the name
+    /// of the node. No variable is read.
+    #[doc(hidden)]
+    pub fn connected(store: Arc<dyn Store>, courier: Arc<dyn Courier>) -> Self {
+        Self::new(Kind::Connected(store, courier), Environment::from_iter([("", ""); 0]))
+    }
+
+    /// The servers of the kind `nats` or `postgres` that `variables` describe, for the commands of operators.
+    ///
+    /// # Errors
+    /// When this build lacks the feature of that name, or a variable is invalid or missing.
+    #[doc(hidden)]
+    #[allow(clippy::match_single_binding, reason = "each kind is a feature")]
+    pub fn of_kind(kind: &str, variables: &Environment) -> Result<Self, crate::Error> {
+        let servers = match kind {
+            #[cfg(feature = "nats")]
+            "nats" => Some(Self::from(Nats::from_variables(variables)?)),
+            #[cfg(feature = "postgres")]
+            "postgres" => Some(Self::from(required_postgres(variables)?)),
+            _ => None::<Self>,
+        };
+        let why = || format!("this build has no `{kind}`: enable that feature of `catga`");
+        let servers = servers.ok_or_else(|| catga_core::Fault::invalid(why()))?;
+        Ok(Self { variables: variables.clone(), ..servers })
+    }
+
+    /// Names the application (`catga`), unless `Catga__App` does. It names the streams, the schema or the keys, so that
+    /// several applications can share a server.
+    #[must_use]
+    pub fn app(mut self, name: impl Into<String>) -> Self {
+        self.application = Some(name.into());
+        self
+    }
+
+    /// Sets the address on which a node on PostgreSQL listens for its peers and for HTTP, in place of `BIND` and `PORT`.
+    #[cfg(feature = "postgres")]
+    #[must_use]
+    pub fn listen(mut self, address: std::net::SocketAddr) -> Self {
+        self.links.listen = Some(address);
+        self
+    }
+
+    /// Sets the address at which peers reach a node on PostgreSQL, in place of `CLUSTER_ADDRESS`.
+    #[cfg(feature = "postgres")]
+    #[must_use]
+    pub fn advertise(mut self, address: impl Into<String>) -> Self {
+        self.links.advertise = Some(address.into());
+        self
+    }
+
+    pub(crate) fn with_data(self, data: DataDir) -> Self {
+        Self { data: Some(data), ..self }
+    }
+
+    fn application(&self) -> Result<String, VariableError> {
+        let name = self.variables.text("Catga__App")?.or_else(|| self.application.clone());
+        Ok(name.unwrap_or_else(|| DEFAULT_APPLICATION.to_owned()))
+    }
+}
+
+#[cfg(feature = "postgres")]
+fn required_postgres(variables: &Environment) -> Result<Postgres, VariableError> {
+    Postgres::journal_from_variables(variables)?.ok_or(VariableError {
+        name: "Postgres__Connection",
+        value: String::new(),
+        expected: "it must be set, such as to postgres://app@localhost/orders",
+    })
+}
+
+#[cfg(feature = "nats")]
+impl From<Nats> for Servers {
+    fn from(nats: Nats) -> Self {
+        let (application, variables) = (nats.application.clone(), nats.variables.clone());
+        Self { application, ..Self::new(Kind::Nats(Box::new(nats)), variables) }
+    }
+}
+
+#[cfg(feature = "postgres")]
+impl From<Postgres> for Servers {
+    fn from(postgres: Postgres) -> Self {
+        Self::new(Kind::Postgres(postgres), Environment::of_process())
+    }
+}
+
+/// Selects a backend on servers that run already.
+///
+/// Any number of nodes may start and stop at any time. They are [balanced](Builder::balanced). The name of a node is
+/// [that of its builder](Builder::name), else `NODE_ID`, else its host and `PORT`. Without a
+/// [data directory](crate::OnDisk::data_dir), a node keeps the whole history in memory and reads it at each start.
+pub trait OnServers: Sized {
+    /// The builder with its backend replaced.
+    type Builder;
+
+    /// Stores the journal on `servers`.
+    #[must_use]
+    fn servers(self, servers: Servers) -> Self::Builder;
+
+    /// Connects the nodes by NATS, and stores the journal in JetStream or where [`Nats::journal`] says.
+    ///
+    /// ```no_run
+    /// # async fn example() -> catga::Result<()> {
+    /// use catga::prelude::*;
+    ///
+    /// let node = Catga::builder().nats("nats://localhost:4222").data_dir("data").start().await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    #[cfg(feature = "nats")]
+    #[must_use]
+    fn nats(self, nats: impl Into<Nats>) -> Self::Builder {
+        self.servers(Servers::from(nats.into()))
+    }
+
+    /// Stores the journal in PostgreSQL. The nodes find each other there, and connect by their HTTP ports.
+    ///
+    /// ```no_run
+    /// # async fn example() -> catga::Result<()> {
+    /// use catga::prelude::*;
+    ///
+    /// let node = Catga::builder().postgres("postgres://app@db/orders").data_dir("data").start().await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    #[cfg(feature = "postgres")]
+    #[must_use]
+    fn postgres(self, postgres: impl Into<Postgres>) -> Self::Builder {
+        self.servers(Servers::from(postgres.into()))
+    }
+}
+
+impl<B: Backend, E: Layer, H: Layer> OnServers for Builder<B, E, H> {
+    type Builder = Builder<Servers, E, H>;
+
+    fn servers(self, mut servers: Servers) -> Self::Builder {
+        let former: &dyn Any = self.current_backend();
+        let of_servers = || former.downcast_ref::<Servers>()?.data.clone();
+        let data = former.downcast_ref::<DataDir>().cloned().or_else(of_servers);
+        servers.data = data.map(DataDir::without_servers);
+        // `Backend::check` reports invalid variables.
+        match servers.default_name() {
+            Ok(name) => self.default_name(name).backend(servers),
+            Err(_) => self.backend(servers),
+        }
+    }
+}

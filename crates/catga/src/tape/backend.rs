@@ -1,0 +1,113 @@
+use std::sync::Arc;
+
+use catga_core::{Fault, NodeName};
+use catga_host::{BoxFuture, Host, MachineNeeds};
+use catga_journal::WholeBackup;
+use catga_runtime::{Backend, Limits, Parts, StartFault};
+use catga_tape::Options;
+
+use super::Servers;
+use super::peers::TapePeers;
+use crate::DataDir;
+use crate::data_dir::log_checks;
+
+impl Backend for Servers {
+    fn check(&self, faults: &mut Vec<StartFault>) {
+        for error in [self.application().err(), self.default_name().err()].into_iter().flatten() {
+            let (option, value, why) = (error.name, error.value, error.expected.to_owned());
+            faults.push(StartFault::BadOption { option, value, why });
+        }
+        #[cfg(feature = "nats")]
+        if let super::Kind::Nats(nats) = &self.kind
+            && !nats.trusts_network
+            && !nats.options.is_protected()
+        {
+            let why = format!(
+                "NATS at {} is on other machines, and each of its clients could write to the journal: log in \
+                 (Nats__User and Nats__Password, Nats__Credentials, or Nats__TlsCert and Nats__TlsKey), or \
+                 call `Nats::trust_network`",
+                nats.options
+            );
+            faults.push(StartFault::Missing { option: "credentials", why });
+        }
+        if let Some(data) = &self.data {
+            data.check(faults);
+        }
+    }
+
+    fn set_limits(&mut self, limits: &Limits) {
+        self.start_wait = limits.start_wait;
+    }
+
+    async fn open(self, host: Arc<dyn Host>, node: NodeName) -> Result<Parts, Fault> {
+        self.open_boxed(host, node).await
+    }
+}
+
+impl Servers {
+    pub(crate) fn open_boxed(
+        self,
+        host: Arc<dyn Host>,
+        node: NodeName,
+    ) -> BoxFuture<'static, Result<Parts, Fault>> {
+        // Boxed, so that this crate compiles it, and not each program again.
+        Box::pin(async move {
+            let options = self.options(node.clone())?;
+            match &self.data {
+                Some(data) => log_checks(&host, MachineNeeds::from(data)),
+                None => tracing::warn!(
+                    %node,
+                    "this node has no data directory, which is for trying out: it keeps the whole history in \
+                     memory, and reads it again at each start"
+                ),
+            }
+            let app = options.application.clone();
+            let stores = self.stores(&*host, &app).await?;
+            stores.check_unused(&*host, &app).await?;
+            let transport = self.transport(&host, &stores, &app, &node).await?;
+            let (store, courier) = (Arc::clone(&stores.journal), Arc::clone(&transport.courier));
+            let opened = catga_tape::open(Arc::clone(&host), store, courier, options).await?;
+            let survives = opened.journal.guarantees().survives;
+            tracing::info!(%node, store = %stores.journal, %survives, "opened the journal");
+            let mut parts = Parts::new(Arc::clone(&opened.journal)).balanced();
+            if let Some(dir) = &opened.dir {
+                parts = parts
+                    .with_views(dir.files(), dir.views())
+                    .with_cursors(dir.files(), dir.subscribers())
+                    .with_data_dir(dir.path());
+            }
+            if let Some((listener, _)) = &transport.port {
+                parts = parts.with_listener(Arc::clone(listener));
+            }
+            Ok(parts.with_peers(Arc::new(TapePeers::new(host, opened, transport))))
+        })
+    }
+
+    /// Restores `backup` into `data`, and begins a new incarnation of the journal with it. Returns that incarnation.
+    pub(crate) async fn restore(
+        self,
+        host: &Arc<dyn Host>,
+        backup: &WholeBackup,
+        data: DataDir,
+        node: NodeName,
+    ) -> Result<u64, Fault> {
+        let servers = self.with_data(data);
+        let options = servers.options(node)?;
+        let stores = servers.stores(&**host, &options.application).await?;
+        catga_tape::restore(host, &*stores.journal, backup, &options).await
+    }
+
+    fn options(&self, node: NodeName) -> Result<Options, Fault> {
+        let application = self.application().map_err(|error| Fault::invalid(error.to_string()))?;
+        let mut options = Options::new(application, node.clone());
+        options.start_wait = self.start_wait;
+        if let Some(data) = self.data.clone() {
+            options.data_dir = Some(MachineNeeds::from(&data).data_dir);
+            let data = data.options(node);
+            options.pace = data.pace;
+            options.replica.engine_version_max = data.replica.engine_version_max;
+            options.replica.limits = data.replica.limits;
+        }
+        Ok(options)
+    }
+}

@@ -1,0 +1,168 @@
+//! Connects to the servers.
+
+use std::sync::Arc;
+
+use catga_core::{Fault, FaultCode, NodeName};
+use catga_host::{BoxFuture, Connection, Host};
+use catga_journal::Held;
+use catga_runtime::OpenListener;
+#[cfg(any(feature = "nats", feature = "postgres"))]
+use catga_tape::{Address, Life, StoreError};
+use catga_tape::{Courier, Store, has_journal};
+
+#[cfg(feature = "nats")]
+use super::JournalStore;
+use super::{Kind, Servers};
+
+/// The stores of an application.
+pub(super) struct Stores {
+    pub(super) journal: Arc<dyn Store>,
+    /// Those that the configuration names and does not choose.
+    unused: Vec<Arc<dyn Store>>,
+    #[cfg(feature = "nats")]
+    nats: Option<catga_nats::NatsConnection>,
+}
+
+/// How a node reaches its peers.
+pub(super) struct Transport {
+    pub(super) courier: Arc<dyn Courier>,
+    /// Some if peers connect to the node's HTTP port.
+    pub(super) port: Option<(Arc<dyn OpenListener>, Arc<dyn PeerPort>)>,
+}
+
+/// A courier that gets its connections from the node's HTTP server.
+pub(super) trait PeerPort: Send + Sync {
+    fn accept(&self, connection: Connection) -> BoxFuture<'static, ()>;
+    fn held(&self) -> Vec<Held>;
+}
+
+#[cfg(feature = "postgres")]
+impl PeerPort for crate::links::LinkCourier {
+    fn accept(&self, connection: Connection) -> BoxFuture<'static, ()> {
+        Self::accept(self, connection)
+    }
+
+    fn held(&self) -> Vec<Held> {
+        Self::held(self)
+    }
+}
+
+impl Stores {
+    fn only(journal: Arc<dyn Store>) -> Self {
+        Self {
+            journal,
+            unused: Vec::new(),
+            #[cfg(feature = "nats")]
+            nats: None,
+        }
+    }
+
+    /// Refuses to run beside another journal of the application: some nodes might use that one.
+    pub(super) async fn check_unused(&self, host: &dyn Host, app: &str) -> Result<(), Fault> {
+        for unused in &self.unused {
+            match has_journal(host, &**unused).await {
+                Ok(false) => {}
+                Ok(true) => {
+                    let message = format!(
+                        "the application `{app}` has a journal in {unused}, and this node would use {}: \
+                         choose the right one with Journal__In; then unset the connection to the other, or \
+                         remove its journal",
+                        self.journal
+                    );
+                    return Err(Fault::new(FaultCode::LogUnavailable, message));
+                }
+                Err(error) => {
+                    tracing::info!(store = %unused, %error, "cannot look for another journal of the application");
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+#[cfg_attr(
+    not(all(feature = "nats", feature = "postgres")),
+    allow(unused_variables, clippy::unused_async, reason = "each kind of server uses some")
+)]
+impl Servers {
+    pub(super) async fn stores(&self, host: &dyn Host, app: &str) -> Result<Stores, Fault> {
+        match &self.kind {
+            #[cfg(feature = "nats")]
+            Kind::Nats(nats) => {
+                let connection = self.retry(host, || nats.options.connect()).await?;
+                let store = |store: &JournalStore| match store {
+                    JournalStore::JetStream => connection.store(app),
+                    #[cfg(feature = "redis")]
+                    JournalStore::Redis(redis) => redis.store(app),
+                    #[cfg(feature = "postgres")]
+                    JournalStore::Postgres(postgres) => postgres.store(app),
+                };
+                let journal = store(&nats.journal)?;
+                // No node can have used a store whose address is invalid.
+                let unused = nats.unused.iter().filter_map(|it| store(it).ok()).collect();
+                Ok(Stores { journal, unused, nats: Some(connection) })
+            }
+            #[cfg(feature = "postgres")]
+            Kind::Postgres(postgres) => Ok(Stores::only(postgres.store(app)?)),
+            Kind::Connected(store, _) => Ok(Stores::only(Arc::clone(store))),
+        }
+    }
+
+    pub(super) async fn transport(
+        &self,
+        host: &Arc<dyn Host>,
+        stores: &Stores,
+        app: &str,
+        name: &NodeName,
+    ) -> Result<Transport, Fault> {
+        #[cfg(any(feature = "nats", feature = "postgres"))]
+        let address = || Address { name: name.clone(), life: Life(host.random()) };
+        match &self.kind {
+            #[cfg(feature = "nats")]
+            Kind::Nats(_) => {
+                let nats = stores.nats.as_ref().expect("the stores on NATS have its connection");
+                Ok(Transport { courier: nats.courier(app, address())?, port: None })
+            }
+            #[cfg(feature = "postgres")]
+            Kind::Postgres(postgres) => {
+                let options = self.links.clone().with_variables(&self.variables);
+                let options = options.map_err(|error| Fault::invalid(error.to_string()))?;
+                let open = || {
+                    crate::links::Links::open(Arc::clone(host), postgres, app, address(), &options)
+                };
+                let links = self.retry(&**host, open).await?;
+                let courier = Arc::clone(&links.courier) as Arc<dyn Courier>;
+                Ok(Transport { courier, port: Some((links.listener, links.courier)) })
+            }
+            Kind::Connected(_, courier) => {
+                Ok(Transport { courier: Arc::clone(courier), port: None })
+            }
+        }
+    }
+
+    /// Repeats `attempt` while a server is unavailable, for the time that a start may take.
+    #[cfg(any(feature = "nats", feature = "postgres"))]
+    async fn retry<T, F: Future<Output = Result<T, StoreError>>>(
+        &self,
+        host: &dyn Host,
+        mut attempt: impl FnMut() -> F,
+    ) -> Result<T, StoreError> {
+        use std::time::Duration;
+
+        const BACKOFF: catga_host::Backoff =
+            catga_host::Backoff::new(Duration::from_millis(50), Duration::from_secs(1));
+        let (until, mut failures) = (host.now().saturating_add(self.start_wait), 0);
+        loop {
+            match attempt().await {
+                Err(StoreError::Unavailable(why)) if host.now() < until => {
+                    if failures == 0 {
+                        tracing::warn!("{why}; retrying for {:?}", self.start_wait);
+                    }
+                }
+                result => return result,
+            }
+            host.sleep(BACKOFF.delay(failures, host.random())).await;
+            failures += 1;
+        }
+    }
+}

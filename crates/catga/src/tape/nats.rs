@@ -1,0 +1,207 @@
+use std::path::PathBuf;
+
+use catga_host::{Environment, VariableError};
+use catga_nats::NatsOptions;
+
+#[cfg(feature = "postgres")]
+use crate::Postgres;
+#[cfg(feature = "redis")]
+use crate::Redis;
+
+/// The NATS servers that connect the nodes of an application, and the store of its journal: JetStream by default.
+///
+/// ```
+/// use catga::Nats;
+///
+/// let nats = Nats::new("tls://nats1:4222,tls://nats2:4222").user("app", "secret").app("orders");
+/// ```
+#[derive(Clone, Debug)]
+pub struct Nats {
+    pub(super) options: NatsOptions,
+    pub(super) journal: JournalStore,
+    /// The other stores that the variables name. None of them may hold a journal of the application.
+    pub(super) unused: Vec<JournalStore>,
+    pub(super) trusts_network: bool,
+    pub(super) application: Option<String>,
+    pub(super) variables: Environment,
+}
+
+/// Where nodes that NATS connects store their journal; see [`Nats::journal`].
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub enum JournalStore {
+    /// In a stream on the same NATS servers.
+    JetStream,
+    /// In a stream of Redis or Valkey.
+    #[cfg(feature = "redis")]
+    Redis(Redis),
+    /// In a table of PostgreSQL.
+    #[cfg(feature = "postgres")]
+    Postgres(Postgres),
+}
+
+impl Nats {
+    /// Uses the servers at `urls`, which are separated by commas. No `Nats__…` variable is read.
+    pub fn new(urls: impl AsRef<str>) -> Self {
+        Self::with(NatsOptions::new(urls), Environment::of_process())
+    }
+
+    fn with(options: NatsOptions, variables: Environment) -> Self {
+        let (journal, unused) = (JournalStore::JetStream, Vec::new());
+        Self { options, journal, unused, trusts_network: false, application: None, variables }
+    }
+
+    /// Reads the environment of the process.
+    ///
+    /// | variable | meaning |
+    /// |---|---|
+    /// | `Nats__Url` | the servers (`nats://localhost:4222`) |
+    /// | `Nats__User`, `Nats__Password`, `Nats__Token`, `Nats__Credentials` | how to log in |
+    /// | `Nats__TlsCa`, `Nats__TlsCert`, `Nats__TlsKey` | the files for TLS |
+    /// | `Nats__Replicas`, `Nats__Monitor` | see [`replicas`](Self::replicas) and [`monitor`](Self::monitor) |
+    /// | `Journal__In` | `jetstream` (the default), `redis` or `postgres` |
+    /// | `Redis__Connection` (`localhost:6379`), `Postgres__Connection` | the server that `Journal__In` chooses |
+    ///
+    /// # Errors
+    /// When a variable is invalid, or chooses a store whose feature this build lacks.
+    pub fn from_env() -> Result<Self, VariableError> {
+        Self::from_variables(&Environment::of_process())
+    }
+
+    /// Like [`from_env`](Self::from_env), with other variables.
+    ///
+    /// # Errors
+    /// As for [`from_env`](Self::from_env).
+    pub fn from_variables(variables: &Environment) -> Result<Self, VariableError> {
+        #[allow(unused_mut, reason = "the other stores are features")]
+        let mut nats = Self::with(NatsOptions::from_variables(variables)?, variables.clone());
+        #[cfg(feature = "redis")]
+        nats.unused.extend(Redis::journal_from_variables(variables)?.map(JournalStore::Redis));
+        #[cfg(feature = "postgres")]
+        nats.unused
+            .extend(Postgres::journal_from_variables(variables)?.map(JournalStore::Postgres));
+        let Some(value) = variables.text("Journal__In")? else { return Ok(nats) };
+        let expected = match value.to_ascii_lowercase().as_str() {
+            "jetstream" | "nats" => return Ok(nats.journal(JournalStore::JetStream)),
+            #[cfg(feature = "redis")]
+            "redis" | "valkey" => {
+                let redis = Redis::journal_from_variables(variables)?;
+                return Ok(nats.journal(redis.unwrap_or_else(|| Redis::new("localhost:6379"))));
+            }
+            #[cfg(not(feature = "redis"))]
+            "redis" | "valkey" => "this program was built without the feature `redis` of `catga`",
+            #[cfg(feature = "postgres")]
+            "postgres" | "postgresql" => {
+                return Ok(nats.journal(super::required_postgres(variables)?));
+            }
+            #[cfg(not(feature = "postgres"))]
+            "postgres" | "postgresql" => {
+                "this program was built without the feature `postgres` of `catga`"
+            }
+            _ => "it must be jetstream, redis or postgres",
+        };
+        Err(VariableError { name: "Journal__In", value, expected })
+    }
+
+    /// Stores the journal in `store`, such as a `Redis` or a `Postgres`. The NATS servers then need no JetStream.
+    #[must_use]
+    pub fn journal(mut self, store: impl Into<JournalStore>) -> Self {
+        let former = std::mem::replace(&mut self.journal, store.into());
+        // The address of a store of the chosen kind may be another name of the same server.
+        let kind = std::mem::discriminant;
+        if !self.unused.iter().any(|unused| kind(unused) == kind(&former)) {
+            self.unused.push(former);
+        }
+        self.unused.retain(|unused| kind(unused) != kind(&self.journal));
+        self
+    }
+
+    /// Names the application; see [`Servers::app`](crate::Servers::app).
+    #[must_use]
+    pub fn app(mut self, name: impl Into<String>) -> Self {
+        self.application = Some(name.into());
+        self
+    }
+
+    /// Logs in with a user and a password.
+    #[must_use]
+    pub fn user(self, user: impl Into<String>, password: impl Into<String>) -> Self {
+        Self { options: self.options.user(user, password), ..self }
+    }
+
+    /// Logs in with a token.
+    #[must_use]
+    pub fn token(self, token: impl Into<String>) -> Self {
+        Self { options: self.options.token(token), ..self }
+    }
+
+    /// Logs in with a file of NATS credentials, which has a JWT and its key.
+    #[must_use]
+    pub fn credentials_file(self, path: impl Into<PathBuf>) -> Self {
+        Self { options: self.options.credentials_file(path), ..self }
+    }
+
+    /// Requires TLS, and trusts the certificate authorities in this PEM file.
+    #[must_use]
+    pub fn tls_ca(self, path: impl Into<PathBuf>) -> Self {
+        Self { options: self.options.tls_ca(path), ..self }
+    }
+
+    /// Authenticates with the certificate and the key in these PEM files.
+    #[must_use]
+    pub fn tls_identity(self, certificate: impl Into<PathBuf>, key: impl Into<PathBuf>) -> Self {
+        Self { options: self.options.tls_identity(certificate, key), ..self }
+    }
+
+    /// Sets the number of replicas of a new stream: by default 3, and 1 on a single server.
+    #[must_use]
+    pub fn replicas(self, replicas: usize) -> Self {
+        Self { options: self.options.replicas(replicas), ..self }
+    }
+
+    /// Sets the URLs of the servers' monitoring ports, such as `http://nats1:8222`. Only they tell whether the servers
+    /// sync each write, so without them the status claims less.
+    #[must_use]
+    pub fn monitor(self, urls: impl AsRef<str>) -> Self {
+        Self { options: self.options.monitor(urls), ..self }
+    }
+
+    /// Permits servers on other machines without any credentials. Each client of these servers can then read and write
+    /// the journal, and send commands as any caller.
+    #[must_use]
+    pub fn trust_network(self) -> Self {
+        Self { trusts_network: true, ..self }
+    }
+}
+
+impl From<&str> for Nats {
+    fn from(urls: &str) -> Self {
+        Self::new(urls)
+    }
+}
+
+impl From<String> for Nats {
+    fn from(urls: String) -> Self {
+        Self::new(urls)
+    }
+}
+
+impl From<&String> for Nats {
+    fn from(urls: &String) -> Self {
+        Self::new(urls)
+    }
+}
+
+#[cfg(feature = "redis")]
+impl From<Redis> for JournalStore {
+    fn from(redis: Redis) -> Self {
+        Self::Redis(redis)
+    }
+}
+
+#[cfg(feature = "postgres")]
+impl From<Postgres> for JournalStore {
+    fn from(postgres: Postgres) -> Self {
+        Self::Postgres(postgres)
+    }
+}

@@ -1,0 +1,162 @@
+use std::fmt;
+use std::future::ready;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use bytes::Bytes;
+use catga_core::NodeName;
+use catga_host::{BoxFuture, Connection, Host};
+use catga_journal::{Held, Journal};
+use catga_runtime::{
+    MemberState, MemberStatus, MembershipChange, MembershipError, PeerCalls, PeerError,
+    PeerRequests,
+};
+use catga_tape::{Courier, Opened, Peers, RequestHandler};
+
+use super::connect::{PeerPort, Transport};
+use super::former_members::FormerMembers;
+
+/// Begins a request to remove the former member whose name follows. No request of the runtime begins so, since
+/// protobuf has no field 0.
+const REMOVE: u8 = 0;
+
+/// How long a peer may take to answer a request of this module.
+const ANSWER_WAIT: Duration = Duration::from_secs(1);
+
+/// Connects the runtime with the other nodes of the application.
+pub(super) struct TapePeers {
+    host: Arc<dyn Host>,
+    journal: Arc<dyn Journal>,
+    peers: Peers,
+    courier: Arc<dyn Courier>,
+    port: Option<Arc<dyn PeerPort>>,
+    former: Arc<Mutex<FormerMembers>>,
+}
+
+impl TapePeers {
+    pub(super) fn new(host: Arc<dyn Host>, opened: Opened, transport: Transport) -> Self {
+        let (Opened { journal, peers, .. }, Transport { courier, port }) = (opened, transport);
+        Self { host, journal, peers, courier, port: port.map(|it| it.1), former: Arc::default() }
+    }
+
+    fn member(&self, name: &NodeName) -> Result<MemberStatus, MembershipError> {
+        let members = self.members();
+        members.iter().find(|member| member.name == *name).cloned().ok_or_else(|| {
+            let members = members.iter().map(|member| member.name.to_string()).collect();
+            MembershipError::NoSuchMember { name: name.clone(), members }
+        })
+    }
+
+    async fn remove(&self, name: &NodeName) -> Result<(), MembershipError> {
+        match self.peers.forget(name).await {
+            // The log does not list a former member.
+            Ok(()) | Err(MembershipError::NoSuchMember { .. }) => {}
+            Err(error) => return Err(error),
+        }
+        lock(&self.former).remove(name);
+        let request = Bytes::from([&[REMOVE], name.as_str().as_bytes()].concat());
+        let own = &self.courier.address().name;
+        for member in self.members() {
+            if member.name != *own && member.state != MemberState::Unreachable {
+                // A node that misses this forgets the member when its session is closed, or after its time.
+                let _ = self.peers.call(&member.name, request.clone(), ANSWER_WAIT).await;
+            }
+        }
+        Ok(())
+    }
+}
+
+impl PeerCalls for TapePeers {
+    fn call(
+        &self,
+        to: &NodeName,
+        request: Bytes,
+        within: Duration,
+    ) -> BoxFuture<'static, Result<Bytes, PeerError>> {
+        self.peers.call(to, request, within)
+    }
+
+    fn serve(&self, runtime: Arc<dyn PeerRequests>) {
+        self.peers.serve(Arc::new(Requests { runtime, former: Arc::clone(&self.former) }));
+    }
+
+    fn members(&self) -> Vec<MemberStatus> {
+        let mut members = self.peers.members().into_iter().map(|member| member.status).collect();
+        let (sessions, active) = (self.journal.nodes(), self.journal.engine().active);
+        lock(&self.former).add_to(&mut members, &sessions, active, self.host.now());
+        members
+    }
+
+    fn held(&self) -> Vec<Held> {
+        let of_port = self.port.iter().flat_map(|port| port.held());
+        self.peers.held().into_iter().chain(of_port).collect()
+    }
+
+    fn change(&self, change: MembershipChange) -> BoxFuture<'_, Result<(), MembershipError>> {
+        Box::pin(async move {
+            let member = self.member(change.member())?;
+            match &change {
+                MembershipChange::Remove(name) => self.remove(name).await,
+                MembershipChange::Lead(name) if member.state == MemberState::Unreachable => {
+                    Err(MembershipError::Refused(format!("{name} is unreachable")))
+                }
+                MembershipChange::Lead(name) => self.peers.transfer_leadership(name).await,
+                _ => Err(MembershipError::Refused(
+                    "nodes whose journal is on a server have no votes: each of them may lead"
+                        .to_owned(),
+                )),
+            }
+        })
+    }
+
+    fn has_namesake(&self) -> BoxFuture<'_, bool> {
+        Box::pin(async {
+            let own = &self.courier.address().name;
+            let found = self.courier.discover(ANSWER_WAIT).await;
+            for namesake in found.iter().filter(|address| address.name == *own) {
+                // A process that is found may have ended. One that runs answers any request.
+                if self.courier.call(namesake, Bytes::new(), ANSWER_WAIT).await.is_ok() {
+                    return true;
+                }
+            }
+            false
+        })
+    }
+
+    fn accept(&self, connection: Connection) -> BoxFuture<'static, ()> {
+        match &self.port {
+            Some(port) => port.accept(connection),
+            None => Box::pin(ready(())),
+        }
+    }
+
+    fn hand_over(&self) -> BoxFuture<'_, ()> {
+        self.peers.hand_over()
+    }
+}
+
+/// Passes the requests of other nodes to the runtime.
+struct Requests {
+    runtime: Arc<dyn PeerRequests>,
+    former: Arc<Mutex<FormerMembers>>,
+}
+
+impl RequestHandler for Requests {
+    fn handle(&self, from: &NodeName, request: Bytes) -> BoxFuture<'static, Bytes> {
+        let Some((&REMOVE, name)) = request.split_first() else {
+            return self.runtime.handle(from, request);
+        };
+        lock(&self.former).remove(&NodeName::new(String::from_utf8_lossy(name)));
+        Box::pin(ready(Bytes::new()))
+    }
+}
+
+fn lock(former: &Mutex<FormerMembers>) -> MutexGuard<'_, FormerMembers> {
+    former.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl fmt::Debug for TapePeers {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("TapePeers").field("courier", &self.courier).finish_non_exhaustive()
+    }
+}

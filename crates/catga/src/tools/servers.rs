@@ -1,0 +1,157 @@
+//! The tools for journals on NATS, PostgreSQL and Redis.
+
+use std::io::Write;
+use std::path::Path;
+use std::sync::Arc;
+
+use catga_core::{Fault, FaultCode, NewEvent, NodeName, Position};
+use catga_engine::{Effect, Entry};
+use catga_host::{Disk, Files, Host, TokioHost};
+use catga_journal::{Backup, Backups, Which};
+use catga_runtime::payload_json;
+use catga_tape::Options;
+use serde_json::{Value, json};
+
+use super::Restored;
+use super::dump::{answer_json, write_line};
+use super::restore::check_name;
+use crate::{DataDir, Error, Servers};
+
+/// Restores a backup from the directory `backups` into the data directory `into` of the node `name`, and makes it the
+/// journal of the application on `servers`. The backup may be one of any backend.
+///
+/// The journal that the servers hold is ended and stays there, and its nodes stop. Start the restored node first, and
+/// the others with empty directories: they fetch the state from it. All else is as after [`restore`](super::restore).
+///
+/// ```no_run
+/// # #[cfg(feature = "nats")]
+/// # async fn example() -> catga::Result<()> {
+/// use catga::Nats;
+/// use catga::tools::{Which, restore_to};
+///
+/// restore_to(Nats::from_env()?.into(), "/backups/shop", Which::Latest, "data/node1", "node1").await?;
+/// # Ok(())
+/// # }
+/// ```
+///
+/// # Errors
+/// When `name` is invalid, the backup does not exist or is corrupt, `into` has data, or the servers cannot be reached.
+///
+/// # Cancel safety
+/// Dropping the future leaves an incomplete directory, which nodes reject. The former journal may have ended.
+pub async fn restore_to(
+    servers: Servers,
+    backups: impl AsRef<Path>,
+    which: Which,
+    into: impl AsRef<Path>,
+    name: impl Into<Arc<str>>,
+) -> Result<Restored, Fault> {
+    restore_to_on(&(Arc::new(TokioHost::current()) as _), servers, backups, which, into, name).await
+}
+
+/// Like [`restore_to`], on another host, such as a simulated machine.
+///
+/// # Errors
+/// As for [`restore_to`].
+///
+/// # Cancel safety
+/// As for [`restore_to`].
+pub async fn restore_to_on(
+    host: &Arc<dyn Host>,
+    servers: Servers,
+    backups: impl AsRef<Path>,
+    which: Which,
+    into: impl AsRef<Path>,
+    name: impl Into<Arc<str>>,
+) -> Result<Restored, Fault> {
+    let node = NodeName::new(name);
+    check_name(&node).map_err(|error| Fault::invalid(error.to_string()))?;
+    let verified = Backups::new(backups.as_ref()).whole(&host.files(), which);
+    let verified =
+        verified.map_err(|error| Fault::new(FaultCode::BackupFailed, error.to_string()))?;
+    let restored = servers.restore(host, &verified, DataDir::new(into.as_ref()), node.clone());
+    let (incarnation, backup) = (Box::pin(restored).await?, verified.backup());
+    tracing::info!(number = backup.number, %node, "restored a backup");
+    Ok(Restored { position: Position { incarnation, ..backup.position }, backup, node })
+}
+
+/// Adds the last checkpoint in the data directory `dir` to `into`, for a stopped node whose journal is on servers. It
+/// needs no server. A node that stops because the store has lost entries writes a checkpoint with all of them.
+///
+/// # Errors
+/// When `dir` is not the directory of such a node, is in use or has no checkpoint, or the backup cannot be written.
+///
+/// # Cancel safety
+/// Dropping the future may leave files that the next backup reuses.
+pub async fn back_up_stopped(
+    dir: impl AsRef<Path>,
+    into: impl Into<Backups>,
+) -> Result<Backup, Fault> {
+    let (host, dir): (Arc<dyn Host>, _) = (Arc::new(TokioHost::current()), dir.as_ref());
+    let (application, node) = owner(&*host.files(), dir)?;
+    let options = Options::new(application, node).with_data_dir(dir);
+    catga_tape::back_up_stopped(&host, &options, into.into()).await
+}
+
+/// Writes the effects to `out` that the node of the data directory `dir` had read and that its store had lost when the
+/// node stopped, as one line of JSON each. Returns their number.
+///
+/// The lines have the fields of [`dump`](super::dump), with the `place` in the store instead of an offset, and with the
+/// idempotency `key` if there is one. They include attempts that conflicted or were duplicates.
+///
+/// # Errors
+/// When `dir` is not the directory of a node whose journal is on servers, its file of lost entries is corrupt, or `out`
+/// fails.
+pub fn lost_entries(dir: impl AsRef<Path>, out: &mut dyn Write) -> Result<u64, Error> {
+    let (dir, mut count) = (dir.as_ref(), 0);
+    owner(&Disk, dir)?;
+    for lost in catga_tape::DataDir::lost_entries(&Disk, dir)? {
+        let place = lost.index.index;
+        let entry = Entry::decode(&lost.entry).map_err(|error| {
+            let why = format!("cannot decode the lost entry of place {place}: {error}");
+            Fault::new(FaultCode::Unreadable, why)
+        })?;
+        for effect in entry.effects.iter().filter(|effect| effect.directive.is_none()) {
+            write_line(line(place, effect), &effect.metadata, out)?;
+            count += 1;
+        }
+    }
+    out.flush()?;
+    Ok(count)
+}
+
+fn line(place: u64, effect: &Effect) -> Value {
+    let event = |event: &NewEvent| {
+        json!({
+            "stream": event.stream.as_str(),
+            "name": &*event.name,
+            "schema": event.schema,
+            "tags": event.tags.iter().map(|tag| tag.as_str()).collect::<Vec<_>>(),
+            "data": payload_json(&event.payload),
+        })
+    };
+    let (kind, answer) = answer_json(&effect.answer);
+    let mut line = json!({
+        "place": place,
+        "id": effect.id.to_string(),
+        "at": effect.at.to_string(),
+        "answered": kind,
+        "answer": answer,
+        "events": effect.events.iter().map(event).collect::<Vec<_>>(),
+    });
+    if let Some(key) = &effect.key {
+        line["key"] = key.key.as_str().into();
+    }
+    line
+}
+
+/// The application and the node of a data directory.
+fn owner(files: &dyn Files, dir: &Path) -> Result<(String, NodeName), Fault> {
+    catga_tape::DataDir::owner(files, dir)?.ok_or_else(|| {
+        let why = format!(
+            "{} is not the data directory of a node whose journal is on servers",
+            dir.display()
+        );
+        Fault::new(FaultCode::Unreadable, why)
+    })
+}

@@ -1,0 +1,173 @@
+//! Whole nodes on simulated machines, with a simulated server.
+
+use std::sync::Arc;
+
+use catga::prelude::*;
+use catga::tools::{Which, restore_to_on};
+use catga::{Builder, DataDir, ENGINE_VERSION, MemberState, MembershipError, NodeName, Servers};
+use catga_host::Host;
+use catga_tape::simulated::Server;
+use catga_testkit::{VirtualHost, run};
+use catga_tests::machines::{Machines, name};
+use futures_util::future::join;
+
+use crate::tallies::{AddTwice, Runs, SECOND, add, api, contend, fault, sum, worker};
+
+struct Rig {
+    machines: Machines,
+    server: Server,
+    runs: Runs,
+}
+
+impl Rig {
+    fn new(host: &Arc<VirtualHost>) -> Self {
+        let (machines, server) = (Machines::new(host, 1, 3), Server::new(host.clone(), 1));
+        Self { machines, server, runs: Runs::default() }
+    }
+
+    fn host(&self, machine: usize) -> Arc<dyn Host> {
+        self.machines.host(machine).clone()
+    }
+
+    /// The connection of a new process of the node `name`.
+    fn servers(&self, machine: usize, name: &str) -> Servers {
+        let (store, courier) = self.server.connect(&self.host(machine), NodeName::new(name));
+        Servers::connected(store, courier)
+    }
+
+    fn worker(&self, machine: usize, name: &str) -> Builder<Servers> {
+        let builder = worker(Catga::builder(), self.host(machine), name, &self.runs);
+        builder.servers(self.servers(machine, name))
+    }
+
+    async fn start_worker(&self, machine: usize, data: impl Into<DataDir>) -> Node {
+        let builder = self.worker(machine, &name(machine)).data_dir(data);
+        Box::pin(builder.start()).await.expect("a worker starts")
+    }
+
+    async fn start_api(&self, machine: usize) -> Node {
+        let builder = api(Catga::builder(), self.host(machine), &name(machine)).data_dir("/data");
+        let builder = builder.servers(self.servers(machine, &name(machine)));
+        Box::pin(builder.start()).await.expect("a node without handlers starts")
+    }
+
+    async fn kill(&self, machine: usize) {
+        self.server.disconnect(&NodeName::new(name(machine)));
+        self.machines.host(machine).power_cut().await;
+        self.machines.host(machine).power_on();
+    }
+}
+
+#[test]
+fn commands_count_once_on_all_nodes_although_a_worker_and_the_leader_die() {
+    run(1, async |host| {
+        let rig = Rig::new(&host);
+        let leader = rig.start_worker(0, "/data").await;
+        let (other, api) = (rig.start_worker(1, "/data").await, rig.start_api(2).await);
+        assert!(leader.cluster().status().is_leader);
+        assert!(leader.data_dir().is_some() && api.data_dir().is_some(), "in either order");
+        let kill = async {
+            rig.machines.wait_until("some have run", || rig.runs.of("add").len() > 100).await;
+            rig.kill(0).await;
+        };
+        join(contend(&[&api, &other], 4), kill).await;
+        drop(leader);
+        let restarted = rig.start_worker(0, "/data").await;
+        assert_eq!(api.send(AddTwice).await, Ok(1));
+        for node in [&restarted, &other, &api] {
+            assert_eq!(sum(node).await, 64 * 4 + 2);
+            assert_eq!(node.health().degraded, [""; 0]);
+        }
+    });
+}
+
+#[test]
+fn a_node_without_a_data_directory_reads_the_whole_journal() {
+    run(1, async |host| {
+        let rig = Rig::new(&host);
+        for before in 0..2 {
+            let node = rig.worker(0, "node1").start().await.expect("it starts");
+            assert_eq!(node.data_dir(), None);
+            assert_eq!(node.send(add("a")).await, Ok(before));
+            node.shutdown().await;
+        }
+    });
+}
+
+#[test]
+fn of_two_processes_with_one_name_only_one_runs() {
+    run(1, async |host| {
+        let rig = Rig::new(&host);
+        let first = rig.worker(0, "node1").start().await.expect("it starts");
+        let refused = rig.worker(1, "node1").start().await.expect_err("the name is taken");
+        assert!(refused.to_string().contains("node1 runs already"), "{refused}");
+        assert_eq!(first.send(add("a")).await, Ok(0));
+
+        rig.machines.host(0).pause();
+        let second = rig.worker(1, "node1").start().await.expect("the first does not answer");
+        rig.machines.host(0).resume();
+        let failed = catga_host::timeout(&*host, 30 * SECOND, first.failed()).await;
+        let failed = failed.expect("the first stops, also without commands");
+        assert!(failed.message().contains("another process has started as node1"), "{failed}");
+        assert!(!first.health().ready);
+        assert_eq!(fault(first.send(add("a")).await), failed);
+        assert_eq!(second.send(add("a")).await, Ok(1));
+    });
+}
+
+#[test]
+fn a_newer_engine_version_waits_for_a_stopped_node_until_it_is_removed() {
+    run(1, async |host| {
+        let rig = Rig::new(&host);
+        let former = ENGINE_VERSION - 1;
+        let older = rig.start_worker(0, DataDir::new("/data").engine_version_max(former)).await;
+        let newer = rig.start_worker(1, "/data").await;
+        host.sleep(3 * SECOND).await;
+        older.shutdown().await;
+        // This one has never seen the stopped node.
+        let late = rig.start_worker(2, "/data").await;
+        for leader in [&newer, &late] {
+            late.cluster().lead(leader.name().as_str()).await.expect("it leads");
+            host.sleep(15 * SECOND).await;
+            let status = leader.cluster().status();
+            assert_eq!((status.engine.active, status.sessions.len()), (former, 3));
+            assert_eq!(status.members[0].state, MemberState::Unreachable);
+        }
+        let refused = newer.cluster().remove("node3").await;
+        assert!(matches!(refused, Err(MembershipError::Refused(_))), "it runs: {refused:?}");
+        newer.cluster().remove("node1").await.expect("removed");
+        let is_done = || {
+            let status = late.cluster().status();
+            status.engine.active == ENGINE_VERSION && status.sessions.len() == 2
+        };
+        rig.machines.wait_until("the version is active and the session closed", is_done).await;
+    });
+}
+
+#[test]
+fn a_restore_ends_the_running_journal_and_new_nodes_get_the_state_of_the_backup() {
+    run(1, async |host| {
+        let rig = Rig::new(&host);
+        let (first, second) = (rig.start_worker(0, "/data").await, rig.start_api(1).await);
+        assert_eq!(second.send(add("a")).key("kept").await, Ok(0));
+        first.backup("/backups").await.expect("a backup");
+        assert_eq!(second.send(add("a")).await, Ok(1));
+        first.shutdown().await;
+
+        let servers = rig.servers(0, "operator");
+        restore_to_on(&rig.host(0), servers, "/backups", Which::Latest, "/restored", "node1")
+            .await
+            .expect("restored");
+        let failed = catga_host::timeout(&*host, 30 * SECOND, second.failed()).await;
+        assert!(failed.expect("it stops").message().contains("a restore has ended"));
+        second.shutdown().await;
+        let stale = rig.worker(0, "node1").data_dir("/data").start().await;
+        assert!(stale.expect_err("another incarnation").to_string().contains("empty directory"));
+
+        let restored = rig.start_worker(0, "/restored").await;
+        let new = rig.start_worker(2, "/data").await;
+        assert_eq!(new.send(add("a")).key("kept").await, Ok(0));
+        assert_eq!(new.send(add("a")).await, Ok(1));
+        assert_eq!(sum(&restored).await, 2);
+    });
+}
