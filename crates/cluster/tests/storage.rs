@@ -244,7 +244,7 @@ fn newest_segment_that_was_cut_short_is_rejected() {
             let (name, whole) = files(&log).into_iter().nth_back(1).expect("one before the spare");
             let path = log.join(&name);
             let end = whole.iter().rposition(|byte| *byte != 0).expect("a head");
-            for len in (if entries == 8 { 256 } else { 0 }..end).step_by(4) {
+            for len in (0..end).step_by(4) {
                 std::fs::write(&path, &whole[..len]).expect("written");
                 let (opened, reports) = open_without(dir, &[]).await;
                 assert!(opened.is_err_and(|error| error.contains(&name)), "{name} at {len}");

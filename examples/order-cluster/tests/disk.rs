@@ -55,6 +55,19 @@ async fn a_corrupt_file_is_named_at_startup_and_left_unchanged() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_log_of_which_only_the_head_is_left_is_named_at_startup() {
+    let mut rig = Rig::start().await;
+    rig.order(3).await;
+    rig.kill_when_idle().await;
+    let log = Frames::of_log(&rig.data);
+    fs::remove_file(rig.data.join("log/0000000000000002.log")).expect("the spare segment");
+    let bytes = fs::read(&log.path).expect("a segment");
+    fs::write(&log.path, &bytes[..log.frames[0].at]).expect("written");
+    let output = rig.expect_startup_error().await;
+    assert!(output.contains("0000000000000001.log") && output.contains("cut short"), "{output}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn an_incomplete_last_write_is_truncated() {
     let mut rig = Rig::start().await;
     for round in 0..3 {

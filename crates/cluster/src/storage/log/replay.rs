@@ -40,6 +40,12 @@ impl ScannedSegment {
         }
     }
 
+    /// True if a crash while the log was created may have left this file: the head of the first segment, without
+    /// its space.
+    pub(super) fn may_be_unfinished(&self) -> bool {
+        self.is_cut_short && self.frames == 0 && self.reader.head().note == 1
+    }
+
     /// True if the log continues in another segment.
     pub(super) fn is_sealed(&self) -> bool {
         matches!(self.tail, Tail::Sealed { .. })
@@ -139,8 +145,7 @@ impl Replay {
             self.entries.evict();
         }
         let synced = scan.synced();
-        // A crash while the log is created may leave the head of the first segment without its space.
-        let is_cut_short = scan.ran_out() && (frames > 0 || number > 1);
+        let is_cut_short = scan.ran_out();
         let tail = scan.tail()?;
         let has_next = match tail {
             Tail::Sealed { end } => reader.notes_next(end)?,

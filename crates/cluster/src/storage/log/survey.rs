@@ -105,7 +105,7 @@ impl Survey {
         match self.used.last() {
             Some((_, before)) if before.has_next => return Ok(false),
             // The only segment is the log itself, and must not count as spare.
-            None if read.is_ok() => return Ok(false),
+            None if read.is_ok_and(|read| !read.may_be_unfinished()) => return Ok(false),
             _ => {}
         }
         match read {
