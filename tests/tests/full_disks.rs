@@ -43,6 +43,25 @@ fn roles(nodes: &[Node]) -> (usize, [usize; 2]) {
 }
 
 #[test]
+fn low_disk_space_is_reported_before_the_disk_is_full() {
+    catga_testkit::run(1, async |test| {
+        let machines = Machines::new(&test, 1, 3);
+        let node = started(&machines).await.swap_remove(0);
+        let disk = machines.host(0).disk();
+        let warning = || node.health().degraded.into_iter().find(|why| why.contains("disk space"));
+        assert_eq!(warning(), None);
+
+        disk.set_capacity(disk.used_bytes() + (200 << 20));
+        assert!(warning().is_some_and(|why| why.contains("200 MiB are left at /data")));
+        assert!(node.metrics_text().contains("catga_disk_free_bytes 209715200\n"));
+        assert!(node.health().ready);
+
+        free(&machines, 0);
+        assert_eq!(warning(), None);
+    });
+}
+
+#[test]
 fn follower_with_a_full_disk_catches_up_later() {
     for seed in 1..=3 {
         catga_testkit::run(seed, async |test| {

@@ -31,6 +31,7 @@ mod sending;
 mod aggregate_cache;
 mod balance;
 mod commit;
+mod disk_space;
 mod durable;
 mod forward;
 mod in_flight;

@@ -68,6 +68,8 @@ pub(crate) struct Metrics {
     backups_failed: Counter,
     /// Registered with the first backup.
     last_backup: OnceLock<Gauge>,
+    /// Registered if the node has a data directory.
+    disk_free: OnceLock<Gauge>,
     /// Registered if the node has a certificate.
     certificate: OnceLock<CertificateMetrics>,
 }
@@ -206,6 +208,7 @@ impl Metrics {
             tables: Mutex::default(),
             backups_failed,
             last_backup: OnceLock::new(),
+            disk_free: OnceLock::new(),
             certificate: OnceLock::new(),
         }
     }
@@ -284,6 +287,14 @@ impl Metrics {
             if let Some(most) = held.most {
                 self.held_most.get_or_create(&what).set(clamp(most as u64));
             }
+        }
+        if let Some(bytes) = node.free_disk_bytes() {
+            let gauge = self.disk_free.get_or_init(|| {
+                let (gauge, help) = (Gauge::default(), "Free space for the data directory");
+                self.lock().register_with_unit("disk_free", help, Unit::Bytes, gauge.clone());
+                gauge
+            });
+            gauge.set(clamp(bytes));
         }
         if let Some(certificate) = CertificateStatus::of(node) {
             let metrics =

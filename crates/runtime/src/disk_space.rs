@@ -1,0 +1,23 @@
+//! The free space on the disk of a node's data directory.
+
+use crate::Node;
+
+/// Below this, health is degraded. A node that is busy writes as much within a minute.
+const LOW_BYTES: u64 = 256 << 20;
+
+impl Node {
+    /// The free bytes for the data directory; none without one, or if its file system does not tell.
+    pub(crate) fn free_disk_bytes(&self) -> Option<u64> {
+        self.0.host.files().space(self.data_dir()?).ok()
+    }
+
+    pub(crate) fn disk_space_warning(&self) -> Option<String> {
+        let free = self.free_disk_bytes().filter(|free| *free < LOW_BYTES)?;
+        Some(format!(
+            "low disk space: {} MiB are left at {}; on a full disk the node rejects commands. Free some space, or \
+             enlarge the disk",
+            free >> 20,
+            self.data_dir()?.display()
+        ))
+    }
+}
