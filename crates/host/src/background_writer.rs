@@ -54,6 +54,7 @@ impl BackgroundWriter {
     /// # Errors
     /// When the operating system cannot start a thread.
     pub fn new(stream: impl Write + Send + 'static) -> io::Result<Self> {
+        crate::file_size_limit::survive_signal();
         let queue = Arc::<Queue>::default();
         let mut output = Output { stream, missing: 0, is_within_line: false };
         let own = queue.clone();

@@ -11,6 +11,7 @@ mod build_id;
 mod deadlines;
 mod disk;
 mod environment;
+mod file_size_limit;
 mod files;
 mod host;
 mod localhost;

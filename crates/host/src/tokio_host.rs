@@ -30,12 +30,14 @@ pub struct TokioHost {
 }
 
 impl TokioHost {
-    /// The host of the current tokio runtime. It raises the limit of open files to the hard limit.
+    /// The host of the current tokio runtime. It raises the limit of open files to the hard limit, and keeps a limit
+    /// of the size of files from ending the process.
     ///
     /// # Panics
     /// Outside a tokio runtime.
     pub fn current() -> Self {
         open_files::raise_limit();
+        crate::file_size_limit::survive_signal();
         Self { runtime: Handle::current(), start: Instant::now(), _thread: None }
     }
 }

@@ -133,6 +133,18 @@ fn a_closed_log_does_not_affect_requests() {
 }
 
 #[test]
+fn a_log_at_the_limit_of_file_sizes_does_not_affect_requests() {
+    let log = tempfile::NamedTempFile::new().expect("a file");
+    // `ulimit -f` counts blocks of 512 or 1,024 bytes, depending on the shell.
+    log.as_file().set_len(256 << 20).expect("a sparse file");
+    let variables = [("RUST_LOG", "info"), ("LOG", log.path().to_str().expect("Unicode"))];
+    let program = Program::start_after("ulimit -f 262144 && exec 2>>\"$LOG\"", &variables);
+    let new = json!({"productId": "PROD-001", "quantity": 1, "customerId": "ann"});
+    assert_eq!(post(program.port, "/orders", &[], &new).status, 201);
+    assert_eq!(program.terminate_unread().code(), Some(0));
+}
+
+#[test]
 fn a_blocked_log_does_not_affect_requests() {
     let program = Program::start_with(&["--nodes", "1"], &[("RUST_LOG", "info")]);
     // Each request logs more than 100 bytes, and a pipe has a capacity of 64 KiB (pipe(7)).

@@ -15,7 +15,7 @@ const LEAST_FILES: u64 = 1000;
 pub(super) fn check(dir: &Path) -> MachineCheck {
     let dir = existing(dir);
     match statvfs(&dir) {
-        Ok(free) => evaluate(&free, &dir),
+        Ok(free) => with_size_limit(evaluate(&free, &dir), crate::file_size_limit::limit()),
         Err(error) => {
             let found = format!("cannot get the free space of {}: {error}", dir.display());
             MachineCheck::new("room", Severity::Warning, found)
@@ -43,9 +43,31 @@ fn evaluate(free: &StatVfs, dir: &Path) -> MachineCheck {
     MachineCheck::new("room", severity, found)
 }
 
+/// Adds the limit of the size of files. The index and the checkpoints grow with the data, so they reach any limit.
+fn with_size_limit(check: MachineCheck, limit: Option<u64>) -> MachineCheck {
+    let Some(limit) = limit else { return check };
+    let severity = if limit < LEAST_BYTES { Severity::Error } else { Severity::Warning };
+    let found = format!(
+        "{}; a file can have only {}, and the disk counts as full when one reaches that: remove the limit \
+         (LimitFSIZE= of systemd, `ulimit -f`)",
+        check.found,
+        size(limit)
+    );
+    MachineCheck::new(check.about, severity.max(check.severity), found)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_limit_of_the_size_of_files_is_reported() {
+        let with = |limit| with_size_limit(MachineCheck::new("room", Severity::Good, ""), limit);
+        assert_eq!(with(None).severity, Severity::Good);
+        assert_eq!(with(Some(4 << 30)).severity, Severity::Warning);
+        let small = with(Some(1 << 20));
+        assert!(small.severity == Severity::Error && small.found.contains("1 MiB"), "{small}");
+    }
 
     #[test]
     fn too_little_space_and_too_few_files_are_reported() {

@@ -12,8 +12,10 @@ pub(crate) struct Program {
     _data: TempDir,
 }
 
-fn command(options: &[&str], variables: &[(&str, &str)], data: &TempDir) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_order-cluster"));
+const PROGRAM: &str = env!("CARGO_BIN_EXE_order-cluster");
+
+fn command(program: &str, options: &[&str], variables: &[(&str, &str)], data: &TempDir) -> Command {
+    let mut command = Command::new(program);
     command.args(options).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped());
     for name in ["ADMIN_TOKEN", "BIND", "NODE_ID", "PORT", "RUST_LOG"] {
         command.env_remove(name);
@@ -37,13 +39,23 @@ impl Program {
     }
 
     pub(crate) fn start_with(options: &[&str], variables: &[(&str, &str)]) -> Self {
+        Self::start_program(PROGRAM, options, variables)
+    }
+
+    /// Starts a single node from a shell that has run `setup`.
+    pub(crate) fn start_after(setup: &str, variables: &[(&str, &str)]) -> Self {
+        let script = format!("{setup} && exec \"$0\" --nodes 1");
+        Self::start_program("sh", &["-c", &script, PROGRAM], variables)
+    }
+
+    fn start_program(program: &str, options: &[&str], variables: &[(&str, &str)]) -> Self {
         // Another process may take the port before the program binds it, so this is retried.
         for _ in 0..5 {
             let free = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("a free port");
             let port = free.local_addr().expect("an address").port();
             drop(free);
             let data = tempfile::tempdir().expect("a directory");
-            let mut command = command(options, variables, &data);
+            let mut command = command(program, options, variables, &data);
             let started = command.env("PORT", port.to_string()).spawn();
             let mut program =
                 Self { child: started.expect("the program starts"), port, _data: data };
@@ -85,7 +97,8 @@ impl Program {
     /// Runs the program until it exits on its own. Returns its status and log.
     pub(crate) fn run_to_end(options: &[&str], variables: &[(&str, &str)]) -> (ExitStatus, String) {
         let data = tempfile::tempdir().expect("a directory");
-        let child = command(options, variables, &data).spawn().expect("the program starts");
+        let child =
+            command(PROGRAM, options, variables, &data).spawn().expect("the program starts");
         Self { child, port: 0, _data: data }.wait()
     }
 

@@ -96,11 +96,11 @@ impl SegmentError {
         self.is_full() || matches!(self, Self::Io { source, .. } if has_too_many_files(source))
     }
 
-    /// True if the disk or a quota is full.
+    /// True if the disk or a quota is full, or the file has reached the limit of its size.
     pub fn is_full(&self) -> bool {
-        use io::ErrorKind::{QuotaExceeded, StorageFull};
+        use io::ErrorKind::{FileTooLarge, QuotaExceeded, StorageFull};
         matches!(self, Self::Io { source, .. }
-            if matches!(source.kind(), StorageFull | QuotaExceeded))
+            if matches!(source.kind(), StorageFull | QuotaExceeded | FileTooLarge))
     }
 }
 
