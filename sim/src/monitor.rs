@@ -6,9 +6,9 @@ use catga_engine::{Engine, Limits, MemoryState};
 use catga_journal::observed::Observer;
 use catga_journal::{Delivered as Entry, LogIndex};
 
-use crate::Violation;
 use crate::invariants::{Counted, Delivered, Evaluations, Hashes, Leaders, Snapshots};
 use crate::oracle::Oracle;
+use crate::{Invariant, Violation};
 
 /// Observes all nodes in all their processes and checks them against each other.
 #[derive(Debug)]
@@ -92,5 +92,10 @@ impl Observer for Monitor {
     fn checkpoint(&self, node: &NodeName, index: LogIndex, engine: &Bytes) {
         let seen = &mut *self.lock();
         self.check(seen.snapshots.written(node.as_str(), index, engine));
+    }
+
+    fn entries_lost(&self) {
+        let what = "a follower lacks entries that it acknowledged".to_owned();
+        self.check(Err(Violation { invariant: Invariant::Durability, what }));
     }
 }

@@ -9,6 +9,7 @@ pub(crate) mod errors;
 pub(crate) mod leadership;
 pub(crate) mod leadership_transfer;
 pub(crate) mod log;
+pub(crate) mod lost_entries;
 pub(crate) mod network;
 pub(crate) mod node;
 pub(crate) mod options;

@@ -13,6 +13,9 @@ pub trait Observer: Send + Sync {
 
     /// The replica of `node` writes a checkpoint with `engine`, up to the entry at `index`.
     fn checkpoint(&self, node: &NodeName, index: LogIndex, engine: &Bytes);
+
+    /// A leader has found that a follower lacks entries that it acknowledged.
+    fn entries_lost(&self) {}
 }
 
 #[cfg(feature = "planted")]
@@ -26,6 +29,11 @@ thread_local! {
 #[cfg(feature = "planted")]
 pub fn observe(observer: Option<std::sync::Arc<dyn Observer>>) {
     HERE.set(observer);
+}
+
+/// Reports that a follower lacks entries that it acknowledged.
+pub fn entries_lost() {
+    show(|observer| observer.entries_lost());
 }
 
 /// Calls the observer of this thread, if there is one.

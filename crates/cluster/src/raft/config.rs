@@ -45,8 +45,9 @@ pub(crate) fn raft_config(options: &Options) -> Result<Config, ConfigError> {
         // A restarted leader must not resume its old term: it may have lost unflushed entries that
         // are committed elsewhere, and would reuse their indexes.
         enable_leader_restore: Some(Failpoint::LeaderRestore.is_active()),
-        // Allowing it would hide a log that lost flushed entries.
-        allow_log_reversion: Some(false),
+        // A follower that has lost durable entries gets them again while the leader has them. The
+        // network reports it; see `lost_entries`.
+        allow_log_reversion: Some(true),
         // The longest wait of a node that came back until it gets entries; the default is ten times
         // this.
         backoff: "20ms".to_owned(),

@@ -47,7 +47,7 @@ pub struct RaftLog {
     permits: Semaphore,
     pub(crate) stopped: AtomicBool,
     disk_space: DiskSpace,
-    /// Why the cluster rejected this node, if it did.
+    /// Why this node cannot stay in its cluster, if there is a reason.
     pub(crate) rejected: watch::Sender<Option<Fault>>,
     /// Keeps the Raft thread running until dropped.
     thread: Mutex<Option<oneshot::Sender<()>>>,
@@ -132,6 +132,7 @@ impl RaftLog {
             raft,
             reads,
             quorum,
+            rejected: serve.rejected(),
             serve,
             peers,
             tasks,
@@ -141,7 +142,6 @@ impl RaftLog {
             options,
             stopped: AtomicBool::new(false),
             disk_space: DiskSpace { storage: context, full_peers },
-            rejected: watch::Sender::default(),
             thread: Mutex::new(Some(thread)),
         };
         log.elect_if_only_voter().await.map_err(OpenError::Stored)?;

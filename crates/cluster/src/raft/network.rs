@@ -17,6 +17,7 @@ use openraft::raft::{
 };
 use openraft::{AsyncRuntime, OptionalSend};
 
+use crate::raft::lost_entries::Acknowledged;
 use crate::snapshots::{SnapshotSendError, SnapshotTransfer};
 use crate::storage::full_peers::PeersWithoutSpace;
 use crate::transport::wire::{self, AppendOutcome, WireError};
@@ -45,6 +46,7 @@ impl PeerNetwork {
             snapshot_transfer: Arc::clone(&self.snapshot_transfer),
             append_timeout: self.append_timeout,
             full_peers: self.full_peers.clone(),
+            acknowledged: Acknowledged::default(),
         }
     }
 }
@@ -73,9 +75,19 @@ pub(crate) struct PeerClient {
     snapshot_transfer: Arc<dyn SnapshotTransfer>,
     append_timeout: Duration,
     full_peers: PeersWithoutSpace,
+    acknowledged: Acknowledged,
 }
 
 impl PeerClient {
+    fn report_lost_entries(&self) {
+        catga_journal::observed::entries_lost();
+        tracing::error!(
+            member = %self.to.address,
+            "a member has lost entries that it acknowledged: its data was restored from a copy, or its disk does \
+             not sync. The leader replicates them again"
+        );
+    }
+
     async fn call<T>(
         &self,
         action: RPCTypes,
@@ -162,6 +174,13 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         };
         if !request.entries.is_empty() && answer.is_success() {
             self.full_peers.remove(self.id);
+        }
+        // A heartbeat names the last entry that the peer has acknowledged.
+        let is_heartbeat = self.append_topic == Topic::Raft;
+        if self.acknowledged.is_contradicted_by(&answer, request.vote, (prev, last))
+            || (is_heartbeat && answer.is_conflict())
+        {
+            self.report_lost_entries();
         }
         match protocol_violation(&answer, prev, last) {
             Some(why) => Err(Unreachable::from_string(why).into()),

@@ -4,13 +4,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use catga_core::Fault;
 use catga_host::BoxFuture;
 use openraft::AsyncRuntime;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{Fatal, RaftError};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 
 use crate::raft::early_election::{self, LeaderLostReport};
+use crate::raft::lost_entries;
 use crate::raft::read_index::ReadIndexer;
 use crate::snapshots::{SnapshotInstaller, SnapshotTransfer};
 use crate::storage::repair::HistoryRepair;
@@ -35,11 +37,17 @@ pub(crate) struct RaftRequestContext {
     /// How long to delay the answer that the disk is full: the leader sends the entries again at
     /// once.
     pub(crate) full_disk_delay: Duration,
+    /// Receives the reason why this node cannot stay in its cluster.
+    pub(crate) rejected: watch::Sender<Option<Fault>>,
 }
 
 impl RaftRequestHandler {
     pub(crate) fn new(context: RaftRequestContext) -> Self {
         Self(Arc::new(context))
+    }
+
+    pub(crate) fn rejected(&self) -> watch::Sender<Option<Fault>> {
+        self.0.rejected.clone()
     }
 }
 
@@ -81,6 +89,11 @@ impl RaftRequestContext {
     async fn append(&self, from: NodeId, request: Bytes) -> Result<Bytes, String> {
         let mut request = wire::decode_append(request).map_err(wire_error)?;
         check_sender(from, &request.vote)?;
+        if let Err(fault) = lost_entries::check_leader(&self.raft, &request) {
+            let why = fault.to_string();
+            self.rejected.send_replace(Some(fault));
+            return Err(why);
+        }
         // The remaining space is reserved for votes. The leader and the commit index are accepted
         // all the same.
         let is_full = !request.entries.is_empty() && self.storage.is_full();

@@ -66,6 +66,7 @@ pub(crate) async fn start<S: RaftLogStorage<TypeConfig>>(
         repair,
         reads: reads.clone(),
         leader_reports,
+        rejected: tokio::sync::watch::Sender::default(),
         full_disk_delay: options.election_timeout / 2,
     });
     Ok(RunningRaft { raft, reads, quorum, serve, full_peers })

@@ -1,0 +1,65 @@
+//! Detects members that have lost durable entries: their disk was restored from a copy, or did not sync.
+//!
+//! Raft assumes that this never happens. While the leader has the entries, it replicates them again. If a majority
+//! has lost committed entries, the nodes that applied them must stop.
+
+use catga_core::{Fault, FaultCode};
+use openraft::async_runtime::WatchReceiver;
+use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
+
+use crate::{LogId, Raft, TypeConfig, Vote};
+
+/// The last entry that one follower has acknowledged to one leader.
+#[derive(Debug, Default)]
+pub(crate) struct Acknowledged(Option<(Vote, LogId)>);
+
+impl Acknowledged {
+    /// Notes the `answer` to an append of the entries after `prev`, up to `last`. True if it shows that the follower
+    /// lacks an entry that it has acknowledged.
+    pub(crate) fn is_contradicted_by(
+        &mut self,
+        answer: &AppendEntriesResponse<TypeConfig>,
+        leader: Vote,
+        (prev, last): (Option<LogId>, Option<LogId>),
+    ) -> bool {
+        match answer {
+            AppendEntriesResponse::Success => self.0 = last.map(|last| (leader, last)),
+            AppendEntriesResponse::Conflict => {
+                return self.0.take().is_some_and(|(to, has)| to == leader && prev <= Some(has));
+            }
+            _ => {}
+        }
+        false
+    }
+}
+
+/// Checks that the leader's log has what this node has applied. openraft would replace the entries, and the state
+/// of this node would differ from the others'.
+///
+/// # Errors
+/// When `request` proves that the leader's log has other entries.
+pub(crate) fn check_leader(
+    raft: &Raft,
+    request: &AppendEntriesRequest<TypeConfig>,
+) -> Result<(), Fault> {
+    let Some(applied) = raft.data_metrics().borrow_watched().last_applied else { return Ok(()) };
+    let mut ids = request.prev_log_id.into_iter().chain(request.entries.iter().map(|it| it.log_id));
+    let Some(other) = ids.find(|id| contradicts(id, &applied)) else { return Ok(()) };
+    // A deposed leader may lack committed entries. openraft rejects its request.
+    if request.vote.leader_id < raft.server_metrics().borrow_watched().vote.leader_id {
+        return Ok(());
+    }
+    let message = format!(
+        "the cluster has lost committed entries: this node has applied its log up to entry {} of term {}, and the \
+         leader has entry {} of term {}. The data of other members was restored from a copy, or their disks do not \
+         sync. Keep this data directory, since it may have the only copy of acknowledged commands, and replace the \
+         node",
+        applied.index, applied.leader_id.term, other.index, other.leader_id.term
+    );
+    Err(Fault::new(FaultCode::Unreadable, message))
+}
+
+/// True if no log can have both entries: an index has one entry, and terms never decrease.
+fn contradicts(id: &LogId, applied: &LogId) -> bool {
+    id != applied && (id.index == applied.index || (id.index < applied.index && id > applied))
+}
