@@ -13,6 +13,8 @@ const QUOTES: [char; 6] = ['"', '\'', '“', '”', '‘', '’'];
 
 const IN_QUOTES: &str = "it is in quotes: remove them. Only a shell removes them, and no shell reads the \
                          file of `docker run --env-file`";
+const HAS_COMMENT: &str = "it ends with a comment: put the comment on a line of its own. Docker and systemd \
+                           take a `#` within a line for a part of the value";
 const NOT_EXPANDED: &str = "no shell expands the `~` or `$` in it: write the whole path";
 const NOT_UNICODE: &str = "it is not Unicode: write it in UTF-8";
 const NO_URL: &str = "it must be a path, such as /data, and not a URL";
@@ -23,7 +25,7 @@ const IS_THERE: &str = "a file or directory with exactly this name exists, inclu
 /// Environment variables, with the same rules for all.
 ///
 /// A blank variable counts as unset, except that a blank secret is an error. Blanks and line ends around a
-/// value are ignored. Values in quotes, paths that a shell should have expanded, and values that are not
+/// value are ignored. Values in quotes or with a comment, paths that a shell should have expanded, and values that are not
 /// Unicode are errors.
 ///
 /// ```
@@ -68,7 +70,7 @@ impl Environment {
     /// The value of a variable.
     ///
     /// # Errors
-    /// When the value is in quotes or not Unicode.
+    /// When the value is in quotes, ends with a comment, or is not Unicode.
     pub fn text(&self, name: &'static str) -> Result<Option<String>, VariableError> {
         let Some(value) = self.find(name) else { return Ok(None) };
         let wrong = |value, expected| Err(VariableError { name, value, expected });
@@ -79,6 +81,10 @@ impl Environment {
         match trimmed(&value) {
             "" => Ok(None),
             quoted if quoted.starts_with(QUOTES) => wrong(quoted.to_owned(), IN_QUOTES),
+            // A directory of that name may have data.
+            text if has_comment(text) && !Path::new(text).exists() => {
+                wrong(text.to_owned(), HAS_COMMENT)
+            }
             text => Ok(Some(text.to_owned())),
         }
     }
@@ -207,6 +213,10 @@ fn trimmed(text: &str) -> &str {
     text.trim_matches(|c: char| c.is_whitespace() || c == '\u{feff}')
 }
 
+fn has_comment(text: &str) -> bool {
+    text.contains(" #") || text.contains("\t#")
+}
+
 /// True if `value` is a URL such as `file:///data` and no existing path.
 fn is_url(value: &str) -> bool {
     let scheme = value.split_once("://").map_or("", |(scheme, _)| scheme);
@@ -318,6 +328,16 @@ mod tests {
             assert!(variables.shared_secret("NAME").is_err());
         }
         assert_eq!(with("x").secret("OTHER"), Ok(None));
+    }
+
+    #[test]
+    fn a_comment_behind_a_value_is_an_error() {
+        for value in ["/data # orders", "info\t#verbose"] {
+            let error = with(value).path("NAME").expect_err("it has a comment").to_string();
+            assert!(error.contains(value) && error.contains("comment"), "{error}");
+        }
+        assert_eq!(with("shop#1").text("NAME"), Ok(Some("shop#1".to_owned())));
+        assert_eq!(with("a #b").secret("NAME"), Ok(Some("a #b".to_owned())));
     }
 
     #[test]
