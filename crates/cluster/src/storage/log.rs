@@ -37,6 +37,7 @@ use self::entries::Entries;
 use self::writer::Job;
 use crate::{LogId, TypeConfig, Vote};
 
+pub(crate) use self::error::CORRUPT_REMEDY;
 pub use self::error::StorageError;
 pub(crate) use self::recover::read_entries;
 pub use self::verify::verify_log;

@@ -72,8 +72,16 @@ impl AdminToken {
     /// if the node stores nothing on disk. Where the file cannot be used, as on a full disk, the node serves
     /// without operator routes, and a warning says why.
     pub fn of_node(node: &Node) -> Option<Self> {
-        let kept = Self::kept_in(node.data_dir()?.join(FILE));
-        kept.inspect_err(|error| tracing::warn!(%error, "there are no operator routes")).ok()
+        let path = node.data_dir()?.join(FILE);
+        let warn = |error: &AdminTokenError| match error {
+            AdminTokenError::TooShort(bytes) => tracing::warn!(
+                "there are no operator routes: {} has only {bytes} bytes. Remove it and restart the node, which \
+                 creates a new token",
+                path.display()
+            ),
+            _ => tracing::warn!(%error, "there are no operator routes"),
+        };
+        Self::kept_in(&path).inspect_err(warn).ok()
     }
 
     /// Checks the `Authorization` header of a request.

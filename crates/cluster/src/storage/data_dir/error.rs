@@ -118,7 +118,12 @@ impl From<DataDirError> for Fault {
             | DataDirError::Identity(_) => FaultCode::Unreadable,
             _ => FaultCode::LogUnavailable,
         };
-        Self::new(code, error.to_string())
+        match error {
+            DataDirError::Identity(SegmentError::Damaged { .. }) => {
+                Self::new(code, format!("{error}. {}", crate::storage::log::CORRUPT_REMEDY))
+            }
+            _ => Self::new(code, error.to_string()),
+        }
     }
 }
 

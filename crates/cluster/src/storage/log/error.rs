@@ -4,6 +4,10 @@ use std::path::PathBuf;
 use catga_core::{Fault, FaultCode};
 use catga_journal::segment::SegmentError;
 
+/// What to do about a corrupt file without which a node does not start.
+pub(crate) const CORRUPT_REMEDY: &str =
+    "No file was changed. Restore the data directory from a backup, or replace the node";
+
 /// Why a log cannot be opened.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
@@ -57,6 +61,11 @@ impl From<StorageError> for Fault {
             }
             _ => FaultCode::Unreadable,
         };
-        Self::new(code, error.to_string())
+        match error {
+            StorageError::File(SegmentError::Damaged { .. }) => {
+                Self::new(code, format!("{error}. {CORRUPT_REMEDY}"))
+            }
+            _ => Self::new(code, error.to_string()),
+        }
     }
 }
