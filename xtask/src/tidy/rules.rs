@@ -87,7 +87,7 @@ pub(super) const RULES: &[Rule] = &[
     },
     Rule {
         of: &["examples/*"],
-        never: &[&["catga-*", "!catga-testkit", "!catga-cli", "!catga-fleet"]],
+        never: &[&["catga-*", "!catga-testkit", "!catga-cli", "!catga-fleet", "!catga-servers"]],
         why: "services depend on `catga` only",
     },
     Rule {
