@@ -15,8 +15,9 @@ use crate::{Environment, Result};
 /// The default filter, if `RUST_LOG` is not set.
 ///
 /// It hides the warnings of `openraft`, which logs each heartbeat that does not reach a member: twenty a second.
+/// It hides the events of `async_nats`, which logs each attempt to reconnect.
 /// It also hides the access log of HTTP requests, which `RUST_LOG=info,openraft=error` shows.
-pub const FILTER: &str = "info,openraft=error,catga_http::access=warn";
+pub const FILTER: &str = "info,openraft=error,async_nats=warn,catga_http::access=warn";
 
 /// How long the program waits for pending lines before it exits.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);

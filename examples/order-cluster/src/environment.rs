@@ -44,8 +44,8 @@ Environment:
                   https://shop.example,http://localhost:3000; * for all [none]
   ENGINE_VERSION_MAX
                   the newest engine version that this node supports [the newest of this build]
-  RUST_LOG        the log filter [info,openraft=error,catga_http::access=warn]; without the last
-                  part, each request is logged";
+  RUST_LOG        the log filter [info,openraft=error,async_nats=warn,catga_http::access=warn];
+                  without the last part, each request is logged";
 
 /// The variables that only a cluster uses.
 pub(crate) const CLUSTER_VARIABLES: [&str; 7] = [
