@@ -2,6 +2,7 @@
 
 mod conformance;
 mod fixture;
+mod log;
 mod login;
 mod outages;
 mod settings;
