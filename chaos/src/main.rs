@@ -19,6 +19,8 @@ const LONG: Duration = Duration::from_secs(150);
 
 /// Injects faults into an order cluster and checks the histories of its clients.
 ///
+/// `cargo xtask chaos --over nats` does the like for nodes over NATS.
+///
 /// Exit code: 0 if all checks pass, 1 if one fails or is undecided, 3 if the harness fails.
 #[derive(Debug, Parser)]
 struct Options {
