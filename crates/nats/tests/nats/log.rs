@@ -56,7 +56,11 @@ impl LogHarness for Harness {
             options.timing.election_timeout = Duration::from_secs(10);
             options.timing.answer_timeout = Duration::from_secs(30);
             let applier = Box::new(recorder.applier(node));
-            Arc::new(TapeLog::open(self.host(), store, courier, options, applier).await.expect("it starts"))
+            Arc::new(
+                TapeLog::open(self.host(), store, courier, options, applier)
+                    .await
+                    .expect("it starts"),
+            )
         });
         self.logs = join_all(starts).await;
     }

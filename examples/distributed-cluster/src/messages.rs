@@ -1,0 +1,60 @@
+//! The commands and queries. These types define the HTTP API too.
+
+use catga::prelude::*;
+use utoipa::ToSchema;
+
+use crate::order::{Item, Order};
+
+/// Places an order.
+#[derive(Command, Serialize, Deserialize, ToSchema)]
+#[command(name = "order.create", reply = Order, check = check_order)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct CreateOrder {
+    #[schema(example = "CUST-001")]
+    pub(crate) customer_id: String,
+    pub(crate) items: Vec<Item>,
+}
+
+fn check_order(order: &CreateOrder, faults: &mut FieldFaults) {
+    faults.require(!order.customer_id.trim().is_empty(), "customerId", "must not be empty");
+    faults.require(!order.items.is_empty(), "items", "must not be empty");
+    for (index, item) in order.items.iter().enumerate() {
+        let mut require =
+            |holds, field, what| faults.require(holds, &format!("items[{index}].{field}"), what);
+        require(!item.product_id.trim().is_empty(), "productId", "must not be empty");
+        require(item.quantity >= 1, "quantity", "must be at least 1");
+        require(item.unit_price >= 0.0, "unitPrice", "must not be negative");
+    }
+}
+
+/// Ships an order. The worker then issues its invoice.
+#[derive(Command, Serialize, Deserialize, ToSchema)]
+#[command(name = "order.ship", reply = Order, error = OrderError)]
+pub(crate) struct ShipOrder {
+    pub(crate) id: Uuid,
+}
+
+/// Returns one order.
+#[derive(Query, Serialize, Deserialize, ToSchema)]
+#[query(name = "order.get", reply = Order, error = OrderError)]
+pub(crate) struct GetOrder {
+    pub(crate) id: Uuid,
+}
+
+/// Returns the orders of a customer, the newest last.
+#[derive(Query, Serialize, Deserialize, ToSchema)]
+#[query(name = "order.of-customer", reply = Vec<Order>)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct GetCustomerOrders {
+    pub(crate) customer_id: String,
+}
+
+#[derive(DomainError, Debug, thiserror::Error, Serialize, Deserialize)]
+pub(crate) enum OrderError {
+    #[error("there is no order {0}")]
+    #[refusal(code = "order.not-found", kind = NotFound)]
+    NotFound(Uuid),
+    #[error("order {0} is shipped already")]
+    #[refusal(code = "order.shipped")]
+    AlreadyShipped(Uuid),
+}

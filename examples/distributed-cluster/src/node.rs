@@ -1,0 +1,47 @@
+//! One node. This is the only code of a node that knows NATS or PostgreSQL.
+
+use catga::prelude::*;
+use catga::{Environment, Nats, Postgres, Redis};
+
+use crate::service::{Billing, EventLog, Orders, routes};
+
+#[derive(Clone, Copy, clap::ValueEnum)]
+pub(crate) enum Role {
+    /// Handles commands and queries
+    Api,
+    /// Does the same, and issues the invoices
+    Worker,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+pub(crate) enum Over {
+    /// The journal is in JetStream, and the nodes communicate over NATS
+    Nats,
+    /// The journal is in Redis, and the nodes communicate over NATS
+    Redis,
+    /// The journal is in PostgreSQL, and the nodes communicate over their HTTP ports
+    #[value(alias = "postgresql")]
+    Postgres,
+}
+
+/// Serves until a signal comes.
+pub(crate) async fn serve(role: Role, over: Over) -> catga::Result<()> {
+    let _logging = catga::logging::start()?;
+    let builder =
+        Catga::builder().service(|n| Orders { book: n.projection() }).service(|_| EventLog);
+    let builder = match role {
+        Role::Api => builder,
+        Role::Worker => builder.service(|_| Billing),
+    };
+    let builder = match over {
+        Over::Nats => builder.nats(Nats::from_env()?),
+        Over::Redis => builder.nats(Nats::from_env()?.journal(Redis::from_env()?)),
+        Over::Postgres => builder.postgres(Postgres::from_env()?),
+    };
+    // Without a directory for checkpoints, a node reads the whole journal at each start.
+    let node = match Environment::of_process().path("DATA_DIR")? {
+        Some(dir) => builder.data_dir(dir).start().await?,
+        None => builder.start().await?,
+    };
+    Ok(catga::serve(node, routes()).await?)
+}

@@ -1,0 +1,46 @@
+//! Starts the three nodes on this machine.
+
+use std::net::{Ipv4Addr, TcpListener};
+use std::path::Path;
+
+use anyhow::{Context, Result};
+use catga_fleet::{Server, ServerOptions, Servers};
+
+use crate::node::Over;
+
+/// The name and the role of each node.
+const NODES: [(&str, &str); 3] = [("api1", "api"), ("api2", "api"), ("worker", "worker")];
+
+/// Starts the nodes on the ports from `first` on, and waits until they are ready. They are killed when they are
+/// dropped.
+pub(crate) async fn start_nodes(
+    over: Over,
+    dir: &Path,
+    first: u16,
+    variables: &[(&'static str, String)],
+) -> Result<Servers> {
+    let program = std::env::current_exe()?;
+    let mut nodes = Vec::new();
+    for ((name, role), port) in NODES.into_iter().zip(first..=u16::MAX) {
+        // Otherwise another program there would be taken for the node.
+        TcpListener::bind((Ipv4Addr::LOCALHOST, port))
+            .with_context(|| format!("cannot listen on port {port}; choose others with --port"))?;
+        let options = ServerOptions::new(&program, dir.join(name)).node(name).verbose();
+        let mut options = options.arguments(["--role", role, "--over", name_of(over)]);
+        options.variables.extend_from_slice(variables);
+        nodes.push(Server::standalone(options, port));
+    }
+    let mut nodes = Servers::from_vec(nodes);
+    nodes.spawn()?;
+    nodes.wait_until_ready().await?;
+    Ok(nodes)
+}
+
+/// The value of `--over`.
+pub(crate) fn name_of(over: Over) -> &'static str {
+    match over {
+        Over::Nats => "nats",
+        Over::Redis => "redis",
+        Over::Postgres => "postgres",
+    }
+}

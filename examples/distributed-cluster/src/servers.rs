@@ -1,0 +1,117 @@
+//! Starts the servers that the environment does not name.
+
+use std::path::Path;
+
+use anyhow::Result;
+use catga_servers::{Nats, NatsCluster, Postgres, Redis};
+
+use crate::node::Over;
+
+pub(crate) const NATS: &str = "Nats__Url";
+pub(crate) const REDIS: &str = "Redis__Connection";
+pub(crate) const POSTGRES: &str = "Postgres__Connection";
+
+/// Private servers on free ports, which end when this is dropped.
+pub(crate) struct PrivateServers {
+    pub(crate) nats: Option<NatsCluster>,
+    redis: Option<Redis>,
+    postgres: Option<Postgres>,
+}
+
+/// A private server of any kind.
+pub(crate) trait PrivateServer {
+    fn name(&self) -> &str;
+    fn url(&self) -> String;
+    /// None unless it runs.
+    fn pid(&mut self) -> Option<u32>;
+    fn kill(&mut self) -> Result<()>;
+    fn restart(&mut self) -> Result<()>;
+}
+
+impl PrivateServers {
+    /// Starts each server that `over` needs, unless its variable `is_set`. NATS keeps its data in `dir`.
+    pub(crate) fn start(over: Over, dir: &Path, is_set: impl Fn(&str) -> bool) -> Result<Self> {
+        let nats = over != Over::Postgres && !is_set(NATS);
+        let redis = over == Over::Redis && !is_set(REDIS);
+        let postgres = over == Over::Postgres && !is_set(POSTGRES);
+        Ok(Self {
+            nats: nats.then(|| NatsCluster::start_in(dir, "")).transpose()?,
+            redis: redis.then(|| Redis::start(&[])).transpose()?,
+            postgres: postgres.then(|| Postgres::start(&["fsync=on"])).transpose()?,
+        })
+    }
+
+    /// The variables that tell a node where these servers are.
+    pub(crate) fn variables(&self) -> Vec<(&'static str, String)> {
+        let nats = self
+            .nats
+            .iter()
+            .flat_map(|nats| [(NATS, nats.urls()), ("Nats__Monitor", nats.monitor_urls())]);
+        let redis = self.redis.iter().map(|redis| (REDIS, redis.url()));
+        let postgres = self.postgres.iter().map(|postgres| (POSTGRES, postgres.url()));
+        nats.chain(redis).chain(postgres).collect()
+    }
+
+    /// All servers. Redis or PostgreSQL is the last one.
+    pub(crate) fn all(&mut self) -> Vec<&mut dyn PrivateServer> {
+        let mut all: Vec<&mut dyn PrivateServer> = Vec::new();
+        all.extend(self.nats.iter_mut().flat_map(|nats| &mut nats.servers).map(|it| it as _));
+        all.extend(self.redis.as_mut().map(|it| it as _));
+        all.extend(self.postgres.as_mut().map(|it| it as _));
+        all
+    }
+}
+
+impl PrivateServer for Nats {
+    fn name(&self) -> &str {
+        self.name()
+    }
+    fn url(&self) -> String {
+        self.url()
+    }
+    fn pid(&mut self) -> Option<u32> {
+        self.pid()
+    }
+    fn kill(&mut self) -> Result<()> {
+        self.kill()
+    }
+    fn restart(&mut self) -> Result<()> {
+        self.restart()
+    }
+}
+
+impl PrivateServer for Redis {
+    fn name(&self) -> &str {
+        "redis"
+    }
+    fn url(&self) -> String {
+        self.url()
+    }
+    fn pid(&mut self) -> Option<u32> {
+        self.pid()
+    }
+    fn kill(&mut self) -> Result<()> {
+        self.kill()
+    }
+    fn restart(&mut self) -> Result<()> {
+        self.restart()
+    }
+}
+
+impl PrivateServer for Postgres {
+    fn name(&self) -> &str {
+        "postgres"
+    }
+    fn url(&self) -> String {
+        self.url()
+    }
+    fn pid(&mut self) -> Option<u32> {
+        self.pid()
+    }
+    fn kill(&mut self) -> Result<()> {
+        self.crash()
+    }
+    fn restart(&mut self) -> Result<()> {
+        self.resume()
+    }
+}

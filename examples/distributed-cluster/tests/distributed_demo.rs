@@ -1,0 +1,99 @@
+//! Runs the example with real processes and servers.
+
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+use catga_cli::client::{Answer, Call, Client};
+use catga_fleet::{Server, ServerOptions};
+use catga_servers::Nats;
+use serde_json::{Value, json};
+
+const PROGRAM: &str = env!("CARGO_BIN_EXE_distributed-cluster");
+
+/// Runs the short form of the demo, which must kill each of `killed`.
+fn demo(over: &str, killed: &[&str]) {
+    let mut demo = Command::new(PROGRAM);
+    demo.args(["--demo", "--over", over, "--kills", "1", "--clients", "4"]);
+    let output = demo.output().expect("it starts");
+    let report = String::from_utf8_lossy(&output.stdout);
+    assert!(output.status.success(), "{report}{}", String::from_utf8_lossy(&output.stderr));
+    assert_eq!(report.matches("0 lost, 0 doubled").count(), 3, "{report}");
+    for killed in killed {
+        assert!(report.contains(&format!("kill -9 of {killed}")), "{report}");
+    }
+}
+
+#[test]
+fn no_order_is_lost_or_doubled_over_nats() {
+    demo("nats", &["the leading node", "the leader of the stream", "all servers"]);
+}
+
+#[test]
+fn no_order_is_lost_or_doubled_over_postgres() {
+    demo("postgres", &["the leading node", "all servers"]);
+}
+
+#[test]
+fn no_order_is_lost_or_doubled_over_redis() {
+    demo("redis", &["the leading node", "all servers"]);
+}
+
+async fn send(node: &Server, call: Call) -> (u16, Value) {
+    let answer: Answer = Client::new(vec![node.address()]).send(&call).await.expect("an answer");
+    (answer.status.as_u16(), answer.json().expect("JSON"))
+}
+
+async fn wait_until_logged(node: &Server, parts: &[&str]) {
+    let since = Instant::now();
+    while !node.full_log().lines().any(|line| parts.iter().all(|part| line.contains(part))) {
+        assert!(since.elapsed() < Duration::from_secs(60), "no {parts:?} in {}", node.full_log());
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+}
+
+#[tokio::test]
+async fn the_called_node_processes_a_command_and_all_nodes_receive_its_event() {
+    let (nats, dir) = (Nats::start("").expect("NATS"), tempfile::tempdir().expect("a directory"));
+    let start = async |role: &str| {
+        let options = ServerOptions::new(PROGRAM, dir.path().join(role)).node(role);
+        let options = options.arguments(["--role", role]).variable("RUST_LOG", "info");
+        Server::start(options.variable("Nats__Url", nats.url())).await.expect("it starts")
+    };
+    let (api, worker) = (start("api").await, start("worker").await);
+    let (_, health) = send(&worker, Call::get("/health")).await;
+    assert_eq!(
+        (&health["status"], &health["node"]),
+        (&json!("Healthy"), &json!("worker")),
+        "{health}"
+    );
+    assert_eq!(health["version"], env!("CARGO_PKG_VERSION"));
+
+    let mut item =
+        json!({ "productId": "P-1", "productName": "Cup", "quantity": 2, "unitPrice": 4.99 });
+    let create =
+        |item: &Value| Call::post("/orders", &json!({ "customerId": "C-1", "items": [item] }));
+    let (status, order) = send(&worker, create(&item).keyed("first")).await;
+    assert_eq!((status, &order["items"][0]), (201, &item), "{order}");
+    assert_eq!(send(&api, create(&item).keyed("first")).await, (201, order.clone()));
+    let id = order["orderId"].as_str().expect("an id");
+    let ship = || Call::post(format!("/orders/{id}/ship"), &json!({}));
+    assert_eq!(send(&api, ship()).await.1["status"], "shipped");
+    assert_eq!(send(&worker, ship()).await.1["code"], "order.shipped");
+    let read = Call::get(format!("/orders/{id}")).header("catga-read", "linearizable");
+    assert_eq!(send(&worker, read).await.1["status"], "shipped");
+    item["quantity"] = json!(0);
+    let (status, problem) = send(&api, create(&item)).await;
+    assert!(
+        status == 400 && problem.to_string().contains("items[0].quantity"),
+        "{status} {problem}"
+    );
+
+    wait_until_logged(&worker, &["processing", "order.create", id]).await;
+    wait_until_logged(&api, &["processing", "order.ship", id]).await;
+    wait_until_logged(&worker, &["issuing an invoice", id]).await;
+    for node in [&api, &worker] {
+        wait_until_logged(node, &["received", "order.created", id]).await;
+        wait_until_logged(node, &["received", "order.shipped", id]).await;
+    }
+    assert!(!api.full_log().contains("command=\"order.create\""), "{}", api.full_log());
+}
