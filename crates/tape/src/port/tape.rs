@@ -39,6 +39,9 @@ pub trait Tape: fmt::Debug + Send + Sync + 'static {
 
     /// Asks the server that takes writes for the first and the last place.
     ///
+    /// A replicated server that was just deposed may not know that yet, and answers with an earlier end. So one answer
+    /// does not prove that records were lost.
+    ///
     /// # Errors
     /// When the server cannot be reached, or the tape does not exist any more.
     fn ends(&self) -> BoxFuture<'_, Result<Ends, StoreError>>;
