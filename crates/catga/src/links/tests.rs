@@ -1,6 +1,6 @@
 use std::future::ready;
 use std::net::{Ipv4Addr, SocketAddr};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -9,6 +9,7 @@ use catga_core::NodeName;
 use catga_host::{BoxFuture, Environment, Host, TokioHost};
 use catga_postgres::Postgres;
 use catga_servers::{Port, Postgres as Server};
+use catga_tape::conformance::courier_suite;
 use catga_tape::{Address, CallError, Courier, CourierHandler, Life, StoreError};
 
 use super::courier::transport_options;
@@ -58,6 +59,21 @@ async fn start(server: &Server, options: &LinkOptions) -> Links {
 
 async fn call(from: &Links, to: &Address) -> Result<Bytes, CallError> {
     from.courier.call(to, HELLO, LONG).await
+}
+
+#[tokio::test]
+async fn links_keep_the_contract_of_a_courier() {
+    let (server, listeners) = (server(), Arc::new(Mutex::new(Vec::new())));
+    let postgres = Postgres::new(server.url());
+    courier_suite(&*host(), |app, me| {
+        let (postgres, listeners) = (postgres.clone(), listeners.clone());
+        async move {
+            let links = Links::open(host(), &postgres, &app, me, &at(0)).await.expect("opened");
+            listeners.lock().expect("no panic").push(links.listener);
+            links.courier as Arc<dyn Courier>
+        }
+    })
+    .await;
 }
 
 #[tokio::test]
