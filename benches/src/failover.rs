@@ -7,16 +7,17 @@
 
 mod bars;
 mod client;
-mod incident;
+pub(crate) mod incident;
 mod ledger;
-mod phase;
+pub(crate) mod phase;
 mod writers;
 
 use anyhow::Result;
 
 use self::incident::Incident;
-use self::phase::{WRITERS, run_phase};
+use self::phase::{SETTLED, WRITERS, run_phase};
 use crate::harness::{Options, Report, busy, progress};
+use crate::trio::{Timing, Trio};
 
 /// Runs the benchmark.
 pub(crate) fn run(options: &Options) -> Result<()> {
@@ -31,7 +32,8 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let mut phases = Vec::new();
     for (incident, times) in plan {
         bar.set_message(incident.case());
-        phases.push(run_phase(incident, times, || bar.inc(1))?);
+        phases
+            .push(run_phase(Trio::start(Timing::Short)?, incident, times, SETTLED, || bar.inc(1))?);
     }
     bar.finish_and_clear();
     let mut notes = vec![

@@ -5,8 +5,10 @@ mod bar;
 mod busy;
 mod cpu;
 mod figures;
-mod fsync;
+pub(crate) mod fsync;
 mod latency;
+#[cfg(any(feature = "backends", feature = "rivals"))]
+pub(crate) mod load;
 mod measure;
 mod options;
 mod report;

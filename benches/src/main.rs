@@ -10,6 +10,7 @@ mod harness;
 mod orders;
 mod trio;
 
+mod backends;
 mod cluster;
 mod edge;
 mod events;
@@ -53,10 +54,12 @@ enum Bench {
     Tables(Options),
     /// Steps and timers of sagas, compared with plain commands and Restate
     Saga(Options),
+    /// Three nodes over NATS, PostgreSQL and Redis, compared with plain writes; balanced handlers
+    Backends(Options),
     /// A server for `edge`, which runs until its input closes
     #[command(hide = true)]
     Serve { subject: edge::Subject },
-    /// A node for `cluster`, `failover` and `saga`, which runs until its input closes
+    /// A node for `cluster`, `failover`, `saga` and `backends`, which runs until its input closes
     #[command(hide = true)]
     Node(trio::NodeArgs),
 }
@@ -75,6 +78,7 @@ fn main() -> Result<()> {
         Bench::Failover(options) => failover::run(&options),
         Bench::Tables(options) => tables::run(&options),
         Bench::Saga(options) => saga::run(&options),
+        Bench::Backends(options) => backends::run(&options),
         Bench::Node(args) => trio::run_node(&args),
         Bench::Serve { subject } => edge::serve(subject),
     }

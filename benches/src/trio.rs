@@ -2,6 +2,7 @@
 //! them. `catga-fleet` controls processes over HTTP alone; here, clients also run inside of them.
 
 mod asked;
+mod backend;
 mod in_process;
 mod node;
 mod process;
@@ -16,6 +17,7 @@ use catga_cli::certificates;
 use tempfile::TempDir;
 
 pub(crate) use self::asked::{Ask, Audit, Load, Work};
+pub(crate) use self::backend::Backend;
 pub(crate) use self::node::NodeArgs;
 pub(crate) use self::node::run as run_node;
 pub(crate) use self::process::NodeProcess;
@@ -41,6 +43,7 @@ pub(crate) struct Trio {
     tls: Option<PathBuf>,
     /// The nodes run the sagas too.
     sagas: bool,
+    backend: Backend,
     ports: [u16; NODES],
     nodes: Vec<NodeProcess>,
     dir: TempDir,
@@ -55,12 +58,12 @@ const LEADER_WAIT: Duration = Duration::from_secs(20);
 impl Trio {
     /// Starts all nodes on the disk of the results, and waits for a leader.
     pub(crate) fn start(timing: Timing) -> Result<Self> {
-        Self::start_in(directory()?, timing, None, false)
+        Self::start_in(directory()?, timing, None, false, Backend::default())
     }
 
     /// Like [`Self::start`], with the sagas.
     pub(crate) fn start_with_sagas() -> Result<Self> {
-        Self::start_in(directory()?, Timing::Usual, None, true)
+        Self::start_in(directory()?, Timing::Usual, None, true, Backend::default())
     }
 
     /// Like [`Self::start`], with TLS between the nodes.
@@ -68,11 +71,24 @@ impl Trio {
         let dir = directory()?;
         let tls = dir.path().join("tls");
         certificates::make(&tls, node::CLUSTER, (0..NODES).map(name), VALID, false)?;
-        Self::start_in(dir, timing, Some(tls), false)
+        Self::start_in(dir, timing, Some(tls), false, Backend::default())
     }
 
-    fn start_in(dir: TempDir, timing: Timing, tls: Option<PathBuf>, sagas: bool) -> Result<Self> {
-        let mut trio = Self { timing, tls, sagas, ports: free_ports(), nodes: Vec::new(), dir };
+    /// Like [`Self::start`], with another backend than the plain Raft cluster.
+    #[cfg(feature = "backends")]
+    pub(crate) fn start_on(backend: Backend) -> Result<Self> {
+        Self::start_in(directory()?, Timing::Usual, None, false, backend)
+    }
+
+    fn start_in(
+        dir: TempDir,
+        timing: Timing,
+        tls: Option<PathBuf>,
+        sagas: bool,
+        backend: Backend,
+    ) -> Result<Self> {
+        let mut trio =
+            Self { timing, tls, sagas, backend, ports: free_ports(), nodes: Vec::new(), dir };
         for number in 0..NODES {
             trio.nodes.push(trio.spawn(number)?);
         }
@@ -108,6 +124,17 @@ impl Trio {
         self.nodes[number].ask(&Ask::Load(load))
     }
 
+    /// Runs the clients of `load` in the process of each node at the same time.
+    #[cfg(feature = "backends")]
+    pub(crate) fn load_all(&mut self, load: Load) -> Result<Vec<Figures>> {
+        thread::scope(|scope| {
+            let nodes = self.nodes.iter_mut();
+            let running =
+                Vec::from_iter(nodes.map(|node| scope.spawn(move || node.ask(&Ask::Load(load)))));
+            running.into_iter().map(|load| load.join().expect("a request does not panic")).collect()
+        })
+    }
+
     /// Returns the address of a node.
     pub(crate) fn address(&self, number: usize) -> SocketAddr {
         SocketAddr::from(([127, 0, 0, 1], self.ports[number]))
@@ -128,6 +155,7 @@ impl Trio {
             short: matches!(self.timing, Timing::Short),
             tls: self.tls.clone(),
             sagas: self.sagas,
+            backend: self.backend.clone(),
         })
     }
 

@@ -16,10 +16,13 @@ const WITH_DATABASES: &str = "cluster";
 /// The benchmark of databases for tables.
 const OF_TABLES: &str = "tables";
 
+/// The benchmark of logs on other servers.
+const OF_BACKENDS: &str = "backends";
+
 /// Checked here, so that a wrong name fails before the build.
-const NAMES: [&str; 10] = [
+const NAMES: [&str; 11] = [
     "local", "journal", "edge", "events", "growth", "start", "cluster", "failover", "tables",
-    "saga",
+    "saga", "backends",
 ];
 
 /// Options of `cargo xtask bench`.
@@ -46,7 +49,7 @@ pub(crate) fn run(args: &Args) -> Result<()> {
     if args.name == WITH_DATABASES {
         prerequisites::install_databases(args.only.as_deref());
     }
-    if args.name == OF_TABLES {
+    if [OF_TABLES, OF_BACKENDS].contains(&&*args.name) {
         catga_servers::install_missing()?;
     }
     step::run(&mut command(args, &commit()))
@@ -58,8 +61,8 @@ fn command(args: &Args, commit: &str) -> Command {
     if args.name == WITH_DATABASES {
         command.args(["--features", "rivals"]);
     }
-    if args.name == OF_TABLES {
-        command.args(["--features", "tables"]);
+    if [OF_TABLES, OF_BACKENDS].contains(&&*args.name) {
+        command.args(["--features", &args.name]);
     }
     command.args(["--", &args.name]);
     if args.quick {

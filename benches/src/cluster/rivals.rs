@@ -4,7 +4,6 @@
 mod etcd;
 mod etcd_api;
 mod jetstream;
-mod load;
 
 use std::time::Duration;
 

@@ -18,7 +18,7 @@ pub(super) struct Happened {
 
 /// Fault of the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Incident {
+pub(crate) enum Incident {
     /// SIGKILL: its connections close.
     Kill,
     /// SIGSTOP: its connections stay open.

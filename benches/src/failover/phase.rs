@@ -7,36 +7,42 @@ use super::incident::Incident;
 use super::ledger::Failures;
 use super::writers::Writers;
 use crate::harness::{Figures, Latency, Row};
-use crate::trio::{Audit, NODES, Timing, Trio};
+use crate::trio::{Audit, NODES, Trio};
 
 /// Number of writers.
-pub(super) const WRITERS: usize = 16;
+pub(crate) const WRITERS: usize = 16;
 
 /// Interval between the orders of a writer: 500 orders per second in total.
 const PACE: Duration = Duration::from_millis(32);
 
 /// Pause between incidents: a link that closes within a second is not reopened immediately, and
 /// real nodes fail less often.
-const SETTLED: Duration = Duration::from_millis(1100);
+pub(crate) const SETTLED: Duration = Duration::from_millis(1100);
 
 /// Repetitions of one incident.
-pub(super) struct Phase {
+pub(crate) struct Phase {
     pub(super) incident: Incident,
-    pub(super) row: Row,
+    pub(crate) row: Row,
     /// Failed requests that had been sent.
     pub(super) failed: u64,
     pub(super) failures: Failures,
 }
 
-/// Repeats the incident at the current leader, then checks all orders.
-pub(super) fn run_phase(incident: Incident, times: usize, done: impl Fn()) -> Result<Phase> {
-    let mut trio = Trio::start(Timing::Short)?;
+/// Repeats the incident at the current leader, with a `pause` between two, then checks all orders.
+pub(crate) fn run_phase(
+    mut trio: Trio,
+    incident: Incident,
+    times: usize,
+    pause: Duration,
+    done: impl Fn(),
+) -> Result<Phase> {
     let servers: Vec<_> = (0..NODES).map(|number| trio.address(number)).collect();
     let mut writers = Writers::start(&servers, WRITERS, PACE)?;
     let (mut latency, mut failed) = (Latency::new(), 0);
     for number in 0..times {
+        let pause = if number == 0 { SETTLED } else { pause };
         // Vary the moment between two heartbeats.
-        thread::sleep(SETTLED + Duration::from_millis(fastrand::u64(0..100)));
+        thread::sleep(pause + Duration::from_millis(fastrand::u64(0..100)));
         let leader = trio.leader()?;
         let happened = incident.happen(&mut trio, leader, &writers);
         let happened =

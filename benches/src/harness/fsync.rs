@@ -1,26 +1,27 @@
 use std::fs::File;
 use std::io::Write;
+use std::path::Path;
 use std::time::Instant;
 
 use anyhow::{Context, Result};
 use serde::Serialize;
 
-use super::{Latency, folder};
+use super::Latency;
 
 /// Measures how long the disk takes to append and sync a page.
 #[derive(Clone, Copy, Debug, Serialize)]
-pub(super) struct Fsync {
-    pub(super) p50: f64,
-    pub(super) p99: f64,
+pub(crate) struct Fsync {
+    pub(crate) p50: f64,
+    pub(crate) p99: f64,
 }
 
 const APPENDS: usize = 200;
 /// A page, the smallest write.
 const BYTES: usize = 4096;
 
-/// Repeatedly appends to a file beside the results and syncs it.
-pub(super) fn measure() -> Result<Fsync> {
-    let path = folder()?.join("fsync.tmp");
+/// Repeatedly appends to a file in `dir` and syncs it.
+pub(crate) fn measure(dir: &Path) -> Result<Fsync> {
+    let path = dir.join("fsync.tmp");
     let mut file = File::create(&path).with_context(|| format!("cannot write {path:?}"))?;
     let mut latency = Latency::new();
     for _ in 0..APPENDS {

@@ -35,7 +35,7 @@ impl Report {
     /// Prints the table and writes the file.
     pub(crate) fn publish(&self) -> Result<()> {
         ensure!(!self.rows.is_empty(), "nothing is left by --only, --cases and --clients");
-        let fsync_us = fsync::measure()?;
+        let fsync_us = fsync::measure(&folder()?)?;
         let written = Written {
             bench: self.bench,
             commit: env::var("CATGA_BENCH_COMMIT").unwrap_or_else(|_| "unknown".to_owned()),

@@ -33,6 +33,10 @@ pub(crate) struct Load {
 pub(crate) enum Work {
     /// Creates an order.
     Write,
+    /// Creates an order with a handler that computes first.
+    Compute,
+    /// Creates an order with a handler that waits first.
+    Wait,
     /// Runs a saga of external steps.
     Saga,
     /// Reads an order locally.

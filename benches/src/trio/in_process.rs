@@ -9,7 +9,7 @@ use tokio::time::sleep;
 
 use super::asked::{Load, Work};
 use crate::harness::{Figures, Recorder, Shared};
-use crate::orders::{CreateOrder, GetOrder, OrderId};
+use crate::orders::{ComputeOrder, CreateOrder, GetOrder, OrderId, WaitOrder};
 use crate::saga::service::RunSteps;
 
 /// Runs the clients for the time in `load`, after a warm-up of a fifth of that.
@@ -69,6 +69,8 @@ impl Client {
         while start < self.until {
             match work {
                 Work::Write => self.write(|| sample.clone()).await?,
+                Work::Compute => self.write(|| ComputeOrder { order: sample.clone() }).await?,
+                Work::Wait => self.write(|| WaitOrder { order: sample.clone() }).await?,
                 Work::Saga => self.write(|| RunSteps { order: sample.clone() }).await?,
                 Work::ReadLocal => self.read(ReadLevel::Local).await?,
                 Work::ReadLinearizable => self.read(ReadLevel::Linearizable).await?,

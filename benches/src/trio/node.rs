@@ -13,8 +13,8 @@ use serde::Serialize;
 use tokio::runtime::Builder;
 
 use super::asked::{Ask, Audit};
-use super::{in_process, name};
-use crate::orders::{self, CountOrders, GetOrder, OrderId};
+use super::{Backend, in_process, name};
+use crate::orders::{self, CountOrders, GetOrder, OrderId, SlowOrders};
 use crate::saga::service::{PATH, RunSteps, Sagas};
 
 /// Options of a node.
@@ -38,6 +38,8 @@ pub(crate) struct NodeArgs {
     /// Run the sagas too
     #[arg(long)]
     pub(super) sagas: bool,
+    #[command(flatten)]
+    pub(super) backend: Backend,
 }
 
 pub(super) const CLUSTER: &str = "bench";
@@ -77,7 +79,18 @@ pub(crate) fn run(args: &NodeArgs) -> Result<()> {
         builder = builder.service(|_| Sagas::default());
         routes = routes.route(PATH, post::<RunSteps>());
     }
+    if args.backend.slow_handlers {
+        builder = builder.service(|_| SlowOrders);
+    }
+    if args.backend.balanced {
+        builder = builder.balanced();
+    }
     let node = match args.ports.len() {
+        #[cfg(feature = "backends")]
+        _ if let Some(servers) = args.backend.servers() => {
+            let builder = catga::OnServers::servers(builder, servers).name(args.name());
+            runtime.block_on(builder.data_dir(&*args.dir).start())
+        }
         1 => runtime.block_on(builder.data_dir(&*args.dir).start()),
         _ => runtime.block_on(builder.cluster(args.cluster()).start()),
     };

@@ -12,6 +12,7 @@ use anyhow::{Context, Result, ensure};
 use rustix::process::{Pid, Signal, kill_process};
 use serde::de::DeserializeOwned;
 
+use super::Backend;
 use super::asked::Ask;
 use super::node::NodeArgs;
 use crate::harness::resident_mb;
@@ -32,7 +33,15 @@ impl NodeProcess {
     pub(crate) fn start_alone(dir: &Path) -> Result<(Self, SocketAddr)> {
         let address = SocketAddr::from(([127, 0, 0, 1], catga_fleet::free_port(1)));
         let (ports, dir) = (vec![address.port()], dir.to_owned());
-        let args = NodeArgs { number: 0, ports, dir, short: false, tls: None, sagas: true };
+        let args = NodeArgs {
+            number: 0,
+            ports,
+            dir,
+            short: false,
+            tls: None,
+            sagas: true,
+            backend: Backend::default(),
+        };
         let mut node = Self::spawn(&args)?;
         loop {
             // Fails if the node cannot listen, since it exits then.
@@ -52,9 +61,8 @@ impl NodeProcess {
         let mut command = Command::new(env::current_exe()?);
         command.args(["node", "--number", &args.number.to_string(), "--ports", &ports.join(",")]);
         command.arg("--dir").arg(&args.dir);
-        if let [port] = &*ports {
-            command.env("PORT", port).env("BIND", "127.0.0.1");
-        }
+        command.env("PORT", &ports[args.number]).env("BIND", "127.0.0.1");
+        args.backend.pass_to(&mut command);
         command.args(args.sagas.then_some("--sagas"));
         if args.short {
             command.arg("--short");

@@ -10,7 +10,7 @@ use tonic::client::Grpc;
 use tonic::transport::{Channel, Endpoint};
 
 use super::etcd_api::{self, PutRequest};
-use super::load::{self, Writer};
+use crate::harness::load::{self, Writer};
 use crate::harness::server::{Server, wait_until};
 use crate::harness::{Figures, folder};
 use crate::orders::PAYLOAD_BYTES;

@@ -9,7 +9,7 @@ use async_nats::jetstream::stream::{Config, StorageType};
 use prost::bytes::Bytes;
 use tempfile::TempDir;
 
-use super::load::{self, Writer};
+use crate::harness::load::{self, Writer};
 use crate::harness::server::{Server, wait_until};
 use crate::harness::{Figures, folder};
 use crate::orders::PAYLOAD_BYTES;

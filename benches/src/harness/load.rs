@@ -3,15 +3,15 @@ use std::time::{Duration, Instant};
 use anyhow::Result;
 use tokio::task::JoinSet;
 
-use crate::harness::{Figures, Recorder, Shared};
+use super::{Figures, Recorder, Shared};
 
 /// Writes as many bytes as a Catga command, and waits for the acknowledgement.
-pub(super) trait Writer: Clone + Send + 'static {
+pub(crate) trait Writer: Clone + Send + 'static {
     fn write(&mut self) -> impl Future<Output = Result<()>> + Send;
 }
 
 /// Runs the writers for `time`, after a warm-up of a fifth of that.
-pub(super) async fn run<W: Writer>(writers: &[W], time: Duration) -> Result<Figures> {
+pub(crate) async fn run<W: Writer>(writers: &[W], time: Duration) -> Result<Figures> {
     let latency = Shared::new();
     work(writers, time / 5, &latency).await?;
     latency.take();

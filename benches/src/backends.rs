@@ -1,0 +1,24 @@
+//! The order service on three nodes with its journal in JetStream, PostgreSQL and Redis, compared with plain writes to
+//! the same server; the time until another node leads; and balanced execution in a Raft cluster.
+
+#[cfg(feature = "backends")]
+mod balancing;
+#[cfg(feature = "backends")]
+mod bare;
+#[cfg(feature = "backends")]
+mod plan;
+#[cfg(feature = "backends")]
+mod servers;
+#[cfg(feature = "backends")]
+mod takeover;
+#[cfg(feature = "backends")]
+mod writes;
+
+#[cfg(feature = "backends")]
+pub(crate) use self::plan::run;
+
+/// Says how to build it.
+#[cfg(not(feature = "backends"))]
+pub(crate) fn run(_options: &crate::harness::Options) -> anyhow::Result<()> {
+    anyhow::bail!("this program has no clients of servers: run `cargo xtask bench backends`")
+}

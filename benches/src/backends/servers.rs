@@ -1,0 +1,66 @@
+use anyhow::Result;
+use catga_servers::{Nats, NatsCluster, Postgres, Redis};
+
+use crate::trio::Backend;
+
+/// A system that holds the journal.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Store {
+    JetStream,
+    Postgres,
+    Redis,
+}
+
+/// The running servers of a store. They end when this is dropped.
+pub(super) enum Servers {
+    JetStream(NatsCluster),
+    Postgres(Postgres),
+    /// NATS connects the nodes.
+    Redis(Redis, Box<Nats>),
+}
+
+impl Store {
+    pub(super) const ALL: [Self; 3] = [Self::JetStream, Self::Postgres, Self::Redis];
+
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Self::JetStream => "jetstream",
+            Self::Postgres => "postgres",
+            Self::Redis => "redis",
+        }
+    }
+
+    /// The settings that decide the cost of a write.
+    pub(super) fn settings(self) -> &'static str {
+        match self {
+            Self::JetStream => "R3, no fsync",
+            Self::Postgres => "fsync=on",
+            Self::Redis => "appendfsync always",
+        }
+    }
+
+    pub(super) fn start(self) -> Result<Servers> {
+        Ok(match self {
+            Self::JetStream => Servers::JetStream(NatsCluster::start("")?),
+            // Each bare client has a connection.
+            Self::Postgres => {
+                Servers::Postgres(Postgres::start(&["fsync=on", "max_connections=600"])?)
+            }
+            Self::Redis => Servers::Redis(Redis::start(&[])?, Box::new(Nats::start("")?)),
+        })
+    }
+}
+
+impl Servers {
+    /// The options of nodes that use these servers.
+    pub(super) fn backend(&self) -> Backend {
+        let none = Backend::default();
+        match self {
+            Self::JetStream(cluster) => Backend { nats: Some(cluster.urls()), ..none },
+            Self::Postgres(server) => Backend { postgres: Some(server.url()), ..none },
+            Self::Redis(server, nats) => {
+                Backend { nats: Some(nats.url()), redis: Some(server.url()), ..none }
+            }
+        }
+    }
+}

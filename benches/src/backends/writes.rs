@@ -1,0 +1,66 @@
+//! Orders per second, compared with plain writes.
+
+use std::cell::RefCell;
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use tokio::runtime::Runtime;
+
+use super::bare::Bare;
+use super::servers::Store;
+use crate::harness::{Bar, Lane, Options, Report, load, take_turns};
+use crate::trio::{Load, Trio, Work};
+
+const CLIENTS: [usize; 3] = [1, 64, 256];
+
+const CATGA: &str = "catga";
+const BARE: &str = "bare";
+
+/// The least ratio of orders to plain writes, for each of [`CLIENTS`].
+fn goals(store: Store) -> [f64; 3] {
+    match store {
+        Store::JetStream => [0.7, 2.0, 3.0],
+        Store::Postgres | Store::Redis => [0.8, 4.0, 8.0],
+    }
+}
+
+/// Adds the rows and the bars of `store`. Both subjects alternate on the same servers.
+pub(super) fn measure(options: &Options, store: Store, report: &mut Report) -> Result<()> {
+    let case = format!("write/{}", store.name());
+    let wanted = CLIENTS.into_iter().filter(|clients| options.wants_case(&case, Some(*clients)));
+    let Some(most) = wanted.max().filter(|_| options.wants(CATGA) || options.wants(BARE)) else {
+        return Ok(());
+    };
+    let (servers, runtime) = (store.start()?, &Runtime::new()?);
+    let trio = &RefCell::new(Trio::start_on(servers.backend())?);
+    let bare = runtime.block_on(Bare::connect(&servers, most));
+    let bare = &bare.with_context(|| format!("cannot connect to {}", store.name()))?;
+    let ms = options.pick(400, 1500);
+    let lanes = CLIENTS.into_iter().flat_map(|clients| {
+        let lane = |subject, round| Lane {
+            case: case.clone(),
+            subject,
+            settings: store.settings(),
+            clients: Some(clients),
+            round,
+        };
+        let orders = move || {
+            let mut trio = trio.borrow_mut();
+            let leader = trio.leader()?;
+            trio.load(leader, Load { work: Work::Write, clients, ms })
+        };
+        let writes =
+            move || runtime.block_on(load::run(&bare[..clients], Duration::from_millis(ms)));
+        [lane(CATGA, Box::new(orders)), lane(BARE, Box::new(writes))]
+    });
+    report.rows.extend(take_turns(options, options.pick(3, 5), lanes.collect())?);
+    for (clients, goal) in CLIENTS.into_iter().zip(goals(store)) {
+        let rate = |subject| report.row(&case, subject, Some(clients))?.figures.ops_per_s;
+        if let Some((orders, writes)) = rate(CATGA).zip(rate(BARE)) {
+            report.bars.push(
+                Bar::at_least(&case, CATGA, "× bare", orders / writes, goal).clients(clients),
+            );
+        }
+    }
+    Ok(())
+}
