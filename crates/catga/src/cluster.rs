@@ -1,6 +1,8 @@
 //! The cluster backend: its options and how a node starts with them.
 
 mod backend;
+#[cfg(feature = "config")]
+mod configured;
 mod environment;
 pub(crate) mod listening;
 pub(crate) mod member_address;
@@ -48,6 +50,8 @@ pub struct Cluster {
     /// False if only the port of `listen` was configured.
     has_listen_ip: bool,
     data: Option<DataDir>,
+    /// The options of the data directory if `data` is none, without its path.
+    default_data: DataDir,
     secret: Option<Result<Secret, SecretTooShort>>,
     #[cfg(feature = "tls")]
     tls: Option<Tls>,
@@ -75,6 +79,7 @@ impl Cluster {
             listen: None,
             has_listen_ip: false,
             data: None,
+            default_data: DataDir::new("data"),
             secret: None,
             #[cfg(feature = "tls")]
             tls: None,

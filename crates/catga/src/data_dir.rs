@@ -159,7 +159,7 @@ impl DataDir {
     }
 
     /// The servers that were chosen, with this directory.
-    fn servers(&self) -> Option<crate::Servers> {
+    pub(crate) fn servers(&self) -> Option<crate::Servers> {
         let servers = crate::Servers::clone(&self.servers.as_ref()?.0);
         Some(servers.with_data(self.clone().without_servers()))
     }

@@ -16,6 +16,8 @@ enum Kind {
     ApiKeys(catga_http::ApiKeysError),
     #[cfg(feature = "cluster")]
     Environment(crate::EnvironmentError),
+    #[cfg(feature = "config")]
+    Config(catga_config::ConfigError),
     Variable(catga_host::VariableError),
     #[cfg(feature = "personal")]
     RootKeys(crate::RootKeysError),
@@ -42,6 +44,8 @@ impl Error {
             Kind::ApiKeys(error) => error,
             #[cfg(feature = "cluster")]
             Kind::Environment(error) => error,
+            #[cfg(feature = "config")]
+            Kind::Config(error) => error,
             Kind::Variable(error) => error,
             #[cfg(feature = "personal")]
             Kind::RootKeys(error) => error,
@@ -56,6 +60,13 @@ impl Error {
 impl From<crate::RootKeysError> for Error {
     fn from(error: crate::RootKeysError) -> Self {
         Self(Kind::RootKeys(error))
+    }
+}
+
+#[cfg(feature = "config")]
+impl From<catga_config::ConfigError> for Error {
+    fn from(error: catga_config::ConfigError) -> Self {
+        Self(Kind::Config(error))
     }
 }
 

@@ -68,6 +68,8 @@ mod serve;
 #[cfg(feature = "servers")]
 mod tape;
 
+#[cfg(feature = "config")]
+pub mod config;
 #[cfg(feature = "enrolment")]
 pub mod enrolment;
 #[cfg(feature = "logging")]
@@ -83,6 +85,8 @@ pub mod __private;
 pub use crate::catga::Catga;
 #[cfg(feature = "cluster")]
 pub use crate::cluster::{Cluster, EnvironmentError, InCluster};
+#[cfg(feature = "config")]
+pub use crate::config::{Config, WithConfig};
 #[cfg(feature = "cluster")]
 pub use crate::data_dir::{DataDir, OnDisk};
 pub use crate::error::{Error, Result};
@@ -142,7 +146,7 @@ pub use catga_runtime::{
     Schedule, ScheduleStatus, SendStatus, Sending, Sends, StartError, StartFault, StateError,
     StateHistory, StepState, StepStatus, SubscriberState, SubscriberStatus, Wiring,
 };
-pub use catga_runtime::{Breaker, Outside, OutsideError, Rate, Retry};
+pub use catga_runtime::{Breaker, Module, ModuleStatus, Outside, OutsideError, Rate, Retry};
 
 // Used by generated code and by backends.
 #[doc(hidden)]

@@ -7,6 +7,8 @@ pub use crate::{
     Fault, FieldFaults, Id, NoError, Node, Query, Rows, Saga, Table, Tag, Timestamp, Tx, Uuid,
     View, aggregate, contract, projection, rows, service, table,
 };
+#[cfg(feature = "config")]
+pub use crate::{Config, WithConfig};
 #[cfg(feature = "cluster")]
 pub use crate::{InCluster, OnDisk};
 pub use crate::{Outside, OutsideError};

@@ -18,6 +18,8 @@ pages! {
     Http: "docs/http.md",
     History: "docs/history.md",
     PersonalData: "docs/personal-data.md",
+    Configuration: "docs/configuration.md",
+    Modules: "docs/modules.md",
     Testing: "docs/testing.md",
 }
 

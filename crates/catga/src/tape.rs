@@ -1,6 +1,8 @@
 //! The backend of nodes whose journal is on servers that run already: NATS, PostgreSQL or Redis.
 
 mod backend;
+#[cfg(feature = "config")]
+mod configured;
 mod connect;
 mod former_members;
 #[cfg(feature = "nats")]

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use catga::tools::{self, Which};
-use catga::{Backup, Backups, Environment, Servers};
+use catga::{Backup, Backups, Servers};
 use hyper::StatusCode;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -100,7 +100,7 @@ pub(crate) async fn restore(
 ) -> Done {
     let restored = match to {
         Some(kind) => {
-            let servers = Servers::of_kind(&kind.to_lowercase(), &Environment::of_process())?;
+            let servers = Servers::of_kind(&kind.to_lowercase(), &crate::config::variables())?;
             tools::restore_to(servers, from, which, into, name).await?
         }
         None => tools::restore(from, which, into, name).await?,

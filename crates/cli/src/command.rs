@@ -3,10 +3,11 @@ use std::path::{Path, PathBuf};
 use std::pin::Pin;
 use std::process::ExitCode;
 
+use catga::VariableError;
 use catga::tools::Which;
-use catga::{Environment, VariableError};
 use clap::Subcommand;
 
+use crate::config::{self, ConfigCommand};
 use crate::enroll::{self, Enroll};
 use crate::events::{self, EventsCommand};
 use crate::join_token::{self, TokenCommand};
@@ -219,6 +220,12 @@ pub enum Command {
     /// If there is no response, repeat the command: it reuses the key of the node, for which the token stays
     /// valid.
     Enroll(Enroll),
+    /// Show the settings of `catga.toml` and the environment.
+    Config {
+        /// What to do.
+        #[command(subcommand)]
+        command: ConfigCommand,
+    },
     /// Print a script that completes these commands in a shell.
     Completions {
         /// The shell.
@@ -240,7 +247,11 @@ impl Command {
     }
 
     pub(crate) async fn perform(self, program: &Program) -> Done {
+        if !matches!(self, Self::Completions { .. }) {
+            program.load_variables()?;
+        }
         match self {
+            Self::Config { command } => config::run(program, command),
             Self::Members { at, output, command } => {
                 let command = command.unwrap_or(MembersCommand::List);
                 members::run(program, command, &at, &data_dirs()?, output).await
@@ -262,10 +273,8 @@ impl Command {
             }
             Self::Backup { at, output, .. } => backups::make(&at, &data_dirs()?, output).await,
             Self::Backups { dir, output } => {
-                let dir = dir.map_or_else(
-                    || Environment::of_process().path("BACKUP_DIR"),
-                    |dir| Ok(Some(dir)),
-                );
+                let dir =
+                    dir.map_or_else(|| config::variables().path("BACKUP_DIR"), |dir| Ok(Some(dir)));
                 let dir = dir?.ok_or("name the directory of the backups, or set BACKUP_DIR")?;
                 backups::list(&dir, output)
             }
@@ -290,12 +299,12 @@ impl Command {
 
 /// `DATA_DIR`: a data directory, or the parent of several.
 pub(crate) fn data_dirs() -> Result<PathBuf, VariableError> {
-    Ok(Environment::of_process().path("DATA_DIR")?.unwrap_or_else(|| DATA.into()))
+    Ok(config::variables().path("DATA_DIR")?.unwrap_or_else(|| DATA.into()))
 }
 
 /// The data directory `given`, or that of the node which the environment describes.
 pub(crate) fn data_dir(given: Option<PathBuf>) -> Result<PathBuf, VariableError> {
-    let variables = Environment::of_process();
+    let variables = config::variables();
     if let Some(dir) = given.map_or_else(|| variables.path("DATA_DIR"), |dir| Ok(Some(dir)))? {
         return Ok(dir);
     }

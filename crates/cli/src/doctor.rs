@@ -2,16 +2,16 @@
 
 use catga::host::{MachineCheck, MachineNeeds, Severity};
 use catga::tools::{check_backups, doctor};
-use catga::{Backups, Cluster, DataDir, Environment};
+use catga::{Backups, Cluster, DataDir};
 use serde_json::json;
 
 use crate::{Done, Output, command};
 
 /// Checks the machine for the node that the environment describes.
 pub(crate) async fn examine(output: Output) -> Done {
-    let variables = Environment::of_process();
+    let variables = crate::config::variables();
     let (mut checks, dir) = if variables.is_set("CLUSTER_MEMBERS") {
-        let cluster = Cluster::from_env()?;
+        let cluster = Cluster::from_variables(&variables)?;
         (doctor(&cluster).await, MachineNeeds::from(&cluster).data_dir)
     } else {
         let dir = command::data_dir(None)?;

@@ -6,7 +6,6 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use catga::Environment;
 use catga::enrolment::{EnrolmentError, JoinRequest, JoinToken, NodeCertificate};
 use catga::host::{read_text, saved_text};
 use clap::Args;
@@ -120,7 +119,7 @@ fn given_token(arguments: &Enroll) -> Result<String, String> {
         (Some(token), _) => Ok(token.clone()),
         (None, Some(file)) => read_file(file),
         (None, None) => {
-            let token = Environment::of_process().secret("JOIN_TOKEN");
+            let token = crate::config::variables().secret("JOIN_TOKEN");
             token.map_err(|error| error.to_string())?.ok_or_else(|| {
                 "the join token is missing: set JOIN_TOKEN or --token-file".to_owned()
             })

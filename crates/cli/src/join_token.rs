@@ -5,7 +5,6 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use catga::Environment;
 use catga::enrolment::{CreateJoinToken, JoinToken};
 use clap::Subcommand;
 use hyper::StatusCode;
@@ -50,7 +49,8 @@ pub enum TokenCommand {
 /// Runs `command` with a node whose admin token is in `data_dirs` or in a subdirectory.
 pub(crate) async fn run(command: TokenCommand, data_dirs: &Path) -> Done {
     let TokenCommand::Create { name, ttl, renews, at, ca } = command;
-    let ca = ca.map_or_else(|| Environment::of_process().path("CLUSTER_TLS_CA"), |ca| Ok(Some(ca)));
+    let ca =
+        ca.map_or_else(|| crate::config::variables().path("CLUSTER_TLS_CA"), |ca| Ok(Some(ca)));
     let ca = ca?.unwrap_or_else(|| Path::new("certificates").join(CA));
     let pem = fs::read(&ca).map_err(|error| format!("{}: {error}", ca.display()))?;
     let token = JoinToken::make(&pem).map_err(|error| format!("{}: {error}", ca.display()))?;

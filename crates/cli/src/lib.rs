@@ -22,6 +22,7 @@ mod backups;
 pub mod certificates;
 pub mod client;
 mod command;
+mod config;
 mod doctor;
 mod enroll;
 mod events;

@@ -7,7 +7,7 @@ use std::pin::Pin;
 use std::process::{self, ExitCode};
 
 use catga::tools::EventReaders;
-use catga::{Backend, Builder, Environment, Layer};
+use catga::{Backend, Builder, Layer};
 use clap::{CommandFactory, Parser, Subcommand};
 
 use crate::output::printable;
@@ -25,6 +25,7 @@ pub struct Program {
     pub(crate) cluster: Option<String>,
     pub(crate) readers: Option<EventReaders>,
     pub(crate) rehearser: Option<Rehearser>,
+    pub(crate) loader: Option<catga::config::Loader>,
     command: clap::Command,
 }
 
@@ -63,6 +64,7 @@ impl Program {
             cluster,
             readers: None,
             rehearser: None,
+            loader: None,
             command: Arguments::command(),
         }
     }
@@ -73,7 +75,7 @@ impl Program {
         let path = env::args_os().next().unwrap_or_default();
         let name = Path::new(&path).file_name().unwrap_or(OsStr::new("catga")).to_string_lossy();
         let (name, command) = (name.into_owned(), Arguments::command());
-        Self { name, cluster: None, readers: None, rehearser: None, command }
+        Self { name, cluster: None, readers: None, rehearser: None, loader: None, command }
     }
 
     /// Names the types with which the program reads its events, for the command `events check`.
@@ -140,7 +142,7 @@ impl Program {
         if let Some(cluster) = &self.cluster {
             return Ok(cluster.clone());
         }
-        let cluster = Environment::of_process().text("CLUSTER_ID")?;
+        let cluster = crate::config::variables().text("CLUSTER_ID")?;
         Ok(cluster.unwrap_or_else(|| "catga".to_owned()))
     }
 
@@ -175,7 +177,10 @@ impl Program {
         Box::pin(async {
             let done = match Arguments::parse().command {
                 AnyCommand::Operator(command) => command.perform(self).await,
-                AnyCommand::Doctor { output } => doctor::examine(output).await,
+                AnyCommand::Doctor { output } => match self.load_variables() {
+                    Ok(()) => doctor::examine(output).await,
+                    Err(error) => Err(error.into()),
+                },
             };
             self.report(done)
         })

@@ -1,8 +1,10 @@
+mod configured;
+
 use std::fmt;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use catga_host::{BoxFuture, Environment, Listener, listen_with_localhost, timeout};
+use catga_host::{BoxFuture, Listener, listen_with_localhost, timeout};
 use catga_runtime::{Backups, Node};
 
 use crate::admin::BackupDirectory;
@@ -31,7 +33,7 @@ pub fn serve(node: Node, routes: Routes) -> BoxFuture<'static, Result<(), ServeE
 }
 
 async fn serve_by_environment(node: Node, routes: Routes) -> Result<(), ServeError> {
-    let variables = Environment::of_process();
+    let variables = configured::variables(&node);
     let token = match from_env::admin_token(&variables)? {
         Some(token) => Some(token),
         None => AdminToken::of_node(&node),
@@ -50,7 +52,8 @@ async fn serve_by_environment(node: Node, routes: Routes) -> Result<(), ServeErr
 
 /// An HTTP server for one node.
 ///
-/// Environment variables set the options that the program does not set. Durations are in seconds, or have
+/// The configuration of the node, if its builder got one, overrides the options of the program. Without one,
+/// environment variables set the options that the program does not set. Durations are in seconds, or have
 /// units: `500ms`, `90s`, `2m`.
 ///
 /// | variable | in place of |
@@ -231,8 +234,8 @@ impl Server {
             operator_grant,
             backups,
             drain_on,
-        } = self;
-        let variables = Environment::of_process();
+        } = self.configured()?;
+        let variables = configured::variables(&node);
         limits.idle_timeout = limits.idle_timeout.or(from_env::idle_timeout(&variables)?);
         let grace = grace.or(from_env::drain_wait(&variables)?).unwrap_or(DRAIN_STEP_MAX);
         let origins = match origins {
@@ -324,7 +327,7 @@ async fn listen(
     {
         return Ok((listener, own));
     }
-    let variables = Environment::of_process();
+    let variables = configured::variables(node);
     let is_given = address.is_some() || from_env::has_bind(&variables);
     let address = address.map_or_else(|| from_env::address(&variables), Ok)?;
     let listening = match is_given && address.ip().is_loopback() {

@@ -1,5 +1,7 @@
 mod assembly;
 mod balancing;
+mod module;
+mod overrides;
 mod testing;
 
 use std::fmt;
@@ -14,6 +16,8 @@ use catga_host::{BoxFuture, Deadlines, Host, StopSignals, TokioHost};
 use futures_util::future::{Either, select};
 
 use self::assembly::Assembly;
+pub use self::module::Module;
+pub use self::overrides::{AnyBackend, Overridable};
 use crate::commit::Committer;
 use crate::people::{check_root_keys, erase_again};
 use crate::projector::resume;
@@ -45,6 +49,7 @@ struct Options {
     tables: Option<Arc<dyn TableBackend>>,
     person_cipher: Option<Arc<dyn PersonCipher>>,
     schedules: Vec<Schedule>,
+    change: Option<overrides::Override>,
     is_balanced: bool,
     /// They follow all other steps.
     remote_steps: Vec<Step>,
@@ -229,7 +234,7 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
         let custom = self.options.signals.take();
         let is_custom = custom.is_some();
         let signals = custom.or_else(StopSignals::listen_as_first_process);
-        let start = Box::pin(async { start_on(self.open().await?).await });
+        let start = Box::pin(async { start_on(self.overridden().open().await?).await });
         let Some(mut signals) = signals else { return start.await };
         let started = match select(start, pin!(signals.next())).await {
             Either::Left((started, _)) => started,

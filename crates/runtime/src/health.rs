@@ -28,6 +28,7 @@ impl Node {
             .not_ready
             .extend(self.0.committer.superseded.get().map(|it| it.message().to_owned()));
         health.ready = health.not_ready.is_empty();
+        health.degraded.extend(self.module_warnings());
         health.degraded.extend(self.0.journal.degraded());
         health.degraded.extend(self.disk_space_warning());
         health.degraded.extend(self.nearly_full());

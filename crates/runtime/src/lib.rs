@@ -60,13 +60,16 @@ mod named_files;
 
 mod health;
 mod metrics;
+mod modules;
 mod nearly_full;
 mod status;
 
 pub use agenda::listing::Listing;
 pub use asking::Asking;
 pub use backend::{Backend, Memory, Parts};
-pub use builder::Builder;
+#[doc(hidden)]
+pub use builder::{AnyBackend, Overridable};
+pub use builder::{Builder, Module};
 pub use catga_journal::{
     Backup, BackupError, Backups, MemberState, MemberStatus, MembershipChange, MembershipError,
     PeerError,
@@ -79,6 +82,7 @@ pub use events::{
 };
 pub use health::Health;
 pub use limits::Limits;
+pub use modules::ModuleStatus;
 pub use node::Node;
 pub use node_handle::NodeHandle;
 #[allow(deprecated, reason = "programs may still use the old name")]

@@ -11,7 +11,7 @@ use catga_core::{
     Answer, Command, Contract, Envelope, Event, Failure, Fault, FaultCode, Message, NodeName,
     Position, Query, ReadLevel, Registry, Request, Slot,
 };
-use catga_host::{BoxFuture, Connection, Host, StopSignals, Task, timeout};
+use catga_host::{BoxFuture, Connection, Environment, Host, StopSignals, Task, timeout};
 use catga_journal::Journal;
 use futures_util::future::{Either, join, select};
 
@@ -21,6 +21,7 @@ use crate::commit::Committer;
 use crate::forward::{RemoteHandlers, confirmed_head};
 use crate::lifecycle::Lifecycle;
 use crate::metrics::Metrics;
+use crate::modules::ModuleParts;
 use crate::outside::Dependencies;
 use crate::projector::Projections;
 use crate::status::NodeState;
@@ -50,6 +51,9 @@ pub(crate) struct Inner {
     pub(crate) projections: Projections,
     pub(crate) tables: Tables,
     pub(crate) dependencies: Dependencies,
+    pub(crate) modules: Vec<ModuleParts>,
+    /// Those of the configuration, if the node has one.
+    pub(crate) variables: Option<Environment>,
     pub(crate) subscriptions: Subscriptions,
     pub(crate) agenda: Arc<Agenda>,
     pub(crate) metrics: Metrics,

@@ -1,7 +1,9 @@
-//! Calls of other systems through `Outside`, on a virtual clock.
+//! Calls of other systems through `Outside`, configuration and modules.
 
 mod breaker;
+mod configuration;
 mod fixture;
 mod jobs;
 mod limits;
+mod modules;
 mod retries;

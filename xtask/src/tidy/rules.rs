@@ -76,6 +76,11 @@ pub(super) const RULES: &[Rule] = &[
         why: "backends are independent of each other and of the runtime",
     },
     Rule {
+        of: &["catga-config"],
+        never: &[&["catga*", "!catga-host"], CLIENTS],
+        why: "it reads settings as text; the facade applies them",
+    },
+    Rule {
         of: &["catga-dashboard"],
         never: &[&["catga-cluster"], ADAPTERS, CLIENTS],
         why: "it uses queries, like any client",

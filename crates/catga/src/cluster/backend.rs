@@ -11,7 +11,6 @@ use catga_runtime::{Backend, Parts, StartFault};
 use super::member_address::MemberAddress;
 use super::peers::ClusterPeers;
 use super::{Cluster, peer_listener};
-use crate::DataDir;
 use crate::data_dir::{in_data_dir, log_checks};
 
 /// The minimum ratio of the election timeout to the heartbeat interval.
@@ -106,9 +105,7 @@ impl Backend for Cluster {
             faults.push(invalid_option("heartbeat_interval", &format!("{heartbeat:?}"), &why));
         }
         check_engine_version(self.engine_version_max.unwrap_or(ENGINE_VERSION), faults);
-        if let Some(data) = &self.data {
-            data.check(faults);
-        }
+        self.data.as_ref().unwrap_or(&self.default_data).check(faults);
     }
 
     async fn open(self, host: Arc<dyn Host>, node: NodeName) -> Result<Parts, Fault> {
@@ -162,7 +159,7 @@ impl Cluster {
                 if self.name.is_none() {
                     check_place(&*host.files(), &dir)?;
                 }
-                DataDir::new(dir)
+                self.default_data.at(dir)
             }
         };
         let mut data = data.options(node);

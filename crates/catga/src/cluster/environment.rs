@@ -72,8 +72,19 @@ impl Cluster {
     /// # Errors
     /// When variables are invalid: all of them are reported.
     pub fn with_env(self) -> Result<Self, EnvironmentError> {
-        let variables = Environment::of_process();
-        let mut reader = VariableReader::of(&variables);
+        self.with_variables(&Environment::of_process())
+    }
+
+    /// As [`from_env`](Self::from_env), with these `variables`.
+    ///
+    /// # Errors
+    /// As for [`from_env`](Self::from_env).
+    pub fn from_variables(variables: &Environment) -> Result<Self, EnvironmentError> {
+        Self::read(variables)
+    }
+
+    pub(super) fn with_variables(self, variables: &Environment) -> Result<Self, EnvironmentError> {
+        let mut reader = VariableReader::of(variables);
         let this = self.with_node_variables(&mut reader);
         reader.finish(this)
     }

@@ -8,7 +8,7 @@ use catga_core::{
     PersonCipher, Plain, PlainDispatch, Registrar, Registry, Request, Scope, Service, Stack,
     Subscriber,
 };
-use catga_host::{Host, Task};
+use catga_host::{Environment, Host, Task};
 
 use crate::agenda::Agenda;
 use crate::agenda::catalog::{Catalog, Handler, JoinedHandlers};
@@ -18,6 +18,7 @@ use crate::durable::{DurableDispatch, RemoteDispatch, UntypedDispatch};
 use crate::forward::{PeerRequestHandler, RemoteHandlers};
 use crate::lifecycle::Lifecycle;
 use crate::metrics::Metrics;
+use crate::modules::ModuleParts;
 use crate::node::Inner;
 use crate::projector::Projections;
 use crate::saga::SagaDispatch;
@@ -34,7 +35,9 @@ pub(super) struct Assembly {
     pub(super) handled: HashMap<TypeId, &'static str>,
     /// The views that the service of each message type reads.
     views: HashMap<TypeId, Views>,
-    subscribers: HashSet<&'static str>,
+    pub(super) modules: Vec<ModuleParts>,
+    pub(super) variables: Option<Environment>,
+    pub(super) subscribers: HashSet<&'static str>,
     pub(super) subscriptions: Subscriptions,
     registry: Registry,
     /// Handlers that are registered once the journal is open.
@@ -65,6 +68,8 @@ impl Assembly {
             wiring: Wiring::new(),
             handled: HashMap::new(),
             views: HashMap::new(),
+            modules: Vec::new(),
+            variables: None,
             subscribers: HashSet::new(),
             subscriptions: Subscriptions::default(),
             registry: Registry::default(),
@@ -231,6 +236,8 @@ impl Assembly {
             projections: Projections(self.wiring.projectors),
             tables: Tables(self.wiring.tables),
             dependencies: self.wiring.dependencies,
+            modules: self.modules,
+            variables: self.variables,
             subscriptions: self.subscriptions,
             agenda,
             metrics,

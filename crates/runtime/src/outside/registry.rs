@@ -1,4 +1,4 @@
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use catga_host::Host;
@@ -12,11 +12,14 @@ use crate::metrics::Metrics;
 #[derive(Default)]
 pub(crate) struct Dependencies {
     all: BTreeMap<&'static str, Arc<Dependency>>,
+    /// The names that the services of the current module have asked for.
+    requested: BTreeSet<&'static str>,
     metrics: MetricFamilies,
 }
 
 impl Dependencies {
     pub(super) fn named(&mut self, name: &'static str) -> Arc<Dependency> {
+        self.requested.insert(name);
         let new = || Arc::new(Dependency::new(name, self.metrics.of(name)));
         self.all.entry(name).or_insert_with(new).clone()
     }
@@ -38,6 +41,14 @@ impl Dependencies {
         if !self.all.is_empty() {
             metrics.register(|registry| self.metrics.register(registry));
         }
+    }
+
+    pub(crate) fn take_requested(&mut self) -> BTreeSet<&'static str> {
+        std::mem::take(&mut self.requested)
+    }
+
+    pub(crate) fn is_degraded(&self, name: &str) -> bool {
+        self.all.get(name).is_some_and(|dependency| !dependency.warnings().is_empty())
     }
 
     pub(crate) fn warnings(&self) -> impl Iterator<Item = String> {

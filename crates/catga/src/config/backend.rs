@@ -1,0 +1,109 @@
+//! Applies the settings of the backend, and chooses one if they say so.
+
+use catga_core::NodeName;
+use catga_runtime::{AnyBackend, Memory, Overridable, StartFault};
+
+use super::Values;
+use crate::{Cluster, DataDir};
+
+/// The settings that only a backend reads. An ending `.` stands for a section.
+const OF_BACKENDS: &[&str] =
+    &["app", "node.data_dir", "node.engine_version_max", "storage.", "cluster.", "journal."];
+const OF_DATA: &[&str] = &["node.", "storage."];
+
+pub(super) fn apply(values: Values<'_>, node: &mut Overridable) {
+    match choose(values, node) {
+        Ok(used) => {
+            let is_among = |all: &[&str], path: &str| {
+                all.iter().any(|it| path == *it || (it.ends_with('.') && path.starts_with(it)))
+            };
+            let unused =
+                values.given().filter(|it| is_among(OF_BACKENDS, it) && !is_among(&used, it));
+            for setting in unused {
+                tracing::warn!(setting, "the setting has no effect with the backend of this node");
+            }
+        }
+        Err(fault) => node.faults.push(fault),
+    }
+    if let Some(name) = values.text("node.name") {
+        node.name = Some(NodeName::new(name));
+    }
+}
+
+/// Replaces the backend of `node`, and returns the settings that it has used.
+fn choose(values: Values<'_>, node: &mut Overridable) -> Result<Vec<&'static str>, StartFault> {
+    let (cluster, data) =
+        (node.backend.get::<Cluster>().cloned(), node.backend.get::<DataDir>().cloned());
+    #[cfg(feature = "servers")]
+    let (servers, data) = crate::Servers::of_backend(&node.backend, data);
+    #[cfg(not(feature = "servers"))]
+    let servers = None::<()>;
+    if cluster.is_none()
+        && data.is_none()
+        && servers.is_none()
+        && node.backend.get::<Memory>().is_none()
+    {
+        return Ok(Vec::new());
+    }
+    let data = match (data, values.text("node.data_dir")) {
+        (Some(data), Some(dir)) => Some(data.at(dir)),
+        (data, dir) => data.or(dir.map(DataDir::new)),
+    };
+    let data = data.map(|data| with_storage(values, data));
+    let is_cluster = cluster.is_some() || values.is_set("cluster.members");
+    let is_on_servers = servers.is_some() || values.is_set("journal.in");
+    if is_cluster && is_on_servers {
+        let why = "a node is a member of a Raft cluster (`cluster.members`), or has its journal on servers \
+                   (`journal.in`), and this one would be both";
+        return Err(invalid("backend", "both", why));
+    }
+    let mut used = if data.is_some() || is_cluster { OF_DATA.to_vec() } else { Vec::new() };
+    if is_cluster {
+        let storage = |data| with_storage(values, data);
+        let cluster = Cluster::configured(cluster, data, values, storage, &mut node.name);
+        node.backend =
+            AnyBackend::new(cluster.map_err(|why| invalid("cluster", "configured", why))?);
+        used.push("cluster.");
+    } else if is_on_servers {
+        #[cfg(not(feature = "servers"))]
+        return Err(invalid(
+            "journal.in",
+            &values.text("journal.in").unwrap_or_default(),
+            "this program was built without the features `nats`, `redis` and `postgres` of `catga`",
+        ));
+        #[cfg(feature = "servers")]
+        {
+            let servers = crate::Servers::configured(servers, data, values, &mut node.name);
+            let servers = servers.map_err(|why| invalid("journal", "configured", why))?;
+            used.extend(["app", "journal."]);
+            used.extend(servers.has_links().then_some("cluster.address"));
+            node.backend = AnyBackend::new(servers);
+        }
+    } else if let Some(data) = data {
+        node.backend = AnyBackend::new(data);
+    }
+    Ok(used)
+}
+
+fn with_storage(values: Values<'_>, mut data: DataDir) -> DataDir {
+    if let Some(bytes) = values.bytes("storage.checkpoint_bytes") {
+        data = data.checkpoint_bytes(bytes);
+    }
+    if let Some(interval) = values.time("storage.checkpoint_interval") {
+        data = data.checkpoint_interval(interval);
+    }
+    if let Some(bytes) = values.bytes("storage.log_kept_bytes") {
+        data = data.log_kept_bytes(bytes);
+    }
+    if let Some(bytes) = values.bytes("storage.segment_bytes") {
+        data = data.segment_bytes(bytes as u64);
+    }
+    if let Some(version) = values.number("node.engine_version_max") {
+        data = data.engine_version_max(version);
+    }
+    data
+}
+
+fn invalid(option: &'static str, value: &str, why: impl ToString) -> StartFault {
+    StartFault::BadOption { option, value: value.to_owned(), why: why.to_string() }
+}

@@ -1,0 +1,18 @@
+use catga_runtime::Limits;
+
+use super::Values;
+
+pub(super) fn apply(values: Values<'_>, limits: &mut Limits) {
+    macro_rules! set {
+        ($read:ident: $($field:ident),*) => {$(
+            if let Some(value) = values.$read(concat!("limits.", stringify!($field))) {
+                limits.$field = value;
+            }
+        )*};
+    }
+    set!(bytes: command_bytes, answer_bytes);
+    set!(number: in_flight, reruns, delivery_attempts, dead_letters, parked, keys);
+    set!(number: sends, sends_running, sagas_running);
+    set!(time: queue_wait, deadline, visible_wait, start_wait, drain_wait);
+    set!(time: attempt_timeout, retry_period);
+}

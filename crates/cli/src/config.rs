@@ -1,0 +1,103 @@
+//! Shows the configuration, and gives its settings to the other commands.
+
+use std::path::Path;
+use std::sync::{Mutex, PoisonError};
+
+use catga::Environment;
+use catga::config::{Config, ConfigError, ListedSetting, Loader};
+use clap::Subcommand;
+use serde_json::{Value, json};
+
+use crate::output::{printable, table};
+use crate::{Done, Output, Program};
+
+/// The variables of the configuration, once a command has loaded it.
+static VARIABLES: Mutex<Option<Environment>> = Mutex::new(None);
+
+/// What to do with the configuration.
+#[derive(Clone, Copy, Debug, Subcommand)]
+#[non_exhaustive]
+pub enum ConfigCommand {
+    /// Check the configuration, and show each value with its origin. Secrets are hidden.
+    ///
+    /// Run it with the environment and the working directory of the node. A setting that no source sets has the value
+    /// that the program gives to its builder, or else the built-in one.
+    Print {
+        /// The format of the result.
+        #[command(flatten)]
+        output: Output,
+    },
+}
+
+impl Program {
+    /// Names the loader of the program's configuration, so that `config print` checks and shows its sections and values.
+    ///
+    /// ```no_run
+    /// # async fn example() -> catga::Result<()> {
+    /// let loader = catga::Config::loader().set("limits.deadline", "5s");
+    /// catga_cli::Program::from_env().configured(loader.clone()).run_operator_command().await;
+    /// let config = loader.load()?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    #[must_use]
+    pub fn configured(mut self, loader: Loader) -> Self {
+        self.loader = Some(loader);
+        self
+    }
+
+    fn config(&self) -> Result<Config, ConfigError> {
+        self.loader.clone().unwrap_or_else(|| Config::loader().allow_other_sections()).load()
+    }
+
+    /// Loads the configuration for [`variables`].
+    pub(crate) fn load_variables(&self) -> Result<(), ConfigError> {
+        let is_used = self.loader.is_some()
+            || Environment::of_process().is_set("CATGA_CONFIG")
+            || Path::new("catga.toml").exists();
+        let variables = match self.config() {
+            Ok(config) => Some(config.variables().clone()),
+            Err(error) if is_used => return Err(error),
+            // Without a configuration, a command fails only for the variables that it reads.
+            Err(_) => None,
+        };
+        *VARIABLES.lock().unwrap_or_else(PoisonError::into_inner) = variables;
+        Ok(())
+    }
+}
+
+/// The environment with the settings of the configuration.
+pub(crate) fn variables() -> Environment {
+    let variables = VARIABLES.lock().unwrap_or_else(PoisonError::into_inner).clone();
+    variables.unwrap_or_else(Environment::of_process)
+}
+
+pub(crate) fn run(program: &Program, command: ConfigCommand) -> Done {
+    let ConfigCommand::Print { output } = command;
+    let config = program.config()?;
+    output.write(&config.settings().iter().map(to_json).collect(), || {
+        let mut table = table(["setting", "value", "origin", "overrides"]);
+        for ListedSetting { path, value, origin, overridden, .. } in config.settings() {
+            let unset = if value.is_some() { "built in" } else { "-" };
+            let origin = origin.as_ref().map_or(unset.to_owned(), ToString::to_string);
+            let overridden: Vec<_> =
+                overridden.iter().map(|(origin, value)| format!("{value} ({origin})")).collect();
+            let row: [&str; 4] =
+                [path, value.as_deref().unwrap_or("-"), &origin, &overridden.join(", ")];
+            table.add_row(row.map(printable));
+        }
+        table.to_string()
+    })
+}
+
+fn to_json(setting: &ListedSetting) -> Value {
+    let overridden = setting.overridden.iter();
+    let overridden =
+        overridden.map(|(origin, value)| json!({ "value": value, "origin": origin.to_string() }));
+    json!({
+        "setting": setting.path,
+        "value": setting.value,
+        "origin": setting.origin.as_ref().map(ToString::to_string),
+        "overrides": overridden.collect::<Value>(),
+    })
+}

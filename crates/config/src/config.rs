@@ -1,0 +1,123 @@
+use std::fmt;
+use std::path::{Path, PathBuf};
+
+use catga_host::Environment;
+use serde::de::DeserializeOwned;
+
+use crate::entry::{Entry, Key};
+use crate::reader::Reader;
+use crate::settings::SETTINGS;
+use crate::{ConfigError, Loader, Origin, section};
+
+/// The checked settings of a process.
+///
+/// ```
+/// use catga_config::Config;
+///
+/// #[derive(serde::Deserialize)]
+/// struct Shop { currency: String }
+///
+/// let config = Config::loader()
+///     .section::<Shop>("shop")
+///     .text("[shop]\ncurrency = 'EUR'")
+///     .variables([("CATGA__SHOP__CURRENCY", "CHF")])
+///     .load()?;
+/// assert_eq!(config.section::<Shop>("shop")?.currency, "CHF");
+/// # Ok::<(), catga_config::ConfigError>(())
+/// ```
+#[derive(Clone)]
+pub struct Config {
+    pub(crate) file: Option<PathBuf>,
+    pub(crate) entries: Vec<Entry>,
+    pub(crate) sections: Vec<Key>,
+    pub(crate) variables: Environment,
+    pub(crate) listing: Vec<ListedSetting>,
+}
+
+/// A setting with its value and origin. It contains no secret.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ListedSetting {
+    /// Its path, such as `limits.deadline`.
+    pub path: String,
+    /// Its value; without an origin the built-in one, if there is one.
+    pub value: Option<String>,
+    /// The source of the value; none if no source sets it.
+    pub origin: Option<Origin>,
+    /// The values of the sources with a lower rank.
+    pub overridden: Vec<(Origin, String)>,
+}
+
+/// What a listing shows in place of a secret.
+pub(crate) const HIDDEN: &str = "(hidden)";
+
+impl ListedSetting {
+    pub(crate) fn is_hidden(&self) -> bool {
+        self.value.as_deref() == Some(HIDDEN)
+    }
+
+    pub(crate) fn hide(&mut self) {
+        let overridden = self.overridden.iter_mut().map(|(_, value)| value);
+        self.value.iter_mut().chain(overridden).for_each(|value| HIDDEN.clone_into(value));
+    }
+}
+
+impl Config {
+    /// Reads `catga.toml`, or the file in `CATGA_CONFIG`, and the environment of the process.
+    ///
+    /// # Errors
+    /// As for [`Loader::load`].
+    pub fn load() -> Result<Self, ConfigError> {
+        Self::loader().load()
+    }
+
+    /// Returns a loader, for a program that has sections or values of its own.
+    pub fn loader() -> Loader {
+        Loader::default()
+    }
+
+    /// Deserializes a section that was [declared](Loader::section).
+    ///
+    /// # Errors
+    /// When it was not declared, or with another type that its values do not fit.
+    pub fn section<T: DeserializeOwned>(&self, path: &str) -> Result<T, ConfigError> {
+        let key = Key::parse(path);
+        if !self.sections.contains(&key) {
+            let fault = format!(
+                "the section `{path}` is not declared; add `.section::<…>(\"{path}\")` to `Config::loader()`"
+            );
+            return Err(ConfigError { faults: vec![fault] });
+        }
+        let mut reader = Reader::new(&self.entries);
+        let value = section::read(&mut reader, &key);
+        value.filter(|_| reader.faults.is_empty()).ok_or(ConfigError { faults: reader.faults })
+    }
+
+    /// The environment, in which each setting of the framework is under the name of its variable. It is for functions
+    /// such as `Postgres::from_variables`.
+    pub fn variables(&self) -> &Environment {
+        &self.variables
+    }
+
+    /// The name of the variable of a setting of the framework, such as `PORT` for `http.port`.
+    pub fn variable_of(path: &str) -> Option<&'static str> {
+        SETTINGS.iter().find(|setting| setting.path == path).map(|setting| setting.variable)
+    }
+
+    /// All settings of the framework, and then the values in the sections of the program.
+    pub fn settings(&self) -> &[ListedSetting] {
+        &self.listing
+    }
+
+    /// The file that was read, if there is one.
+    pub fn file(&self) -> Option<&Path> {
+        self.file.as_deref()
+    }
+}
+
+impl fmt::Debug for Config {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let set = self.listing.iter().filter(|setting| setting.origin.is_some());
+        f.debug_map().entries(set.map(|setting| (&setting.path, &setting.value))).finish()
+    }
+}

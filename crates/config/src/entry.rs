@@ -1,0 +1,145 @@
+//! The values of all sources, in one form.
+
+use std::fmt;
+use std::path::PathBuf;
+
+/// Where a value comes from. A variable overrides the file, and the file overrides the code.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Origin {
+    /// [`Loader::set`](crate::Loader::set).
+    Code,
+    /// A file, with the number of the line.
+    File(PathBuf, usize),
+    /// An environment variable.
+    Variable(String),
+}
+
+impl Origin {
+    pub(crate) fn rank(&self) -> u8 {
+        match self {
+            Self::Code => 0,
+            Self::File(..) => 1,
+            Self::Variable(_) => 2,
+        }
+    }
+}
+
+impl fmt::Display for Origin {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Code => f.write_str("code"),
+            Self::File(path, line) => write!(f, "{}:{line}", path.display()),
+            Self::Variable(name) => f.write_str(name),
+        }
+    }
+}
+
+/// The place of a setting in the tree. Names are compared without case, `_` and `-`, so that `Nats__TlsCa` is
+/// `nats.tls_ca`.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Key {
+    /// The names as they are written.
+    pub(crate) names: Vec<String>,
+    folded: Vec<String>,
+}
+
+impl Key {
+    pub(crate) fn parse(path: &str) -> Self {
+        path.split('.').fold(Self::default(), |key, name| key.child(name))
+    }
+
+    pub(crate) fn child(&self, name: &str) -> Self {
+        let mut child = self.clone();
+        child.names.push(name.to_owned());
+        child.folded.push(name.to_lowercase().replace(['_', '-'], ""));
+        child
+    }
+
+    /// The key that names a file with the value of this one.
+    pub(crate) fn of_file(&self) -> Self {
+        let mut key = self.clone();
+        key.names.last_mut().into_iter().for_each(|name| name.push_str("_file"));
+        key.folded.last_mut().into_iter().for_each(|name| name.push_str("file"));
+        key
+    }
+
+    /// The key of the outermost section.
+    pub(crate) fn root(&self) -> Self {
+        self.names.iter().take(1).fold(Self::default(), |key, name| key.child(name))
+    }
+
+    /// True if this is `section`, or is in it.
+    pub(crate) fn is_in(&self, section: &Self) -> bool {
+        self.folded.starts_with(&section.folded)
+    }
+
+    /// The number of typing errors between two keys.
+    pub(crate) fn distance(&self, other: &Self) -> usize {
+        strsim::osa_distance(&self.folded.join("."), &other.folded.join("."))
+    }
+
+    pub(crate) fn has_last_name_of(&self, other: &Self) -> bool {
+        self.folded.last() == other.folded.last()
+    }
+
+    /// True if the name suggests a secret, whatever the type of its field is.
+    pub(crate) fn looks_secret(&self) -> bool {
+        let words = ["secret", "password", "passphrase", "token", "key", "credential"];
+        self.folded.iter().any(|name| words.iter().any(|word| name.contains(word)))
+    }
+}
+
+impl PartialEq for Key {
+    fn eq(&self, other: &Self) -> bool {
+        self.folded == other.folded
+    }
+}
+
+impl fmt::Display for Key {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.names.join("."))
+    }
+}
+
+/// One value of one source. It has no `Debug`, since it may be a secret.
+#[derive(Clone)]
+pub(crate) struct Entry {
+    pub(crate) key: Key,
+    pub(crate) value: Value,
+    pub(crate) origin: Origin,
+    /// True for a variable with a short name, such as `DRAIN_WAIT`.
+    pub(crate) is_alias: bool,
+}
+
+#[derive(Clone, PartialEq)]
+pub(crate) enum Value {
+    /// A string of TOML, or the value of a variable.
+    Text(String),
+    /// A number or a boolean of TOML.
+    Literal(String),
+    /// An array of TOML without arrays and tables in it.
+    List(Vec<Value>),
+}
+
+impl Value {
+    /// The value as a variable would have it.
+    pub(crate) fn text(&self) -> String {
+        match self {
+            Self::Text(text) | Self::Literal(text) => text.clone(),
+            Self::List(items) => items.iter().map(Self::text).collect::<Vec<_>>().join(","),
+        }
+    }
+}
+
+impl Entry {
+    /// A blank variable counts as unset.
+    pub(crate) fn is_blank_variable(&self) -> bool {
+        matches!(self.origin, Origin::Variable(_)) && trimmed(&self.value.text()).is_empty()
+    }
+}
+
+/// `text` without blanks, line ends and byte-order marks around it.
+pub(crate) fn trimmed(text: &str) -> &str {
+    text.trim_matches(|c: char| c.is_whitespace() || c == '\u{feff}')
+}

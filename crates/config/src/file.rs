@@ -1,0 +1,92 @@
+//! Reads the TOML file, and the files of secrets.
+
+use std::fs::File;
+use std::io::{self, Read};
+use std::path::Path;
+
+use toml::Spanned;
+use toml::de::{DeTable, DeValue};
+
+use crate::Origin;
+use crate::entry::{Entry, Key, Value};
+
+/// The most bytes of a file.
+const BYTES_MAX: usize = 64 << 10;
+
+/// Reads a text without its byte-order mark.
+pub(crate) fn read(path: &Path) -> io::Result<String> {
+    let mut bytes = Vec::new();
+    File::open(path)?.take(BYTES_MAX as u64 + 1).read_to_end(&mut bytes)?;
+    if bytes.len() > BYTES_MAX {
+        return Err(io::Error::other(format!("it has more than {BYTES_MAX} bytes")));
+    }
+    let text = String::from_utf8(bytes).map_err(|_| io::Error::other("it is not in UTF-8"))?;
+    Ok(text.trim_start_matches('\u{feff}').to_owned())
+}
+
+/// The values in `text`, which is the file at `path`.
+pub(crate) fn parse(path: &Path, text: &str) -> Result<Vec<Entry>, String> {
+    let mut parser = Parser { path, text, entries: Vec::new() };
+    match DeTable::parse(text) {
+        Ok(table) => parser.add_table(&Key::default(), table.get_ref()),
+        // The `Display` of the error quotes the line, which may have a secret.
+        Err(error) => {
+            let origin = parser.origin(error.span().unwrap_or_default().start);
+            return Err(format!("{origin}: invalid TOML: {}", error.message()));
+        }
+    }
+    Ok(parser.entries)
+}
+
+struct Parser<'a> {
+    path: &'a Path,
+    text: &'a str,
+    entries: Vec<Entry>,
+}
+
+impl Parser<'_> {
+    /// The parser of TOML limits the depth.
+    fn add_table(&mut self, key: &Key, table: &DeTable<'_>) {
+        for (name, value) in table {
+            self.add(key.child(name.get_ref()), value);
+        }
+    }
+
+    fn add(&mut self, key: Key, spanned: &Spanned<DeValue<'_>>) {
+        let value = match spanned.get_ref() {
+            DeValue::Table(table) => return self.add_table(&key, table),
+            DeValue::Array(items) => {
+                let scalars = items.iter().map(|item| scalar(item.get_ref()));
+                let scalars = scalars.collect::<Option<Vec<_>>>();
+                if scalars.is_none() {
+                    for (index, item) in items.iter().enumerate() {
+                        self.add(key.child(&index.to_string()), item);
+                    }
+                }
+                scalars.map(Value::List)
+            }
+            other => scalar(other),
+        };
+        let origin = self.origin(spanned.span().start);
+        self.entries.extend(value.map(|value| Entry { key, value, origin, is_alias: false }));
+    }
+
+    fn origin(&self, at: usize) -> Origin {
+        let line_ends = self.text.bytes().take(at).filter(|byte| *byte == b'\n').count();
+        Origin::File(self.path.to_owned(), line_ends + 1)
+    }
+}
+
+fn scalar(value: &DeValue<'_>) -> Option<Value> {
+    Some(match value {
+        DeValue::String(text) => Value::Text(text.to_string()),
+        DeValue::Datetime(time) => Value::Text(time.to_string()),
+        DeValue::Integer(number) => {
+            let decimal = i128::from_str_radix(number.as_str(), number.radix());
+            Value::Literal(decimal.map_or_else(|_| number.to_string(), |it| it.to_string()))
+        }
+        DeValue::Float(number) => Value::Literal(number.as_str().to_owned()),
+        DeValue::Boolean(value) => Value::Literal(value.to_string()),
+        DeValue::Array(_) | DeValue::Table(_) => return None,
+    })
+}

@@ -1,0 +1,138 @@
+use std::ffi::OsString;
+use std::fmt;
+use std::io::ErrorKind;
+use std::path::PathBuf;
+
+use catga_host::Environment;
+use serde::de::DeserializeOwned;
+
+use crate::entry::{Entry, Key, Value};
+use crate::reader::Reader;
+use crate::settings::SETTINGS;
+use crate::variables::{self, Variables};
+use crate::{Config, ConfigError, Origin, file, section};
+
+/// The file that is read if it exists, in the working directory.
+const DEFAULT_FILE: &str = "catga.toml";
+
+/// Reads a [`Config`]. The environment overrides the file, and the file overrides the values of the code.
+#[derive(Clone, Default)]
+#[must_use = "a loader reads nothing before `load`"]
+pub struct Loader {
+    values: Vec<Entry>,
+    sections: Vec<(Key, CheckSection)>,
+    file: Option<PathBuf>,
+    text: Option<String>,
+    /// None for those of the process.
+    variables: Option<Variables>,
+    allows_other_sections: bool,
+}
+
+type CheckSection = fn(&mut Reader<'_>, &Key);
+
+impl Loader {
+    /// Sets the value of a setting, such as `limits.deadline`, as a variable would have it.
+    pub fn set(mut self, path: &str, value: impl fmt::Display) -> Self {
+        let (key, value) = (Key::parse(path), Value::Text(value.to_string()));
+        self.values.retain(|entry| entry.key != key);
+        self.values.push(Entry { key, value, origin: Origin::Code, is_alias: false });
+        self
+    }
+
+    /// Declares a section of the program, such as `shop` or `modules.payments`, whose settings are the fields of `T`.
+    pub fn section<T: DeserializeOwned>(mut self, path: &str) -> Self {
+        let check: CheckSection = |reader, key| drop(section::read::<T>(reader, key));
+        self.sections.push((Key::parse(path), check));
+        self
+    }
+
+    /// Reads this file, which must exist, in place of `catga.toml`. `CATGA_CONFIG` overrides it.
+    pub fn file(self, path: impl Into<PathBuf>) -> Self {
+        Self { file: Some(path.into()), ..self }
+    }
+
+    /// Reads this TOML in place of any file, such as in a test.
+    pub fn text(self, toml: impl Into<String>) -> Self {
+        Self { text: Some(toml.into()), ..self }
+    }
+
+    /// Reads these variables in place of those of the process, such as in a test.
+    pub fn variables<N: Into<String>, V: Into<OsString>>(
+        self,
+        variables: impl IntoIterator<Item = (N, V)>,
+    ) -> Self {
+        let variables = variables.into_iter().map(|(name, value)| (name.into(), value.into()));
+        Self { variables: Some(variables.collect()), ..self }
+    }
+
+    /// Accepts sections that are not declared, and lists them without their values. It is for tools that do not know
+    /// the program.
+    pub fn allow_other_sections(self) -> Self {
+        Self { allows_other_sections: true, ..self }
+    }
+
+    /// Reads and checks all sources.
+    ///
+    /// # Errors
+    /// All at once: files that cannot be read, unknown names, invalid values, and settings with two values in one source.
+    pub fn load(&self) -> Result<Config, ConfigError> {
+        let mut variables = self.variables.clone().unwrap_or_else(of_process);
+        let own: Vec<_> = self.sections.iter().map(|(key, _)| key.clone()).collect();
+        let paths = SETTINGS.iter().filter(|setting| setting.path.contains('.'));
+        let sections: Vec<_> =
+            paths.map(|it| Key::parse(it.path).root()).chain(own.clone()).collect();
+
+        // Without the file, its values would be reported as missing.
+        let (file, mut entries) =
+            self.read_file(&variables).map_err(|fault| ConfigError { faults: vec![fault] })?;
+        let mut faults = Vec::new();
+        entries.extend(self.values.iter().cloned());
+        entries.extend(variables::entries(&variables, &sections, &mut faults));
+
+        let mut reader = Reader { faults, ..Reader::new(&entries) };
+        for setting in SETTINGS {
+            match reader.setting(setting) {
+                Some(value) => variables.insert(setting.variable.to_owned(), value.into()),
+                None => variables.remove(setting.variable),
+            };
+        }
+        for (key, check) in &self.sections {
+            check(&mut reader, key);
+        }
+        reader.reject_unknown(self.allows_other_sections.then_some(sections.as_slice()));
+        let Reader { listing, faults, .. } = reader;
+        if !faults.is_empty() {
+            return Err(ConfigError { faults });
+        }
+        let variables = variables.into_iter().collect();
+        Ok(Config { file, entries, sections: own, variables, listing })
+    }
+
+    fn read_file(&self, variables: &Variables) -> Result<(Option<PathBuf>, Vec<Entry>), String> {
+        if let Some(text) = &self.text {
+            return Ok((None, file::parse(DEFAULT_FILE.as_ref(), text)?));
+        }
+        let named = Environment::from_iter(variables.clone()).path("CATGA_CONFIG");
+        let named = named.map_err(|error| error.to_string())?.or_else(|| self.file.clone());
+        let path = named.clone().unwrap_or_else(|| DEFAULT_FILE.into());
+        match file::read(&path) {
+            Ok(text) => file::parse(&path, &text).map(|entries| (Some(path), entries)),
+            Err(error) if error.kind() == ErrorKind::NotFound && named.is_none() => {
+                Ok((None, Vec::new()))
+            }
+            Err(error) => Err(format!("cannot read {}: {error}", path.display())),
+        }
+    }
+}
+
+fn of_process() -> Variables {
+    std::env::vars_os()
+        .filter_map(|(name, value)| Some((name.into_string().ok()?, value)))
+        .collect()
+}
+
+impl fmt::Debug for Loader {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Loader").field("file", &self.file).finish_non_exhaustive()
+    }
+}

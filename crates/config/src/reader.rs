@@ -1,0 +1,155 @@
+//! Chooses the value of each setting among the sources, and collects errors and the listing.
+
+use std::fmt;
+
+use crate::config::HIDDEN;
+use crate::entry::{Entry, Key, Value, trimmed};
+use crate::kind::Kind;
+use crate::settings::Setting;
+use crate::{ListedSetting, file};
+
+pub(crate) struct Reader<'a> {
+    pub(crate) entries: &'a [Entry],
+    /// The keys of all settings that were looked for.
+    pub(crate) known: Vec<Key>,
+    /// The sections whose keys cannot be checked, since an error has ended their reading.
+    pub(crate) unread: Vec<Key>,
+    pub(crate) listing: Vec<ListedSetting>,
+    pub(crate) faults: Vec<String>,
+}
+
+/// The value that a setting has.
+#[derive(Clone)]
+pub(crate) struct Found {
+    pub(crate) entry: Entry,
+    pub(crate) is_hidden: bool,
+}
+
+impl<'a> Reader<'a> {
+    pub(crate) fn new(entries: &'a [Entry]) -> Self {
+        let (known, unread) = (Vec::new(), Vec::new());
+        Self { entries, known, unread, listing: Vec::new(), faults: Vec::new() }
+    }
+
+    /// The value of a setting of the framework, as its variable would have it.
+    pub(crate) fn setting(&mut self, setting: &Setting) -> Option<String> {
+        let (key, kind) = (Key::parse(setting.path), setting.kind);
+        let rules = Rules {
+            is_secret: kind.is_secret(),
+            may_be_file: kind.is_secret(),
+            keeps_blank: kind == Kind::Secret,
+        };
+        let Some(found) = self.find(&key, rules) else {
+            let value = (!setting.default.is_empty()).then(|| setting.default.to_owned());
+            let (path, overridden) = (key.to_string(), Vec::new());
+            self.listing.push(ListedSetting { path, value, origin: None, overridden });
+            return None;
+        };
+        kind.check(&found.entry).map_err(|why| self.invalid(&found, why)).ok()?;
+        Some(found.entry.value.text())
+    }
+
+    /// Finds and lists the value of `key` in the source with the highest rank.
+    pub(crate) fn find(&mut self, key: &Key, rules: Rules) -> Option<Found> {
+        let file_key = rules.may_be_file.then(|| key.of_file());
+        let is_file = |entry: &Entry| Some(&entry.key) == file_key.as_ref();
+        self.known.extend([key.clone()].into_iter().chain(file_key.clone()));
+        let counts = |entry: &&Entry| match entry.key == *key {
+            true => rules.keeps_blank || !entry.is_blank_variable(),
+            false => is_file(entry) && !entry.is_blank_variable(),
+        };
+        let mut all: Vec<_> = self.entries.iter().filter(counts).collect();
+        all.sort_by_key(|entry| std::cmp::Reverse(entry.origin.rank()));
+        let (first, others) = all.split_first()?;
+        let (rivals, overridden): (Vec<&Entry>, _) =
+            others.iter().copied().partition(|other| other.origin.rank() == first.origin.rank());
+        for rival in rivals.iter().filter(|it| it.key != first.key || it.value != first.value) {
+            let (first, rival) = (&first.origin, &rival.origin);
+            self.faults
+                .push(format!("{first} and {rival} give `{key}` different values; remove one"));
+        }
+        // A URL may have a password before `@`, or in its query.
+        let is_hidden = rules.is_secret
+            || all.iter().any(|entry| is_file(entry) || entry.value.text().contains(['@', '=']));
+        let shown = |entry: &Entry| match trimmed(&entry.value.text()) {
+            _ if is_hidden => HIDDEN.to_owned(),
+            text => text.to_owned(),
+        };
+        self.listing.push(ListedSetting {
+            path: key.to_string(),
+            value: Some(shown(first)),
+            origin: Some(first.origin.clone()),
+            overridden: overridden.iter().map(|it| (it.origin.clone(), shown(it))).collect(),
+        });
+        let mut entry = Entry { key: key.clone(), ..Entry::clone(first) };
+        if is_file(first) {
+            entry.value = Value::Text(self.read_secret(first)?);
+        }
+        Some(Found { entry, is_hidden })
+    }
+
+    fn read_secret(&mut self, entry: &Entry) -> Option<String> {
+        // The error omits the path, where the secret itself may have been written by mistake.
+        let why = match file::read(trimmed(&entry.value.text()).as_ref()) {
+            Ok(text) if trimmed(&text).is_empty() => "it is blank".to_owned(),
+            Ok(text) => return Some(text.trim_end_matches(['\r', '\n']).to_owned()),
+            Err(error) => error.to_string(),
+        };
+        self.faults
+            .push(format!("{}: cannot read the file of `{}`: {why}", entry.origin, entry.key));
+        None
+    }
+
+    pub(crate) fn invalid(&mut self, found: &Found, why: impl fmt::Display) {
+        let Entry { key, value, origin, .. } = &found.entry;
+        self.faults.push(match found.is_hidden {
+            true => format!("{origin}: `{key}` is invalid: {why}"),
+            false => format!("{origin}: `{key}` is `{}`: {why}", trimmed(&value.text())),
+        });
+    }
+
+    /// Reports the values that no setting has read. With `sections`, those outside of them are only listed.
+    pub(crate) fn reject_unknown(&mut self, sections: Option<&[Key]>) {
+        for entry in self.entries {
+            let Entry { key, origin, .. } = entry;
+            if self.known.contains(key) || self.unread.iter().any(|section| key.is_in(section)) {
+                continue;
+            }
+            let is_near = |section: &Key| section.root().distance(&key.root()) <= 1;
+            if key.names.len() > 1 && sections.is_some_and(|all| !all.iter().any(is_near)) {
+                let (path, origin) = (key.to_string(), Some(origin.clone()));
+                let (value, overridden) = (Some(HIDDEN.to_owned()), Vec::new());
+                self.listing.push(ListedSetting { path, value, origin, overridden });
+                continue;
+            }
+            let hint = self.hint(key);
+            self.faults.push(format!("{origin}: there is no setting `{key}`; {hint}"));
+        }
+    }
+
+    fn hint(&self, key: &Key) -> String {
+        if let Some(inner) = self.known.iter().find(|known| known.is_in(key)) {
+            return format!("it is a section, with settings such as `{inner}`");
+        }
+        // The right name in the wrong section is nearer than most typing errors.
+        let distance = |known: &&Key| match key.distance(known) {
+            distance if key.has_last_name_of(known) => (distance.min(3), distance),
+            distance => (distance, distance),
+        };
+        let nearest = self.known.iter().min_by_key(distance).expect("the framework has settings");
+        if distance(&nearest).0 > 3 && !self.known.iter().any(|known| known.is_in(&key.root())) {
+            return format!("the program has not declared a section `{}`", key.root());
+        }
+        format!("the nearest is `{nearest}`")
+    }
+}
+
+/// How a value is found and shown.
+#[derive(Clone, Copy)]
+pub(crate) struct Rules {
+    pub(crate) is_secret: bool,
+    /// True if `…_file` may name a file with the value.
+    pub(crate) may_be_file: bool,
+    /// True if a blank variable counts as a value.
+    pub(crate) keeps_blank: bool,
+}

@@ -1,0 +1,154 @@
+//! Deserializes a section of the program. The type says what each text is, so a variable can be a number or a list.
+
+mod access;
+mod deserializer;
+
+use std::fmt;
+
+use serde::de::{self, DeserializeOwned};
+
+use crate::entry::{Entry, Key, Value, trimmed};
+use crate::reader::{Found, Reader, Rules};
+
+/// Returns the section at `key`. It is only valid if `reader` has no faults afterwards.
+pub(crate) fn read<T: DeserializeOwned>(reader: &mut Reader<'_>, key: &Key) -> Option<T> {
+    Place::new(reader, key.clone(), false).run(|place| T::deserialize(place)).ok()
+}
+
+/// A place in the tree, which is a value or a section.
+struct Place<'r, 'a> {
+    reader: &'r mut Reader<'a>,
+    key: Key,
+    rules: Rules,
+    /// Set once it was looked for, and for an item of a list.
+    found: Option<Found>,
+}
+
+#[derive(Debug)]
+enum Error {
+    /// The reader has the fault.
+    Reported,
+    Missing(&'static str),
+    Invalid(String),
+}
+
+impl<'r, 'a> Place<'r, 'a> {
+    fn new(reader: &'r mut Reader<'a>, key: Key, may_be_file: bool) -> Self {
+        let rules = Rules { is_secret: key.looks_secret(), may_be_file, keeps_blank: false };
+        Self { reader, key, rules, found: None }
+    }
+
+    /// Runs `deserialize`, and reports its error with the place and the origin.
+    fn run<T>(
+        mut self,
+        deserialize: impl FnOnce(&mut Self) -> Result<T, Error>,
+    ) -> Result<T, Error> {
+        let result = deserialize(&mut self);
+        let key = &self.key;
+        match (&result, &self.found) {
+            (Ok(_), _) => return result,
+            (Err(Error::Reported), _) => {}
+            (Err(Error::Missing(field)), _) => {
+                let key = key.child(field);
+                let variable = key.names.join("__").to_uppercase().replace('-', "_");
+                let fault =
+                    format!("`{key}` is not set; set it in the file, or as CATGA__{variable}");
+                self.reader.faults.push(fault);
+            }
+            // The messages of serde and of the program may quote the value.
+            (Err(Error::Invalid(_)), Some(found)) if found.is_hidden => {
+                self.reader.invalid(found, "its type does not accept it");
+            }
+            (Err(Error::Invalid(why)), Some(found)) => self.reader.invalid(found, why),
+            (Err(Error::Invalid(why)), None) => {
+                let mut listed = self.reader.listing.iter();
+                let has_secret = listed.any(|it| it.is_hidden() && Key::parse(&it.path).is_in(key));
+                let why = if has_secret { "its type does not accept its values" } else { why };
+                self.reader.faults.push(format!("`{key}` is invalid: {why}"));
+            }
+        }
+        Err(Error::Reported)
+    }
+
+    /// True if a source has a value at exactly this place.
+    fn has_value(&self) -> bool {
+        let file = self.rules.may_be_file.then(|| self.key.of_file());
+        let is_here = |entry: &Entry| entry.key == self.key || Some(&entry.key) == file.as_ref();
+        self.found.is_some() || self.entries().any(is_here)
+    }
+
+    fn is_set(&self) -> bool {
+        self.has_value() || self.entries().any(|entry| entry.key.is_in(&self.key))
+    }
+
+    fn entries(&self) -> impl Iterator<Item = &Entry> {
+        self.reader.entries.iter().filter(|entry| !entry.is_blank_variable())
+    }
+
+    /// The names in this section, as the file writes them if it has them.
+    fn children(&self) -> Vec<Key> {
+        let mut children = Vec::new();
+        for entry in self.entries().filter(|entry| entry.key.is_in(&self.key)) {
+            let child = entry.key.names.get(self.key.names.len()).map(|name| self.key.child(name));
+            children.extend(child.filter(|child| !children.contains(child)));
+        }
+        children
+    }
+
+    fn value(&mut self) -> Result<Found, Error> {
+        if !self.has_value() {
+            self.reader.unread.push(self.key.clone());
+            return Err(Error::Invalid("it must be a value, not a section".to_owned()));
+        }
+        if self.found.is_none() {
+            self.found = self.reader.find(&self.key, self.rules);
+        }
+        self.found.clone().ok_or(Error::Reported)
+    }
+
+    fn text(&mut self) -> Result<String, Error> {
+        let Found { entry, .. } = self.value()?;
+        match (&entry.value, &entry.origin) {
+            (Value::List(_), _) => {
+                Err(Error::Invalid("it must be one value, not a list".to_owned()))
+            }
+            (value, crate::Origin::Variable(_)) => Ok(trimmed(&value.text()).to_owned()),
+            (value, _) => Ok(value.text()),
+        }
+    }
+
+    /// After an invalid value this goes on with the default, so that the other fields are checked too.
+    fn parse<T: Default>(
+        &mut self,
+        expected: &str,
+        parse: impl FnOnce(&str) -> Option<T>,
+    ) -> Result<T, Error> {
+        let found = self.value()?;
+        Ok(parse(trimmed(&self.text()?)).unwrap_or_else(|| {
+            self.reader.invalid(&found, expected);
+            T::default()
+        }))
+    }
+}
+
+impl de::Error for Error {
+    fn custom<T: fmt::Display>(message: T) -> Self {
+        Self::Invalid(message.to_string())
+    }
+
+    fn missing_field(field: &'static str) -> Self {
+        Self::Missing(field)
+    }
+}
+
+impl fmt::Display for Error {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Reported => f.write_str("invalid value"),
+            Self::Missing(field) => write!(f, "`{field}` is not set"),
+            Self::Invalid(why) => f.write_str(why),
+        }
+    }
+}
+
+impl std::error::Error for Error {}

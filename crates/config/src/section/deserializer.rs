@@ -1,0 +1,197 @@
+use serde::de::value::{MapAccessDeserializer, SeqDeserializer, StringDeserializer};
+use serde::de::{Deserializer, Visitor};
+
+use super::access::{Child, Children};
+use super::{Error, Place};
+use crate::entry::{Entry, Value, trimmed};
+use crate::kind::TIME;
+use crate::reader::Found;
+use crate::{parse_duration, secret};
+
+macro_rules! integers {
+    ($($method:ident $visit:ident $type:ty,)*) => {$(
+        fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+            let expected = format!("it must be a whole number from {} to {}", <$type>::MIN, <$type>::MAX);
+            visitor.$visit(self.parse(&expected, |text| text.parse().ok())?)
+        }
+    )*};
+}
+
+impl<'de> Deserializer<'de> for &mut Place<'_, '_> {
+    type Error = Error;
+
+    integers! {
+        deserialize_u8 visit_u8 u8,
+        deserialize_u16 visit_u16 u16,
+        deserialize_u32 visit_u32 u32,
+        deserialize_u64 visit_u64 u64,
+        deserialize_u128 visit_u128 u128,
+        deserialize_i8 visit_i8 i8,
+        deserialize_i16 visit_i16 i16,
+        deserialize_i32 visit_i32 i32,
+        deserialize_i64 visit_i64 i64,
+        deserialize_i128 visit_i128 i128,
+    }
+
+    serde::forward_to_deserialize_any! { bytes byte_buf unit unit_struct ignored_any }
+
+    /// The type is not known, as in a flattened struct, so the value may be a secret.
+    fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        self.rules.is_secret = true;
+        if !self.has_value() {
+            let is_list = self.children().contains(&self.key.child("0"));
+            return if is_list {
+                self.deserialize_seq(visitor)
+            } else {
+                self.deserialize_map(visitor)
+            };
+        }
+        match self.value()?.entry.value {
+            Value::Text(_) => self.deserialize_string(visitor),
+            Value::List(_) => self.deserialize_seq(visitor),
+            Value::Literal(text) if text.parse::<bool>().is_ok() => self.deserialize_bool(visitor),
+            Value::Literal(text) if text.parse::<i64>().is_ok() => self.deserialize_i64(visitor),
+            Value::Literal(_) => self.deserialize_f64(visitor),
+        }
+    }
+
+    fn deserialize_bool<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        let parse = |text: &str| match text.to_ascii_lowercase().as_str() {
+            "true" | "yes" | "on" | "1" => Some(true),
+            "false" | "no" | "off" | "0" => Some(false),
+            _ => None,
+        };
+        visitor.visit_bool(self.parse("it must be true or false", parse)?)
+    }
+
+    fn deserialize_f32<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        self.deserialize_f64(visitor)
+    }
+
+    fn deserialize_f64<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        visitor.visit_f64(self.parse("it must be a number, such as 0.5", |text| text.parse().ok())?)
+    }
+
+    fn deserialize_char<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        self.deserialize_string(visitor)
+    }
+
+    fn deserialize_str<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        self.deserialize_string(visitor)
+    }
+
+    fn deserialize_identifier<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        self.deserialize_string(visitor)
+    }
+
+    fn deserialize_string<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        visitor.visit_string(self.text()?)
+    }
+
+    fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        if self.is_set() { visitor.visit_some(self) } else { visitor.visit_none() }
+    }
+
+    fn deserialize_newtype_struct<V: Visitor<'de>>(
+        self,
+        name: &'static str,
+        visitor: V,
+    ) -> Result<V::Value, Error> {
+        if name == secret::TYPE_NAME {
+            self.rules.is_secret = true;
+            // An item of a list is listed before its type is known.
+            let (path, listing) = (self.key.to_string(), &mut self.reader.listing);
+            listing.iter_mut().filter(|it| it.path == path).for_each(crate::ListedSetting::hide);
+        }
+        visitor.visit_newtype_struct(self)
+    }
+
+    fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        if !self.has_value() {
+            let mut items = self.children();
+            items.retain(|key| index(key).is_some());
+            items.sort_by_key(index);
+            let items = items.into_iter().map(Child::at).collect();
+            return visitor.visit_seq(Children::new(self.reader, items));
+        }
+        let Found { entry, is_hidden } = self.value()?;
+        let items = match &entry.value {
+            Value::List(items) => items.clone(),
+            value => {
+                let text = value.text();
+                let items = text.split([',', '\n']).map(trimmed).filter(|item| !item.is_empty());
+                items.map(|item| Value::Text(item.to_owned())).collect()
+            }
+        };
+        let items = items.into_iter().map(|value| Child {
+            found: Some(Found { entry: Entry { value, ..entry.clone() }, is_hidden }),
+            ..Child::at(entry.key.clone())
+        });
+        visitor.visit_seq(Children::new(self.reader, items.collect()))
+    }
+
+    fn deserialize_tuple<V: Visitor<'de>>(self, _: usize, visitor: V) -> Result<V::Value, Error> {
+        self.deserialize_seq(visitor)
+    }
+
+    fn deserialize_tuple_struct<V: Visitor<'de>>(
+        self,
+        _: &'static str,
+        _: usize,
+        visitor: V,
+    ) -> Result<V::Value, Error> {
+        self.deserialize_seq(visitor)
+    }
+
+    fn deserialize_map<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        let entries = self.children().into_iter().map(Child::at).collect();
+        visitor.visit_map(Children::new(self.reader, entries))
+    }
+
+    fn deserialize_struct<V: Visitor<'de>>(
+        self,
+        name: &'static str,
+        fields: &'static [&'static str],
+        visitor: V,
+    ) -> Result<V::Value, Error> {
+        if name == "Duration" && fields == ["secs", "nanos"] {
+            let time = self.parse(TIME, parse_duration)?;
+            let parts = [time.as_secs(), time.subsec_nanos().into()];
+            return visitor.visit_seq(SeqDeserializer::<_, Error>::new(parts.into_iter()));
+        }
+        let keys: Vec<_> = fields.iter().map(|field| self.key.child(field)).collect();
+        let mut set = Vec::new();
+        for key in &keys {
+            let may_be_file = !keys.contains(&key.of_file());
+            if Place::new(self.reader, key.clone(), may_be_file).is_set() {
+                set.push(Child { may_be_file, ..Child::at(key.clone()) });
+            } else {
+                self.reader.known.push(key.clone());
+                self.reader.known.extend(may_be_file.then(|| key.of_file()));
+            }
+        }
+        visitor.visit_map(Children::new(self.reader, set))
+    }
+
+    fn deserialize_enum<V: Visitor<'de>>(
+        self,
+        _: &'static str,
+        variants: &'static [&'static str],
+        visitor: V,
+    ) -> Result<V::Value, Error> {
+        if !self.has_value() {
+            let variant = self.children().into_iter().take(1).map(Child::at).collect();
+            let variant = MapAccessDeserializer::new(Children::new(self.reader, variant));
+            return visitor.visit_enum(variant);
+        }
+        let text = self.text()?;
+        let known = variants.iter().find(|variant| **variant == text);
+        let known = known.or_else(|| variants.iter().find(|it| it.eq_ignore_ascii_case(&text)));
+        visitor.visit_enum(StringDeserializer::new(known.map_or(text, |it| (*it).to_owned())))
+    }
+}
+
+/// The number of an item in an array of tables.
+fn index(key: &crate::entry::Key) -> Option<usize> {
+    key.names.last()?.parse().ok()
+}

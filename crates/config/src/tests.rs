@@ -1,0 +1,197 @@
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use serde::Deserialize;
+
+use crate::settings::SETTINGS;
+use crate::{Config, Loader, Origin, Secret};
+
+fn loader(text: &str, variables: &[(&str, &str)]) -> Loader {
+    Config::loader().text(text).variables(variables.iter().copied())
+}
+
+fn faults(loader: &Loader) -> Vec<String> {
+    loader.load().expect_err("it is invalid").faults
+}
+
+fn variable(config: &Config, name: &'static str) -> Option<String> {
+    config.variables().text(name).expect("a valid value")
+}
+
+#[test]
+fn the_environment_overrides_the_file_and_the_file_the_code() {
+    let loader = loader("[http]\nport = 2\nbind = '::'", &[("PORT", "3"), ("BIND", " ")]);
+    let config = loader.set("http.port", 1).set("node.name", "a").load().expect("valid");
+    let values = ["PORT", "BIND", "NODE_ID"].map(|name| variable(&config, name));
+    assert_eq!(values.map(Option::unwrap_or_default), ["3", "::", "a"]);
+    let port = config.settings().iter().find(|it| it.path == "http.port").expect("listed");
+    assert_eq!(port.origin, Some(Origin::Variable("PORT".into())));
+    let line = Origin::File("catga.toml".into(), 2);
+    assert_eq!(port.overridden, [(line, "2".to_owned()), (Origin::Code, "1".to_owned())]);
+}
+
+#[test]
+fn a_setting_has_several_names_in_any_case() {
+    for name in ["Nats__TlsCa", "NATS__TLS_CA", "CATGA__NATS__TLS_CA", "catga__nats__tlsca"] {
+        let config = loader("", &[(name, "ca.pem\r\n")]).load().expect(name);
+        assert_eq!(variable(&config, "Nats__TlsCa").as_deref(), Some("ca.pem"), "{name}");
+    }
+    assert!(loader("", &[("PORT", "1"), ("CATGA__HTTP__PORT", "1")]).load().is_ok());
+    assert_eq!(
+        faults(&loader("", &[("port", "1"), ("CATGA__HTTP__PORT", "2")])),
+        ["CATGA__HTTP__PORT and port give `http.port` different values; remove one"]
+    );
+}
+
+#[test]
+fn variables_of_other_programs_are_left_alone() {
+    let others = [("CATGA_PORT", "tcp://10.0.0.1:80"), ("Logging__Level", "x"), ("APP__X", "x")];
+    let config = loader("", &others).load().expect("none is a setting");
+    assert_eq!(variable(&config, "Logging__Level").as_deref(), Some("x"));
+}
+
+#[test]
+fn all_errors_are_reported_at_once_with_their_places() {
+    let text = "port = 1\n[limits]\ndeadline = 5\nreruns = -1\n[shop]\ntitle = 'x'\n[node]\ndata_dir = '~/d'";
+    let variables = [("CATGA__LIMITS__DEADLNE", "5s"), ("Nats__Uri", "x"), ("DRAIN_WAIT", "30")];
+    assert_eq!(
+        faults(&loader(text, &variables)),
+        [
+            "catga.toml:8: `node.data_dir` is `~/d`: no shell expands the `~` or `$` in it: write the whole path",
+            "catga.toml:3: `limits.deadline` is `5`: it must be a time with a unit, such as 500ms, 5s or 2m",
+            "catga.toml:4: `limits.reruns` is `-1`: it must be a whole number from 0 to 2147483647",
+            "catga.toml:1: there is no setting `port`; the nearest is `http.port`",
+            "catga.toml:6: there is no setting `shop.title`; the program has not declared a section `shop`",
+            "CATGA__LIMITS__DEADLNE: there is no setting `limits.deadlne`; the nearest is `limits.deadline`",
+            "Nats__Uri: there is no setting `nats.uri`; the nearest is `nats.url`",
+        ]
+    );
+}
+
+#[test]
+fn a_file_is_read_with_a_byte_order_mark_and_must_exist_if_it_is_named() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let path = dir.path().join("shop.toml");
+    let loader = Config::loader().file("other.toml").variables([("CATGA_CONFIG", &path)]);
+    assert!(faults(&loader)[0].starts_with(&format!("cannot read {}: ", path.display())));
+    std::fs::write(&path, "\u{feff}[cluster]\r\nmembers = ['a:1', 'b:1',]\r\n").expect("written");
+    let config = loader.load().expect("valid");
+    assert_eq!(config.file(), Some(&*path));
+    assert_eq!(variable(&config, "CLUSTER_MEMBERS").as_deref(), Some("a:1,b:1"));
+}
+
+#[test]
+fn a_secret_comes_from_a_file_and_is_never_shown() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let path = dir.path().join("secret").display().to_string();
+    std::fs::write(&path, "hunter2\r\n").expect("written");
+    let text = format!("cluster.secret = 'hunter1'\nnats.password_file = '{path}'");
+    let variables = [("CLUSTER_SECRET_FILE", &*path), ("Redis__Connection", "redis://:hunter3@a")];
+    let config = loader(&text, &variables).load().expect("valid");
+    for name in ["CLUSTER_SECRET", "Nats__Password"] {
+        assert_eq!(config.variables().shared_secret(name), Ok(Some("hunter2".to_owned())));
+    }
+    assert!(!format!("{config:?} {:?}", config.settings()).contains("hunter"));
+    for (text, variables) in [
+        ("cluster.secret = hunter2", &[][..]),
+        ("cluster.secret = ['hunter2']", &[]),
+        ("cluster.secert = 'hunter2'", &[]),
+        ("", &[("ADMIN_TOKEN_FILE", "hunter2")]),
+        ("", &[("ADMIN_TOKEN", "hunter2"), ("ADMIN_TOKEN_FILE", &*path)]),
+        ("", &[("ADMIN_TOKEN", " ")]),
+    ] {
+        let faults = faults(&loader(text, variables));
+        assert!(faults.len() == 1 && !faults[0].contains("hunter"), "{faults:?}");
+    }
+}
+
+#[derive(Debug, Default, PartialEq, Deserialize)]
+#[serde(default)]
+struct Shop {
+    max_items: u16,
+    is_open: bool,
+    wait: Duration,
+    tags: Vec<String>,
+    mode: Option<Mode>,
+    rates: BTreeMap<String, f64>,
+    zones: Vec<Zone>,
+    pins: Vec<Secret>,
+    db_password: String,
+}
+
+#[derive(Debug, PartialEq, Deserialize)]
+enum Mode {
+    Live,
+    Replay { speed: u8 },
+}
+
+#[derive(Debug, PartialEq, Deserialize)]
+struct Zone {
+    name: String,
+}
+
+#[test]
+fn a_section_has_the_types_of_its_fields_from_each_source() {
+    let text = "[shop]\nmax_items = 0x10\nwait = '1m 30s'\nrates.EUR = 1\nmode.Replay.speed = 2\n\
+                pins = ['hunter1']\ndb_password = 'hunter2'\n[[shop.zones]]\nname = 'a'";
+    let variables = [
+        ("Shop__IsOpen", "Yes"),
+        ("CATGA__SHOP__TAGS", "x, y,"),
+        ("CATGA__SHOP__RATES__EUR", "1.5"),
+        ("CATGA__SHOP__ZONES__1__NAME", "7"),
+    ];
+    let config = loader(text, &variables).section::<Shop>("shop").load().expect("valid");
+    let expected = Shop {
+        max_items: 16,
+        is_open: true,
+        wait: Duration::from_secs(90),
+        tags: vec!["x".into(), "y".into()],
+        mode: Some(Mode::Replay { speed: 2 }),
+        rates: [("EUR".into(), 1.5)].into(),
+        zones: vec![Zone { name: "a".into() }, Zone { name: "7".into() }],
+        pins: vec!["hunter1".into()],
+        db_password: "hunter2".into(),
+    };
+    assert_eq!(config.section("shop"), Ok(expected));
+    let listing = format!("{:?}", config.settings());
+    assert!(listing.contains("1m 30s") && !listing.contains("hunter"), "{listing}");
+    assert!(config.section::<Shop>("store").is_err());
+    let config = loader("", &[("SHOP__MODE", "live")]).section::<Shop>("shop").load();
+    assert_eq!(
+        config.and_then(|it| it.section::<Shop>("shop")).map(|it| it.mode),
+        Ok(Some(Mode::Live))
+    );
+}
+
+#[test]
+fn the_errors_of_a_section_name_the_field_and_the_origin() {
+    let text =
+        "[shop]\nmax_items = 70000\nwait = 5\nmode = 'dry'\npins = ['1']\n[a.zone]\nnme = 'a'";
+    assert_eq!(
+        faults(&loader(text, &[]).section::<Shop>("shop").section::<Zone>("a.zone")),
+        [
+            "catga.toml:2: `shop.max_items` is `70000`: it must be a whole number from 0 to 65535",
+            "catga.toml:3: `shop.wait` is `5`: it must be a time with a unit, such as 500ms, 5s or 2m",
+            "catga.toml:4: `shop.mode` is `dry`: unknown variant `dry`, expected `Live` or `Replay`",
+            "`a.zone.name` is not set; set it in the file, or as CATGA__A__ZONE__NAME",
+            "catga.toml:7: there is no setting `a.zone.nme`; the nearest is `a.zone.name`",
+        ]
+    );
+}
+
+#[test]
+fn a_tool_lists_other_sections_without_their_values() {
+    let config = loader("shop.pin = 'hunter2'", &[]).allow_other_sections().load().expect("valid");
+    let last = config.settings().last().expect("listed");
+    assert_eq!((&*last.path, last.value.as_deref()), ("shop.pin", Some("(hidden)")));
+    assert_eq!(faults(&loader("limit.keys = 1", &[]).allow_other_sections()).len(), 1);
+}
+
+#[test]
+fn the_manual_has_each_setting_and_its_short_name() {
+    let manual = include_str!("../../../docs/configuration.md");
+    for setting in SETTINGS.iter().filter(|setting| !setting.path.starts_with("limits.")) {
+        assert!(manual.contains(&format!("`{}`", setting.path)), "{}", setting.path);
+        assert!(setting.variable.contains("__") || manual.contains(setting.variable));
+    }
+}

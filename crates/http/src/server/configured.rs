@@ -1,0 +1,41 @@
+//! Applies the configuration of the node, which overrides the options that the program has set.
+
+use catga_host::Environment;
+use catga_runtime::Node;
+
+use super::Server;
+use crate::{ServeError, from_env};
+
+/// The variables of the node's configuration, or else those of the process.
+pub(super) fn variables(node: &Node) -> Environment {
+    node.configured_variables().cloned().unwrap_or_else(Environment::of_process)
+}
+
+impl Server {
+    pub(super) fn configured(mut self) -> Result<Self, ServeError> {
+        let Some(variables) = self.node.configured_variables() else { return Ok(self) };
+        if let Some(address) = &mut self.address {
+            address.set_port(variables.port()?.unwrap_or(address.port()));
+            if variables.is_set("BIND") {
+                address.set_ip(from_env::address(variables)?.ip());
+            }
+        }
+        let time = |name| variables.duration(name, "it must be a time, such as 30s");
+        let limits = &mut self.limits;
+        limits.header_wait = time("CATGA__HTTP__HEADER_WAIT")?.or(limits.header_wait);
+        limits.body_wait = time("CATGA__HTTP__BODY_WAIT")?.unwrap_or(limits.body_wait);
+        limits.answer_wait = time("CATGA__HTTP__ANSWER_WAIT")?.unwrap_or(limits.answer_wait);
+        limits.idle_timeout = from_env::idle_timeout(variables)?.or(limits.idle_timeout);
+        let connections = variables.parse("CATGA__HTTP__CONNECTIONS_MAX", "it must be a number")?;
+        limits.connections_max = connections.or(limits.connections_max);
+        self.grace = from_env::drain_wait(variables)?.or(self.grace);
+        self.origins.take_if(|_| variables.is_set("CORS_ORIGINS"));
+        self.admin = from_env::admin_token(variables)?.or(self.admin);
+        if variables.is_set("BACKUP_DIR") || self.backups.is_none() {
+            self.backups = from_env::backups(variables)?;
+        } else if let Some(keep) = variables.parse("BACKUP_KEEP", "it must be a number")? {
+            self.backups = self.backups.map(|backups| backups.keep(keep));
+        }
+        Ok(self)
+    }
+}

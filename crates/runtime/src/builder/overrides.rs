@@ -1,0 +1,127 @@
+//! Lets a configuration override what the program has set, whatever the order of the calls of the builder is.
+
+use std::any::Any;
+use std::fmt;
+use std::sync::Arc;
+
+use catga_core::{Fault, Layer, NodeName};
+use catga_host::{BoxFuture, Environment, Host};
+
+use super::Builder;
+use crate::{Backend, Limits, Node, Parts, StartFault};
+
+/// What a configuration can change before a node starts.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Overridable {
+    /// The name of the node, if it has one.
+    pub name: Option<NodeName>,
+    /// Its limits.
+    pub limits: Limits,
+    /// Its backend.
+    pub backend: AnyBackend,
+    /// The variables that override the options of its server.
+    pub variables: Option<Environment>,
+    /// They prevent the start.
+    pub faults: Vec<StartFault>,
+}
+
+pub(super) type Override = Box<dyn FnOnce(&mut Overridable) + Send>;
+
+impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
+    /// Runs `change` when the node starts. A rehearsal ignores it, since it must stay in its copy of the data.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn override_at_start(
+        mut self,
+        change: impl FnOnce(&mut Overridable) + Send + 'static,
+    ) -> Self {
+        self.options.change = Some(Box::new(change));
+        self
+    }
+
+    pub(super) fn overridden(self) -> Builder<AnyBackend, E, H> {
+        let Self { mut options, backend, edge, handlers, mut steps } = self;
+        let mut node = Overridable {
+            name: options.name,
+            limits: options.limits,
+            backend: AnyBackend::new(backend),
+            variables: None,
+            faults: Vec::new(),
+        };
+        if let Some(change) = options.change.take() {
+            change(&mut node);
+        }
+        let Overridable { name, limits, backend, variables, faults } = node;
+        (options.name, options.limits) = (name, limits);
+        steps.push(Box::new(|assembly| {
+            assembly.wiring.faults.extend(faults);
+            assembly.variables = variables;
+        }));
+        Builder { options, backend, edge, handlers, steps }
+    }
+}
+
+impl Node {
+    /// The variables of the node's configuration; none if its builder got none.
+    #[doc(hidden)]
+    pub fn configured_variables(&self) -> Option<&Environment> {
+        self.0.variables.as_ref()
+    }
+}
+
+/// A backend whose type is chosen at run time.
+#[derive(Debug)]
+pub struct AnyBackend(Box<dyn BoxedBackend>);
+
+impl AnyBackend {
+    /// Hides the type of `backend`.
+    pub fn new(backend: impl Backend) -> Self {
+        Self(Box::new(backend))
+    }
+
+    /// The backend, if it has the type `B`.
+    pub fn get<B: Backend>(&self) -> Option<&B> {
+        (&*self.0 as &dyn Any).downcast_ref()
+    }
+}
+
+impl Backend for AnyBackend {
+    fn check(&self, faults: &mut Vec<StartFault>) {
+        self.0.check_boxed(faults);
+    }
+
+    fn set_limits(&mut self, limits: &Limits) {
+        self.0.set_limits_boxed(limits);
+    }
+
+    fn open(
+        self,
+        host: Arc<dyn Host>,
+        node: NodeName,
+    ) -> impl Future<Output = Result<Parts, Fault>> + Send {
+        self.0.open_boxed(host, node)
+    }
+}
+
+trait BoxedBackend: Any + fmt::Debug + Send {
+    fn check_boxed(&self, faults: &mut Vec<StartFault>);
+    fn set_limits_boxed(&mut self, limits: &Limits);
+    fn open_boxed(self: Box<Self>, host: Arc<dyn Host>, node: NodeName) -> Opening;
+}
+
+type Opening = BoxFuture<'static, Result<Parts, Fault>>;
+
+impl<B: Backend> BoxedBackend for B {
+    fn check_boxed(&self, faults: &mut Vec<StartFault>) {
+        self.check(faults);
+    }
+
+    fn set_limits_boxed(&mut self, limits: &Limits) {
+        self.set_limits(limits);
+    }
+
+    fn open_boxed(self: Box<Self>, host: Arc<dyn Host>, node: NodeName) -> Opening {
+        Box::pin((*self).open(host, node))
+    }
+}

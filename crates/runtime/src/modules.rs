@@ -1,0 +1,79 @@
+//! Which module has which parts of a node, for its health.
+
+use std::collections::{BTreeSet, HashSet};
+
+use crate::{Node, Wiring};
+
+/// The status of a [module](crate::Builder::module).
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ModuleStatus {
+    /// The name of the module.
+    pub name: &'static str,
+    /// Its parts that have a problem, such as ``subscriber `charge` ``. [`Node::health`] has the details.
+    pub degraded: Vec<String>,
+}
+
+/// The names of the parts of a module.
+pub(crate) struct ModuleParts {
+    pub(crate) name: &'static str,
+    subscribers: BTreeSet<&'static str>,
+    /// Projections and tables. One that several modules read belongs to the first.
+    projections: BTreeSet<&'static str>,
+    dependencies: BTreeSet<&'static str>,
+}
+
+impl ModuleParts {
+    /// All subscribers and projections so far, and the other systems that were asked for since the last call.
+    pub(crate) fn of(
+        name: &'static str,
+        subscribers: &HashSet<&'static str>,
+        wiring: &mut Wiring,
+    ) -> Self {
+        let projections = wiring.projectors.iter().map(|projector| projector.name());
+        let tables = wiring.tables.iter().map(|table| table.definition.name);
+        Self {
+            name,
+            subscribers: subscribers.iter().copied().collect(),
+            projections: projections.chain(tables).collect(),
+            dependencies: wiring.dependencies.take_requested(),
+        }
+    }
+
+    pub(crate) fn without(self, before: &Self) -> Self {
+        Self {
+            subscribers: &self.subscribers - &before.subscribers,
+            projections: &self.projections - &before.projections,
+            ..self
+        }
+    }
+
+    fn status(&self, node: &Node) -> ModuleStatus {
+        let projections = node.projections().into_iter();
+        let projections = projections
+            .filter(|it| self.projections.contains(it.name) && it.quarantined.is_some())
+            .map(|it| format!("projection `{}`", it.name));
+        let subscribers = node.subscribers().into_iter();
+        let subscribers = subscribers
+            .filter(|it| self.subscribers.contains(it.name) && !it.warnings().is_empty())
+            .map(|it| format!("subscriber `{}`", it.name));
+        let dependencies = self.dependencies.iter();
+        let dependencies = dependencies
+            .filter(|name| node.0.dependencies.is_degraded(name))
+            .map(|name| format!("the calls of `{name}`"));
+        let degraded = projections.chain(subscribers).chain(dependencies).collect();
+        ModuleStatus { name: self.name, degraded }
+    }
+}
+
+impl Node {
+    /// The status of each module, in the order in which they were added.
+    pub fn modules(&self) -> Vec<ModuleStatus> {
+        self.0.modules.iter().map(|module| module.status(self)).collect()
+    }
+
+    pub(crate) fn module_warnings(&self) -> impl Iterator<Item = String> {
+        let degraded = self.modules().into_iter().filter(|module| !module.degraded.is_empty());
+        degraded.map(|it| format!("module `{}` is degraded: {}", it.name, it.degraded.join(", ")))
+    }
+}

@@ -1,0 +1,10 @@
+//! Serves the shop, or runs a command of an operator, such as `config print`.
+
+#[tokio::main]
+async fn main() -> catga::Result<()> {
+    catga_cli::Program::from_env().configured(modular::settings()).run_operator_command().await;
+    let _logging = catga::logging::start()?;
+    let config = modular::settings().load()?;
+    let node = modular::builder(&config)?.start().await?;
+    Ok(catga::serve(node, modular::routes()).await?)
+}

@@ -1,0 +1,42 @@
+//! Places orders, with the messages of the other modules.
+
+mod state;
+
+use catga::prelude::*;
+use catga::utoipa::{self, ToSchema};
+use catga::{Layer, Module};
+
+/// Adds the module to a node.
+pub fn module<E: Layer, H: Layer>(module: Module<E, H>) -> Module<E, H> {
+    module.service(state::Orders::new)
+}
+
+/// Reserves the articles and takes the payment, or does neither. The reply is the id of the order.
+#[derive(Debug, Command, Serialize, Deserialize, ToSchema)]
+#[command(name = "orders.place", reply = Uuid, error = OrderError)]
+pub struct PlaceOrder {
+    /// The article.
+    pub sku: String,
+    /// How many.
+    pub quantity: u32,
+    /// The total price.
+    pub cents: u32,
+}
+
+/// Asks how many orders were placed.
+#[derive(Debug, Query, Serialize, Deserialize, ToSchema)]
+#[query(name = "orders.count", reply = u64)]
+pub struct CountOrders {}
+
+/// Why an order was not placed.
+#[derive(Debug, PartialEq, DomainError, Serialize, Deserialize, ToSchema, thiserror::Error)]
+pub enum OrderError {
+    /// The inventory has too few.
+    #[error("the article is out of stock")]
+    #[refusal(code = "orders.out-of-stock")]
+    OutOfStock,
+    /// The payment was not taken.
+    #[error("the payment was declined")]
+    #[refusal(code = "orders.declined")]
+    Declined,
+}

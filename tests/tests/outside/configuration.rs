@@ -1,0 +1,128 @@
+//! Each setting reaches its component, and overrides the program.
+
+use catga::config::Loader;
+use catga::{Cluster, DataDir, Limits};
+
+use crate::fixture::*;
+
+fn loader() -> Loader {
+    Config::loader().text("").variables([("", ""); 0])
+}
+
+fn config(text: &str) -> Config {
+    loader().text(text).load().expect("a valid configuration")
+}
+
+async fn limits(config: &Config, program: Limits) -> Limits {
+    let node = Catga::builder().config(config).limits(program).start().await.expect("it starts");
+    node.limits().clone()
+}
+
+#[tokio::test]
+async fn each_limit_is_a_setting_with_its_built_in_value() {
+    let unset = config("");
+    let settings = unset.settings().iter().filter(|it| it.path.starts_with("limits."));
+    let mut count = 0;
+    for setting in settings {
+        let built_in = setting.value.as_deref().expect("a limit has a default");
+        let with = |value: &str| loader().set(&setting.path, value).load();
+        let same = with(built_in).expect("a valid default");
+        assert_eq!(limits(&same, Limits::default()).await, Limits::default(), "{}", setting.path);
+        let (other, shown) = with("7").map_or_else(|_| (with("7s"), "7s"), |it| (Ok(it), "7"));
+        let changed = limits(&other.expect("a number or a time"), Limits::default()).await;
+        let field = format!(" {}: {shown},", &setting.path["limits.".len()..]);
+        assert!(format!("{changed:#?}").contains(&field), "{field} in {changed:#?}");
+        count += 1;
+    }
+    assert_eq!(count, format!("{:#?}", Limits::default()).matches(": ").count());
+}
+
+#[tokio::test]
+async fn a_setting_overrides_the_program_and_leaves_its_other_values() {
+    let mut program = Limits::default();
+    (program.reruns, program.keys) = (1, 2);
+    let limits = limits(&config("limits.reruns = 3"), program).await;
+    assert_eq!((limits.reruns, limits.keys), (3, 2));
+    let builder = Catga::builder().config(&config("node.name = 'b'")).name("a");
+    assert_eq!(builder.start().await.expect("it starts").name().as_str(), "b");
+}
+
+#[test]
+fn a_data_directory_is_chosen_or_moved() {
+    catga_testkit::run(1, async |host| {
+        let config = config("node.data_dir = '/configured'");
+        let builder = || Catga::builder().host(host.clone()).config(&config);
+        let node = builder().start().await.expect("it starts");
+        assert_eq!(node.data_dir(), Some("/configured".as_ref()));
+        node.shutdown().await;
+        let node = builder().data_dir("/program").start().await.expect("it starts");
+        assert_eq!(node.data_dir(), Some("/configured".as_ref()));
+        node.shutdown().await;
+    });
+}
+
+#[tokio::test]
+async fn the_backend_checks_its_settings_and_the_options_of_the_program() {
+    let members = "cluster.members = ['http://localhost:1']";
+    for (text, expected) in [
+        ("storage.segment_bytes = 5".to_owned(), "segment_bytes"),
+        ("storage.checkpoint_bytes = 0".to_owned(), "checkpoint_bytes"),
+        ("node.engine_version_max = 999".to_owned(), "999"),
+        (format!("{members}\ncluster.secret = 'short'"), "secret"),
+        (format!("{members}\ncluster.tls_ca = 'ca.pem'"), "TLS between peers needs three files"),
+        (format!("{members}\ncluster.election_timeout = '7ms'"), "7ms"),
+        (format!("{members}\ncluster.heartbeat_interval = '77s'"), "77s"),
+        (format!("{members}\njournal.in = 'postgres'"), "this one would be both"),
+        ("journal.in = 'postgres'".to_owned(), "Postgres__Connection"),
+    ] {
+        // The empty path is invalid too, so nothing is opened.
+        let data = DataDir::new("");
+        let builder = Catga::builder().data_dir(data).config(&config(&text));
+        let error = builder.start().await.expect_err("it is invalid").to_string();
+        assert!(error.contains(expected), "{text}: {error}");
+    }
+    let cluster = Cluster::new("shop", ["http://localhost:1", "http://localhost:2"]);
+    let builder = Catga::builder().cluster(cluster).config(&config("storage.segment_bytes = 5"));
+    let error = builder.start().await.expect_err("it is invalid").to_string();
+    assert!(error.contains("segment_bytes"), "{error}");
+}
+
+#[test]
+fn a_program_in_memory_becomes_a_cluster() {
+    catga_testkit::run(1, async |machine| {
+        let network = catga_testkit::network::SimNetwork::new(1, machine.trace());
+        let start = async |number: u64| {
+            let name = format!("machine{number}");
+            let disk = catga_testkit::disk::SimDisk::new(number);
+            let host = catga_testkit::VirtualHost::in_network(number, disk, &network, &name);
+            let text = "[cluster]\nmembers = ['http://machine1:1', 'http://machine2:2']\n\
+                        secret = '0123456789abcdef'";
+            let variables = [("PORT", number.to_string())];
+            let config = loader().text(text).variables(variables).load().expect("valid");
+            Catga::builder().host(host).config(&config).start().await.expect("it starts")
+        };
+        let (first, second) = join(Box::pin(start(1)), Box::pin(start(2))).await;
+        assert_eq!([first.name().as_str(), second.name().as_str()], ["node1", "node2"]);
+        assert_eq!(first.cluster().status().members.len(), 2);
+    });
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn settings_choose_nats_or_replace_the_address_of_the_program() {
+    let server = catga_servers::Nats::start("").expect("a server");
+    let unused = catga_servers::Port::reserve().expect("a port");
+    let dir = tempfile::tempdir().expect("a directory");
+    let loader = || loader().set("nats.url", server.url()).set("app", "shop");
+
+    let config =
+        loader().set("journal.in", "JetStream").set("node.name", "a").load().expect("valid");
+    let first = Catga::builder().config(&config).start().await.expect("it starts");
+    first.publish(Shipped { order: 1 }).await.expect("recorded");
+
+    let config = loader().set("http.port", 7).load().expect("valid");
+    let builder = Catga::builder().nats(format!("nats://127.0.0.1:{}", unused.number()));
+    let second = builder.data_dir(dir.path()).config(&config).start().await.expect("it starts");
+    assert_eq!(second.position().incarnation, first.position().incarnation, "one journal");
+    assert!(second.name().as_str().ends_with("-7") && second.data_dir() == Some(dir.path()));
+    join(first.shutdown(), second.shutdown()).await;
+}
