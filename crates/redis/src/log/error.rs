@@ -5,7 +5,8 @@ use super::names::Names;
 use crate::location::Location;
 
 /// The commands that the log needs, as rules of `ACL SETUSER`.
-const COMMANDS: &str = "+info +select +eval +exists +pttl +hget +hgetall +hset +@stream";
+const COMMANDS: &str =
+    "+info +config|get +select +eval +exists +pttl +hget +hgetall +hset +@stream";
 
 /// A missing right has no code within a script. These are the texts of Redis 7.0 and of later servers.
 const DENIED_IN_SCRIPT: [&str; 2] = ["The user executing the script", "ACL failure in script"];

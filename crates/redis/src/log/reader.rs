@@ -3,17 +3,22 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use catga_tape::{Records, StoreError};
+use futures_util::future::join;
 use futures_util::stream;
 use redis::cmd;
 
 use super::connections::Connections;
 use super::error::{Failure, failed, not_a_journal};
+use super::tape::script;
 use crate::session::Session;
 
-/// How long one read waits for a record. The next one shows that the connection and the stream still exist.
+/// How long one read waits for a record. Its answer shows that the connection and the stream still exist.
 const BLOCK_MILLIS: u64 = 1000;
 
 const PAGE_RECORDS_MAX: usize = 128;
+
+const EXISTS: &str = "#!lua flags=allow-oom
+    return redis.call('EXISTS', KEYS[1])";
 
 /// The id of an entry, and the names and values of its fields.
 type Entry = (String, Vec<Vec<u8>>);
@@ -77,12 +82,13 @@ impl Reader {
             };
             let location = &connections.server.location;
             let failed = |error| failed(&error, location, &connections.names);
-            let streams: Option<Vec<(String, Vec<Entry>)>> =
-                session.query(&read).await.map_err(failed)?;
+            // The server runs them in this order, so that the page is one of the primary.
+            let (streams, exists) =
+                join(session.query(&read), session.query(&script(EXISTS, &key))).await;
+            let streams: Option<Vec<(String, Vec<Entry>)>> = streams.map_err(failed)?;
+            let exists: bool = exists.map_err(failed)?;
             let page = streams.and_then(|mut streams| streams.pop()).unwrap_or_default().1;
-            if page.is_empty()
-                && !session.query::<bool>(cmd("EXISTS").arg(&key)).await.map_err(failed)?
-            {
+            if !exists {
                 let why = format!("Redis at {location} has no stream {key}");
                 return Err(Failure::Refused(StoreError::Missing(why)));
             }

@@ -57,6 +57,22 @@ impl Info {
             ))),
         }
     }
+
+    /// # Errors
+    /// When the server may still be writing its first append-only file: until then a crash loses all new records.
+    fn check_append_only_file(&self, location: &Location) -> Result<(), StoreError> {
+        let is_set = |name| self.field(name) == Some("1");
+        let is_rewriting = is_set("aof_rewrite_in_progress") || is_set("aof_rewrite_scheduled");
+        if is_set("aof_enabled")
+            && is_rewriting
+            && matches!(self.field("aof_rewrites"), Some("0" | "1"))
+        {
+            let why =
+                format!("Redis at {location} is not ready: it is writing its append-only file");
+            return Err(StoreError::Unavailable(why));
+        }
+        Ok(())
+    }
 }
 
 /// The settings of a server that decide what a record survives.
@@ -74,6 +90,7 @@ impl Settings {
     pub(super) async fn read(connections: &Arc<Connections>) -> Result<Self, StoreError> {
         let info = Info(connections.run(cmd("INFO")).await?);
         info.check_eviction(&connections.server.location)?;
+        info.check_append_only_file(&connections.server.location)?;
         let config = connections.run(cmd("CONFIG").arg("GET").arg("*appendfsync*").take());
         Ok(Self { info, config: config.await.unwrap_or_default() })
     }
@@ -86,26 +103,28 @@ impl Settings {
                 "Redis replicates asynchronously, so that a failover to a replica may lose acknowledged commands"
             );
         }
-        if self.info.field("aof_enabled") != Some("1") {
-            tracing::warn!(
-                %server,
-                "Redis runs with `appendonly no`, so that its restart loses acknowledged commands: set \
-                 `appendonly yes` and `appendfsync always`"
-            );
-            return Survives::Nothing;
-        }
         let setting = |name: &str| self.config.get(name).map(String::as_str);
-        let cause = match (setting("appendfsync"), setting("no-appendfsync-on-rewrite")) {
-            (Some("always"), Some("yes")) => {
-                "runs with `no-appendfsync-on-rewrite yes`: set it to `no`".to_owned()
+        let skips_syncs = setting("no-appendfsync-on-rewrite") == Some("yes");
+        let (survives, cause) = match setting("appendfsync") {
+            _ if self.info.field("aof_enabled") != Some("1") => (
+                Survives::Nothing,
+                "runs with `appendonly no`: set `appendonly yes` and `appendfsync always`",
+            ),
+            Some("always") if !skips_syncs => return Survives::PowerLoss,
+            Some("always") => {
+                (Survives::ProcessEnd, "runs with `no-appendfsync-on-rewrite yes`: set it to `no`")
             }
-            (Some("always"), _) => return Survives::PowerLoss,
-            (Some(other), _) => format!("runs with `appendfsync {other}`: set it to `always`"),
-            (None, _) => {
-                "does not answer CONFIG GET: check that `appendfsync` is `always`".to_owned()
-            }
+            Some("no") => (Survives::ProcessEnd, "runs with `appendfsync no`: set it to `always`"),
+            // While a sync runs, it answers up to 2 s before it writes (`flushAppendOnlyFile` in aof.c).
+            Some(_) => (Survives::Nothing, "runs with `appendfsync everysec`: set it to `always`"),
+            None => (
+                Survives::Nothing,
+                "does not answer CONFIG GET: check that `appendfsync` is `always`",
+            ),
         };
-        tracing::warn!(%server, "a power failure may lose acknowledged commands, because Redis {cause}");
-        Survives::ProcessEnd
+        let failure =
+            if survives == Survives::Nothing { "a crash of Redis" } else { "a power failure" };
+        tracing::warn!(%server, "{failure} may lose acknowledged commands, because Redis {cause}");
+        survives
     }
 }

@@ -18,14 +18,17 @@ use crate::server::Server;
 /// The version of the keys. The records have a version of their own.
 const FORMAT: u64 = 1;
 
+const READ: &str = "#!lua flags=allow-oom
+    return redis.call('HGETALL', KEYS[1])";
+
 /// Takes the expected revision, the next one, the value and the format.
-const SWAP: &str = "
+const SWAP: &str = "#!lua
     if (redis.call('HGET', KEYS[1], 'revision') or '0') ~= ARGV[1] then return 0 end
     redis.call('HSET', KEYS[1], 'revision', ARGV[2], 'value', ARGV[3], 'format', ARGV[4])
     return 1";
 
 /// A stream stays when its last entry is trimmed. The id 0-1 is below all places.
-const CREATE: &str = "
+const CREATE: &str = "#!lua flags=allow-oom
     if redis.call('EXISTS', KEYS[1]) == 1 then return '' end
     return redis.call('XADD', KEYS[1], 'MAXLEN', 0, '0-1', 'bytes', '')";
 
@@ -48,7 +51,7 @@ impl RedisStore {
     /// Reads the pointer, and checks the format.
     async fn read_pointer(&self) -> Result<Option<Pointer>, StoreError> {
         let Connections { names, server, .. } = &*self.connections;
-        let read = self.connections.run(cmd("HGETALL").arg(names.pointer()).take());
+        let read = self.connections.run(script(READ, &names.pointer()));
         let mut fields: HashMap<Vec<u8>, Vec<u8>> = read.await?;
         if fields.is_empty() {
             return Ok(None);

@@ -15,9 +15,11 @@ const RECORD_BYTES_MAX: usize = 256 << 10;
 
 /// A script that begins with the last place in `last`. The numbers of Lua are exact up to 2^53.
 macro_rules! with_last_place {
-    ($rest:literal) => {
+    ($shebang:literal, $rest:literal) => {
         concat!(
-            "if redis.call('EXISTS', KEYS[1]) == 0 then return {err = 'NOTAPE ' .. KEYS[1]} end
+            $shebang,
+            "
+            if redis.call('EXISTS', KEYS[1]) == 0 then return {err = 'NOTAPE ' .. KEYS[1]} end
             local function place(entries) return entries[1] and tonumber(string.match(entries[1][1], '%d+')) end
             local last = place(redis.call('XREVRANGE', KEYS[1], '+', '-', 'COUNT', 1)) or 0",
             $rest
@@ -27,6 +29,7 @@ macro_rules! with_last_place {
 
 /// Takes the first place and the records. An error after the first record loses its code, since it is no refusal.
 const WRITE: &str = with_last_place!(
+    "#!lua",
     "
     if tonumber(ARGV[1]) ~= last + 1 then return 0 end
     for index = 2, #ARGV do
@@ -37,12 +40,14 @@ const WRITE: &str = with_last_place!(
 );
 
 const ENDS: &str = with_last_place!(
+    "#!lua flags=allow-oom",
     "
     return {place(redis.call('XRANGE', KEYS[1], '-', '+', 'COUNT', 1)) or 1, last}"
 );
 
 /// Takes the place below which it cuts.
 const CUT: &str = with_last_place!(
+    "#!lua flags=allow-oom",
     "
     return redis.call('XTRIM', KEYS[1], 'MINID', string.format('%.0f', math.min(tonumber(ARGV[1]), last)))"
 );

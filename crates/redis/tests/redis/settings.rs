@@ -10,9 +10,10 @@ use crate::log::{assert_unusable, execute, record, server, store, wait_until};
 async fn guarantees_follow_the_settings_of_the_server() {
     for (setting, survives) in [
         ("appendfsync always", Survives::PowerLoss),
-        ("appendfsync everysec", Survives::ProcessEnd),
+        ("appendfsync everysec", Survives::Nothing),
+        ("appendfsync no", Survives::ProcessEnd),
         ("no-appendfsync-on-rewrite yes", Survives::ProcessEnd),
-        ("rename-command CONFIG \"\"", Survives::ProcessEnd),
+        ("rename-command CONFIG \"\"", Survives::Nothing),
         ("appendonly no", Survives::Nothing),
     ] {
         let server = server(&[setting]);
@@ -20,6 +21,18 @@ async fn guarantees_follow_the_settings_of_the_server() {
         let guarantees = tape.properties().guarantees;
         assert_eq!((guarantees.log, guarantees.survives), ("redis", survives), "{setting}");
     }
+}
+
+#[tokio::test]
+async fn no_tape_is_opened_before_the_first_append_only_file_is_written() {
+    // The delay is in microseconds for each key.
+    let server = server(&["appendonly no", "rdb-key-save-delay 30000000"]);
+    let store = store(&server.url());
+    store.create(1).await.expect("created");
+    execute(&server, "CONFIG SET appendonly yes");
+    let opened = store.open(1).await;
+    execute(&server, "CONFIG SET appendonly no");
+    assert!(matches!(opened, Err(StoreError::Unavailable(_))), "{opened:?}");
 }
 
 #[tokio::test]
@@ -68,12 +81,25 @@ async fn a_wrong_connection_is_explained() {
 
 #[tokio::test]
 async fn only_a_standalone_primary_is_used() {
-    let (primary, server) = (server(&[]), server(&[]));
-    let tape = store(&server.url()).create(1).await.expect("created");
-    execute(&server, &format!("REPLICAOF 127.0.0.1 {}", primary.port()));
+    // Nothing listens there, so that the replica keeps its data.
+    let (primary, server) = (Port::reserve().expect("a port"), server(&[]));
+    let open = async || store(&server.url()).create(1).await.expect("opened");
+    let (writer, other, pointers) = (open().await, open().await, store(&server.url()));
+    let mut records = writer.read(0);
+    writer.write(1, vec![record(1)]).await.expect("written");
+    assert_eq!(
+        (records.next().await, pointers.pointer().await),
+        (Some(Ok((1, record(1)))), Ok(None))
+    );
+    writer.write(2, vec![record(2)]).await.expect("written");
+
+    execute(&server, &format!("REPLICAOF 127.0.0.1 {}", primary.number()));
     assert_unusable(store(&server.url()).pointer().await, "is a replica: name the primary");
-    let demoted = tape.write(1, vec![record(1)]).await;
-    assert!(matches!(demoted, Err(WriteError::Refused(StoreError::Unavailable(_)))), "{demoted:?}");
+    let written = writer.write(5, vec![record(5)]).await;
+    assert!(matches!(written, Err(WriteError::Refused(StoreError::Unavailable(_)))), "{written:?}");
+    assert!(matches!(records.next().await, Some(Err(StoreError::Unavailable(_)))));
+    assert!(matches!(other.ends().await, Err(StoreError::Unavailable(_))));
+    assert!(matches!(pointers.pointer().await, Err(StoreError::Unavailable(_))));
 
     let bus = Port::reserve().expect("a port");
     let shard =
@@ -91,6 +117,7 @@ async fn a_user_needs_only_the_rights_that_the_error_names() {
     assert_eq!(store.swap_pointer(0, record(1)).await, Ok(true));
     let tape = store.create(1).await.expect("created");
     tape.write(1, vec![record(1), record(2)]).await.expect("written");
+    assert_eq!(tape.properties().guarantees.survives, Survives::PowerLoss);
     tape.cut(2).await.expect("cut");
     assert_eq!(tape.read(1).next().await, Some(Ok((2, record(2)))));
 
