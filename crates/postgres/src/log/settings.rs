@@ -8,8 +8,7 @@ use super::connections::Connections;
 
 /// Has a row if the table exists.
 const SELECT: &str = "
-    select relpersistence = 'p', current_setting('fsync')::bool, current_setting('full_page_writes')::bool,
-        current_setting('synchronous_standby_names') <> ''
+    select relpersistence = 'p', current_setting('fsync')::bool, current_setting('full_page_writes')::bool
     from pg_class join pg_namespace on pg_namespace.oid = relnamespace
     where nspname = $1 and relname = $2";
 
@@ -20,7 +19,6 @@ pub(super) struct Settings {
     is_logged: bool,
     has_fsync: bool,
     has_full_page_writes: bool,
-    has_synchronous_standby: bool,
 }
 
 impl Settings {
@@ -40,7 +38,6 @@ impl Settings {
                     is_logged: row.try_get(0)?,
                     has_fsync: row.try_get(1)?,
                     has_full_page_writes: row.try_get(2)?,
-                    has_synchronous_standby: row.try_get(3)?,
                 }))
             })
         });
@@ -72,6 +69,8 @@ impl Settings {
             );
             return Ok(Survives::ProcessEnd);
         }
-        Ok(if self.has_synchronous_standby { Survives::Failover } else { Survives::PowerLoss })
+        // Also with a synchronous standby: if the wait for it is cancelled, or the server restarts, the record becomes
+        // visible without it, and a record that is read counts.
+        Ok(Survives::PowerLoss)
     }
 }

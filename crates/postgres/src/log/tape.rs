@@ -21,6 +21,9 @@ const RECORD_BYTES_MAX: usize = 1 << 20;
 /// The records that one statement deletes, so that it ends in time.
 const CUT_RECORDS_MAX: u64 = 10_000;
 
+/// How long a cut waits for its lock, which a vacuum may hold for minutes. Writes wait behind the cut.
+const CUT_LOCK_MILLIS: u32 = 250;
+
 /// A table with one row for each record. Its primary key lets only one of several writers have a place.
 pub(super) struct PostgresTape {
     connections: Arc<Connections>,
@@ -109,7 +112,8 @@ impl Tape for PostgresTape {
                 first = below.min(first + CUT_RECORDS_MAX);
                 // The lock waits for inserts that have seen an earlier end: they would find their place free again.
                 let delete = format!(
-                    "lock table {table} in share row exclusive mode; delete from {table} where place < {first}"
+                    "set local lock_timeout = {CUT_LOCK_MILLIS}; lock table {table} in share row exclusive mode;
+                     delete from {table} where place < {first}"
                 );
                 self.connections.execute(delete).await?;
             }

@@ -55,7 +55,11 @@ async fn a_record_is_neither_acknowledged_nor_read_without_its_synchronous_stand
     server.set(&["fsync=on", "synchronous_standby_names=absent", "synchronous_commit=local"]);
     server.stop().and_then(|()| server.resume()).expect("restarted");
     let tape = store(&server.url()).open(1).await.expect("opened");
-    assert_eq!(tape.properties().guarantees.survives, Survives::Failover);
+    assert_eq!(
+        tape.properties().guarantees.survives,
+        Survives::PowerLoss,
+        "the wait can be cancelled"
+    );
 
     let writes: Vec<_> = (0..12).map(|_| tape.write(1, vec![record(1)])).collect();
     let results = futures_util::future::join_all(writes).await;

@@ -5,7 +5,7 @@ use catga_postgres::Postgres;
 use catga_tape::StoreError;
 
 use super::{record, server, store};
-use crate::table::execute;
+use crate::table::{admin, execute};
 
 #[track_caller]
 fn assert_unusable<T: Debug>(result: Result<T, StoreError>, expected: &str) {
@@ -74,6 +74,14 @@ async fn a_schema_that_cannot_hold_the_journal_is_refused() {
     execute(&server, create).await;
     let tape = store.create(1).await.expect("the statement of the message helps");
     tape.write(1, vec![record(1)]).await.expect("written");
+
+    tape.write(2, vec![record(2)]).await.expect("written");
+    let vacuum = admin(&server).await;
+    let lock = "begin; lock catga_orders.tape_1 in share update exclusive mode";
+    vacuum.batch_execute(lock).await.expect("locked as by a vacuum");
+    assert!(matches!(tape.cut(2).await, Err(StoreError::Unavailable(_))));
+    tape.write(3, vec![record(3)]).await.expect("no write waits behind the cut");
+    vacuum.batch_execute("commit").await.expect("unlocked");
 
     execute(&server, "alter table catga_orders.tape_1 set unlogged").await;
     assert_unusable(store.open(1).await, "is unlogged");
