@@ -8,6 +8,7 @@ mod conformance;
 mod data_dirs;
 mod elections;
 mod failpoints;
+mod golden;
 mod lost_records;
 mod peers;
 mod random_faults;
