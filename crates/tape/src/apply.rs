@@ -74,7 +74,7 @@ impl ApplyThread {
         if let Err(fault) = self.save_lost().await {
             tracing::error!(node = %self.shared.name(), %fault, "cannot save the lost entries");
         }
-        self.shared.state.send_modify(|state| state.failure = failure);
+        self.shared.state.change(|state| state.failure = failure);
     }
 
     async fn handle(&mut self, work: Work) -> Result<(), Fault> {
@@ -83,10 +83,10 @@ impl ApplyThread {
             Work::Apply(batch) => self.apply(*batch)?,
             Work::Leadership(leadership) => {
                 self.shared.term.store(leadership.term, Ordering::Release);
-                self.shared.state.send_modify(|state| state.leadership = leadership);
+                self.shared.state.change(|state| state.leadership = leadership);
             }
             Work::Ready => {
-                self.shared.state.send_modify(|state| state.is_ready = true);
+                self.shared.state.change(|state| state.is_ready = true);
                 self.shared.wake_election.notify_one();
             }
             Work::Snapshot(reply) => {
@@ -158,7 +158,7 @@ impl Drop for ApplyThread {
         let stopped = faults::unavailable("the apply thread has ended");
         let is_expected = self.shared.view().has_stopped;
         let _ = self.shared.commands.send(Command::Fail(stopped.clone()));
-        self.shared.state.send_modify(|state| {
+        self.shared.state.change(|state| {
             if !is_expected {
                 state.failure.get_or_insert(stopped);
             }

@@ -139,7 +139,10 @@ impl Attachment {
         // Longer than an adapter may take to begin reading.
         match timeout(&**host, 4 * options.timing.answer_timeout, records.next()).await {
             Ok(Some(Ok((at, bytes)))) if at == place => {
-                self.shared.view().progress_at = host.now();
+                let mut view = self.shared.view();
+                if place > view.compared_place {
+                    (view.compared_place, view.progress_at) = (place, host.now());
+                }
                 Ok(bytes)
             }
             Ok(Some(Err(error))) => Err(error.into()),

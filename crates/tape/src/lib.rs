@@ -44,6 +44,7 @@ mod shared;
 mod snapshots;
 mod tasks;
 mod watchdog;
+mod watched;
 
 // Starts and restores.
 mod data_dir;

@@ -11,12 +11,12 @@ use catga_journal::{
 };
 use tokio::sync::oneshot;
 
-use crate::apply::{ApplyThread, BACKLOG_BYTES_MAX};
+use crate::apply::ApplyThread;
 use crate::driver::{Command, Driver};
 use crate::format::bookmark::Bookmark;
 use crate::peers::heartbeats;
 use crate::pipeline::Append;
-use crate::shared::{APPENDS_MAX, READS_MAX, Receivers, Shared, State, lock};
+use crate::shared::{APPENDS_MAX, READS_MAX, Receivers, Shared, lock};
 use crate::tasks::OwnedTask;
 use crate::{
     Courier, DataDir, Options, Peers, Store, election, faults, open, read_index, snapshots,
@@ -112,19 +112,13 @@ impl TapeLog {
                 let wait = options.start_wait;
                 return Err(faults::unavailable(format!("no progress for {wait:?}: {why}")));
             }
-            let settled = self.state_where(|state| state.is_ready || state.has_ended);
+            let settled = self.shared.state_where(|state| state.is_ready || state.has_ended);
             match timeout(&**host, wait, settled).await {
                 Ok(state) if state.has_ended => return Err(self.shared.stopped()),
                 Ok(_) => return Ok(()),
                 Err(_) => {}
             }
         }
-    }
-
-    async fn state_where(&self, condition: impl FnMut(&State) -> bool) -> State {
-        let mut states = self.shared.state.subscribe();
-        let state = states.wait_for(condition).await;
-        state.expect("the log holds the sender").clone()
     }
 
     /// The other nodes of the application.
@@ -168,11 +162,11 @@ impl Log for TapeLog {
     }
 
     fn leadership(&self) -> Leadership {
-        self.shared.state.borrow().leadership.clone()
+        self.shared.state.lock().leadership.clone()
     }
 
     async fn leadership_changed(&self, known: &Leadership) {
-        self.state_where(|state| state.leadership != *known).await;
+        self.shared.state_where(|state| state.leadership != *known).await;
     }
 
     fn term(&self) -> u64 {
@@ -204,7 +198,7 @@ impl Log for TapeLog {
     }
 
     async fn failed(&self) -> Fault {
-        match self.state_where(|state| state.has_ended).await.failure {
+        match self.shared.state_where(|state| state.has_ended).await.failure {
             Some(fault) => fault,
             None => pending().await,
         }
@@ -215,7 +209,7 @@ impl Log for TapeLog {
         vec![
             Held::new("appends", APPENDS_MAX - append_permits.available_permits(), APPENDS_MAX),
             Held::new("read indexes", READS_MAX - read_permits.available_permits(), READS_MAX),
-            Held::new("bytes to apply", backlog.load(Ordering::Relaxed), BACKLOG_BYTES_MAX),
+            Held::within_others("bytes to apply", backlog.load(Ordering::Relaxed)),
         ]
     }
 
@@ -226,7 +220,7 @@ impl Log for TapeLog {
     async fn shutdown(&self) {
         // The driver may have stopped already.
         let _ = self.shared.commands.send(Command::Stop);
-        self.state_where(|state| state.has_ended).await;
+        self.shared.state_where(|state| state.has_ended).await;
         let tasks = std::mem::take(&mut *lock(&self.tasks));
         if tasks.is_empty() {
             return;

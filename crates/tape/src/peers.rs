@@ -196,8 +196,7 @@ impl Peers {
                 passed.map_err(|error| format!("the leader {} failed: {error}", leader.name))?;
             }
         }
-        let mut states = shared.state.subscribe();
-        let known = states.wait_for(|state| state.leadership.leader.as_ref() == Some(to));
+        let known = shared.state_where(|state| state.leadership.leader.as_ref() == Some(to));
         let known = catga_host::timeout(&*shared.host, within, known).await;
         known.map(drop).map_err(|_| format!("this node has not read the claim of {to}"))
     }

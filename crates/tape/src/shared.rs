@@ -8,7 +8,7 @@ use catga_core::{Fault, FaultCode, NodeName};
 use catga_host::Host;
 use catga_journal::failpoints::Failpoint;
 use catga_journal::{Delivered, Leadership, Role, Watermark};
-use tokio::sync::{Notify, Semaphore, mpsc, watch};
+use tokio::sync::{Notify, Semaphore, mpsc};
 
 use crate::apply::Work;
 use crate::chain::Cursor;
@@ -17,6 +17,7 @@ use crate::format::birth::Birth;
 use crate::peers::members::Members;
 use crate::peers::split::SplitMessages;
 use crate::snapshots::Transfers;
+use crate::watched::Watched;
 use crate::{Address, Courier, Options, RequestHandler, Store, Tape};
 
 /// The most appends that wait at a time.
@@ -43,7 +44,7 @@ pub(crate) struct Shared {
     pub(crate) applied: Watermark,
     pub(crate) append_permits: Arc<Semaphore>,
     pub(crate) read_permits: Arc<Semaphore>,
-    pub(crate) state: watch::Sender<State>,
+    pub(crate) state: Watched<State>,
     /// The term of `state`.
     pub(crate) term: AtomicU64,
     view: Mutex<View>,
@@ -85,6 +86,9 @@ pub(crate) struct View {
     pub(crate) waiting_since: Option<Duration>,
     /// When the node last read or received something.
     pub(crate) progress_at: Duration,
+    /// The highest place that any attempt has compared since the node last read the tape. Attempts that
+    /// fail before it are no progress.
+    pub(crate) compared_place: u64,
     /// The last error since a record was read.
     pub(crate) error: Option<String>,
     /// True if the node is about to stop, and claims no more.
@@ -125,7 +129,7 @@ impl Shared {
             applied: Watermark::default(),
             append_permits: Arc::new(Semaphore::new(APPENDS_MAX)),
             read_permits: Arc::new(Semaphore::new(READS_MAX)),
-            state: watch::Sender::new(state),
+            state: Watched::new(state),
             term: AtomicU64::new(0),
             split: Mutex::default(),
             transfers: Mutex::default(),
@@ -162,7 +166,7 @@ impl Shared {
     }
 
     pub(crate) fn is_ready(&self) -> bool {
-        self.state.borrow().is_ready
+        self.state.lock().is_ready
     }
 
     /// True if this process wrote the last claim before `cursor`.
@@ -196,9 +200,14 @@ impl Shared {
         view.error.clone().unwrap_or_else(|| format!("{} does not answer", self.store))
     }
 
+    /// Waits until the state meets `condition`.
+    pub(crate) async fn state_where(&self, condition: impl Fn(&State) -> bool) -> State {
+        self.state.wait_for(|state| condition(state).then(|| state.clone())).await
+    }
+
     /// The fault of a call after the log has stopped.
     pub(crate) fn stopped(&self) -> Fault {
-        let failure = self.state.borrow().failure.clone();
+        let failure = self.state.lock().failure.clone();
         failure.unwrap_or_else(|| Fault::new(FaultCode::ShuttingDown, "the log has stopped"))
     }
 }

@@ -7,17 +7,17 @@ mod tape;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 use bytes::Bytes;
 use catga_core::NodeName;
 use catga_host::Host;
 use catga_journal::{Guarantees, Survives};
-use tokio::sync::{mpsc, watch};
+use tokio::sync::mpsc;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use crate::shared::lock;
+use crate::watched::Watched;
 use crate::{Address, Courier, Ends, Life, Pointer, Store, StoreError, TapeProperties};
 
 /// The time of a message in one direction.
@@ -71,9 +71,7 @@ pub struct Counts {
 
 struct Inner {
     host: Arc<dyn Host>,
-    state: Mutex<State>,
-    /// Wakes the readers.
-    changes: watch::Sender<()>,
+    state: Watched<State>,
 }
 
 struct State {
@@ -133,7 +131,7 @@ impl Server {
             without_peers: BTreeSet::new(),
             without_records: BTreeSet::new(),
         };
-        Self(Arc::new(Inner { host, state: Mutex::new(state), changes: watch::Sender::new(()) }))
+        Self(Arc::new(Inner { host, state: Watched::new(state) }))
     }
 
     /// The store and the courier for a new process of the node `name` on `host`. The address of the
@@ -238,13 +236,11 @@ impl Server {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        lock(&self.0.state)
+        self.0.state.lock()
     }
 
     fn change<T>(&self, change: impl FnOnce(&mut State) -> T) -> T {
-        let result = change(&mut self.state());
-        self.0.changes.send_replace(());
-        result
+        self.0.state.change(change)
     }
 
     /// Runs `call` at the server for `client`, one round trip away.

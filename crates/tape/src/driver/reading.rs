@@ -116,6 +116,7 @@ impl Driver {
         }
         (self.reload_from, self.short_since, self.drain) = (None, None, None);
         (self.read_place, self.compared_end) = (self.chain.place(), end);
+        self.shared.view().compared_place = 0;
         self.pipeline.distrust();
         self.reader = Reader::Attached(records);
     }

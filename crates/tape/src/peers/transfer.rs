@@ -36,8 +36,7 @@ pub(crate) async fn pass_to(shared: &Shared, name: &NodeName) -> Result<(), Stri
         let request = wire::encode(&ClaimRequest { term, place });
         let claimed = calls::call(shared, &to, Topic::Claim, request, within).await;
         claimed.map_err(|error| format!("{name} has not claimed the leadership: {error}"))?;
-        let mut states = shared.state.subscribe();
-        drop(states.wait_for(|state| state.leadership.term > term).await);
+        shared.state_where(|state| state.leadership.term > term).await;
         Ok(())
     };
     let passed = timeout(&*shared.host, within, pass).await;

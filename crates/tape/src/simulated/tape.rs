@@ -6,7 +6,7 @@ use bytes::Bytes;
 use catga_core::NodeName;
 use catga_host::{BoxFuture, timeout};
 use futures_util::stream::{self, StreamExt};
-use tokio::sync::{oneshot, watch};
+use tokio::sync::oneshot;
 
 use super::{LATENCY, Server, State, Stored};
 use crate::shared::lock;
@@ -75,7 +75,7 @@ impl Tape for SimulatedTape {
             client: self.client.clone(),
             incarnation: self.incarnation,
             restarts: self.server.state().restarts,
-            changes: self.server.0.changes.subscribe(),
+
             place: after,
             arrived: after,
         };
@@ -142,7 +142,7 @@ struct Reader {
     client: NodeName,
     incarnation: u64,
     restarts: u64,
-    changes: watch::Receiver<()>,
+
     place: u64,
     /// The last place that has had the time to reach the client.
     arrived: u64,
@@ -151,25 +151,19 @@ struct Reader {
 impl Reader {
     async fn next(&mut self) -> Result<(u64, Bytes), StoreError> {
         loop {
-            self.changes.mark_unchanged();
-            match self.look()? {
-                Some((_, record)) if self.place < self.arrived => {
-                    self.place += 1;
-                    return Ok((self.place, record));
-                }
-                Some((last, _)) => {
-                    self.server.0.host.sleep(LATENCY).await;
-                    self.arrived = last;
-                }
-                // The reader holds the server, so the sender stays.
-                None => drop(self.changes.changed().await),
+            let (last, record) =
+                self.server.0.state.wait_for(|state| self.look(state).transpose()).await?;
+            if self.place < self.arrived {
+                self.place += 1;
+                return Ok((self.place, record));
             }
+            self.server.0.host.sleep(LATENCY).await;
+            self.arrived = last;
         }
     }
 
     /// The end of the tape and the next record, if there is one.
-    fn look(&self) -> Result<Option<(u64, Bytes)>, StoreError> {
-        let mut state = self.server.state();
+    fn look(&self, state: &mut State) -> Result<Option<(u64, Bytes)>, StoreError> {
         state.check_reach(&self.client)?;
         let is_due = self.place < self.arrived;
         if state.restarts != self.restarts || (is_due && state.happens(|it| it.read_broken)) {

@@ -7,16 +7,19 @@ use catga_host::BoxFuture;
 use catga_journal::{LogIndex, LogSnapshot};
 use tokio::sync::oneshot;
 
-use crate::Address;
 use crate::apply::Work;
 use crate::format::bookmark::Bookmark;
 use crate::peers::wire::{self, Offer, SnapshotRead, Topic};
 use crate::peers::{calls, heartbeats};
 use crate::shared::{Shared, lock};
 use crate::tasks::on_thread;
+use crate::{Address, CallError};
 
 /// How long a peer may take to write a checkpoint.
 const OFFER_WITHIN: Duration = Duration::from_secs(30);
+
+/// How often a request without a response is sent. A new snapshot would begin at its first byte.
+const ATTEMPTS: u32 = 5;
 
 /// Installs the snapshot of a peer that has at least the entries up to `applied`, and returns its
 /// bookmark. Tries until one peer has it.
@@ -123,7 +126,12 @@ impl Source<'_> {
     async fn call(&self, topic: Topic, piece: Option<u32>, offset: u64) -> Result<Bytes, String> {
         let request = wire::encode(&SnapshotRead { id: self.offer.id, piece, offset });
         let within = self.shared.options.timing.answer_timeout;
-        let response = calls::call(self.shared, self.peer, topic, request, within).await;
-        response.map_err(|error| error.to_string())
+        let mut attempts = 1;
+        loop {
+            match calls::call(self.shared, self.peer, topic, request.clone(), within).await {
+                Err(CallError::Unknown(_)) if attempts < ATTEMPTS => attempts += 1,
+                response => return response.map_err(|error| error.to_string()),
+            }
+        }
     }
 }

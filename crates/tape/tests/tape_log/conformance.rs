@@ -2,6 +2,7 @@
 
 use std::cell::Cell;
 use std::sync::Arc;
+use std::time::Duration;
 
 use catga_host::Host;
 use catga_journal::Log;
@@ -10,7 +11,7 @@ use catga_tape::TapeLog;
 use catga_tape::simulated::Faults;
 use catga_testkit::run;
 
-use crate::cluster::{Cluster, name};
+use crate::cluster::{Cluster, ms, name};
 
 const ENTRY_BYTES_MAX: usize = 400_000;
 
@@ -81,15 +82,20 @@ impl LogHarness for Harness {
         let cluster = &self.0;
         cluster.server.isolate_from_store(&name(node));
         let (other, end) = (cluster.log((node + 1) % self.nodes()), cluster.end());
-        let mut read = 0;
+        let (mut read, deadline) = (0, cluster.host.now() + Duration::from_secs(300));
+        let check_time = || assert!(cluster.host.now() < deadline, "the nodes do not catch up");
         while read < end + 3 {
+            check_time();
             read = other.read_index().await.map_or(0, |index| index.index);
         }
         cluster.server.cut(read);
         cluster.server.heal();
         // The suite may crash any node next, so each must have the state below the cut.
         for node in 0..self.nodes() {
-            while cluster.log(node).read_index().await.is_err() {}
+            while cluster.log(node).read_index().await.is_err() {
+                check_time();
+                cluster.host.advance(ms(1)).await;
+            }
         }
     }
 }

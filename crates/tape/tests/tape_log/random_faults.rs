@@ -175,7 +175,7 @@ impl Run {
     }
 
     /// Compares `entries` with the answers. Those in `lost` may be missing.
-    fn judge(&self, entries: &[Delivered], lost: &BTreeSet<Bytes>) -> usize {
+    fn judge(&self, entries: &[Delivered], lost: &BTreeSet<Bytes>) {
         let answers = self.answers.lock().expect("a lock");
         let mut counted = BTreeMap::new();
         for Delivered { index, entry } in entries {
@@ -192,35 +192,42 @@ impl Run {
                 _ => {}
             }
         }
-        counted.len()
     }
+}
+
+/// Returns the entries that counted.
+fn run_on_a_store_that_syncs(seed: u64) -> Vec<Delivered> {
+    run(seed, async |_| {
+        let mut run = Run::new(seed);
+        run.start_all().await;
+        for _ in 0..STEPS {
+            match run.random(8) {
+                0 => run.crash().await,
+                1 | 2 => (0..NODES).for_each(|node| run.launch(node)),
+                3 => run.cluster.server.edit(|records| records.push("foreign".into())),
+                _ => run.disturb(),
+            }
+            run.cluster.host.advance(ms(run.random(800) as u64)).await;
+            run.collect_started();
+        }
+        let entries = run.settle().await.expect("nodes run");
+        assert!((0..NODES).all(|node| run.cluster.log(node).failed().now_or_never().is_none()));
+        assert!(run.crashed.iter().all(|had| entries.starts_with(had)), "a process differed");
+        assert_eq!(run.answers.lock().expect("a lock").stale_reads, [""; 0]);
+        run.judge(&entries, &BTreeSet::new());
+        entries
+    })
 }
 
 #[test]
 fn nodes_agree_and_keep_their_answers_under_crashes_pauses_and_partitions() {
-    let mut counted = 0;
-    for seed in 0..seeds(12) {
-        counted += run(seed, async |_| {
-            let mut run = Run::new(seed);
-            run.start_all().await;
-            for _ in 0..STEPS {
-                match run.random(8) {
-                    0 => run.crash().await,
-                    1 | 2 => (0..NODES).for_each(|node| run.launch(node)),
-                    3 => run.cluster.server.edit(|records| records.push("foreign".into())),
-                    _ => run.disturb(),
-                }
-                run.cluster.host.advance(ms(run.random(800) as u64)).await;
-                run.collect_started();
-            }
-            let entries = run.settle().await.expect("nodes run");
-            assert!((0..NODES).all(|node| run.cluster.log(node).failed().now_or_never().is_none()));
-            assert!(run.crashed.iter().all(|had| entries.starts_with(had)), "a process differed");
-            assert_eq!(run.answers.lock().expect("a lock").stale_reads, [""; 0]);
-            run.judge(&entries, &BTreeSet::new())
-        });
-    }
+    let counted: usize = (0..seeds(12)).map(|seed| run_on_a_store_that_syncs(seed).len()).sum();
     assert!(counted > 1000, "only {counted} entries counted");
+}
+
+#[test]
+fn run_follows_from_its_seed() {
+    assert!(run_on_a_store_that_syncs(1) == run_on_a_store_that_syncs(1));
 }
 
 #[test]

@@ -101,6 +101,8 @@ fn node_that_stops_for_lost_entries_exports_them_and_gives_the_state_of_a_new_in
         let sequence = |entry| catga_engine::Entry::decode(entry).unwrap().effects[0].id.sequence;
         assert_eq!(lost.iter().map(|it| sequence(&it.entry)).collect::<Vec<_>>(), [8, 9, 10]);
 
+        let owner = DataDir::owner(&*host.files(), Path::new("/data"));
+        assert_eq!(owner, Ok(Some(("shop".to_owned(), name(0)))));
         back_up_stopped(&host, &on_disk(0), Backups::new("/backups")).await.unwrap();
         restore_into(&nodes, &in_new_dir(0)).await.unwrap();
         nodes.try_start(0, in_new_dir(0)).await.unwrap();

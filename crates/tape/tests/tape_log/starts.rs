@@ -5,6 +5,7 @@ use std::sync::Arc;
 use catga_host::Host;
 use catga_journal::Log;
 use catga_tape::has_journal;
+use catga_tape::simulated::Faults;
 use catga_testkit::run;
 
 use crate::cluster::{Cluster, ms, name};
@@ -147,5 +148,21 @@ pub(crate) fn new_node_fetches_the_state_below_a_cut_from_a_peer() {
             cluster.crash(node).await;
         }
         assert!(refusal(&mut cluster, 1).await.contains("no other node is running"));
+    });
+}
+
+#[test]
+fn snapshot_of_many_parts_arrives_though_messages_are_lost() {
+    run(1, async |host| {
+        let mut cluster = Cluster::new(2, 1);
+        cluster.server.set_message_bytes_max(1024);
+        cluster.start(0).await;
+        let entry = "a".repeat(200_000);
+        cluster.log(cluster.leader().await).append(entry.clone().into()).await.unwrap();
+        cluster.server.cut(cluster.end());
+        cluster.server.set_faults(Faults { lost: 0.05, ..Faults::default() });
+        let start = catga_host::timeout(&*host, ms(200_000), cluster.start(1)).await;
+        start.expect("the transfer ends");
+        assert!(cluster.entries(1) == [entry]);
     });
 }

@@ -1,0 +1,43 @@
+use std::pin::pin;
+use std::sync::{Mutex, MutexGuard};
+
+use tokio::sync::Notify;
+
+use crate::shared::lock;
+
+/// A value for whose changes tasks wait. They are woken in the order in which they began to wait.
+/// tokio's `watch` wakes them in a random one, so a simulation would not follow from its seed.
+#[derive(Debug)]
+pub(crate) struct Watched<T> {
+    value: Mutex<T>,
+    changed: Notify,
+}
+
+impl<T> Watched<T> {
+    pub(crate) fn new(value: T) -> Self {
+        Self { value: Mutex::new(value), changed: Notify::new() }
+    }
+
+    /// The value. A change through the guard wakes no task.
+    pub(crate) fn lock(&self) -> MutexGuard<'_, T> {
+        lock(&self.value)
+    }
+
+    pub(crate) fn change<R>(&self, change: impl FnOnce(&mut T) -> R) -> R {
+        let result = change(&mut self.lock());
+        self.changed.notify_waiters();
+        result
+    }
+
+    /// Waits until `find` returns a result.
+    pub(crate) async fn wait_for<R>(&self, mut find: impl FnMut(&mut T) -> Option<R>) -> R {
+        loop {
+            // It gets the notifications from its creation on.
+            let changed = pin!(self.changed.notified());
+            if let Some(found) = find(&mut self.lock()) {
+                return found;
+            }
+            changed.await;
+        }
+    }
+}
