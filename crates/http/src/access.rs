@@ -1,11 +1,17 @@
 //! Authorization: which callers a route admits.
 
+mod caller;
 mod caller_fields;
 mod error;
 mod guard;
 mod middleware;
 mod policy;
 
+use std::sync::Arc;
+
+use catga_host::Host;
+
+pub use self::caller::Caller;
 pub(crate) use self::caller_fields::{CallerFields, FilledField};
 pub(crate) use self::error::AccessError;
 pub(crate) use self::guard::{Admitted, Audience, Guard};
@@ -16,6 +22,7 @@ use crate::callers::Callers;
 
 /// What the guards of one server share.
 pub(crate) struct Access {
+    pub(crate) host: Arc<dyn Host>,
     /// None if the server authenticates no callers.
     pub(crate) callers: Option<Callers>,
     pub(crate) admin_token: Option<AdminToken>,

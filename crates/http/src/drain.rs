@@ -5,6 +5,7 @@ use axum::extract::{Request, State};
 use axum::middleware::Next;
 use axum::response::Response;
 use catga_core::{Fault, FaultCode};
+use tokio::sync::Notify;
 
 use crate::connections;
 use crate::observer::{Observer, trace_of};
@@ -12,7 +13,13 @@ use crate::problem::Problem;
 
 /// The progress of draining. Clones share it.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct DrainState(Arc<AtomicU8>);
+pub(crate) struct DrainState(Arc<Shared>);
+
+#[derive(Debug, Default)]
+struct Shared {
+    phase: AtomicU8,
+    begun: Notify,
+}
 
 const DRAINING: u8 = 1;
 const REJECTING: u8 = 2;
@@ -20,17 +27,26 @@ const REJECTING: u8 = 2;
 impl DrainState {
     /// The server is not ready from now on. It still serves, and closes each connection after its response.
     pub(crate) fn begin(&self) {
-        self.0.store(DRAINING, Ordering::Release);
+        self.0.phase.store(DRAINING, Ordering::Release);
+        self.0.begun.notify_waiters();
     }
 
     /// The server rejects requests from now on. It still accepts connections: those in the backlog would be
     /// lost with the listener, and their requests too.
     pub(crate) fn reject(&self) {
-        self.0.store(REJECTING, Ordering::Release);
+        self.0.phase.store(REJECTING, Ordering::Release);
     }
 
     pub(crate) fn is_draining(&self) -> bool {
-        self.0.load(Ordering::Acquire) >= DRAINING
+        self.0.phase.load(Ordering::Acquire) >= DRAINING
+    }
+
+    /// Ready once the server drains.
+    pub(crate) async fn begun(&self) {
+        let begun = self.0.begun.notified();
+        if !self.is_draining() {
+            begun.await;
+        }
     }
 }
 
@@ -43,7 +59,7 @@ pub(crate) struct DrainGate {
 
 /// Calls the service, or answers 503 once requests are rejected.
 pub(crate) async fn admit(State(gate): State<DrainGate>, request: Request, next: Next) -> Response {
-    if gate.state.0.load(Ordering::Relaxed) < REJECTING {
+    if gate.state.0.phase.load(Ordering::Relaxed) < REJECTING {
         return next.run(request).await;
     }
     let trace = trace_of(&request).unwrap_or_else(|| gate.observer.new_trace());

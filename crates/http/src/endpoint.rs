@@ -153,7 +153,7 @@ impl<M: catga_core::Request> Endpoint<M> {
             keep_private(&mut response);
         }
         let id = report.map(|report| report.message_id);
-        metrics.record(response.status(), started, trace, id);
+        metrics.record(&mut response, started, trace, id);
         response
     }
 

@@ -9,22 +9,34 @@ use crate::observer::{Observer, trace_of};
 use crate::problem::Problem;
 use crate::reply::set_position;
 
-/// Serves what `router` does not match: the routes in `hidden`, and from `/` a redirect to the API. Adds problem
-/// documents for other unknown paths (404) and for other methods (405 with `Allow`).
-pub(crate) fn add(router: Router, hidden: Router, observer: &Arc<Observer>) -> Router {
+/// Serves what `router` does not match: the routes in `hidden`, and then the fallback of the program. Without one, `/`
+/// redirects to the API, and other paths get a problem document (404), as other methods do (405 with `Allow`).
+pub(crate) fn add(
+    router: Router,
+    hidden: Router,
+    own: Option<Router>,
+    observer: &Arc<Observer>,
+) -> Router {
+    let hidden = match own {
+        Some(own) => hidden.fallback_service(own),
+        None => reject_paths(hidden, observer),
+    };
+    reject_methods(router.fallback_service(reject_methods(hidden, observer)), observer)
+}
+
+fn reject_paths(router: Router, observer: &Arc<Observer>) -> Router {
     let unmatched = observer.clone();
-    let hidden = hidden.fallback(move |request: Request| async move {
+    router.fallback(move |request: Request| async move {
         if request.uri().path() == "/" && [Method::GET, Method::HEAD].contains(request.method()) {
             // Relative, since a proxy may serve the node below a prefix.
             return Redirect::temporary("swagger-ui/").into_response();
         }
         let detail = "no route matches this path";
         reject(&unmatched, &request, StatusCode::NOT_FOUND, "no-route", detail)
-    });
-    reject_methods(router.fallback_service(reject_methods(hidden, observer)), observer)
+    })
 }
 
-fn reject_methods(router: Router, observer: &Arc<Observer>) -> Router {
+pub(crate) fn reject_methods(router: Router, observer: &Arc<Observer>) -> Router {
     let observer = observer.clone();
     router.method_not_allowed_fallback(move |request: Request| async move {
         let (status, detail) = (StatusCode::METHOD_NOT_ALLOWED, "this path has other methods");
@@ -46,6 +58,6 @@ fn reject(
     let mut response = Problem::new(status, code, &detail, trace).into_response();
     set_position(&mut response, observer.node.position());
     let route = request.extensions().get::<MatchedPath>().map_or("none", MatchedPath::as_str);
-    observer.route(method, route, status).record(status, started, Some(trace), None);
+    observer.route(method, route, status).record(&mut response, started, Some(trace), None);
     response
 }

@@ -80,6 +80,7 @@ mod client_stream;
 mod connection_limiter;
 mod connections;
 mod drain;
+mod draining;
 mod error;
 mod from_env;
 mod head_timer;
@@ -91,14 +92,17 @@ mod shutdown_signal;
 mod startup_listener;
 mod upgrade;
 
+pub use access::Caller;
 pub use admin::{AdminToken, AdminTokenError};
 #[cfg(feature = "tokens")]
 pub use callers::Tokens;
 pub use callers::{
     ApiKeys, ApiKeysError, Authentication, AuthenticationError, Authenticator, Principal,
 };
+pub use draining::Draining;
 pub use error::{RoutesError, ServeError};
 pub use from_env::{backups_from_env, check_environment};
+pub use problem::Problem;
 pub use route::{Route, delete, get, patch, post, put};
 pub use routes::Routes;
 pub use server::{Server, serve};

@@ -24,6 +24,8 @@ pub(crate) struct Observer {
     pub(crate) node: Node,
     requests: Family<RequestLabels, Counter>,
     durations: Family<RouteLabels, Histogram>,
+    /// True within the layers of the program, which may still change the response.
+    is_deferring: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
@@ -40,6 +42,7 @@ struct RouteLabels {
 }
 
 /// The metrics of one route, looked up once.
+#[derive(Clone)]
 pub(crate) struct RouteMetrics {
     observer: Arc<Observer>,
     labels: RouteLabels,
@@ -64,7 +67,13 @@ impl Observer {
                 durations.clone(),
             );
         });
-        Arc::new(Self { node, requests, durations })
+        Arc::new(Self { node, requests, durations, is_deferring: false })
+    }
+
+    /// The observer for routes within layers. It leaves the recording to [`observe_layers`].
+    pub(crate) fn deferring(&self) -> Arc<Self> {
+        let (requests, durations) = (self.requests.clone(), self.durations.clone());
+        Arc::new(Self { node: self.node.clone(), requests, durations, is_deferring: true })
     }
 
     /// The metrics of the route at `path`, whose usual status is `usual`.
@@ -93,9 +102,31 @@ impl Observer {
     }
 }
 
+/// What a route within layers knows of its request.
+#[derive(Clone)]
+struct Deferred {
+    metrics: RouteMetrics,
+    trace: Option<u128>,
+    message: Option<MessageId>,
+}
+
 impl RouteMetrics {
     /// Records the response to a request that arrived at `started`.
     pub(crate) fn record(
+        &self,
+        response: &mut Response,
+        started: Duration,
+        trace: Option<u128>,
+        message: Option<MessageId>,
+    ) {
+        if self.observer.is_deferring {
+            response.extensions_mut().insert(Deferred { metrics: self.clone(), trace, message });
+        } else {
+            self.record_status(response.status(), started, trace, message);
+        }
+    }
+
+    fn record_status(
         &self,
         status: StatusCode,
         started: Duration,
@@ -137,7 +168,27 @@ pub(crate) async fn observe(
     if !response.headers().contains_key(&POSITION) {
         set_position(&mut response, observer.node.position());
     }
-    metrics.record(response.status(), started, trace, None);
+    metrics.record(&mut response, started, trace, None);
+    response
+}
+
+/// Observes what the layers of the program answer.
+pub(crate) async fn observe_layers(
+    State(observer): State<Arc<Observer>>,
+    request: Request,
+    next: Next,
+) -> Response {
+    let started = observer.node.host().now();
+    let (method, trace) = (request.method().clone(), trace_of(&request));
+    let path = request.extensions().get::<MatchedPath>().cloned();
+    let mut response = next.run(request).await;
+    let status = response.status();
+    let Deferred { metrics, trace, message } =
+        response.extensions_mut().remove().unwrap_or_else(|| {
+            let path = path.as_ref().map_or("none", MatchedPath::as_str);
+            Deferred { metrics: observer.route(&method, path, status), trace, message: None }
+        });
+    metrics.record_status(status, started, trace, message);
     response
 }
 

@@ -1,8 +1,10 @@
+use std::fmt;
+
 use axum::body::Body;
 use axum::http::header::{ACCEPT_ENCODING, CONTENT_TYPE, RETRY_AFTER, WWW_AUTHENTICATE};
 use axum::http::{HeaderValue, StatusCode};
-use axum::response::Response;
-use catga_core::{DomainError, Fault, FaultCode, Outcome};
+use axum::response::{IntoResponse, Response};
+use catga_core::{Context, DomainError, Failure, Fault, FaultCode, Outcome};
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -10,12 +12,23 @@ use crate::invalid::Invalid;
 use crate::{coding, fault_status};
 
 /// An error response: problem details (RFC 9457).
+///
+/// A handler of axum that returns it answers as the route of a message does. `?` converts a failure or a fault.
+///
+/// ```
+/// use catga::axum::http::StatusCode;
+/// use catga::http::Problem;
+///
+/// async fn export() -> Result<String, Problem> {
+///     Err(Problem::of(StatusCode::CONFLICT, "export.running", "an export is running; try again later"))
+/// }
+/// ```
 #[derive(Debug)]
-pub(crate) struct Problem {
+pub struct Problem {
     status: StatusCode,
     /// For `Retry-After`.
     retry_after_s: u64,
-    body: ProblemBody,
+    body: Box<ProblemBody>,
 }
 
 /// Problem details (RFC 9457): why a request failed.
@@ -49,6 +62,14 @@ pub(crate) struct ProblemBody {
 }
 
 impl Problem {
+    /// A rejection by the program, with a stable `code` for clients and a `detail` for people. Its outcome is
+    /// `not-executed`.
+    pub fn of(status: StatusCode, code: &'static str, detail: &str) -> Self {
+        let mut problem = Self::new(status, code, detail, current_trace());
+        problem.body.r#type = format!("urn:catga:refusal:{code}");
+        problem
+    }
+
     pub(crate) fn with_unknown_outcome(mut self) -> Self {
         (self.body.outcome, self.body.retryable) = ("unknown", false);
         self
@@ -110,7 +131,7 @@ impl Problem {
         Self {
             status,
             retry_after_s: 1,
-            body: ProblemBody {
+            body: Box::new(ProblemBody {
                 r#type: format!("urn:catga:fault:{code}"),
                 title: title(code),
                 status: status.as_u16(),
@@ -120,7 +141,7 @@ impl Problem {
                 retryable: false,
                 trace_id: format!("{trace:032x}"),
                 errors: Vec::new(),
-            },
+            }),
         }
     }
 
@@ -150,6 +171,48 @@ impl Problem {
         }
         response
     }
+}
+
+impl IntoResponse for Problem {
+    fn into_response(self) -> Response {
+        Self::into_response(self)
+    }
+}
+
+impl From<Fault> for Problem {
+    fn from(fault: Fault) -> Self {
+        Self::fault(&fault, false, current_trace())
+    }
+}
+
+impl<E: DomainError> From<Failure<E>> for Problem {
+    fn from(failure: Failure<E>) -> Self {
+        match failure {
+            Failure::Domain(error) => Self::rejection(&error, current_trace()),
+            Failure::Fault(fault) => fault.into(),
+        }
+    }
+}
+
+impl fmt::Display for Problem {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {}", self.body.code, self.body.detail)
+    }
+}
+
+impl std::error::Error for Problem {}
+
+/// The trace id of the current call, or a random one.
+pub(crate) fn current_trace() -> u128 {
+    Context::current().trace.map_or_else(
+        || {
+            let mut random = [0; 16];
+            // Without randomness the id is zero, and the problem is still reported.
+            let _ = getrandom::fill(&mut random);
+            u128::from_le_bytes(random)
+        },
+        |trace| trace.trace_id,
+    )
 }
 
 /// `order.not-found` in words: `Order not found`.

@@ -1,4 +1,5 @@
 mod assembly;
+mod axum_routes;
 mod callers;
 
 use std::fmt;
@@ -13,7 +14,9 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 pub(crate) use self::assembly::{Apps, Assembly, Settings};
+use self::axum_routes::ApplyLayer;
 use self::callers::AccessOptions;
+use crate::access::Audience;
 use crate::admin::Aggregates;
 use crate::endpoint::Endpoint;
 use crate::operation::Operation;
@@ -47,6 +50,9 @@ pub struct Routes {
     routes: Vec<ErasedRoute>,
     others: Router<Node>,
     open_others: Router<Node>,
+    fallback: Option<(Router, Audience)>,
+    /// The innermost first.
+    layers: Vec<ApplyLayer>,
     access: AccessOptions,
     aggregates: Aggregates,
     principal: Option<PrincipalReader>,
@@ -70,6 +76,8 @@ impl Routes {
             routes: Vec::new(),
             others: Router::new(),
             open_others: Router::new(),
+            fallback: None,
+            layers: Vec::new(),
             access: AccessOptions::default(),
             aggregates: Aggregates::default(),
             principal: None,
@@ -123,7 +131,7 @@ impl Routes {
     }
 
     /// Adds an axum router. Its handlers get the node as `State<Node>`; its requests are measured and
-    /// logged like all others. Its fallback is ignored.
+    /// logged like all others. Its fallback is ignored: see [`fallback`](Self::fallback).
     ///
     /// On a server with [callers](Self::callers) its routes need one, whom the messages of its handlers inherit.
     pub fn merge(mut self, router: Router<Node>) -> Self {

@@ -1,9 +1,16 @@
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::http::request::Parts;
 
 use super::{Access, AccessError};
 use crate::Principal;
+
+/// How often the credential of a lasting response is checked again.
+const RECHECK_INTERVAL: Duration = Duration::from_secs(60);
+
+/// Limits the checks of a credential whose expiry moves with each one.
+const RECHECK_INTERVAL_MIN: Duration = Duration::from_millis(100);
 
 /// Whom a route admits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,6 +67,22 @@ impl Guard {
         let admitted = self.authenticate(request).await?;
         self.authorize(&admitted)?;
         Ok(admitted)
+    }
+
+    /// Ready once the credential in `request` no longer gives `caller` with all its grants.
+    pub(crate) async fn credential_ended(&self, mut caller: Principal, request: &Parts) {
+        let Access { host, callers: Some(callers), .. } = &*self.access else { return };
+        loop {
+            let left = caller.until.map(|until| until.as_millis().saturating_sub(host.wall_ms()));
+            let left = left.map_or(Duration::MAX, Duration::from_millis);
+            host.sleep(left.clamp(RECHECK_INTERVAL_MIN, RECHECK_INTERVAL)).await;
+            let Ok(Some(now)) = callers.identify(request).await else { return };
+            let has_grants = caller.grants.iter().all(|grant| now.grants.contains(grant));
+            if now.id != caller.id || now.tenant != caller.tenant || !has_grants {
+                return;
+            }
+            caller = now;
+        }
     }
 
     async fn authenticate(&self, request: &Parts) -> Result<Admitted, AccessError> {

@@ -4,8 +4,8 @@ use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::Router;
 use axum::middleware::{from_fn_with_state, map_response_with_state};
+use axum::{Extension, Router};
 use catga_host::BoxFuture;
 use catga_runtime::Node;
 
@@ -15,7 +15,7 @@ use crate::admin::BackupDirectory;
 use crate::connections::BODY_WAIT;
 use crate::document::BuiltIn;
 use crate::drain::{DrainGate, DrainState};
-use crate::observer::{Observer, observe};
+use crate::observer::{Observer, observe, observe_layers};
 use crate::operation::Operation;
 use crate::principal::PrincipalReader;
 use crate::saga_accepted::answer_path;
@@ -76,7 +76,8 @@ impl Routes {
         let access = std::mem::take(&mut self.access).start(&node, &settings, &mut faults);
         let document = self.describe(&node, &access, faults)?;
         let observer = Observer::new(node.clone());
-        Ok(Assembly { node, observer, access, settings }.apps(self, document))
+        let within = if self.layers.is_empty() { observer.clone() } else { observer.deferring() };
+        Ok(Assembly { node, observer: within, access, settings }.apps(self, document, &observer))
     }
 
     /// Checks the routes, and writes their OpenAPI document.
@@ -108,7 +109,27 @@ impl Routes {
 }
 
 impl Assembly {
-    fn apps(&self, routes: Routes, document: String) -> Apps {
+    /// `outer` observes what is outside of the layers of the program.
+    fn apps(&self, mut routes: Routes, document: String, outer: &Arc<Observer>) -> Apps {
+        let Self { node, access, settings, .. } = self;
+        let (layers, version) = (std::mem::take(&mut routes.layers), routes.version.clone());
+        let mut regular = self.service_routes(routes, document);
+        if !layers.is_empty() {
+            // This turns handlers into services. Otherwise axum would apply the layers again for each request.
+            regular = regular.with_state(());
+            regular = layers.into_iter().fold(regular, |router, layer| layer(router));
+            regular = regular.layer(from_fn_with_state(outer.clone(), observe_layers));
+        }
+        let (health, peers) = (health::router(node, version, &settings.drain, access), peers(node));
+        let spare = connection_limiter::router(node.host(), health.clone().merge(peers.clone()));
+        // Peers are not observed: their connections last.
+        let regular = regular.merge(observed(health, outer)).merge(peers);
+        let close = map_response_with_state(settings.drain.clone(), drain::close_connection);
+        Apps { regular: fallback::reject_methods(regular, outer).layer(close), spare }
+    }
+
+    /// All routes but those of probes and peers.
+    fn service_routes(&self, routes: Routes, document: String) -> Router {
         let Self { node, observer, access, settings } = self;
         let (mut messages, mut answers) = (Router::new(), Router::new());
         for ErasedRoute { operation, mount } in routes.routes {
@@ -118,19 +139,12 @@ impl Assembly {
                 answers = answers.route(&path, answer);
             }
         }
-        let health = health::router(node, routes.version, &settings.drain, access);
-        let peers = peers(node);
-        let spare = connection_limiter::router(node.host(), health.clone().merge(peers.clone()));
         let pages = cluster_status::router(node, &settings.drain)
             .merge(metrics_page::router(node))
             .merge(swagger::router(document));
-        let own = |router: Router<Node>, audience| {
-            let router = router.with_state(node.clone());
-            self.until_draining(self.guarded(router, audience))
-        };
-        let others = own(routes.others, Audience::Callers)
-            .merge(own(routes.open_others, Audience::Anyone))
-            .merge(health)
+        let others = self
+            .of_program(routes.others.with_state(node.clone()), Audience::Callers)
+            .merge(self.of_program(routes.open_others.with_state(node.clone()), Audience::Anyone))
             .merge(match access.pages {
                 // A scraper or a proxy may send credentials of its own.
                 Audience::Anyone => pages,
@@ -144,17 +158,20 @@ impl Assembly {
             }
             false => (others, Router::new()),
         };
-        let observed = |router: Router| router.layer(from_fn_with_state(observer.clone(), observe));
-        // Peers are not observed: their connections last.
-        let regular = self.until_draining(messages).merge(observed(others)).merge(peers);
-        let hidden = observed(unreserved).merge(self.until_draining(answers));
-        let regular = fallback::add(regular, hidden, observer);
-        let close = map_response_with_state(settings.drain.clone(), drain::close_connection);
-        Apps { regular: regular.layer(close), spare }
+        let matched = self.until_draining(messages).merge(observed(others, observer));
+        let hidden = observed(unreserved, observer).merge(self.until_draining(answers));
+        let own = routes.fallback.map(|(router, audience)| self.of_program(router, audience));
+        fallback::add(matched, hidden, own.map(|own| observed(own, observer)), observer)
+    }
+
+    /// Serves the axum routes of the program.
+    fn of_program(&self, router: Router, audience: Audience) -> Router {
+        let router = router.layer(Extension(self.settings.drain.clone()));
+        self.until_draining(self.guarded(router, audience))
     }
 
     fn guarded(&self, router: Router, audience: Audience) -> Router {
-        guarded(router, Guard::new(&self.access, audience), self.node.host())
+        guarded(router, Guard::new(&self.access, audience))
     }
 
     fn until_draining(&self, router: Router) -> Router {
@@ -162,6 +179,10 @@ impl Assembly {
             DrainGate { state: self.settings.drain.clone(), observer: self.observer.clone() };
         router.layer(from_fn_with_state(gate, drain::admit))
     }
+}
+
+fn observed(router: Router, observer: &Arc<Observer>) -> Router {
+    router.layer(from_fn_with_state(observer.clone(), observe))
 }
 
 /// The route that peers connect to, if the node has peers.

@@ -93,6 +93,7 @@ impl AccessOptions {
             "`Server::operators` needs callers; add `Routes::callers`",
         );
         Arc::new(Access {
+            host: Arc::clone(node.host()),
             callers: has_callers.then(|| Callers::start(self.callers, node.host(), faults)),
             admin_token: settings.admin.clone(),
             operator_grant: settings.operator_grant.clone(),

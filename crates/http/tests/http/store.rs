@@ -43,10 +43,10 @@ pub(crate) struct Track {
 #[derive(Query, Serialize, Deserialize, ToSchema)]
 #[query(name = "order.get", reply = Order, error = NoOrder)]
 pub(crate) struct GetOrder {
-    order: Uuid,
+    pub(crate) order: Uuid,
     #[serde(alias = "buyer")]
-    customer: String,
-    tenant: String,
+    pub(crate) customer: String,
+    pub(crate) tenant: String,
 }
 
 #[derive(Query, Serialize, Deserialize, ToSchema)]
@@ -223,7 +223,7 @@ pub(crate) struct Served {
     pub(crate) node: Node,
     pub(crate) host: Arc<AdvancedHost>,
     pub(crate) address: SocketAddr,
-    _serving: Serving,
+    pub(crate) serving: Serving,
 }
 
 impl Served {
@@ -240,7 +240,7 @@ impl Served {
         let node = builder.host(host.clone()).start().await.expect("it starts");
         let with = |server: Server| with(server.admin(token()));
         let serving = serve_routes(node.clone(), Arc::default(), routes, with).await;
-        Self { node, host, address: ([127, 0, 0, 1], serving.port).into(), _serving: serving }
+        Self { node, host, address: ([127, 0, 0, 1], serving.port).into(), serving }
     }
 
     pub(crate) async fn connect(&self) -> TcpStream {

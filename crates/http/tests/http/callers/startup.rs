@@ -2,12 +2,16 @@
 
 use std::net::{SocketAddr, TcpListener};
 
+use axum::extract::Request;
+use axum::http::StatusCode;
 use axum::http::request::Parts;
+use axum::middleware::{Next, from_fn};
 use catga::prelude::*;
 use catga::{Cluster, Node};
 use catga_http::{Authentication, Principal, Routes, Server, Tokens, get, post};
 
 use super::issuer::key_set;
+use crate::shop::TestApp;
 use crate::store::{GetOrder, Place, WhoAmI, builder, by_header};
 
 fn error(node: &Node, routes: Routes) -> String {
@@ -64,6 +68,10 @@ async fn callers_need_a_cluster_that_authenticates_its_peers() {
         let routes = Routes::new("").callers(by_header).into_router(node.clone());
         let error = routes.err().map(|error| error.to_string());
         assert_eq!(error.is_some_and(|it| it.contains("set CLUSTER_SECRET or TLS")), !has_secret);
+        let closed = from_fn(async |_: Request, _: Next| StatusCode::FORBIDDEN);
+        let app = Routes::new("").layer(closed).into_router(node.clone()).expect("they are valid");
+        let peer = TestApp { node: node.clone(), app }.send("GET /catga/peer", &[], "").await;
+        assert_eq!(peer.status, 426, "the route of peers is outside of the layers");
         node.shutdown().await;
     }
 }
