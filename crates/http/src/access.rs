@@ -19,12 +19,14 @@ pub(crate) use self::middleware::guarded;
 pub(crate) use self::policy::Policy;
 use crate::AdminToken;
 use crate::callers::Callers;
+use crate::rates::RateLimiter;
 
 /// What the guards of one server share.
 pub(crate) struct Access {
     pub(crate) host: Arc<dyn Host>,
     /// None if the server authenticates no callers.
     pub(crate) callers: Option<Callers>,
+    pub(crate) rates: RateLimiter,
     pub(crate) admin_token: Option<AdminToken>,
     /// The grant that makes a caller an operator.
     pub(crate) operator_grant: Option<String>,

@@ -27,9 +27,16 @@ use crate::access::AccessError;
 /// How long the last keys stay in use while their source cannot be read.
 const STALE_KEYS_MAX: Duration = Duration::from_secs(3600);
 
+/// Fails if the client has sent too many wrong credentials. A verifier calls it before a costly check.
+type Throttle<'a> = &'a (dyn Fn() -> Result<(), AccessError> + Sync);
+
 /// One kind of credential, as a running server checks it.
 trait Verifier: Send + Sync + 'static {
-    fn verify<'a>(&'a self, request: &'a Parts) -> BoxFuture<'a, Result<Found, AccessError>>;
+    fn verify<'a>(
+        &'a self,
+        request: &'a Parts,
+        throttle: Throttle<'a>,
+    ) -> BoxFuture<'a, Result<Found, AccessError>>;
 
     /// The credential in words, for a client that has sent none.
     fn expected(&self) -> &'static str;
@@ -84,14 +91,18 @@ impl Callers {
     }
 
     /// The caller; none if the request has no credential. The first verifier that finds its kind decides.
-    pub(crate) async fn identify(&self, request: &Parts) -> Result<Option<Principal>, AccessError> {
+    pub(crate) async fn identify(
+        &self,
+        request: &Parts,
+        throttle: Throttle<'_>,
+    ) -> Result<Option<Principal>, AccessError> {
         if request.headers.get_all(AUTHORIZATION).iter().nth(1).is_some() {
             return Err(AccessError::unauthenticated("`Authorization` is given more than once"));
         }
         #[cfg_attr(not(feature = "tokens"), expect(unused_mut, reason = "only tokens are foreign"))]
         let mut foreign = None;
         for (verifier, prefix) in &self.verifiers {
-            match verifier.verify(request).await? {
+            match verifier.verify(request, throttle).await? {
                 Found::Caller(principal) => return self.accept(principal, prefix).map(Some),
                 Found::Nothing => {}
                 #[cfg(feature = "tokens")]

@@ -4,11 +4,13 @@ pub(crate) mod tests;
 use std::convert::Infallible;
 use std::future::poll_fn;
 use std::io;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
 use axum::Router;
+use axum::extract::ConnectInfo;
 use axum::http::header::CONNECTION;
 use axum::http::{HeaderValue, Request, StatusCode};
 use axum::response::Response;
@@ -128,8 +130,8 @@ impl Connections {
     pub(crate) async fn accept_from(&self, listener: &Listener) {
         loop {
             match listener.accept().await {
-                Ok((connection, _)) => {
-                    self.serve(connection);
+                Ok((connection, peer)) => {
+                    self.serve(connection, peer);
                     if self.limiter.is_full() {
                         // An evicted connection closes first.
                         tokio::task::yield_now().await;
@@ -158,20 +160,20 @@ impl Connections {
             tokio::task::yield_now().await;
             let mut accept = std::pin::pin!(listener.accept());
             match poll_fn(|cx| Poll::Ready(accept.as_mut().poll(cx))).await {
-                Poll::Ready(Ok((connection, _))) => self.serve(connection),
+                Poll::Ready(Ok((connection, peer))) => self.serve(connection, peer),
                 _ => return,
             }
         }
     }
 
-    fn serve(&self, connection: Connection) {
+    fn serve(&self, connection: Connection, peer: SocketAddr) {
         // Without a permit the connection closes at once.
         let Some(mut permit) = self.limiter.acquire(self.host.now()) else { return };
         let (host, phase) = (&self.host, Arc::<RequestPhase>::default());
         let app = if permit.is_spare { &self.spare_app } else { &self.app };
         let wait = self.limits.body_wait;
         let bodies = BodyDiscarder { host: host.clone(), phase: phase.clone(), wait };
-        let requests = ConnectionService { app: app.clone(), bodies: Arc::new(bodies) };
+        let requests = ConnectionService { app: app.clone(), bodies: Arc::new(bodies), peer };
         let (timeouts, limiter) = (self.limits.head_timeouts(), self.limiter.clone());
         let mut http = self.http.clone();
         http.timer(HeadTimer::new(host.clone(), timeouts, phase.clone(), limiter));
@@ -244,6 +246,7 @@ impl Connections {
 struct ConnectionService {
     app: Router,
     bodies: Arc<BodyDiscarder>,
+    peer: SocketAddr,
 }
 
 impl Service<Request<Incoming>> for ConnectionService {
@@ -251,7 +254,8 @@ impl Service<Request<Incoming>> for ConnectionService {
     type Error = Infallible;
     type Future = RouteFuture<Infallible>;
 
-    fn call(&self, request: Request<Incoming>) -> Self::Future {
+    fn call(&self, mut request: Request<Incoming>) -> Self::Future {
+        request.extensions_mut().insert(ConnectInfo(self.peer));
         // A router is always ready.
         tower::Service::call(&mut self.app.clone(), self.bodies.wrap(request))
     }

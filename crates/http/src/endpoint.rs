@@ -52,6 +52,8 @@ pub(crate) struct Endpoint<M: catga_core::Request> {
 pub(crate) struct AnswerRoute {
     pub(crate) path: String,
     pub(crate) metrics: RouteMetrics,
+    /// Without the rate of the route: asking for the answer begins no saga.
+    guard: Guard,
 }
 
 /// Why a request gets a problem document in place of a reply.
@@ -79,7 +81,7 @@ impl<M: catga_core::Request> Endpoint<M> {
         let Assembly { observer, access, settings, .. } = assembly;
         let Operation { method, path, policy, .. } = operation;
         let usual = if created.is_some() { StatusCode::CREATED } else { StatusCode::OK };
-        let guard = Guard::new(access, policy.audience()).needing(M::NAME, &policy.grants);
+        let guard = || Guard::new(access, policy.audience()).needing(M::NAME, &policy.grants);
         Self {
             observer: observer.clone(),
             metrics: observer.route(method, path, usual),
@@ -89,11 +91,12 @@ impl<M: catga_core::Request> Endpoint<M> {
             has_path_params: !operation.path_params().is_empty(),
             body_wait: settings.body_wait,
             principal: settings.principal.clone(),
-            guard: Arc::new(guard),
+            guard: Arc::new(guard().limited_to(policy.rate)),
             caller_fields: policy.fields.clone(),
             saga: operation.answer_path.clone().map(|path| AnswerRoute {
                 metrics: observer.route(&Method::GET, &path, StatusCode::ACCEPTED),
                 path,
+                guard: guard(),
             }),
         }
     }
@@ -164,7 +167,7 @@ impl<M: catga_core::Request> Endpoint<M> {
         headers: &mut CallHeaders,
         report: &mut Option<Report>,
     ) -> Result<Response, CallError<M::Error>> {
-        let admitted = self.admit(parts, headers).await?;
+        let admitted = self.admit(&self.guard, parts, headers).await?;
         if self.saga.is_some() {
             headers.allow_async();
         }
@@ -197,13 +200,14 @@ impl<M: catga_core::Request> Endpoint<M> {
     /// Authenticates and authorizes the request, and sets the caller of the call.
     async fn admit(
         &self,
+        guard: &Guard,
         parts: &Parts,
         headers: &mut CallHeaders,
     ) -> Result<Admitted, CallError<M::Error>> {
-        let admitted = match self.guard.is_idle() {
+        let admitted = match guard.is_idle() {
             true => Admitted::Anonymous,
             // Boxed, so that it does not enlarge the future of a server without callers.
-            false => Box::pin(self.guard.admit(parts)).await?,
+            false => Box::pin(guard.admit(parts)).await?,
         };
         match &admitted {
             Admitted::Caller(caller) => headers.set_caller(caller),

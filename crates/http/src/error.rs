@@ -40,6 +40,9 @@ pub enum ServeError {
     /// A CORS origin is invalid.
     #[error("`{0}` is not a valid CORS origin: {expected}", expected = crate::origins::EXPECTED)]
     Origin(String),
+    /// The address of a trusted proxy is invalid.
+    #[error("`{0}` is not a valid proxy: {expected}", expected = crate::rates::EXPECTED_PROXY)]
+    Proxy(String),
     /// The routes are invalid.
     #[error(transparent)]
     Routes(#[from] RoutesError),

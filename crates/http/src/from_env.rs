@@ -9,6 +9,7 @@ use catga_host::Environment;
 use catga_runtime::Backups;
 
 use crate::origins::{self, Origin};
+use crate::rates::{EXPECTED_PROXY, Network};
 use crate::{AdminToken, ServeError};
 
 /// The default port.
@@ -42,6 +43,7 @@ pub fn check_environment() -> Result<(), ServeError> {
     address(&variables)?;
     idle_timeout(&variables)?;
     drain_wait(&variables)?;
+    trusted_proxies(&variables)?;
     cors_origins(&variables).map(drop)
 }
 
@@ -105,6 +107,15 @@ pub(crate) fn cors_origins(variables: &Environment) -> Result<Vec<Origin>, Serve
         value.parse().map_err(|()| ServeError::Environment { name, value, expected })
     };
     variables.list("CORS_ORIGINS")?.into_iter().map(read).collect()
+}
+
+/// The networks of the trusted proxies: `TRUSTED_PROXIES`, separated by commas.
+pub(crate) fn trusted_proxies(variables: &Environment) -> Result<Vec<Network>, ServeError> {
+    let (name, expected) = ("TRUSTED_PROXIES", EXPECTED_PROXY);
+    let read = |value: String| {
+        value.parse().map_err(|()| ServeError::Environment { name, value, expected })
+    };
+    variables.list(name)?.into_iter().map(read).collect()
 }
 
 /// The URL of a node that listens on `address`, for peers and people.

@@ -44,6 +44,7 @@ mod access;
 mod callers;
 #[cfg(feature = "tokens")]
 mod pem;
+mod rates;
 mod watched_files;
 
 mod dispatch;
@@ -103,6 +104,7 @@ pub use draining::Draining;
 pub use error::{RoutesError, ServeError};
 pub use from_env::{backups_from_env, check_environment};
 pub use problem::Problem;
+pub use rates::Rate;
 pub use route::{Route, delete, get, patch, post, put};
 pub use routes::Routes;
 pub use server::{Server, serve};

@@ -1,4 +1,5 @@
 use std::fmt;
+use std::time::Duration;
 
 use axum::body::Body;
 use axum::http::header::{ACCEPT_ENCODING, CONTENT_TYPE, RETRY_AFTER, WWW_AUTHENTICATE};
@@ -83,9 +84,7 @@ impl Problem {
         let mut problem = Self::new(status, fault.code().as_str(), fault.message(), trace);
         problem.body.outcome = if unknown { "unknown" } else { "not-executed" };
         problem.body.retryable = fault.is_retryable() && (has_key || !unknown);
-        if let Some(time) = fault.retry_after() {
-            problem.retry_after_s = (time.as_millis().div_ceil(1000) as u64).max(1);
-        }
+        problem = problem.retry_after(fault.retry_after().unwrap_or_default());
         let fields = fault.fields().iter();
         problem.body.errors =
             fields.map(|fault| Invalid::field(&fault.field, &fault.what)).collect();
@@ -143,6 +142,11 @@ impl Problem {
                 errors: Vec::new(),
             }),
         }
+    }
+
+    pub(crate) fn retry_after(mut self, time: Duration) -> Self {
+        self.retry_after_s = (time.as_nanos().div_ceil(1_000_000_000) as u64).max(1);
+        self
     }
 
     /// Marks the problem as temporary.

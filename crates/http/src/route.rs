@@ -7,6 +7,7 @@ use axum::http::request::Parts;
 use axum::routing::{MethodFilter, MethodRouter, on};
 use catga_core::{Command, Query};
 
+use crate::Rate;
 use crate::access::Policy;
 use crate::dispatch::{AskQuery, Dispatch, SendCommand};
 use crate::endpoint::{Endpoint, Location};
@@ -131,6 +132,13 @@ impl<M: catga_core::Request> Route<M> {
     /// As [`caller_is`](Self::caller_is), with the tenant of the caller. A caller without one is denied.
     pub fn tenant_is(mut self, field: impl Into<String>) -> Self {
         self.policy.fields.tenant = Some(field.into());
+        self
+    }
+
+    /// Limits the requests of each caller to this route, and without a caller those of each address. The
+    /// [rate of all routes](crate::Routes::rate) counts too.
+    pub fn rate(mut self, rate: Rate) -> Self {
+        self.policy.rate = Some(rate);
         self
     }
 

@@ -10,6 +10,7 @@ use catga_runtime::{Backups, Node};
 use crate::admin::BackupDirectory;
 use crate::connections::{ClientLimits, Connections};
 use crate::drain::DrainState;
+use crate::rates::Proxies;
 use crate::routes::{Apps, Settings};
 use crate::shutdown_signal::ShutdownSignal;
 use crate::{AdminToken, Routes, ServeError, from_env, origins};
@@ -62,6 +63,7 @@ async fn serve_by_environment(node: Node, routes: Routes) -> Result<(), ServeErr
 /// | `HTTP_IDLE_TIMEOUT` | [`idle_timeout`](Self::idle_timeout) |
 /// | `DRAIN_WAIT` | [`grace`](Self::grace) |
 /// | `CORS_ORIGINS`, separated by commas | [`allow_origins`](Self::allow_origins) |
+/// | `TRUSTED_PROXIES`, separated by commas | [`trust_proxies`](Self::trust_proxies) |
 #[must_use = "a server does nothing before it runs"]
 pub struct Server {
     node: Node,
@@ -70,6 +72,7 @@ pub struct Server {
     limits: ClientLimits,
     grace: Option<Duration>,
     origins: Option<Vec<String>>,
+    proxies: Option<Vec<String>>,
     admin: Option<AdminToken>,
     operator_grant: Option<String>,
     backups: Option<Backups>,
@@ -86,6 +89,7 @@ impl Server {
             limits: ClientLimits::default(),
             grace: None,
             origins: None,
+            proxies: None,
             admin: None,
             operator_grant: None,
             backups: None,
@@ -152,6 +156,13 @@ impl Server {
     /// ```
     pub fn allow_origins(mut self, origins: impl IntoIterator<Item = impl Into<String>>) -> Self {
         self.origins = Some(origins.into_iter().map(Into::into).collect());
+        self
+    }
+
+    /// Believes the `X-Forwarded-For` of these addresses or networks, such as `10.0.0.0/8`. [Rates](Routes::rate) then
+    /// count for the last address before them. Without this, all clients of a proxy have its address.
+    pub fn trust_proxies(mut self, proxies: impl IntoIterator<Item = impl Into<String>>) -> Self {
+        self.proxies = Some(proxies.into_iter().map(Into::into).collect());
         self
     }
 
@@ -230,6 +241,7 @@ impl Server {
             mut limits,
             grace,
             origins,
+            proxies,
             admin,
             operator_grant,
             backups,
@@ -242,13 +254,20 @@ impl Server {
             Some(origins) => origins::read(&origins)?,
             None => from_env::cors_origins(&variables)?,
         };
+        let proxies = Proxies(match proxies {
+            Some(texts) => {
+                let read = |text: String| text.parse().map_err(|()| ServeError::Proxy(text));
+                texts.into_iter().map(read).collect::<Result<_, _>>()?
+            }
+            None => from_env::trusted_proxies(&variables)?,
+        });
         let body_wait = limits.body_wait;
         let backups = match backups {
             Some(backups) => Some(BackupDirectory::open(&node, backups).await),
             None => None,
         };
         let settings =
-            Settings { body_wait, admin, operator_grant, backups, ..Settings::default() };
+            Settings { body_wait, admin, operator_grant, proxies, backups, ..Settings::default() };
         let knows_callers = routes.knows_callers();
         let apps = routes.assemble(node.clone(), &settings)?;
         let Apps { regular, spare } = match &*origins {

@@ -1,3 +1,5 @@
+use std::time::Duration;
+
 use axum::http::StatusCode;
 use catga_core::{Fault, FaultCode};
 
@@ -10,6 +12,8 @@ pub(crate) enum AccessError {
     Unauthenticated(String),
     /// The caller lacks a permission.
     Denied(String),
+    /// A rate is exceeded for this time.
+    RateLimited(String, Duration),
     /// The credential cannot be checked now.
     Unavailable(String),
     /// The authenticator of the program has panicked.
@@ -28,6 +32,10 @@ impl AccessError {
                 Problem::new(StatusCode::UNAUTHORIZED, "unauthorized", &why, trace)
             }
             Self::Denied(why) => Problem::fault(&Fault::denied(why), false, trace),
+            Self::RateLimited(why, wait) => {
+                let status = StatusCode::TOO_MANY_REQUESTS;
+                Problem::new(status, "rate-limited", &why, trace).retryable().retry_after(wait)
+            }
             Self::Unavailable(why) => {
                 let status = StatusCode::SERVICE_UNAVAILABLE;
                 Problem::new(status, "authentication-unavailable", &why, trace).retryable()

@@ -4,7 +4,8 @@ use std::time::Duration;
 use axum::http::request::Parts;
 
 use super::{Access, AccessError};
-use crate::Principal;
+use crate::rates::Limit;
+use crate::{Principal, Rate};
 
 /// How often the credential of a lasting response is checked again.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(60);
@@ -42,13 +43,15 @@ pub(crate) struct Guard {
     subject: String,
     /// A caller needs all of them.
     grants: Vec<String>,
+    limits: Vec<Limit>,
 }
 
 impl Guard {
     pub(crate) fn new(access: &Arc<Access>, audience: Audience) -> Self {
         let grants = access.operator_grant.iter().filter(|_| audience == Audience::Operators);
         let (grants, subject) = (grants.cloned().collect(), "this route".to_owned());
-        Self { access: Arc::clone(access), audience, subject, grants }
+        let limits = access.rates.all.into_iter().filter(|_| audience != Audience::Operators);
+        Self { access: Arc::clone(access), audience, subject, grants, limits: limits.collect() }
     }
 
     /// Requires `grants` for the message `name`.
@@ -58,14 +61,34 @@ impl Guard {
         self
     }
 
+    /// Limits the requests of this route, besides the rate of all routes.
+    pub(crate) fn limited_to(mut self, rate: Option<Rate>) -> Self {
+        self.limits.extend(rate.map(|rate| self.access.rates.add(rate)));
+        self
+    }
+
     /// True if it admits every request as anonymous.
     pub(crate) fn is_idle(&self) -> bool {
+        self.needs_no_credential() && self.limits.is_empty()
+    }
+
+    fn needs_no_credential(&self) -> bool {
         self.access.callers.is_none() && self.audience != Audience::Operators
     }
 
     pub(crate) async fn admit(&self, request: &Parts) -> Result<Admitted, AccessError> {
-        let admitted = self.authenticate(request).await?;
+        let Access { callers, rates, .. } = &*self.access;
+        let admitted = self.authenticate(request).await;
+        if callers.is_some() && matches!(admitted, Err(AccessError::Unauthenticated(_))) {
+            rates.count_failure(request)?;
+        }
+        let admitted = admitted?;
         self.authorize(&admitted)?;
+        match &admitted {
+            Admitted::Caller(caller) => rates.count(&self.limits, Some(caller), request)?,
+            Admitted::Anonymous => rates.count(&self.limits, None, request)?,
+            Admitted::Operator => {}
+        }
         Ok(admitted)
     }
 
@@ -76,7 +99,7 @@ impl Guard {
             let left = caller.until.map(|until| until.as_millis().saturating_sub(host.wall_ms()));
             let left = left.map_or(Duration::MAX, Duration::from_millis);
             host.sleep(left.clamp(RECHECK_INTERVAL_MIN, RECHECK_INTERVAL)).await;
-            let Ok(Some(now)) = callers.identify(request).await else { return };
+            let Ok(Some(now)) = callers.identify(request, &|| Ok(())).await else { return };
             let has_grants = caller.grants.iter().all(|grant| now.grants.contains(grant));
             if now.id != caller.id || now.tenant != caller.tenant || !has_grants {
                 return;
@@ -97,14 +120,20 @@ impl Guard {
             }
         }
         let Some(callers) = callers else { return Ok(Admitted::Anonymous) };
-        Ok(callers.identify(request).await?.map_or(Admitted::Anonymous, Admitted::Caller))
+        let caller =
+            callers.identify(request, &|| self.access.rates.check_failures(request)).await?;
+        Ok(caller.map_or(Admitted::Anonymous, Admitted::Caller))
     }
 
     fn authorize(&self, admitted: &Admitted) -> Result<(), AccessError> {
         let subject = &self.subject;
         match admitted {
             Admitted::Operator => Ok(()),
-            Admitted::Anonymous if self.audience == Audience::Anyone || self.is_idle() => Ok(()),
+            Admitted::Anonymous
+                if self.audience == Audience::Anyone || self.needs_no_credential() =>
+            {
+                Ok(())
+            }
             Admitted::Anonymous => {
                 let advice = self.access.callers.as_ref().map(|callers| callers.advice());
                 let advice = advice.as_deref().unwrap_or("send the admin token");

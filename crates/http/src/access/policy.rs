@@ -1,4 +1,5 @@
 use super::{Access, Audience, CallerFields};
+use crate::Rate;
 use crate::callers::Tenants;
 use crate::operation::Operation;
 
@@ -9,6 +10,7 @@ pub(crate) struct Policy {
     pub(crate) for_operators: bool,
     pub(crate) grants: Vec<String>,
     pub(crate) fields: CallerFields,
+    pub(crate) rate: Option<Rate>,
 }
 
 impl Policy {
@@ -27,6 +29,9 @@ impl Policy {
         let CallerFields { caller, tenant } = &self.fields;
         if self.is_open && self.for_operators {
             add("`.open()` contradicts `.for_operators()`; remove one");
+        }
+        if let Some(fault) = self.rate.and_then(Rate::fault) {
+            add(&fault);
         }
         let given = [
             ("needs", !self.grants.is_empty()),

@@ -13,7 +13,9 @@ use sha2::{Digest, Sha256};
 use utoipa::openapi::security::{ApiKey, ApiKeyValue, SecurityScheme};
 
 use self::file::KeyTable;
-use super::{Authentication, Found, Principal, STALE_KEYS_MAX, Tenants, Verifier, bearer};
+use super::{
+    Authentication, Found, Principal, STALE_KEYS_MAX, Tenants, Throttle, Verifier, bearer,
+};
 use crate::access::AccessError;
 use crate::watched_files::WatchedFiles;
 
@@ -158,7 +160,11 @@ impl KeyVerifier {
 }
 
 impl Verifier for KeyVerifier {
-    fn verify<'a>(&'a self, request: &'a Parts) -> BoxFuture<'a, Result<Found, AccessError>> {
+    fn verify<'a>(
+        &'a self,
+        request: &'a Parts,
+        _: Throttle<'a>,
+    ) -> BoxFuture<'a, Result<Found, AccessError>> {
         Box::pin(future::ready(self.find(request)))
     }
 

@@ -6,7 +6,7 @@ use catga_core::CatchPanic;
 use catga_host::{BoxFuture, Host, timeout};
 use utoipa::openapi::security::{Http, HttpAuthScheme, SecurityScheme};
 
-use super::{Found, Principal, Tenants, Verifier};
+use super::{Found, Principal, Tenants, Throttle, Verifier};
 use crate::access::AccessError;
 
 /// How long an authenticator of the program may take.
@@ -103,8 +103,13 @@ pub(super) struct ProgramVerifier<A> {
 }
 
 impl<A: Authenticator> Verifier for ProgramVerifier<A> {
-    fn verify<'a>(&'a self, request: &'a Parts) -> BoxFuture<'a, Result<Found, AccessError>> {
+    fn verify<'a>(
+        &'a self,
+        request: &'a Parts,
+        throttle: Throttle<'a>,
+    ) -> BoxFuture<'a, Result<Found, AccessError>> {
         Box::pin(async move {
+            throttle()?;
             let found = CatchPanic::new(async { self.authenticator.authenticate(request).await });
             match timeout(&*self.host, AUTHENTICATION_WAIT, found).await {
                 Ok(Ok(Ok(principal))) => Ok(principal.map_or(Found::Nothing, Found::Caller)),

@@ -21,7 +21,7 @@ use self::claims::ClaimRules;
 use self::jwt::Jwt;
 use self::key_source::{KeyLocation, KeySource};
 use self::key_store::KeyStore;
-use super::{Authentication, Found, Tenants, Verifier, bearer};
+use super::{Authentication, Found, Tenants, Throttle, Verifier, bearer};
 use crate::access::AccessError;
 
 /// Authenticates callers by the JSON Web Tokens (RFC 7519) of one issuer, sent as `Authorization: Bearer TOKEN`.
@@ -113,7 +113,7 @@ struct TokenVerifier {
 }
 
 impl TokenVerifier {
-    async fn find(&self, request: &Parts) -> Result<Found, AccessError> {
+    async fn find(&self, request: &Parts, throttle: Throttle<'_>) -> Result<Found, AccessError> {
         let is_jwt = |token: &&str| token.bytes().filter(|byte| *byte == b'.').count() == 2;
         let Some(token) = bearer(&request.headers).filter(is_jwt) else {
             return Ok(Found::Nothing);
@@ -131,6 +131,7 @@ impl TokenVerifier {
             }
             Err(why) => return Ok(Found::Foreign(why)),
         };
+        throttle()?;
         let keys = self.keys.with_key(jwt.key_id.as_deref()).await?;
         keys.set.verify(&jwt).map_err(AccessError::Unauthenticated)?;
         let caller = self.rules.caller(&jwt.claims, self.host.wall_ms());
@@ -141,8 +142,12 @@ impl TokenVerifier {
 }
 
 impl Verifier for TokenVerifier {
-    fn verify<'a>(&'a self, request: &'a Parts) -> BoxFuture<'a, Result<Found, AccessError>> {
-        Box::pin(self.find(request))
+    fn verify<'a>(
+        &'a self,
+        request: &'a Parts,
+        throttle: Throttle<'a>,
+    ) -> BoxFuture<'a, Result<Found, AccessError>> {
+        Box::pin(self.find(request, throttle))
     }
 
     fn expected(&self) -> &'static str {

@@ -7,7 +7,7 @@ use axum::http::request::Parts;
 use axum::response::Response;
 use catga_core::{Answer, CatchPanic, Command, Failure, Fault, FaultCode, Outcome, Report};
 
-use super::{CallError, Endpoint};
+use super::{AnswerRoute, CallError, Endpoint};
 use crate::call_headers::CallHeaders;
 use crate::dispatch::{Dispatch, SendCommand};
 use crate::invalid::Invalid;
@@ -18,7 +18,7 @@ impl<M: Command> Endpoint<M> {
         let route = self.saga.as_ref().expect("only a saga has this route");
         let started = self.observer.node.host().now();
         let (mut headers, mut report) = (CallHeaders::read(&parts.headers, false), None);
-        let joined = CatchPanic::new(self.join(&route.path, &parts, &mut headers, &mut report));
+        let joined = CatchPanic::new(self.join(route, &parts, &mut headers, &mut report));
         let joined = joined.await.unwrap_or_else(|panic| {
             let fault = Fault::new(FaultCode::Panicked, panic);
             Err(CallError::Fault(fault.with_outcome(Outcome::Unknown)))
@@ -31,12 +31,12 @@ impl<M: Command> Endpoint<M> {
 
     async fn join(
         &self,
-        path: &str,
+        AnswerRoute { path, guard, .. }: &AnswerRoute,
         parts: &Parts,
         headers: &mut CallHeaders,
         report: &mut Option<Report>,
     ) -> Result<Response, CallError<M::Error>> {
-        self.admit(parts, headers).await?;
+        self.admit(guard, parts, headers).await?;
         let (node, key) =
             (&self.observer.node, read_key(parts, headers).map_err(CallError::Invalid)?);
         let saga = node.sagas().get(M::NAME, &key, headers.context().owner_of_key());

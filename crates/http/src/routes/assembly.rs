@@ -18,6 +18,7 @@ use crate::drain::{DrainGate, DrainState};
 use crate::observer::{Observer, observe, observe_layers};
 use crate::operation::Operation;
 use crate::principal::PrincipalReader;
+use crate::rates::Proxies;
 use crate::saga_accepted::answer_path;
 use crate::{
     AdminToken, RoutesError, admin, cluster_status, connection_limiter, document, drain, fallback,
@@ -30,6 +31,7 @@ pub(crate) struct Settings {
     pub(crate) body_wait: Duration,
     pub(crate) admin: Option<AdminToken>,
     pub(crate) operator_grant: Option<String>,
+    pub(crate) proxies: Proxies,
     pub(crate) backups: Option<BackupDirectory>,
     pub(crate) drain: DrainState,
     pub(crate) principal: Option<PrincipalReader>,
@@ -41,6 +43,7 @@ impl Default for Settings {
             body_wait: BODY_WAIT,
             admin: None,
             operator_grant: None,
+            proxies: Proxies::default(),
             backups: None,
             drain: DrainState::default(),
             principal: None,
@@ -114,6 +117,7 @@ impl Assembly {
         let Self { node, access, settings, .. } = self;
         let (layers, version) = (std::mem::take(&mut routes.layers), routes.version.clone());
         let mut regular = self.service_routes(routes, document);
+        access.rates.report_to(node, access.callers.is_some());
         if !layers.is_empty() {
             // This turns handlers into services. Otherwise axum would apply the layers again for each request.
             regular = regular.with_state(());

@@ -6,15 +6,17 @@ use axum::Router;
 use catga_runtime::Node;
 
 use super::{Routes, Settings};
-use crate::Authentication;
 use crate::access::{Access, Audience};
 use crate::callers::Callers;
+use crate::rates::{RateLimiter, RateOptions};
+use crate::{Authentication, Rate};
 
 #[derive(Default)]
 pub(super) struct AccessOptions {
     callers: Vec<Authentication>,
     ids_are_global: bool,
     has_open_pages: bool,
+    rates: RateOptions,
 }
 
 impl Routes {
@@ -58,6 +60,20 @@ impl Routes {
         self
     }
 
+    /// Limits the requests of each caller to all routes together, and without a caller those of each address. Further
+    /// requests get 429 with `Retry-After`. Each node counts by itself. Probes and operators are not limited.
+    pub fn rate(mut self, rate: Rate) -> Self {
+        self.access.rates.all = Some(rate);
+        self
+    }
+
+    /// Limits the wrong credentials of each address: 10 in a second, with a burst of 100. Beyond that, the address
+    /// gets 429, except for valid API keys and for tokens that this node has verified before.
+    pub fn failed_authentications(mut self, rate: Rate) -> Self {
+        self.access.rates.failures = Some(rate);
+        self
+    }
+
     /// As [`merge`](Self::merge), for routes that need no caller.
     pub fn merge_open(mut self, router: Router<Node>) -> Self {
         self.open_others = self.open_others.merge(router);
@@ -92,7 +108,15 @@ impl AccessOptions {
             !has_callers && settings.operator_grant.is_some(),
             "`Server::operators` needs callers; add `Routes::callers`",
         );
+        check(
+            !has_callers && self.rates.failures.is_some(),
+            "`Routes::failed_authentications` needs callers; add `Routes::callers`",
+        );
+        faults.extend(
+            [self.rates.all, self.rates.failures].into_iter().flatten().filter_map(Rate::fault),
+        );
         Arc::new(Access {
+            rates: RateLimiter::new(node.host(), self.rates, settings.proxies.clone()),
             host: Arc::clone(node.host()),
             callers: has_callers.then(|| Callers::start(self.callers, node.host(), faults)),
             admin_token: settings.admin.clone(),

@@ -2,7 +2,7 @@
 
 mod api_keys;
 mod closed;
-mod issuer;
+pub(crate) mod issuer;
 mod startup;
 mod tenants;
 mod tokens;

@@ -16,6 +16,7 @@ mod pages;
 mod peers;
 mod principals;
 mod queries;
+mod rates;
 mod sagas;
 mod serving;
 mod shop;

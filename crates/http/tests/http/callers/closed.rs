@@ -6,7 +6,7 @@ use axum::Router;
 use axum::extract::State;
 use axum::routing::{any, get as axum_get};
 use catga::prelude::*;
-use catga_http::{ApiKeys, Authentication, Principal, Tokens};
+use catga_http::{ApiKeys, Authentication, Principal, Rate, Tokens};
 use serde_json::json;
 
 use super::issuer::{Issuer, bearer};
@@ -80,6 +80,7 @@ async fn each_route_admits_only_its_audience_by_each_credential_and_method() {
         .callers(Tokens::of(&issuer.url, "store").tenant("org"))
         .callers(ApiKeys::in_file(file).expect("it is valid").prefix("key:"))
         .callers(Authentication::from(by_header).prefix("web:"))
+        .failed_authentications(Rate::per_second(10_000))
         .history::<Order>()
         .merge(merged())
         .merge_open(Router::new().route("/news", axum_get("news")));
