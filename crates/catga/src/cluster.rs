@@ -127,7 +127,7 @@ impl Cluster {
     }
 
     /// Requires mutual TLS between peers, which encrypts their connections and authenticates each peer by
-    /// its certificate. It uses the same port; clients still use plain HTTP.
+    /// its certificate. It uses the same port; it does not encrypt the requests of clients.
     ///
     /// With a [`secret`](Self::secret) too, a peer needs both.
     #[cfg(feature = "tls")]

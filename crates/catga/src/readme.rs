@@ -23,7 +23,7 @@ pages! {
     Testing: "docs/testing.md",
 }
 
-#[cfg(feature = "tokens")]
+#[cfg(all(feature = "https", feature = "tokens"))]
 pages! {
     Callers: "docs/callers.md",
 }

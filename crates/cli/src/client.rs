@@ -2,19 +2,24 @@
 
 use std::io;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use catga::host::Duplex;
 use http_body_util::{BodyExt, Full};
 use hyper::client::conn::http1::{SendRequest, handshake};
 use hyper::{Method, Request, StatusCode, header, http};
 use hyper_util::rt::TokioIo;
+use rustls::pki_types::ServerName;
+use rustls::{ClientConfig, RootCertStore};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use socket2::{SockRef, TcpKeepalive};
 use tokio::net::TcpStream;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
+use tokio_rustls::TlsConnector;
 
 /// A request that can be sent repeatedly.
 #[derive(Clone, Debug)]
@@ -134,7 +139,11 @@ pub struct Client {
     current: usize,
     connection: Option<Connection>,
     timeout: Duration,
+    tls: Option<Tls>,
 }
+
+/// How to verify a server, and the name that its certificate must have.
+type Tls = (Arc<ClientConfig>, ServerName<'static>);
 
 #[derive(Debug)]
 struct Connection {
@@ -157,7 +166,22 @@ impl Client {
         assert!(!servers.is_empty(), "a client needs a server");
         // Longer than the 10 s after which the service itself fails a request.
         let timeout = Duration::from_secs(15);
-        Self { servers, current: 0, connection: None, timeout }
+        Self { servers, current: 0, connection: None, timeout, tls: None }
+    }
+
+    /// Uses HTTPS, and trusts the CAs of the system or of `SSL_CERT_FILE` to certify `host`.
+    pub(crate) fn https(mut self, host: &str) -> Result<Self, String> {
+        let name =
+            ServerName::try_from(host.to_owned()).map_err(|error| format!("{host}: {error}"))?;
+        let mut roots = RootCertStore::empty();
+        roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let config = ClientConfig::builder_with_provider(provider)
+            .with_safe_default_protocol_versions()
+            .map_err(|error| error.to_string())?;
+        self.tls =
+            Some((Arc::new(config.with_root_certificates(roots).with_no_client_auth()), name));
+        Ok(self)
     }
 
     /// Sets the timeout of a request. Defaults to 15 s.
@@ -208,7 +232,7 @@ impl Client {
         }
         let mut connection = match kept {
             Some(connection) => connection,
-            None => open(self.server()).await?,
+            None => open(self.server(), self.tls.as_ref()).await?,
         };
         let response =
             connection.sender.send_request(request).await.map_err(RequestError::Disconnected)?;
@@ -226,12 +250,20 @@ impl Client {
 /// How long a connection is idle before its other end is probed.
 const KEEPALIVE: Duration = Duration::from_secs(60);
 
-async fn open(server: SocketAddr) -> Result<Connection, RequestError> {
+async fn open(server: SocketAddr, tls: Option<&Tls>) -> Result<Connection, RequestError> {
     let stream = TcpStream::connect(server).await.map_err(RequestError::NotConnected)?;
     stream.set_nodelay(true).map_err(RequestError::NotConnected)?;
     // A backup may take hours, in which a machine may fail and a router forget the connection.
     let keepalive = TcpKeepalive::new().with_time(KEEPALIVE).with_interval(KEEPALIVE);
     SockRef::from(&stream).set_tcp_keepalive(&keepalive).map_err(RequestError::NotConnected)?;
+    let stream: Box<dyn Duplex> = match tls {
+        Some((config, name)) => {
+            let connected =
+                Box::pin(TlsConnector::from(config.clone()).connect(name.clone(), stream));
+            Box::new(connected.await.map_err(RequestError::NotConnected)?)
+        }
+        None => Box::new(stream),
+    };
     let (sender, driver) =
         handshake(TokioIo::new(stream)).await.map_err(RequestError::Disconnected)?;
     // The pending request reports the same error.

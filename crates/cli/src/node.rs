@@ -1,5 +1,6 @@
 //! Sends requests to the HTTP API of a node.
 
+use std::io;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
@@ -28,13 +29,22 @@ pub(crate) struct NodeApi {
 impl NodeApi {
     /// The API of the node at `at`, with a timeout for each request.
     pub(crate) async fn new(at: &str, timeout: Duration) -> Result<Self, String> {
-        let client = Client::new(resolve(at).await?).timeout(timeout);
+        let mut client = Client::new(resolve(at).await?).timeout(timeout);
+        if let (true, address) = split(at)? {
+            let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
+            client = client.https(host.trim_matches(['[', ']']))?;
+        }
         Ok(Self { at: at.to_owned(), client })
     }
 
     pub(crate) async fn send(&mut self, call: &Call) -> Result<Answer, String> {
         let answer = self.client.send(call).await;
         answer.map_err(|error| match error {
+            // How rustls reports a failed handshake.
+            RequestError::NotConnected(error) if error.kind() == io::ErrorKind::InvalidData => format!(
+                "{}: {error}; check that the node serves HTTPS, and set SSL_CERT_FILE to the file of its CA",
+                self.at
+            ),
             RequestError::NotConnected(_) => {
                 format!(
                     "{}: {error}; start a node there, or set --at to the address of a running one",
@@ -105,23 +115,24 @@ pub(crate) fn rejection(answer: &Answer) -> String {
     }
 }
 
-/// The addresses of the node at `at`. Of several, it returns the first that accepts a connection, and tries IPv4
-/// before IPv6.
-async fn resolve(at: &str) -> Result<Vec<SocketAddr>, String> {
+/// Whether `at` is HTTPS, and its host with the port.
+fn split(at: &str) -> Result<(bool, &str), String> {
     // Values that are copied from a file with variables may have quotes.
     let at = at.trim_matches(|char: char| char.is_whitespace() || ['"', '\''].contains(&char));
     let (scheme, host) = at.split_once("://").unwrap_or(("http", at));
-    if scheme.eq_ignore_ascii_case("https") {
-        return Err(format!(
-            "{at}: nodes do not support HTTPS; use the address of the node itself, such as http://10.0.0.1:5001"
-        ));
-    }
-    let host = host.trim_end_matches('/');
-    if !scheme.eq_ignore_ascii_case("http") || host.contains('/') {
+    let (is_https, host) = (scheme.eq_ignore_ascii_case("https"), host.trim_end_matches('/'));
+    if !(is_https || scheme.eq_ignore_ascii_case("http")) || host.contains('/') {
         return Err(format!(
             "{at} is not the address of a node: it must have no path, such as http://localhost:5001"
         ));
     }
+    Ok((is_https, host))
+}
+
+/// The addresses of the node at `at`. Of several, it returns the first that accepts a connection, and tries IPv4
+/// before IPv6.
+async fn resolve(at: &str) -> Result<Vec<SocketAddr>, String> {
+    let (_, host) = split(at)?;
     let found = tokio::net::lookup_host(host).await;
     let (mut found, others): (Vec<_>, Vec<_>) = found
         .map_err(|error| format!("{at}: {error}; use an address such as http://localhost:5001"))?
@@ -153,12 +164,6 @@ mod tests {
         assert_eq!(resolved("http://[::1]:5001/").await, ["[::1]:5001".parse().expect("one")]);
         assert_eq!(resolved(" 'HTTP://[::1]:5001' ").await, ["[::1]:5001".parse().expect("one")]);
         assert!(resolved("http://localhost:5001").await.iter().all(SocketAddr::is_ipv4));
-    }
-
-    #[tokio::test]
-    async fn https_is_rejected_with_what_to_write() {
-        let why = resolve("https://localhost:5001").await.expect_err("nodes do not support HTTPS");
-        assert!(why.contains("http://10.0.0.1:5001"), "{why}");
     }
 
     #[tokio::test]

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use catga::http::{AdminToken, ApiKeys, Server, post};
+use catga::http::{AdminToken, ApiKeys, Https, Server, post};
 use catga::prelude::*;
 use catga::utoipa::{self, ToSchema};
 use catga::{Backups, Limits, Personal, RootKeys, Routes};
@@ -328,5 +328,28 @@ async fn an_operator_adds_a_key_and_looks_after_a_node_with_callers() -> Result<
         assert!(output.status.success(), "{output:?}");
     }
     node.shutdown().await;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_operator_reaches_a_node_by_https() -> Result<(), Box<dyn Error>> {
+    let dir = tempfile::tempdir()?;
+    let (file, own) =
+        (dir.path().join("tls.pem"), rcgen::generate_simple_self_signed(["localhost".into()])?);
+    fs::write(&file, own.cert.pem() + &own.signing_key.serialize_pem())?;
+    let node = Catga::builder().start().await?;
+    let server = Server::new(node.clone(), Routes::new("Visits"))
+        .listen(([127, 0, 0, 1], 0).into())
+        .tls(Https::from_files(&file, &file))
+        .drain_on(std::future::pending());
+    tokio::spawn(server.run());
+    let at = wait_until_serving(&node).await;
+    let error = |at: &str| String::from_utf8(catga(&["status", "--at", at], dir.path()).stderr);
+    assert!(error(at)?.contains("set SSL_CERT_FILE"));
+    assert!(error(&at.replace("https", "http"))?.contains("use https://"));
+    let mut catga = Command::new(env!("CARGO_BIN_EXE_catga"));
+    let output =
+        catga.env_clear().env("SSL_CERT_FILE", &file).args(["status", "--at", at]).output()?;
+    assert!(output.status.success(), "{output:?}");
     Ok(())
 }

@@ -3,6 +3,8 @@
 mod api_keys;
 mod authentication;
 mod authenticator;
+#[cfg(feature = "https")]
+mod certificates;
 mod principal;
 #[cfg(feature = "tokens")]
 mod tokens;
@@ -19,6 +21,8 @@ use utoipa::openapi::security::SecurityScheme;
 pub use self::api_keys::{ApiKeys, ApiKeysError};
 pub use self::authentication::Authentication;
 pub use self::authenticator::{AuthenticationError, Authenticator};
+#[cfg(feature = "https")]
+pub use self::certificates::Certificates;
 pub use self::principal::Principal;
 #[cfg(feature = "tokens")]
 pub use self::tokens::Tokens;
@@ -45,6 +49,10 @@ trait Verifier: Send + Sync + 'static {
     fn scheme(&self) -> (&'static str, SecurityScheme);
 
     fn tenants(&self) -> Tenants;
+
+    fn reads_certificates(&self) -> bool {
+        false
+    }
 
     /// A problem for `/health`.
     fn warning(&self) -> Option<String> {
@@ -144,6 +152,10 @@ impl Callers {
 
     pub(crate) fn tenants(&self) -> Tenants {
         self.verifiers.iter().map(|(one, _)| one.tenants()).max().unwrap_or(Tenants::Never)
+    }
+
+    pub(crate) fn reads_certificates(&self) -> bool {
+        self.verifiers.iter().any(|(one, _)| one.reads_certificates())
     }
 
     /// The security schemes for OpenAPI, with distinct names.

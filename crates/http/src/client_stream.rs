@@ -20,6 +20,8 @@ const LINGER: Duration = Duration::from_secs(2);
 /// client might lose the response.
 pub(crate) struct ClientStream {
     connection: Connection,
+    /// The first byte, if it was read to detect TLS.
+    first_byte: Option<u8>,
     host: Arc<dyn Host>,
     phase: Arc<RequestPhase>,
     write_timeout: Duration,
@@ -32,11 +34,20 @@ pub(crate) struct ClientStream {
 impl ClientStream {
     pub(crate) fn new(
         connection: Connection,
+        first_byte: Option<u8>,
         host: Arc<dyn Host>,
         phase: Arc<RequestPhase>,
         write_timeout: Duration,
     ) -> Self {
-        Self { connection, host, phase, write_timeout, write_timer: None, linger_timer: None }
+        Self {
+            connection,
+            first_byte,
+            host,
+            phase,
+            write_timeout,
+            write_timer: None,
+            linger_timer: None,
+        }
     }
 
     pub(crate) fn into_inner(self) -> Connection {
@@ -84,7 +95,13 @@ impl AsyncRead for ClientStream {
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let before = buf.filled().len();
-        let read = Pin::new(&mut self.connection).poll_read(cx, buf);
+        let read = match self.first_byte.take_if(|_| buf.remaining() > 0) {
+            Some(byte) => {
+                buf.put_slice(&[byte]);
+                Poll::Ready(Ok(()))
+            }
+            None => Pin::new(&mut self.connection).poll_read(cx, buf),
+        };
         if buf.filled().len() > before {
             self.phase.receive();
         }

@@ -1,3 +1,4 @@
+mod opening;
 #[cfg(test)]
 pub(crate) mod tests;
 
@@ -12,7 +13,7 @@ use std::time::Duration;
 use axum::Router;
 use axum::extract::ConnectInfo;
 use axum::http::header::CONNECTION;
-use axum::http::{HeaderValue, Request, StatusCode};
+use axum::http::{Extensions, HeaderValue, Request, StatusCode};
 use axum::response::Response;
 use axum::routing::future::RouteFuture;
 use catga_host::{Connection, Host, Listener};
@@ -23,6 +24,8 @@ use hyper::service::Service;
 use hyper_util::rt::TokioIo;
 use tokio::sync::watch;
 
+use self::opening::Opened;
+pub(crate) use self::opening::{Encryption, plain_router};
 use crate::body_discarder::BodyDiscarder;
 use crate::client_stream::ClientStream;
 use crate::connection_limiter::ConnectionLimiter;
@@ -90,6 +93,8 @@ pub(crate) struct Connections {
     app: Router,
     /// Serves spare connections.
     spare_app: Router,
+    /// With the router of plain connections.
+    tls: Option<(Arc<dyn Encryption>, Router)>,
     limiter: Arc<ConnectionLimiter>,
     limits: ClientLimits,
     accept_error_logged: LogInterval,
@@ -111,7 +116,22 @@ impl Connections {
         let limiter =
             Arc::new(ConnectionLimiter::new(limits.connections_max, host.open_files_max()));
         let (accept_error_logged, draining) = (LogInterval::default(), watch::Sender::new(false));
-        Self { host, http, app, spare_app, limiter, limits, accept_error_logged, draining }
+        Self {
+            host,
+            http,
+            app,
+            spare_app,
+            tls: None,
+            limiter,
+            limits,
+            accept_error_logged,
+            draining,
+        }
+    }
+
+    /// Accepts TLS too, and then serves only `plain_app` without it.
+    pub(crate) fn with_tls(self, tls: Option<Arc<dyn Encryption>>, plain_app: Router) -> Self {
+        Self { tls: tls.map(|tls| (tls, plain_app)), ..self }
     }
 
     /// Reports the number of connections in the health and the metrics of `node`.
@@ -169,22 +189,38 @@ impl Connections {
     fn serve(&self, connection: Connection, peer: SocketAddr) {
         // Without a permit the connection closes at once.
         let Some(mut permit) = self.limiter.acquire(self.host.now()) else { return };
-        let (host, phase) = (&self.host, Arc::<RequestPhase>::default());
+        let (host, limits, limiter) = (self.host.clone(), self.limits, self.limiter.clone());
         let app = if permit.is_spare { &self.spare_app } else { &self.app };
-        let wait = self.limits.body_wait;
-        let bodies = BodyDiscarder { host: host.clone(), phase: phase.clone(), wait };
-        let requests = ConnectionService { app: app.clone(), bodies: Arc::new(bodies), peer };
-        let (timeouts, limiter) = (self.limits.head_timeouts(), self.limiter.clone());
-        let mut http = self.http.clone();
-        http.timer(HeadTimer::new(host.clone(), timeouts, phase.clone(), limiter));
-        let timeout = self.limits.answer_wait;
-        let stream = ClientStream::new(connection, host.clone(), phase.clone(), timeout);
-        let connection = http.serve_connection(TokioIo::new(stream), requests);
-        // For peers.
-        let connection = connection.with_upgrades();
+        let (mut app, mut http, tls) = (app.clone(), self.http.clone(), self.tls.clone());
         let mut draining = self.draining.subscribe();
         let drain_flag = draining.clone();
         let served = async move {
+            let (phase, timeouts) = (Arc::<RequestPhase>::default(), limits.head_timeouts());
+            let opened = match &tls {
+                None => Opened::new(connection),
+                Some((tls, _)) => tokio::select! {
+                    biased;
+                    opened = Box::pin(Opened::detect(connection, &**tls, &*host, timeouts)) => match opened {
+                        Ok(opened) => opened,
+                        Err(error) => return tracing::debug!(%error, "a connection failed before its first request"),
+                    },
+                    () = poll_fn(|cx| permit.poll_evicted(cx)) => return,
+                    _ = draining.changed() => return,
+                },
+            };
+            let Opened { connection, plain_start, extensions } = opened;
+            if let Some((_, plain_app)) = tls.filter(|_| plain_start.is_some() && !permit.is_spare)
+            {
+                app = plain_app;
+            }
+            let bodies =
+                BodyDiscarder { host: host.clone(), phase: phase.clone(), wait: limits.body_wait };
+            let requests = ConnectionService { app, bodies: Arc::new(bodies), peer, extensions };
+            http.timer(HeadTimer::new(host.clone(), timeouts, phase.clone(), limiter));
+            let stream =
+                ClientStream::new(connection, plain_start, host, phase.clone(), limits.answer_wait);
+            // With upgrades, for peers.
+            let connection = http.serve_connection(TokioIo::new(stream), requests).with_upgrades();
             let mut connection = std::pin::pin!(connection);
             let mut drain_begins = std::pin::pin!(draining.changed());
             let (mut is_subscribed, mut is_draining) = (false, false);
@@ -247,6 +283,8 @@ struct ConnectionService {
     app: Router,
     bodies: Arc<BodyDiscarder>,
     peer: SocketAddr,
+    /// What TLS knows of the client.
+    extensions: Extensions,
 }
 
 impl Service<Request<Incoming>> for ConnectionService {
@@ -256,6 +294,7 @@ impl Service<Request<Incoming>> for ConnectionService {
 
     fn call(&self, mut request: Request<Incoming>) -> Self::Future {
         request.extensions_mut().insert(ConnectInfo(self.peer));
+        request.extensions_mut().extend(self.extensions.clone());
         // A router is always ready.
         tower::Service::call(&mut self.app.clone(), self.bodies.wrap(request))
     }

@@ -43,6 +43,9 @@ pub enum ServeError {
     /// The address of a trusted proxy is invalid.
     #[error("`{0}` is not a valid proxy: {expected}", expected = crate::rates::EXPECTED_PROXY)]
     Proxy(String),
+    /// The certificate or the key for HTTPS is unusable.
+    #[error("cannot serve HTTPS: {0}")]
+    Https(String),
     /// The routes are invalid.
     #[error(transparent)]
     Routes(#[from] RoutesError),

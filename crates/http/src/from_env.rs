@@ -119,12 +119,12 @@ pub(crate) fn trusted_proxies(variables: &Environment) -> Result<Vec<Network>, S
 }
 
 /// The URL of a node that listens on `address`, for peers and people.
-pub(crate) fn endpoint(address: SocketAddr) -> String {
+pub(crate) fn endpoint(scheme: &str, address: SocketAddr) -> String {
     let ip = address.ip();
     if ip.is_loopback() || ip.is_unspecified() {
-        format!("http://localhost:{}", address.port())
+        format!("{scheme}://localhost:{}", address.port())
     } else {
-        format!("http://{address}")
+        format!("{scheme}://{address}")
     }
 }
 
@@ -204,9 +204,9 @@ mod tests {
 
     #[test]
     fn the_endpoint_of_a_loopback_or_wildcard_address_is_localhost() {
-        let endpoint = |address: &str| endpoint(address.parse().expect("an address"));
-        assert_eq!(endpoint("127.0.0.1:5001"), "http://localhost:5001");
-        assert_eq!(endpoint("0.0.0.0:80"), "http://localhost:80");
-        assert_eq!(endpoint("10.0.0.7:80"), "http://10.0.0.7:80");
+        let endpoint = |address: &str| endpoint("http", address.parse().expect("an address"));
+        assert_eq!(endpoint("http", "127.0.0.1:5001"), "http://localhost:5001");
+        assert_eq!(endpoint("http", "0.0.0.0:80"), "http://localhost:80");
+        assert_eq!(endpoint("http", "10.0.0.7:80"), "http://10.0.0.7:80");
     }
 }

@@ -8,7 +8,9 @@ use catga_runtime::{Node, NodeState};
 use serde::Serialize;
 
 use crate::access::{Access, Audience, Guard};
+use crate::connections::Encryption;
 use crate::drain::DrainState;
+use crate::routes::Settings;
 
 /// The body of every health response.
 #[derive(Debug, Serialize)]
@@ -38,19 +40,21 @@ struct HealthState {
     version: String,
     drain: DrainState,
     access: Arc<Access>,
+    tls: Option<Arc<dyn Encryption>>,
 }
 
 /// `/health` reports everything; each probe of an orchestrator has a route of its own.
 pub(crate) fn router(
     node: &Node,
     version: String,
-    drain: &DrainState,
+    settings: &Settings,
     access: &Arc<Access>,
 ) -> Router {
     let state = HealthState {
         node: node.clone(),
         version,
-        drain: drain.clone(),
+        drain: settings.drain.clone(),
+        tls: settings.tls.clone(),
         access: Arc::clone(access),
     };
     let (ready, started, alive) = (state.clone(), state.clone(), state.clone());
@@ -87,6 +91,7 @@ impl HealthState {
                 vec![format!("checks that fail: {}; only operators see why", degraded.len())];
         }
         degraded.extend(self.access.callers.iter().flat_map(|callers| callers.warnings()));
+        degraded.extend(self.tls.as_ref().and_then(|tls| tls.warning()));
         let mut reasons = self.not_ready();
         let status = match (reasons.is_empty(), degraded.is_empty()) {
             (false, _) => Status::Unhealthy,

@@ -42,7 +42,9 @@ mod schema;
 
 mod access;
 mod callers;
-#[cfg(feature = "tokens")]
+#[cfg(feature = "https")]
+mod https;
+#[cfg(any(feature = "https", feature = "tokens"))]
 mod pem;
 mod rates;
 mod watched_files;
@@ -95,6 +97,8 @@ mod upgrade;
 
 pub use access::Caller;
 pub use admin::{AdminToken, AdminTokenError};
+#[cfg(feature = "https")]
+pub use callers::Certificates;
 #[cfg(feature = "tokens")]
 pub use callers::Tokens;
 pub use callers::{
@@ -103,6 +107,8 @@ pub use callers::{
 pub use draining::Draining;
 pub use error::{RoutesError, ServeError};
 pub use from_env::{backups_from_env, check_environment};
+#[cfg(feature = "https")]
+pub use https::Https;
 pub use problem::Problem;
 pub use rates::Rate;
 pub use route::{Route, delete, get, patch, post, put};

@@ -2,13 +2,14 @@ mod configured;
 
 use std::fmt;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use catga_host::{BoxFuture, Listener, listen_with_localhost, timeout};
 use catga_runtime::{Backups, Node};
 
 use crate::admin::BackupDirectory;
-use crate::connections::{ClientLimits, Connections};
+use crate::connections::{ClientLimits, Connections, Encryption};
 use crate::drain::DrainState;
 use crate::rates::Proxies;
 use crate::routes::{Apps, Settings};
@@ -73,6 +74,8 @@ pub struct Server {
     grace: Option<Duration>,
     origins: Option<Vec<String>>,
     proxies: Option<Vec<String>>,
+    /// The error is reported when the server runs.
+    tls: Option<Result<Arc<dyn Encryption>, String>>,
     admin: Option<AdminToken>,
     operator_grant: Option<String>,
     backups: Option<Backups>,
@@ -90,6 +93,7 @@ impl Server {
             grace: None,
             origins: None,
             proxies: None,
+            tls: None,
             admin: None,
             operator_grant: None,
             backups: None,
@@ -101,6 +105,13 @@ impl Server {
     /// If peers reach the node at another address already, they still do.
     pub fn listen(mut self, address: SocketAddr) -> Self {
         self.address = Some(address);
+        self
+    }
+
+    /// Serves HTTPS on the port. Plain HTTP is then only for probes and peers, and other requests get 403.
+    #[cfg(feature = "https")]
+    pub fn tls(mut self, https: crate::Https) -> Self {
+        self.tls = Some(https.start(self.node.host()));
         self
     }
 
@@ -242,6 +253,7 @@ impl Server {
             grace,
             origins,
             proxies,
+            tls,
             admin,
             operator_grant,
             backups,
@@ -261,16 +273,24 @@ impl Server {
             }
             None => from_env::trusted_proxies(&variables)?,
         });
+        let tls = tls.transpose().map_err(ServeError::Https)?;
         let body_wait = limits.body_wait;
         let backups = match backups {
             Some(backups) => Some(BackupDirectory::open(&node, backups).await),
             None => None,
         };
-        let settings =
-            Settings { body_wait, admin, operator_grant, proxies, backups, ..Settings::default() };
+        let settings = Settings {
+            body_wait,
+            admin,
+            operator_grant,
+            proxies,
+            tls,
+            backups,
+            ..Settings::default()
+        };
         let knows_callers = routes.knows_callers();
         let apps = routes.assemble(node.clone(), &settings)?;
-        let Apps { regular, spare } = match &*origins {
+        let Apps { regular, spare, plain } = match &*origins {
             [] => apps,
             some => apps.map(|app| origins::allow(some, app)),
         };
@@ -282,8 +302,10 @@ impl Server {
         }
         let mut stop = ShutdownSignal::listen(&node, drain_on).map_err(ServeError::Signals)?;
         let (listener, local) = listen(&node, address).await?;
-        let connections = Connections::new(node.host().clone(), regular, spare, limits);
-        let endpoint = from_env::endpoint(local);
+        let connections = Connections::new(node.host().clone(), regular, spare, limits)
+            .with_tls(settings.tls.clone(), plain);
+        let endpoint =
+            from_env::endpoint(if settings.tls.is_some() { "https" } else { "http" }, local);
         let api = format!("{endpoint}/swagger-ui");
         let connections_max = connections.max();
         tracing::info!(node = %node.name(), address = %local, api, connections_max, "serving");

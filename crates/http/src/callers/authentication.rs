@@ -9,7 +9,7 @@ use super::{Authenticator, Verifier};
 /// Makes the verifier of a running server, or says what is wrong with its options.
 type Start = Box<dyn FnOnce(&Arc<dyn Host>) -> Result<Box<dyn Verifier>, String> + Send>;
 
-/// One kind of credential, for [`Routes::callers`](crate::Routes::callers): API keys, tokens, or an
+/// One kind of credential, for [`Routes::callers`](crate::Routes::callers): API keys, tokens, certificates, or an
 /// [`Authenticator`].
 ///
 /// Programs need the type only to give a prefix to an authenticator:

@@ -12,7 +12,7 @@ use catga_runtime::Node;
 use super::{ErasedRoute, Routes};
 use crate::access::{Access, Audience, Guard, guarded};
 use crate::admin::BackupDirectory;
-use crate::connections::BODY_WAIT;
+use crate::connections::{BODY_WAIT, Encryption, plain_router};
 use crate::document::BuiltIn;
 use crate::drain::{DrainGate, DrainState};
 use crate::observer::{Observer, observe, observe_layers};
@@ -32,6 +32,7 @@ pub(crate) struct Settings {
     pub(crate) admin: Option<AdminToken>,
     pub(crate) operator_grant: Option<String>,
     pub(crate) proxies: Proxies,
+    pub(crate) tls: Option<Arc<dyn Encryption>>,
     pub(crate) backups: Option<BackupDirectory>,
     pub(crate) drain: DrainState,
     pub(crate) principal: Option<PrincipalReader>,
@@ -44,6 +45,7 @@ impl Default for Settings {
             admin: None,
             operator_grant: None,
             proxies: Proxies::default(),
+            tls: None,
             backups: None,
             drain: DrainState::default(),
             principal: None,
@@ -64,11 +66,13 @@ pub(crate) struct Apps {
     pub(crate) regular: Router,
     /// For connections above the limit.
     pub(crate) spare: Router,
+    /// For plain connections to a server with TLS.
+    pub(crate) plain: Router,
 }
 
 impl Apps {
     pub(crate) fn map(self, change: impl Fn(Router) -> Router) -> Self {
-        Self { regular: change(self.regular), spare: change(self.spare) }
+        Self { regular: change(self.regular), spare: change(self.spare), ..self }
     }
 }
 
@@ -124,12 +128,14 @@ impl Assembly {
             regular = layers.into_iter().fold(regular, |router, layer| layer(router));
             regular = regular.layer(from_fn_with_state(outer.clone(), observe_layers));
         }
-        let (health, peers) = (health::router(node, version, &settings.drain, access), peers(node));
+        let (health, peers) = (health::router(node, version, settings, access), peers(node));
         let spare = connection_limiter::router(node.host(), health.clone().merge(peers.clone()));
         // Peers are not observed: their connections last.
-        let regular = regular.merge(observed(health, outer)).merge(peers);
+        let always = observed(health, outer).merge(peers);
+        let regular = regular.merge(always.clone());
         let close = map_response_with_state(settings.drain.clone(), drain::close_connection);
-        Apps { regular: fallback::reject_methods(regular, outer).layer(close), spare }
+        let regular = fallback::reject_methods(regular, outer).layer(close.clone());
+        Apps { regular, spare, plain: plain_router(always).layer(close) }
     }
 
     /// All routes but those of probes and peers.

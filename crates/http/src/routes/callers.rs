@@ -20,7 +20,7 @@ pub(super) struct AccessOptions {
 }
 
 impl Routes {
-    /// Authenticates callers by one kind of credential: [`ApiKeys`](crate::ApiKeys), `Tokens`, or an
+    /// Authenticates callers by one kind of credential: [`ApiKeys`](crate::ApiKeys), `Tokens`, `Certificates`, or an
     /// [`Authenticator`](crate::Authenticator) of the program. Call it once for each kind; the first one whose
     /// credential a request has decides.
     ///
@@ -115,10 +115,18 @@ impl AccessOptions {
         faults.extend(
             [self.rates.all, self.rates.failures].into_iter().flatten().filter_map(Rate::fault),
         );
+        let callers = has_callers.then(|| Callers::start(self.callers, node.host(), faults));
+        let reads_certificates = callers.as_ref().is_some_and(Callers::reads_certificates);
+        if reads_certificates != settings.tls.as_ref().is_some_and(|tls| tls.verifies_clients()) {
+            faults.push(String::from(match reads_certificates {
+                true => "`Certificates` needs the CAs of the clients; add `Server::tls` with `Https::clients`",
+                false => "`Https::clients` has no effect; add `.callers(Certificates::new())` to the routes",
+            }));
+        }
         Arc::new(Access {
             rates: RateLimiter::new(node.host(), self.rates, settings.proxies.clone()),
             host: Arc::clone(node.host()),
-            callers: has_callers.then(|| Callers::start(self.callers, node.host(), faults)),
+            callers,
             admin_token: settings.admin.clone(),
             operator_grant: settings.operator_grant.clone(),
             ids_are_global: self.ids_are_global,

@@ -8,6 +8,7 @@ mod client;
 mod clock;
 mod fuzz;
 mod history;
+mod https;
 mod layers;
 mod logging;
 mod nesting;

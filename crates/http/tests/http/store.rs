@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use axum::http::request::Parts;
 use catga::prelude::*;
-use catga::{Builder, Context};
+use catga::{Backend, Builder, Context};
 use catga_http::{AuthenticationError, Principal, Routes, Server, get, post};
 use serde_json::json;
 use tokio::net::TcpStream;
@@ -232,7 +232,7 @@ impl Served {
     }
 
     pub(crate) async fn start_with(
-        builder: Builder,
+        builder: Builder<impl Backend>,
         routes: Routes,
         with: impl FnOnce(Server) -> Server,
     ) -> Self {

@@ -1,0 +1,52 @@
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use rustls::pki_types::{CertificateDer, UnixTime};
+use webpki::EndEntityCert;
+
+use super::TlsServer;
+use super::common_name::common_name;
+
+/// How long a verification holds. A connection may outlast its certificate, or the trust in its CA.
+const VERIFIED_FOR: Duration = Duration::from_secs(30);
+
+/// The certificate whose key the client of one connection has proved to hold.
+pub(crate) struct ClientCertificate {
+    chain: Vec<CertificateDer<'static>>,
+    server: TlsServer,
+    /// Until when the name needs no verification.
+    verified: Mutex<Option<(Duration, Arc<str>)>>,
+}
+
+impl ClientCertificate {
+    pub(super) fn new(chain: Vec<CertificateDer<'static>>, server: TlsServer) -> Self {
+        Self { chain, server, verified: Mutex::default() }
+    }
+
+    /// The name in the certificate. It is verified at the first request too: a resumed session skips that.
+    ///
+    /// # Errors
+    /// Why the certificate is not valid now, or has no name.
+    pub(crate) fn name(&self) -> Result<Arc<str>, String> {
+        let mut verified = self.verified.lock().unwrap_or_else(PoisonError::into_inner);
+        let host = &self.server.host;
+        if let Some((_, name)) = verified.as_ref().filter(|(until, _)| host.now() < *until) {
+            return Ok(Arc::clone(name));
+        }
+        let (own, intermediates) =
+            self.chain.split_first().ok_or("the client has no certificate")?;
+        let now = UnixTime::since_unix_epoch(Duration::from_millis(host.wall_ms()));
+        let checked = self.server.config().clients.verify_client_cert(own, intermediates, now);
+        checked.map_err(|error| format!("the client certificate is no longer valid: {error}"))?;
+        let name = name_in(own)
+            .ok_or("the client certificate has neither a URI, a DNS name nor one common name")?;
+        *verified = Some((host.now() + VERIFIED_FOR, Arc::clone(&name)));
+        Ok(name)
+    }
+}
+
+fn name_in(certificate: &CertificateDer<'_>) -> Option<Arc<str>> {
+    let certificate = EndEntityCert::try_from(certificate).ok()?;
+    let alternative = certificate.valid_uri_names().chain(certificate.valid_dns_names()).next();
+    alternative.or_else(|| common_name(certificate.subject())).map(Arc::from)
+}
