@@ -14,7 +14,7 @@ use catga_host::Host;
 pub use self::caller::Caller;
 pub(crate) use self::caller_fields::{CallerFields, FilledField};
 pub(crate) use self::error::AccessError;
-pub(crate) use self::guard::{Admitted, Audience, Guard};
+pub(crate) use self::guard::{Admitted, Audience, Guard, RECHECK_INTERVAL};
 pub(crate) use self::middleware::guarded;
 pub(crate) use self::policy::Policy;
 use crate::AdminToken;

@@ -26,8 +26,9 @@ use catga_core::FaultCode;
 use catga_runtime::{ClusterView, MembershipError, Node};
 
 pub(crate) use self::backup::BackupDirectory;
-pub(crate) use self::history::Aggregates;
 use self::history::HistoryState;
+pub(crate) use self::history::parameters::Parameters;
+pub(crate) use self::history::{Aggregates, parameters};
 pub(crate) use self::sagas::takes_body;
 pub use self::token::{AdminToken, AdminTokenError};
 use crate::document::BuiltIn;

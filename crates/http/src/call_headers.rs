@@ -4,6 +4,7 @@ use std::time::Duration;
 use axum::http::{HeaderMap, HeaderValue};
 use catga_core::{Context, ReadLevel, TraceContext};
 
+use crate::access::{Access, Admitted};
 use crate::invalid::Invalid;
 use crate::prefer::{self, Wait};
 use crate::{Principal, body};
@@ -69,13 +70,21 @@ impl CallHeaders {
         self.context.principal = principal;
     }
 
+    pub(crate) fn set_admitted(&mut self, admitted: &Admitted, access: &Access) {
+        match admitted {
+            Admitted::Caller(caller) => self.set_caller(caller),
+            Admitted::Anonymous if access.callers.is_some() => self.set_anonymous(),
+            Admitted::Anonymous | Admitted::Operator => {}
+        }
+    }
+
     pub(crate) fn set_caller(&mut self, caller: &Principal) {
         caller.write_to(&mut self.context);
         self.has_context = true;
     }
 
     /// Marks a request without a credential, on a server with callers.
-    pub(crate) fn set_anonymous(&mut self) {
+    fn set_anonymous(&mut self) {
         self.context.key_owner = Some(ANONYMOUS.into());
         self.has_context = true;
         if self.context.key.as_ref().is_some_and(|key| key.len() < ANONYMOUS_KEY_BYTES_MIN) {

@@ -1,4 +1,5 @@
 mod built_in;
+mod events;
 mod saga;
 mod security;
 
@@ -20,7 +21,9 @@ use crate::access::{Access, Audience};
 use crate::fields::{Field, Schemas};
 use crate::operation::Operation;
 use crate::problem::ProblemBody;
+use crate::routes::EventsOperation;
 use crate::schema::{named, without};
+use crate::sse;
 
 /// The group of the built-in routes.
 const CLUSTER_TAG: &str = "cluster";
@@ -30,6 +33,7 @@ pub(crate) fn write(
     title: &str,
     version: &str,
     operations: &[&Operation],
+    events: &[EventsOperation],
     built_in: &[BuiltIn],
     access: &Access,
 ) -> String {
@@ -56,6 +60,12 @@ pub(crate) fn write(
         let audience = if operation.for_operators { Audience::Operators } else { access.pages };
         let described = security.require(operation.describe(&problem, &mut schemas), audience, &[]);
         paths.add_path_operation(operation.path, methods(&operation.method), described);
+    }
+    for events in events {
+        let described = events::describe(title, events, &problem, &mut schemas);
+        let described =
+            security.require(described, events.policy.audience(), &events.policy.grants);
+        paths.add_path_operation(&events.path, vec![HttpMethod::Get], described);
     }
     let components =
         ComponentsBuilder::new().schemas_from_iter(schemas.into_iter().collect::<BTreeMap<_, _>>());
@@ -104,6 +114,13 @@ fn describe(
     for header in headers(operation.is_command) {
         builder = builder.parameter(header);
     }
+    if !operation.is_command {
+        let description = "The `ETag` of an earlier reply: 304 if the reply is the same";
+        builder = builder.parameter(in_header("If-None-Match", description));
+    }
+    if operation.is_live {
+        builder = builder.parameter(last_event_id());
+    }
     with_responses(builder, operation, problem, schemas)
 }
 
@@ -126,6 +143,15 @@ fn with_responses(
         success
             .headers
             .insert("Location".to_owned(), header("The path of what was created").into());
+    }
+    if !operation.is_command {
+        success.headers.insert("ETag".to_owned(), header("A weak tag of the reply").into());
+    }
+    if operation.is_paged {
+        success.headers.insert("Link".to_owned(), header("The next page, if there is one").into());
+    }
+    if operation.is_live {
+        add_stream(&mut success);
     }
     builder
         .response(status, success)
@@ -182,6 +208,14 @@ fn headers(is_command: bool) -> Vec<Parameter> {
         in_header("Catga-Read", "`local`, `session` or `linearizable`")
     });
     headers
+}
+
+fn last_event_id() -> Parameter {
+    in_header("Last-Event-ID", "The `id` of the last server-sent event, to resume a stream")
+}
+
+fn add_stream(response: &mut Response) {
+    response.content.insert(sse::MEDIA_TYPE.to_owned(), Content::new(Some(text())).into());
 }
 
 fn trace_context() -> Parameter {

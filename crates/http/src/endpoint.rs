@@ -1,31 +1,38 @@
+mod live;
 mod reading;
 mod saga;
+mod stream_check;
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::Body;
 use axum::extract::Request;
+use axum::http::header::ETAG;
 use axum::http::request::Parts;
-use axum::http::{HeaderMap, HeaderValue, Method, StatusCode};
+use axum::http::{HeaderValue, Method, StatusCode};
 use axum::response::Response;
 use catga_core::{Answer, CatchPanic, Decryption, Failure, Fault, FaultCode, Outcome, Report};
 
+pub(crate) use self::stream_check::StreamCheck;
 use crate::access::{AccessError, Admitted, CallerFields, Guard};
 use crate::body::{self, BodyError};
 use crate::call_headers::CallHeaders;
 use crate::coding::{self, CodingError};
 use crate::dispatch::Dispatch;
+use crate::etag::EntityTag;
 use crate::fields::Fields;
 use crate::forwarded_prefix::add_forwarded_prefix;
 use crate::invalid::Invalid;
 use crate::observer::{Observer, RouteMetrics};
 use crate::operation::Operation;
+use crate::page;
 use crate::principal::PrincipalReader;
 use crate::problem::Problem;
-use crate::reply::{VISIBLE, json, keep_private, set_location, set_position};
+use crate::reply::{VISIBLE, json_bytes, keep_private, set_location, set_position, to_json};
 use crate::routes::Assembly;
 use crate::saga_accepted::accepted;
+use crate::streams::Streams;
 
 /// Derives the `Location` of what a command created from its reply.
 pub(crate) type Location<M> =
@@ -44,6 +51,9 @@ pub(crate) struct Endpoint<M: catga_core::Request> {
     principal: Option<PrincipalReader>,
     guard: Arc<Guard>,
     caller_fields: CallerFields,
+    is_paged: bool,
+    /// Set if the query is live.
+    streams: Option<Arc<Streams>>,
     /// Set if the handler is a saga.
     pub(crate) saga: Option<AnswerRoute>,
 }
@@ -64,6 +74,15 @@ enum CallError<E> {
     Coding(CodingError),
     Domain(E),
     Fault(Fault),
+}
+
+impl<E> From<Failure<E>> for CallError<E> {
+    fn from(failure: Failure<E>) -> Self {
+        match failure {
+            Failure::Domain(error) => Self::Domain(error),
+            Failure::Fault(fault) => Self::Fault(fault),
+        }
+    }
 }
 
 impl<E> From<AccessError> for CallError<E> {
@@ -93,6 +112,8 @@ impl<M: catga_core::Request> Endpoint<M> {
             principal: settings.principal.clone(),
             guard: Arc::new(guard().limited_to(policy.rate)),
             caller_fields: policy.fields.clone(),
+            is_paged: operation.is_paged,
+            streams: operation.is_live.then(|| assembly.streams()),
             saga: operation.answer_path.clone().map(|path| AnswerRoute {
                 metrics: observer.route(&Method::GET, &path, StatusCode::ACCEPTED),
                 path,
@@ -130,19 +151,7 @@ impl<M: catga_core::Request> Endpoint<M> {
         let mut trace = headers.trace_id();
         let mut response = answered.unwrap_or_else(|error| {
             let trace = *trace.get_or_insert_with(|| self.observer.new_trace());
-            match error {
-                CallError::Access(error) => error.problem(trace),
-                CallError::Invalid(errors) => Problem::invalid(errors, trace),
-                CallError::Body(error) => error.problem(trace),
-                CallError::Coding(error) => error.problem(trace),
-                // Its steps have run, and their compensations may not have.
-                CallError::Domain(error) if self.saga.is_some() => {
-                    Problem::rejection(&error, trace).with_unknown_outcome()
-                }
-                CallError::Domain(error) => Problem::rejection(&error, trace),
-                CallError::Fault(fault) => Problem::fault(&fault, is_repeatable, trace),
-            }
-            .into_response()
+            self.problem(error, is_repeatable, trace).into_response()
         });
         let recorded = report.as_ref().and_then(|report| report.position);
         set_position(&mut response, recorded.unwrap_or_else(|| node.position()));
@@ -209,11 +218,7 @@ impl<M: catga_core::Request> Endpoint<M> {
             // Boxed, so that it does not enlarge the future of a server without callers.
             false => Box::pin(guard.admit(parts)).await?,
         };
-        match &admitted {
-            Admitted::Caller(caller) => headers.set_caller(caller),
-            Admitted::Anonymous if self.guard.access.callers.is_some() => headers.set_anonymous(),
-            Admitted::Anonymous | Admitted::Operator => {}
-        }
+        headers.set_admitted(&admitted, &guard.access);
         if let Some(principal) = &self.principal {
             headers.set_principal(principal.read(&parts.headers));
         }
@@ -225,27 +230,61 @@ impl<M: catga_core::Request> Endpoint<M> {
         answer: Answer<M::Reply, M::Error>,
         parts: &Parts,
     ) -> Result<Response, CallError<M::Error>> {
-        let reply = answer.map_err(|failure| match failure {
-            Failure::Domain(error) => CallError::Domain(error),
-            Failure::Fault(fault) => CallError::Fault(fault),
-        })?;
-        self.reply(&reply, &parts.headers)
-            .await
-            .map_err(|fault| CallError::Fault(after_handler::<M, D>(fault)))
+        let reply = answer?;
+        let failed = |fault| CallError::Fault(after_handler::<M, D>(fault));
+        let json = self.encode(&reply).await.map_err(failed)?;
+        let Some(location) = &self.created else {
+            return Ok(match D::IS_COMMAND {
+                true => json_bytes(StatusCode::OK, json),
+                false => self.query_response(json, parts),
+            });
+        };
+        let mut response = json_bytes(StatusCode::CREATED, json);
+        let location = add_forwarded_prefix(location(&reply), &parts.headers);
+        set_location(&mut response, location).map_err(failed)?;
+        Ok(response)
     }
 
-    async fn reply(&self, reply: &M::Reply, request: &HeaderMap) -> Result<Response, Fault> {
-        let status = if self.created.is_some() { StatusCode::CREATED } else { StatusCode::OK };
+    async fn encode(&self, reply: &M::Reply) -> Result<Vec<u8>, Fault> {
         let mut decryption = Decryption::default();
-        let mut response = decryption.serialize(|| json(status, reply))?;
+        let mut json = decryption.serialize(|| to_json(reply))?;
         // Only a reply with personal data is written again.
         while self.observer.node.load_people(&mut decryption).await? {
-            response = decryption.serialize(|| json(status, reply))?;
+            json = decryption.serialize(|| to_json(reply))?;
         }
-        if let Some(location) = &self.created {
-            set_location(&mut response, add_forwarded_prefix(location(reply), request))?;
+        Ok(json)
+    }
+
+    /// The reply to a query with its entity tag, or 304 if the client has it.
+    fn query_response(&self, json: Vec<u8>, request: &Parts) -> Response {
+        let tag = EntityTag::of(&json);
+        let next = if self.is_paged { page::next_in(&json) } else { None };
+        let mut response = match tag.is_known_to(&request.headers) {
+            true => json_bytes(StatusCode::NOT_MODIFIED, Vec::new()),
+            false => json_bytes(StatusCode::OK, json),
+        };
+        response.headers_mut().insert(ETAG, tag.header());
+        if let Some(next) = next {
+            page::link_next(&mut response, &request.uri, &next);
         }
-        Ok(response)
+        response
+    }
+
+    /// `is_repeatable` tells whether a retry is the same command.
+    #[cold]
+    fn problem(&self, error: CallError<M::Error>, is_repeatable: bool, trace: u128) -> Problem {
+        match error {
+            CallError::Access(error) => error.problem(trace),
+            CallError::Invalid(errors) => Problem::invalid(errors, trace),
+            CallError::Body(error) => error.problem(trace),
+            CallError::Coding(error) => error.problem(trace),
+            // Its steps have run, and their compensations may not have.
+            CallError::Domain(error) if self.saga.is_some() => {
+                Problem::rejection(&error, trace).with_unknown_outcome()
+            }
+            CallError::Domain(error) => Problem::rejection(&error, trace),
+            CallError::Fault(fault) => Problem::fault(&fault, is_repeatable, trace),
+        }
     }
 }
 

@@ -15,6 +15,7 @@
 //! | `Catga-Position` | all | a session token from an earlier response: the reply is at least as recent; every response has one |
 //! | `Catga-Read` | queries | `local`, `session` or `linearizable`, in place of the default of the query's type |
 //! | `Prefer: wait=SECONDS` | all | how long the caller waits (RFC 7240), fractions allowed, at most 300; `Preference-Applied` has the value that counts |
+//! | `If-None-Match` | queries | the `ETag` of an earlier reply: 304 if the reply is the same |
 //! | `Prefer: respond-async` | sagas | waits 1 s, unless there is a `wait` |
 //! | `traceparent` | all | W3C trace context; an invalid one is ignored |
 //! | `X-Correlation-Id` | all | a correlation id of the caller, cut to 255 bytes |
@@ -68,6 +69,13 @@ mod problem;
 mod reply;
 mod saga_accepted;
 
+mod changes;
+mod etag;
+mod event_route;
+mod page;
+mod sse;
+mod streams;
+
 mod fallback;
 mod observer;
 
@@ -109,6 +117,7 @@ pub use error::{RoutesError, ServeError};
 pub use from_env::{backups_from_env, check_environment};
 #[cfg(feature = "https")]
 pub use https::Https;
+pub use page::{Page, Paged};
 pub use problem::Problem;
 pub use rates::Rate;
 pub use route::{Route, delete, get, patch, post, put};

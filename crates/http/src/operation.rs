@@ -8,6 +8,7 @@ use utoipa::openapi::schema::Schema;
 
 use crate::access::Policy;
 use crate::fields::{Fields, Schemas};
+use crate::page::PAGED;
 use crate::reply;
 use crate::route::Route;
 use crate::schema::{named, schema_of};
@@ -20,6 +21,9 @@ pub(crate) struct Operation {
     pub(crate) summary: Option<String>,
     pub(crate) is_command: bool,
     pub(crate) creates: bool,
+    pub(crate) is_live: bool,
+    /// True if the reply is a `Paged`.
+    pub(crate) is_paged: bool,
     pub(crate) policy: Policy,
     /// Where callers get the answer, if the node handles the message by a saga.
     pub(crate) answer_path: Option<String>,
@@ -50,7 +54,15 @@ impl Operation {
             _ => None,
         };
         let summary = description.and_then(|text| text.lines().next()).map(ToOwned::to_owned);
+        let is_paged = <M::Reply as ToSchema>::name() == PAGED;
+        let reply = (!reply::is_empty::<M::Reply>()).then(|| match is_paged {
+            // Pages of all items have the same name.
+            true => schema_of::<M::Reply>(&mut schemas),
+            false => named::<M::Reply>(&mut schemas),
+        });
         Self {
+            is_live: route.is_live,
+            is_paged,
             method: route.method.clone(),
             path: path.to_owned(),
             name: route.operation.clone().unwrap_or_else(|| M::name().into_owned()),
@@ -63,7 +75,7 @@ impl Operation {
             is_handled_by: Node::handles::<M>,
             fields: Arc::new(Fields::of(&schema, &schemas)),
             schema,
-            reply: (!reply::is_empty::<M::Reply>()).then(|| named::<M::Reply>(&mut schemas)),
+            reply,
             schemas,
         }
     }
@@ -89,15 +101,7 @@ impl Operation {
     /// Adds what is wrong with this route.
     pub(crate) fn faults(&self, faults: &mut Vec<String>) {
         let Self { method, path, message, .. } = self;
-        if !path.starts_with('/') {
-            faults.push(format!("the path `{path}` must start with `/`"));
-        }
-        if BUILT_IN
-            .iter()
-            .any(|reserved| path == reserved || path.starts_with(&format!("{reserved}/")))
-        {
-            faults.push(format!("the path `{path}` is reserved for the server"));
-        }
+        path_faults(path, faults);
         if self.fields.by_name.is_empty() {
             return;
         }
@@ -113,8 +117,18 @@ impl Operation {
     }
 }
 
+pub(crate) fn path_faults(path: &str, faults: &mut Vec<String>) {
+    if !path.starts_with('/') {
+        faults.push(format!("the path `{path}` must start with `/`"));
+    }
+    let is_below = |reserved: &&str| path == *reserved || path.starts_with(&format!("{reserved}/"));
+    if BUILT_IN.iter().any(is_below) {
+        faults.push(format!("the path `{path}` is reserved for the server"));
+    }
+}
+
 /// True if two paths match the same requests, whatever their parameters are called.
-fn has_shape(path: &str, other: &str) -> bool {
+pub(crate) fn has_shape(path: &str, other: &str) -> bool {
     let is_same =
         |(one, other): (&str, &str)| one == other || one.starts_with('{') && other.starts_with('{');
     path.split('/').count() == other.split('/').count()

@@ -3,8 +3,8 @@ use std::time::Duration;
 
 use axum::Router;
 use axum::http::header::{
-    ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, ALLOW, ETAG, LOCATION, RETRY_AFTER,
-    WWW_AUTHENTICATE,
+    ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, ALLOW, ETAG, LINK, LOCATION,
+    RETRY_AFTER, WWW_AUTHENTICATE,
 };
 use axum::http::{HeaderName, HeaderValue, Method, Uri};
 use axum::middleware::map_response;
@@ -87,6 +87,7 @@ pub(crate) fn allow(origins: &[Origin], app: Router) -> Router {
         VISIBLE,
         ALLOW,
         ETAG,
+        LINK,
         LOCATION,
         RETRY_AFTER,
         WWW_AUTHENTICATE,

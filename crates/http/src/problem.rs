@@ -155,9 +155,12 @@ impl Problem {
         self
     }
 
+    pub(crate) fn to_json(&self) -> String {
+        serde_json::to_string(&self.body).expect("a problem can be written as JSON")
+    }
+
     pub(crate) fn into_response(self) -> Response {
-        let body = serde_json::to_vec(&self.body).expect("a problem can be written as JSON");
-        let mut response = Response::new(Body::from(body));
+        let mut response = Response::new(Body::from(self.to_json()));
         *response.status_mut() = self.status;
         let headers = response.headers_mut();
         headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/problem+json"));

@@ -89,6 +89,11 @@ impl RateLimiter {
         })
     }
 
+    /// The address of the client, as rates count it.
+    pub(crate) fn address_of(&self, request: &Parts) -> Option<IpAddr> {
+        self.proxies.client(request)
+    }
+
     /// Counts a wrong credential.
     ///
     /// # Errors

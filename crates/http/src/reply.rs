@@ -22,21 +22,33 @@ pub(crate) fn json<T: Serialize + 'static>(
     status: StatusCode,
     reply: &T,
 ) -> Result<Response, Fault> {
+    Ok(json_bytes(status, to_json(reply)?))
+}
+
+/// Empty for a reply without a body.
+pub(crate) fn to_json<T: Serialize + 'static>(reply: &T) -> Result<Vec<u8>, Fault> {
     if is_empty::<T>() {
-        let mut response = Response::new(Body::empty());
-        *response.status_mut() =
-            if status == StatusCode::OK { StatusCode::NO_CONTENT } else { status };
-        return Ok(response);
+        return Ok(Vec::new());
     }
     let mut body = Vec::with_capacity(256);
     serde_json::to_writer(&mut body, reply).map_err(|error| {
         Fault::internal(format!("the reply cannot be written as JSON: {error}"))
     })?;
+    Ok(body)
+}
+
+pub(crate) fn json_bytes(status: StatusCode, body: Vec<u8>) -> Response {
+    if body.is_empty() {
+        let mut response = Response::new(Body::empty());
+        *response.status_mut() =
+            if status == StatusCode::OK { StatusCode::NO_CONTENT } else { status };
+        return response;
+    }
     let mut response = Response::new(Body::from(body));
     *response.status_mut() = status;
     let json = HeaderValue::from_static("application/json");
     response.headers_mut().insert(CONTENT_TYPE, json);
-    Ok(response)
+    response
 }
 
 pub(crate) fn set_location(response: &mut Response, location: String) -> Result<(), Fault> {

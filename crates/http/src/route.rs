@@ -26,6 +26,7 @@ pub struct Route<M: catga_core::Request> {
     pub(crate) operation: Option<String>,
     pub(crate) summary: Option<String>,
     pub(crate) policy: Policy,
+    pub(crate) is_live: bool,
 }
 
 type Mount<M> = fn(Arc<Endpoint<M>>) -> MethodRouter;
@@ -68,6 +69,19 @@ fn serve_answer<M: Command>(endpoint: Arc<Endpoint<M>>) -> MethodRouter {
     on(MethodFilter::GET, move |parts: Parts| async move { endpoint.get_answer(parts).await })
 }
 
+impl<M: Query> Route<M> {
+    /// Lets clients follow the reply. With `Accept: text/event-stream` they get it at once, and again whenever it
+    /// changes. With `If-None-Match` and `Prefer: wait` the response waits for a change.
+    ///
+    /// The query runs again after each recorded effect, at most ten times in a second.
+    pub fn live(mut self) -> Self {
+        self.mount =
+            |endpoint| on(MethodFilter::GET, move |request: Request| endpoint.call_live(request));
+        self.is_live = true;
+        self
+    }
+}
+
 impl<M: Command> Route<M> {
     fn command(method: Method, mount: Mount<M>) -> Self {
         Self { mount_answer: Some(serve_answer), ..Self::new(method, true, mount) }
@@ -86,6 +100,7 @@ impl<M: catga_core::Request> Route<M> {
             operation,
             summary,
             policy: Policy::default(),
+            is_live: false,
         }
     }
 

@@ -1,6 +1,7 @@
 mod assembly;
 mod axum_routes;
 mod callers;
+mod events;
 
 use std::fmt;
 use std::sync::Arc;
@@ -16,6 +17,7 @@ use utoipa::ToSchema;
 pub(crate) use self::assembly::{Apps, Assembly, Settings};
 use self::axum_routes::ApplyLayer;
 use self::callers::AccessOptions;
+pub(crate) use self::events::EventsOperation;
 use crate::access::Audience;
 use crate::admin::Aggregates;
 use crate::endpoint::Endpoint;
@@ -48,6 +50,7 @@ pub struct Routes {
     title: String,
     version: String,
     routes: Vec<ErasedRoute>,
+    events: Vec<EventsOperation>,
     others: Router<Node>,
     open_others: Router<Node>,
     fallback: Option<(Router, Audience)>,
@@ -74,6 +77,7 @@ impl Routes {
             title: title.into(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
             routes: Vec::new(),
+            events: Vec::new(),
             others: Router::new(),
             open_others: Router::new(),
             fallback: None,

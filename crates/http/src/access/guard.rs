@@ -8,7 +8,7 @@ use crate::rates::Limit;
 use crate::{Principal, Rate};
 
 /// How often the credential of a lasting response is checked again.
-const RECHECK_INTERVAL: Duration = Duration::from_secs(60);
+pub(crate) const RECHECK_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Limits the checks of a credential whose expiry moves with each one.
 const RECHECK_INTERVAL_MIN: Duration = Duration::from_millis(100);

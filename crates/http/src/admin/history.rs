@@ -8,7 +8,7 @@ mod difference;
 #[cfg(test)]
 mod fuzz;
 mod live;
-pub(super) mod parameters;
+pub(crate) mod parameters;
 pub(super) mod rejection;
 mod views;
 
@@ -17,7 +17,6 @@ use std::sync::Arc;
 use axum::Json;
 use axum::extract::{Path, Request, State};
 use axum::http::Method;
-use axum::http::header::ACCEPT;
 use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodRouter, get};
@@ -36,6 +35,7 @@ use crate::document::{BuiltIn, QueryParam};
 use crate::drain::DrainState;
 use crate::observer::trace_of;
 use crate::schema::named;
+use crate::sse;
 
 /// The events of a page, unless the request says another number.
 const LIMIT: usize = 100;
@@ -320,9 +320,7 @@ impl AdminState {
         }
         let limit = parameters.one("limit", parameters::limit).unwrap_or(LIMIT);
         let next = parameters.finish()?;
-        let accepts = request.headers.get_all(ACCEPT).iter();
-        let mut accepts = accepts.filter_map(|value| value.to_str().ok());
-        if accepts.any(|value| value.to_ascii_lowercase().contains("text/event-stream")) {
+        if sse::is_accepted(&request.headers) {
             if is_back {
                 // A client that connects again would get the same events.
                 let why = "live events come oldest first: leave it out, or read pages without \

@@ -1,5 +1,6 @@
 //! Makes the routers of a server from its routes.
 
+use std::cell::OnceCell;
 use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,6 +21,7 @@ use crate::operation::Operation;
 use crate::principal::PrincipalReader;
 use crate::rates::Proxies;
 use crate::saga_accepted::answer_path;
+use crate::streams::Streams;
 use crate::{
     AdminToken, RoutesError, admin, cluster_status, connection_limiter, document, drain, fallback,
     health, metrics_page, swagger, upgrade,
@@ -59,6 +61,7 @@ pub(crate) struct Assembly {
     pub(crate) observer: Arc<Observer>,
     pub(crate) access: Arc<Access>,
     pub(crate) settings: Settings,
+    streams: OnceCell<Arc<Streams>>,
 }
 
 /// The routers of a server.
@@ -84,7 +87,8 @@ impl Routes {
         let document = self.describe(&node, &access, faults)?;
         let observer = Observer::new(node.clone());
         let within = if self.layers.is_empty() { observer.clone() } else { observer.deferring() };
-        Ok(Assembly { node, observer: within, access, settings }.apps(self, document, &observer))
+        Ok(Assembly { node, observer: within, access, settings, streams: OnceCell::new() }
+            .apps(self, document, &observer))
     }
 
     /// Checks the routes, and writes their OpenAPI document.
@@ -97,7 +101,19 @@ impl Routes {
         for ErasedRoute { operation, .. } in &self.routes {
             operation.policy.faults(operation, access, &mut faults);
         }
+        for (index, events) in self.events.iter().enumerate() {
+            let queries =
+                self.routes.iter().map(|route| &route.operation).filter(|it| !it.is_command);
+            let earlier = self.events[..index].iter().map(|earlier| &earlier.path);
+            events.faults(
+                queries.map(|query| &query.path).chain(earlier),
+                node,
+                access,
+                &mut faults,
+            );
+        }
         if !access.has_operators() {
+            self.events.retain(|events| !events.policy.for_operators);
             self.routes.retain(|route| !route.operation.policy.for_operators);
         }
         let sagas = node.sagas().commands();
@@ -111,11 +127,23 @@ impl Routes {
         check(node, &operations, &built_in, faults)?;
         built_in.extend(admin::unreserved_operations(&operations, &self.aggregates));
         built_in.retain(|operation| access.has_operators() || !operation.for_operators);
-        Ok(document::write(&self.title, &self.version, &operations, &built_in, access))
+        Ok(document::write(
+            &self.title,
+            &self.version,
+            &operations,
+            &self.events,
+            &built_in,
+            access,
+        ))
     }
 }
 
 impl Assembly {
+    /// Only a server with a route that streams has them.
+    pub(crate) fn streams(&self) -> Arc<Streams> {
+        Arc::clone(self.streams.get_or_init(|| Streams::start(&self.node, &self.settings.drain)))
+    }
+
     /// `outer` observes what is outside of the layers of the program.
     fn apps(&self, mut routes: Routes, document: String, outer: &Arc<Observer>) -> Apps {
         let Self { node, access, settings, .. } = self;
@@ -140,7 +168,7 @@ impl Assembly {
 
     /// All routes but those of probes and peers.
     fn service_routes(&self, routes: Routes, document: String) -> Router {
-        let Self { node, observer, access, settings } = self;
+        let Self { node, observer, access, settings, .. } = self;
         let (mut messages, mut answers) = (Router::new(), Router::new());
         for ErasedRoute { operation, mount } in routes.routes {
             let (call, answer) = mount(&operation, self);
@@ -148,6 +176,9 @@ impl Assembly {
             if let Some((path, answer)) = operation.answer_path.zip(answer) {
                 answers = answers.route(&path, answer);
             }
+        }
+        for events in routes.events {
+            messages = messages.route(&events.path.clone(), events.mount(self));
         }
         let pages = cluster_status::router(node, &settings.drain)
             .merge(metrics_page::router(node))

@@ -18,6 +18,7 @@ mod peers;
 mod principals;
 mod queries;
 mod rates;
+mod reads;
 mod sagas;
 mod serving;
 mod shop;

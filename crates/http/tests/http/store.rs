@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use axum::http::request::Parts;
 use catga::prelude::*;
-use catga::{Backend, Builder, Context};
-use catga_http::{AuthenticationError, Principal, Routes, Server, get, post};
+use catga::{Backend, Builder, Context, Layer};
+use catga_http::{AuthenticationError, Page, Paged, Principal, Routes, Server, get, post};
 use serde_json::json;
 use tokio::net::TcpStream;
 use utoipa::ToSchema;
@@ -54,6 +54,15 @@ pub(crate) struct GetOrder {
 pub(crate) struct ListOrders {
     customer: String,
     tenant: String,
+}
+
+#[derive(Query, Serialize, Deserialize, ToSchema)]
+#[query(name = "order.page", reply = Paged<Order>)]
+pub(crate) struct PageOrders {
+    customer: String,
+    tenant: String,
+    #[serde(flatten)]
+    page: Page,
 }
 
 /// Replies with its number.
@@ -168,6 +177,15 @@ impl Store {
         Ok(self.0.read(|book| book.of(&query.customer, &query.tenant).cloned().collect())?)
     }
 
+    async fn page(&self, query: PageOrders) -> Answer<Paged<Order>> {
+        let PageOrders { customer, tenant, page } = query;
+        Ok(self.0.read(|book| {
+            let rest =
+                book.of(&customer, &tenant).filter(|it| Some(it.order.to_string()) > page.after);
+            page.of(rest.cloned(), |order| order.order)
+        })?)
+    }
+
     async fn account(&self, query: GetAccount) -> Answer<u64> {
         Ok(query.number)
     }
@@ -232,7 +250,7 @@ impl Served {
     }
 
     pub(crate) async fn start_with(
-        builder: Builder<impl Backend>,
+        builder: Builder<impl Backend, impl Layer>,
         routes: Routes,
         with: impl FnOnce(Server) -> Server,
     ) -> Self {

@@ -4,8 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::Body;
-use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE};
-use axum::http::{HeaderMap, HeaderName, HeaderValue};
+use axum::http::HeaderMap;
 use axum::response::Response;
 use catga_core::{Fault, FaultCode, RecordedEvent};
 use catga_host::{Host, timeout};
@@ -16,6 +15,7 @@ use tokio::sync::OwnedSemaphorePermit;
 use super::{AdminState, Rejection, parameters, views};
 use crate::drain::DrainState;
 use crate::invalid::Invalid;
+use crate::sse;
 
 /// The maximum number of live readers of a node.
 pub(super) const READERS_MAX: usize = 64;
@@ -26,8 +26,6 @@ const LOOK: Duration = Duration::from_secs(1);
 /// The looks without an event after which a comment keeps the connection open. Proxies close a silent one after
 /// a minute.
 const SILENT_LOOKS: u32 = 15;
-
-const LAST_EVENT_ID: HeaderName = HeaderName::from_static("last-event-id");
 
 /// Answers with the events, and then with those that come.
 pub(super) fn respond(
@@ -40,7 +38,7 @@ pub(super) fn respond(
             format!("{READERS_MAX} live readers are connected to this node; try another one");
         return Err(Fault::new(FaultCode::Overloaded, message).into());
     };
-    if let Some(last) = headers.get(LAST_EVENT_ID) {
+    if let Some(last) = headers.get(sse::LAST_EVENT_ID) {
         let last = parameters::cursor(last.to_str().unwrap_or("?"));
         let last =
             last.map_err(|why| Rejection::Invalid(vec![Invalid::header("Last-Event-ID", why)]))?;
@@ -55,14 +53,7 @@ pub(super) fn respond(
         _permit: permit,
     };
     let next = async |mut reader: Box<Reader>| Some((reader.next().await?, reader));
-    let mut response = Response::new(Body::from_stream(unfold(Box::new(reader), next)));
-    let headers = response.headers_mut();
-    headers.insert(CONTENT_TYPE, HeaderValue::from_static("text/event-stream"));
-    headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-cache"));
-    // nginx would collect the events.
-    let buffering = HeaderName::from_static("x-accel-buffering");
-    headers.insert(buffering, HeaderValue::from_static("no"));
-    Ok(response)
+    Ok(sse::response(Body::from_stream(unfold(Box::new(reader), next))))
 }
 
 struct Reader {
@@ -83,13 +74,12 @@ impl Reader {
                 return Some(event?.map(|event| message(&event)));
             }
         }
-        Some(Ok(":\n\n".to_owned()))
+        Some(Ok(sse::COMMENT.to_owned()))
     }
 }
 
-/// An event of the type `message`, which browsers deliver to `onmessage`.
 fn message(event: &RecordedEvent) -> String {
     let data =
         serde_json::to_string(&views::Event::of(event)).expect("an event is written as JSON");
-    format!("id: {}\ndata: {data}\n\n", HistoryCursor::from(event))
+    sse::message(HistoryCursor::from(event), &data)
 }

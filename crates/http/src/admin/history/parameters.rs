@@ -7,7 +7,7 @@ use crate::invalid::Invalid;
 
 /// The query string of a request. A parameter that the route does not take is rejected: without a misspelled
 /// filter, the answer would be another one.
-pub(in crate::admin) struct Parameters {
+pub(crate) struct Parameters {
     /// An empty value counts as none, since forms send them.
     given: Vec<(String, String)>,
     /// What the route takes.
@@ -21,7 +21,7 @@ impl Parameters {
     }
 
     /// Keeps the blanks around values, which may belong to a name.
-    pub(in crate::admin) fn untrimmed(request: &Parts) -> Self {
+    pub(crate) fn untrimmed(request: &Parts) -> Self {
         Self::read(request, |value| value)
     }
 
@@ -30,6 +30,11 @@ impl Parameters {
         let given = form_urlencoded::parse(query.as_bytes());
         let given = given.map(|(name, value)| (name.into_owned(), trim(&value).to_owned()));
         Self { given: given.collect(), known: Vec::new(), invalid: Vec::new() }
+    }
+
+    /// The invalid values. Unknown parameters are ignored, as those of a query are.
+    pub(crate) fn into_invalid(self) -> Vec<Invalid> {
+        self.invalid
     }
 
     /// All values of a parameter.
@@ -50,7 +55,7 @@ impl Parameters {
         texts.into_iter().next()
     }
 
-    pub(in crate::admin) fn one<T>(
+    pub(crate) fn one<T>(
         &mut self,
         name: &'static str,
         parse: impl FnOnce(&str) -> Result<T, String>,
@@ -131,11 +136,11 @@ fn position(text: &str) -> Result<Position, String> {
     text.parse().map_err(|error| format!("`{text}` is {error}"))
 }
 
-pub(super) fn cursor(text: &str) -> Result<HistoryCursor, String> {
+pub(crate) fn cursor(text: &str) -> Result<HistoryCursor, String> {
     text.trim().parse().map_err(|error| format!("`{text}` is {error}"))
 }
 
-pub(in crate::admin) fn limit(text: &str) -> Result<usize, String> {
+pub(crate) fn limit(text: &str) -> Result<usize, String> {
     let limit = text.parse().ok().filter(|limit| (1..=1000).contains(limit));
     limit.ok_or_else(|| format!("expected a number from 1 to 1000, got `{text}`"))
 }

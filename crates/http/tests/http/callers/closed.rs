@@ -12,6 +12,7 @@ use serde_json::json;
 use super::issuer::{Issuer, bearer};
 use crate::admin::TOKEN;
 use crate::pages::check_references;
+use crate::reads::live_routes;
 use crate::store::{Order, Served, WhoAmI, builder, by_header, routes};
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -76,7 +77,7 @@ async fn each_route_admits_only_its_audience_by_each_credential_and_method() {
         (Issuer::start(Some(vec![1]), None).await, tempfile::tempdir().expect("one"));
     let file = dir.path().join("keys.toml");
     let key = ApiKeys::add(&file, &Principal::new("7").with_tenant("acme")).expect("it is added");
-    let routes = routes()
+    let routes = live_routes()
         .callers(Tokens::of(&issuer.url, "store").tenant("org"))
         .callers(ApiKeys::in_file(file).expect("it is valid").prefix("key:"))
         .callers(Authentication::from(by_header).prefix("web:"))

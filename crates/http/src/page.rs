@@ -1,0 +1,101 @@
+use axum::http::header::LINK;
+use axum::http::{HeaderValue, Uri};
+use axum::response::Response;
+use serde::{Deserialize, Deserializer, Serialize, de};
+use utoipa::ToSchema;
+
+const LIMIT: usize = 50;
+
+const LIMIT_MAX: usize = 1000;
+
+/// The name of the schema of [`Paged`], by which a route recognizes it.
+pub(crate) const PAGED: &str = "CatgaPaged";
+
+/// The part of a list that a query asks for. Flatten it into the query, and reply with [`Paged`].
+///
+/// ```
+/// use catga_http::Page;
+///
+/// let page = Page { after: Some("b".to_owned()), limit: 2 };
+/// let rest = ["a", "b", "c", "d", "e"].into_iter().filter(|name| Some(*name) > page.after.as_deref());
+/// let paged = page.of(rest, |name| *name);
+/// assert_eq!((paged.items, paged.next.as_deref()), (vec!["c", "d"], Some("d")));
+/// ```
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[schema(as = CatgaPage, description = "A part of a list")]
+pub struct Page {
+    /// The `next` of the former page; none for the first one.
+    #[serde(default, deserialize_with = "cursor")]
+    pub after: Option<String>,
+    /// The most items: 1 to 1000.
+    #[serde(default = "default_limit", deserialize_with = "limit")]
+    #[schema(minimum = 1, maximum = 1000, default = 50)]
+    pub limit: usize,
+}
+
+/// One page of a list. The response links to the next one by `Link: <…>; rel="next"`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[schema(as = CatgaPaged, description = "One page of a list")]
+pub struct Paged<T> {
+    /// The items, in order.
+    pub items: Vec<T>,
+    /// The `after` of the next page; none if this is the last one.
+    pub next: Option<String>,
+}
+
+/// The first 50 items.
+impl Default for Page {
+    fn default() -> Self {
+        Self { after: None, limit: LIMIT }
+    }
+}
+
+impl Page {
+    /// Takes the page from `rest`, which are the items behind [`after`](Self::after) in order. It reads one item
+    /// more than the limit, to learn whether there is another page. `cursor` gives the `after` that follows an item.
+    pub fn of<T, C: ToString>(
+        &self,
+        rest: impl IntoIterator<Item = T>,
+        cursor: impl FnOnce(&T) -> C,
+    ) -> Paged<T> {
+        let mut rest = rest.into_iter();
+        let items: Vec<_> = rest.by_ref().take(self.limit.clamp(1, LIMIT_MAX)).collect();
+        let last = items.last().filter(|_| rest.next().is_some());
+        Paged { next: last.map(|last| cursor(last).to_string()), items }
+    }
+}
+
+fn default_limit() -> usize {
+    LIMIT
+}
+
+/// Forms send an empty text for none.
+fn cursor<'de, D: Deserializer<'de>>(source: D) -> Result<Option<String>, D::Error> {
+    Ok(Option::<String>::deserialize(source)?.filter(|cursor| !cursor.is_empty()))
+}
+
+/// The error names the field, since serde loses the path within a flattened struct.
+fn limit<'de, D: Deserializer<'de>>(source: D) -> Result<usize, D::Error> {
+    let limit = usize::deserialize(source).ok().filter(|limit| (1..=LIMIT_MAX).contains(limit));
+    limit.ok_or_else(|| {
+        de::Error::custom(format_args!("`limit` must be a whole number from 1 to {LIMIT_MAX}"))
+    })
+}
+
+/// The `next` in the JSON of a [`Paged`].
+pub(crate) fn next_in(json: &[u8]) -> Option<String> {
+    #[derive(Deserialize)]
+    struct Next {
+        next: Option<String>,
+    }
+    serde_json::from_slice::<Next>(json).ok()?.next
+}
+
+/// Links to the same request with another `after` (RFC 8288). The link is relative, so it holds behind a proxy.
+pub(crate) fn link_next(response: &mut Response, request: &Uri, next: &str) {
+    let given = form_urlencoded::parse(request.query().unwrap_or_default().as_bytes());
+    let mut query = form_urlencoded::Serializer::new(String::new());
+    query.extend_pairs(given.filter(|(name, _)| name != "after")).append_pair("after", next);
+    let link = HeaderValue::try_from(format!("<?{}>; rel=\"next\"", query.finish()));
+    response.headers_mut().insert(LINK, link.expect("an encoded query is visible ASCII"));
+}

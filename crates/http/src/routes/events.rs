@@ -1,0 +1,111 @@
+//! The routes that serve the events of streams.
+
+use axum::http::request::Parts;
+use axum::routing::{MethodRouter, get};
+use catga_core::{Aggregate, Query};
+use utoipa::ToSchema;
+
+use super::{Assembly, Routes};
+use crate::Route;
+use crate::access::{Access, Policy};
+use crate::endpoint::{Endpoint, StreamCheck};
+use crate::event_route::{EventRoute, EventWriters};
+use crate::operation::{Operation, has_shape, path_faults, path_params};
+
+type MakeCheck = fn(&Operation, &Assembly) -> Box<dyn StreamCheck>;
+
+pub(crate) struct EventsOperation {
+    pub(crate) path: String,
+    pub(crate) category: &'static str,
+    pub(crate) policy: Policy,
+    writers: EventWriters,
+    /// The query that admits readers.
+    check: Option<(Operation, MakeCheck)>,
+}
+
+impl Routes {
+    /// Serves the events of the streams of `A`: as pages of JSON, or live to a client that accepts
+    /// `text/event-stream`. The parameters of the path are the parts of the stream's key, in order.
+    ///
+    /// Every client may read every stream, so a server with [callers](Self::callers) needs
+    /// [`events_if`](Self::events_if).
+    pub fn events<A: Aggregate>(mut self, path: &str) -> Self {
+        self.events.push(EventsOperation::of::<A>(path));
+        self
+    }
+
+    /// As [`events`](Self::events), for the callers to whom `query` replies. Its fields come from the path and the
+    /// credential, its rejection is the response, and the options of its route apply.
+    ///
+    /// ```
+    /// # use catga_core::{Aggregate, Query};
+    /// # use catga_http::{Routes, get};
+    /// # fn routes<Order: Aggregate, GetOrder: Query<Reply = String> + utoipa::ToSchema>() -> Routes {
+    /// let own_order = get::<GetOrder>().caller_is("customerId");
+    /// Routes::new("Shop").events_if::<Order, _>("/orders/{orderId}/events", own_order)
+    /// # }
+    /// ```
+    pub fn events_if<A: Aggregate, Q>(mut self, path: &str, query: Route<Q>) -> Self
+    where
+        Q: Query + ToSchema,
+        Q::Reply: ToSchema,
+    {
+        let make: MakeCheck = |query, assembly| Box::new(Endpoint::<Q>::new(query, None, assembly));
+        let check = Some((Operation::of(path, &query), make));
+        self.events.push(EventsOperation {
+            policy: query.policy,
+            check,
+            ..EventsOperation::of::<A>(path)
+        });
+        self
+    }
+}
+
+impl EventsOperation {
+    fn of<A: Aggregate>(path: &str) -> Self {
+        let (path, policy) = (path.to_owned(), Policy::default());
+        Self { path, category: A::CATEGORY, policy, writers: EventWriters::of::<A>(), check: None }
+    }
+
+    /// Adds what is wrong with this route. `taken` are the paths of other routes with `GET`.
+    pub(super) fn faults<'p>(
+        &self,
+        mut taken: impl Iterator<Item = &'p String>,
+        node: &catga_runtime::Node,
+        access: &Access,
+        faults: &mut Vec<String>,
+    ) {
+        let path = &self.path;
+        if taken.any(|other| has_shape(other, path)) {
+            faults.push(format!("two routes are served at GET {path}"));
+        }
+        if path_params(path).next().is_none() {
+            faults
+                .push(format!("GET {path}: the path needs a parameter for the key of the stream"));
+        }
+        let Some((query, _)) = &self.check else {
+            path_faults(path, faults);
+            faults.extend(access.callers.is_some().then(|| {
+                format!("GET {path}: every caller could read every stream; use `events_if` in place of `events`")
+            }));
+            return;
+        };
+        query.faults(faults);
+        query.policy.faults(query, access, faults);
+        let message = query.message;
+        if query.fields.by_name.is_empty() {
+            faults.push(format!(
+                "GET {path}: `{message}` needs a field for each parameter of the path"
+            ));
+        }
+        if !(query.is_handled_by)(node) {
+            faults.push(format!("GET {path}: no service of this node handles `{message}`"));
+        }
+    }
+
+    pub(super) fn mount(self, assembly: &Assembly) -> MethodRouter {
+        let check = self.check.map(|(query, make)| make(&query, assembly));
+        let route = EventRoute::new(&self.path, &self.policy, self.writers, check, assembly);
+        get(move |request: Parts| route.call(request))
+    }
+}

@@ -1,0 +1,184 @@
+//! Limits the open streams and long polls of a server, and ends them in time.
+
+use std::collections::HashMap;
+use std::convert::Infallible;
+use std::net::IpAddr;
+use std::pin::Pin;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use axum::body::Body;
+use axum::http::request::Parts;
+use axum::response::Response;
+use catga_core::{Fault, FaultCode};
+use catga_host::{BoxFuture, Host, timeout};
+use catga_runtime::Node;
+use futures_util::stream::{Stream, StreamExt, iter, unfold};
+
+use crate::access::{Admitted, Guard};
+use crate::changes::Changes;
+use crate::drain::DrainState;
+use crate::sse;
+
+const STREAMS_MAX: usize = 1000;
+
+const STREAMS_OF_CLIENT_MAX: usize = 16;
+
+/// Proxies close a connection that is silent for a minute.
+const COMMENT_INTERVAL: Duration = Duration::from_secs(15);
+
+/// The milliseconds after which a browser connects again: soon after an orderly end, later after a failure.
+const RETRY_AFTER_END: &str = "retry: 100\n\n";
+const RETRY_AFTER_FAILURE: &str = "retry: 1000\n\n";
+
+pub(crate) struct Streams {
+    pub(crate) changes: Arc<Changes>,
+    drain: DrainState,
+    open: Mutex<OpenCounts>,
+}
+
+#[derive(Default)]
+struct OpenCounts {
+    all: usize,
+    by_client: HashMap<Client, usize>,
+}
+
+#[derive(Clone, PartialEq, Eq, Hash)]
+enum Client {
+    /// Its id and tenant.
+    Caller(Arc<str>, Option<Arc<str>>),
+    Address(IpAddr),
+}
+
+/// The permit of one stream or long poll.
+pub(crate) struct OpenStream {
+    streams: Arc<Streams>,
+    client: Option<Client>,
+    host: Arc<dyn Host>,
+    /// Ready when the server drains or the credential has ended.
+    ended: BoxFuture<'static, ()>,
+}
+
+impl Streams {
+    pub(crate) fn start(node: &Node, drain: &DrainState) -> Arc<Self> {
+        let (changes, drain) = (Changes::start(node), drain.clone());
+        let streams = Arc::new(Self { changes, drain, open: Mutex::default() });
+        let weak = Arc::downgrade(&streams);
+        node.register_table("live streams", move || {
+            Some((weak.upgrade()?.lock().all, STREAMS_MAX))
+        });
+        streams
+    }
+
+    /// # Errors
+    /// When the server or the client has too many.
+    pub(crate) fn open(
+        self: &Arc<Self>,
+        guard: &Arc<Guard>,
+        admitted: &Admitted,
+        request: &Parts,
+    ) -> Result<OpenStream, Fault> {
+        let caller =
+            if let Admitted::Caller(caller) = admitted { Some(caller.clone()) } else { None };
+        let client = match &caller {
+            Some(caller) => Some(Client::Caller(caller.id.clone(), caller.tenant.clone())),
+            None => guard.access.rates.address_of(request).map(Client::Address),
+        };
+        self.lock().add(client.as_ref()).map_err(|why| Fault::new(FaultCode::Overloaded, why))?;
+        let (drain, host) = (self.drain.clone(), Arc::clone(&guard.access.host));
+        let (guard, request) = (Arc::clone(guard), request.clone());
+        let ended = Box::pin(async move {
+            let Some(caller) = caller else { return drain.begun().await };
+            tokio::select! {
+                () = drain.begun() => {}
+                () = guard.credential_ended(caller, &request) => {}
+            }
+        });
+        Ok(OpenStream { streams: Arc::clone(self), client, host, ended })
+    }
+
+    fn lock(&self) -> MutexGuard<'_, OpenCounts> {
+        self.open.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl OpenCounts {
+    fn add(&mut self, client: Option<&Client>) -> Result<(), String> {
+        if self.all >= STREAMS_MAX {
+            return Err(format!("{STREAMS_MAX} streams are open at this node; try another one"));
+        }
+        if let Some(client) = client {
+            let count = self.by_client.entry(client.clone()).or_default();
+            if *count >= STREAMS_OF_CLIENT_MAX {
+                return Err(format!(
+                    "this client has {count} open streams at this node; close one"
+                ));
+            }
+            *count += 1;
+        }
+        self.all += 1;
+        Ok(())
+    }
+
+    fn remove(&mut self, client: Option<Client>) {
+        self.all -= 1;
+        if let Some((client, count @ 2..)) = client.and_then(|it| self.by_client.remove_entry(&it))
+        {
+            self.by_client.insert(client, count - 1);
+        }
+    }
+}
+
+impl OpenStream {
+    /// The output of `work`; none if the stream must end before. Do not call it again after that.
+    pub(crate) async fn unless_ended<T>(&mut self, work: impl Future<Output = T>) -> Option<T> {
+        tokio::select! {
+            biased;
+            () = &mut self.ended => None,
+            output = work => Some(output),
+        }
+    }
+
+    /// Sends `first` and then `events`, each of which is made only when the client has room for it.
+    pub(crate) fn respond(
+        self,
+        first: &str,
+        events: impl Stream<Item = String> + Send + 'static,
+    ) -> Response {
+        let events: Pin<Box<dyn Stream<Item = String> + Send>> = Box::pin(events);
+        let rest = unfold(Some((self, events)), |state| async move {
+            let (mut open, mut events) = state?;
+            let host = Arc::clone(&open.host);
+            let text =
+                match open.unless_ended(timeout(&*host, COMMENT_INTERVAL, events.next())).await {
+                    None => return Some((RETRY_AFTER_END.to_owned(), None)),
+                    Some(Ok(event)) => event?,
+                    Some(Err(_)) => sse::COMMENT.to_owned(),
+                };
+            Some((text, Some((open, events))))
+        });
+        let all = iter([format!("{RETRY_AFTER_FAILURE}{first}")]).chain(rest);
+        sse::response(Body::from_stream(all.map(Ok::<_, Infallible>)))
+    }
+}
+
+impl Drop for OpenStream {
+    fn drop(&mut self) {
+        self.streams.lock().remove(self.client.take());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_has_at_most_1000_streams_and_forgets_clients_without_one() {
+        let (mut counts, client) =
+            (OpenCounts::default(), |number: u32| Client::Caller(number.to_string().into(), None));
+        let opened = (0..1100).filter(|number| counts.add(Some(&client(number / 2))).is_ok());
+        assert_eq!(opened.count(), 1000);
+        (0..1000).for_each(|number| counts.remove(Some(client(number / 2))));
+        assert!(counts.all == 0 && counts.by_client.is_empty());
+    }
+}
