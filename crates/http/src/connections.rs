@@ -200,10 +200,11 @@ impl Connections {
                 None => Opened::new(connection),
                 Some((tls, _)) => tokio::select! {
                     biased;
-                    opened = Box::pin(Opened::detect(connection, &**tls, &*host, timeouts)) => match opened {
-                        Ok(opened) => opened,
-                        Err(error) => return tracing::debug!(%error, "a connection failed before its first request"),
-                    },
+                    opened = Box::pin(Opened::detect(connection, &**tls, &*host, timeouts)) => {
+                        let failed = |error: &io::Error| tracing::debug!(%error, "a handshake failed");
+                        let Ok(opened) = opened.inspect_err(failed) else { return };
+                        opened
+                    }
                     () = poll_fn(|cx| permit.poll_evicted(cx)) => return,
                     _ = draining.changed() => return,
                 },

@@ -205,8 +205,8 @@ mod tests {
     #[test]
     fn the_endpoint_of_a_loopback_or_wildcard_address_is_localhost() {
         let endpoint = |address: &str| endpoint("http", address.parse().expect("an address"));
-        assert_eq!(endpoint("http", "127.0.0.1:5001"), "http://localhost:5001");
-        assert_eq!(endpoint("http", "0.0.0.0:80"), "http://localhost:80");
-        assert_eq!(endpoint("http", "10.0.0.7:80"), "http://10.0.0.7:80");
+        assert_eq!(endpoint("127.0.0.1:5001"), "http://localhost:5001");
+        assert_eq!(endpoint("0.0.0.0:80"), "http://localhost:80");
+        assert_eq!(endpoint("10.0.0.7:80"), "http://10.0.0.7:80");
     }
 }

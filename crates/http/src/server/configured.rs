@@ -30,6 +30,7 @@ impl Server {
         limits.connections_max = connections.or(limits.connections_max);
         self.grace = from_env::drain_wait(variables)?.or(self.grace);
         self.origins.take_if(|_| variables.is_set("CORS_ORIGINS"));
+        self.proxies.take_if(|_| variables.is_set("TRUSTED_PROXIES"));
         self.admin = from_env::admin_token(variables)?.or(self.admin);
         if variables.is_set("BACKUP_DIR") || self.backups.is_none() {
             self.backups = from_env::backups(variables)?;

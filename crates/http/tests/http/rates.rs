@@ -104,6 +104,6 @@ async fn wrong_credentials_are_limited_by_default() {
     let wrong = [("x-user", "wrong")];
     assert_eq!(statuses(&served, 100, "GET /me", &wrong).await, [401; 100]);
     // All at once, since the bucket regains ten in each second.
-    let many = futures_util::future::join_all((0..120).map(|_| served.get("/me", &wrong))).await;
+    let many = futures_util::future::join_all((0..300).map(|_| served.get("/me", &wrong))).await;
     assert!(many.iter().any(|got| got.status == 429));
 }

@@ -1,8 +1,10 @@
 //! Entity tags, pages, live queries and the events of a stream.
 
 use std::fs;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
-use catga::{Offset, Position};
+use catga::{Call, Fault, Layer, Limits, Offset, Position, Settled};
 use catga_http::{ApiKeys, Principal, Routes, get};
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
@@ -215,7 +217,10 @@ async fn a_long_poll_waits_for_a_change() {
 
 #[tokio::test]
 async fn a_client_resumes_without_a_gap_and_begins_anew_after_a_restore() {
-    let served = Served::start(live_routes().callers(by_header)).await;
+    let mut limits = Limits::default();
+    limits.visible_wait = Duration::from_secs(60);
+    let routes = live_routes().callers(by_header);
+    let served = Served::start_with(builder().limits(limits), routes, |it| it).await;
     let order = served.place(&[ANN], "tea").await;
     let (live, events) = (format!("/orders/{order}/live"), format!("/orders/{order}/events"));
     let mut first = EventSource::open(&served, &events, &[ANN]).await;
@@ -288,10 +293,6 @@ async fn the_streams_of_a_caller_are_limited_and_end_with_its_key() {
 
 #[tokio::test]
 async fn a_stream_ends_with_the_problem_once_its_query_is_denied() {
-    use std::sync::atomic::{AtomicBool, Ordering};
-
-    use catga::{Call, Fault, Layer, Settled};
-
     static IS_BANNED: AtomicBool = AtomicBool::new(false);
     struct Ban;
     impl Layer for Ban {

@@ -1,0 +1,198 @@
+//! Starts a server, and drains it.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use catga_host::{Environment, Listener, listen_with_localhost, timeout};
+use catga_runtime::Node;
+
+use super::{Server, configured};
+use crate::admin::BackupDirectory;
+use crate::connections::Connections;
+use crate::drain::DrainState;
+use crate::rates::Proxies;
+use crate::routes::{Apps, Settings};
+use crate::shutdown_signal::ShutdownSignal;
+use crate::{ServeError, from_env, origins};
+
+impl Server {
+    /// Takes the options that the routes need.
+    async fn settings(&mut self, variables: &Environment) -> Result<Settings, ServeError> {
+        let proxies = Proxies(match self.proxies.take() {
+            Some(texts) => {
+                let read = |text: String| text.parse().map_err(|()| ServeError::Proxy(text));
+                texts.into_iter().map(read).collect::<Result<_, _>>()?
+            }
+            None => from_env::trusted_proxies(variables)?,
+        });
+        let tls = self.tls.take().transpose().map_err(ServeError::Https)?;
+        let backups = match self.backups.take() {
+            Some(backups) => Some(BackupDirectory::open(&self.node, backups).await),
+            None => None,
+        };
+        Ok(Settings {
+            body_wait: self.limits.body_wait,
+            admin: self.admin.take(),
+            operator_grant: self.operator_grant.take(),
+            proxies,
+            tls,
+            backups,
+            ..Settings::default()
+        })
+    }
+
+    pub(super) async fn run_until_stopped(mut self) -> Result<(), ServeError> {
+        self = self.configured()?;
+        let variables = configured::variables(&self.node);
+        let settings = self.settings(&variables).await?;
+        let Self { node, routes, address, mut limits, grace, origins, drain_on, .. } = self;
+        limits.idle_timeout = limits.idle_timeout.or(from_env::idle_timeout(&variables)?);
+        let grace = grace.or(from_env::drain_wait(&variables)?).unwrap_or(DRAIN_STEP_MAX);
+        let origins = match origins {
+            Some(origins) => origins::read(&origins)?,
+            None => from_env::cors_origins(&variables)?,
+        };
+        let knows_callers = routes.knows_callers();
+        let apps = routes.assemble(node.clone(), &settings)?;
+        let Apps { regular, spare, plain } = match &*origins {
+            [] => apps,
+            some => apps.map(|app| origins::allow(some, app)),
+        };
+        if settings.backups.is_some()
+            && settings.admin.is_none()
+            && settings.operator_grant.is_none()
+        {
+            tracing::warn!("no backups can be made: they need an admin token, and none is set");
+        }
+        let mut stop = ShutdownSignal::listen(&node, drain_on).map_err(ServeError::Signals)?;
+        let (listener, local) = listen(&node, address).await?;
+        let connections = Connections::new(node.host().clone(), regular, spare, limits)
+            .with_tls(settings.tls.clone(), plain);
+        let endpoint =
+            from_env::endpoint(if settings.tls.is_some() { "https" } else { "http" }, local);
+        let api = format!("{endpoint}/swagger-ui");
+        let connections_max = connections.max();
+        tracing::info!(node = %node.name(), address = %local, api, connections_max, "serving");
+        if !knows_callers && !local.ip().is_loopback() {
+            tracing::warn!(
+                address = %local,
+                "the server authenticates no callers: every client that reaches it may send every message \
+                 that has a route; add `Routes::callers` unless a proxy or a layer authenticates them"
+            );
+        }
+        connections.report_to(&node);
+        node.set_endpoint(endpoint);
+
+        tokio::select! {
+            () = connections.accept_from(&listener) => {}
+            () = stop.next() => {}
+            fault = node.failed() => {
+                node.shutdown().await;
+                return Err(ServeError::Node(fault));
+            }
+        }
+        settings.drain.begin();
+        tracing::info!(node = %node.name(), accepts_for = ?grace, "draining; a second signal stops the server at once");
+        tokio::select! {
+            () = drain(&node, listener, &connections, &settings.drain, grace) => Ok(()),
+            () = second_request(&node, &mut stop) => Err(ServeError::Forced),
+            fault = node.failed() => {
+                node.shutdown().await;
+                Err(ServeError::Node(fault))
+            }
+        }
+    }
+}
+
+/// Signals within this time are one request: `timeout` of coreutils, for example, signals the process and
+/// its group.
+const SAME_REQUEST: Duration = Duration::from_millis(500);
+
+async fn second_request(node: &Node, stop: &mut ShutdownSignal) {
+    let first = node.host().now();
+    loop {
+        stop.next().await;
+        if node.host().now().saturating_sub(first) >= SAME_REQUEST {
+            return;
+        }
+    }
+}
+
+/// The longest time for each step of draining after the [grace](Server::grace).
+const DRAIN_STEP_MAX: Duration = Duration::from_millis(500);
+
+/// Takes the listener of the node, unless the program sets another address.
+async fn listen(
+    node: &Node,
+    address: Option<SocketAddr>,
+) -> Result<(Listener, SocketAddr), ServeError> {
+    if let Some(own) = node.listening_at()
+        && address.is_none_or(|address| address == own)
+        && let Some(listener) = node.take_listener().await
+    {
+        return Ok((listener, own));
+    }
+    let variables = configured::variables(node);
+    let is_given = address.is_some() || from_env::has_bind(&variables);
+    let address = address.map_or_else(|| from_env::address(&variables), Ok)?;
+    let listening = match is_given && address.ip().is_loopback() {
+        true => node.host().listen(address).await,
+        false => listen_with_localhost(&**node.host(), address).await,
+    };
+    let listener = listening.map_err(|reason| ServeError::listen(address, reason))?;
+    let local = listener.local_addr().unwrap_or(address);
+    Ok((listener, local))
+}
+
+async fn drain(
+    node: &Node,
+    listener: Listener,
+    connections: &Connections,
+    state: &DrainState,
+    grace: Duration,
+) {
+    let host = &**node.host();
+    let _ = timeout(host, grace, connections.accept_from(&listener)).await;
+    state.reject();
+    let grace = grace.min(DRAIN_STEP_MAX);
+    let _ = timeout(host, grace, connections.accept_from(&listener)).await;
+    // Clients in the backlog have connected already, and have a moment to send a request.
+    connections.accept_pending(&listener).await;
+    drop(listener);
+    let _ = timeout(host, grace, connections.closed()).await;
+    node.sagas().release_callers();
+    let wait = node.limits().drain_wait;
+    if timeout(host, wait, connections.drain()).await.is_err() {
+        tracing::warn!(
+            ?wait,
+            "some requests did not finish in time: the node shuts down without them"
+        );
+    }
+    if node.cluster().status().members.len() > 1 {
+        // Other members may be draining too. Their requests need a quorum, and so this node.
+        host.sleep(grace).await;
+    }
+    node.shutdown().await;
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::connections::tests::*;
+
+    /// The listener fails for as long as the server accepts.
+    #[tokio::test]
+    async fn a_client_in_the_backlog_is_answered_before_the_listener_closes() {
+        let node = catga::Catga::builder().start().await.expect("a node starts");
+        let (listener, send) = flaky_listener(vec![too_many_open_files(), too_many_open_files()]);
+        let (client, server) = connection_with_request().await;
+        send.send(server).await.expect("the listener is open");
+        let (connections, grace) = (connections(), Duration::from_millis(10));
+        drain(&node, listener, &connections, &DrainState::default(), grace).await;
+        let response = read_to_end(client).await;
+        assert!(
+            response.starts_with("HTTP/1.1 200 OK") && response.ends_with("hello"),
+            "{response:?}"
+        );
+    }
+}
