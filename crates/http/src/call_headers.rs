@@ -2,7 +2,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::http::{HeaderMap, HeaderValue};
-use catga_core::{Context, ReadLevel, TraceContext};
+use catga_core::{Context, Fault, ReadLevel, TraceContext};
 
 use crate::access::{Access, Admitted};
 use crate::invalid::Invalid;
@@ -36,6 +36,8 @@ pub(crate) struct CallHeaders {
     /// True once a `wait` preference was read.
     has_wait: bool,
     prefers_async: bool,
+    /// True if the client has sent no key, and the server has made one.
+    has_generated_key: bool,
     pub(crate) invalid: Vec<Invalid>,
 }
 
@@ -115,9 +117,22 @@ impl CallHeaders {
         self.context.trace.map(|trace| trace.trace_id)
     }
 
-    /// True if the command has an idempotency key.
+    /// Gives a saga without a key and without a caller a random key, which is all that protects its answer. The node
+    /// would derive one from the id of the call, which other clients can guess.
+    pub(crate) fn generate_saga_key(&mut self) -> Result<(), Fault> {
+        if self.context.key.is_none() && self.context.principal.is_none() {
+            let mut random = [0; 16];
+            getrandom::fill(&mut random)
+                .map_err(|error| Fault::internal(format!("cannot generate a key: {error}")))?;
+            self.set_key(&format!("{:032x}", u128::from_le_bytes(random)));
+            self.has_generated_key = true;
+        }
+        Ok(())
+    }
+
+    /// True if the client has an idempotency key for the command.
     pub(crate) fn has_key(&self) -> bool {
-        self.context.key.is_some()
+        self.context.key.is_some() && !self.has_generated_key
     }
 
     /// The value of `Preference-Applied`.

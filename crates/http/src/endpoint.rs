@@ -179,6 +179,7 @@ impl<M: catga_core::Request> Endpoint<M> {
         let admitted = self.admit(&self.guard, parts, headers).await?;
         if self.saga.is_some() {
             headers.allow_async();
+            headers.generate_saga_key().map_err(CallError::Fault)?;
         }
         let node = &self.observer.node;
         let mut body = if D::IS_COMMAND {

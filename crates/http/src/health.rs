@@ -82,7 +82,9 @@ pub(crate) fn starting() -> Router {
 impl HealthState {
     async fn health(&self, request: &Parts) -> (StatusCode, Json<Health>) {
         let mut degraded = self.node.health().degraded;
-        // The error of a subscriber or a saga may quote the data of any caller.
+        degraded.extend(self.access.callers.iter().flat_map(|callers| callers.warnings()));
+        degraded.extend(self.tls.as_ref().and_then(|tls| tls.warning()));
+        // A reason may quote the data of any caller, or name files and ids.
         if !degraded.is_empty()
             && self.access.pages != Audience::Anyone
             && !self.is_of_operator(request).await
@@ -90,8 +92,6 @@ impl HealthState {
             degraded =
                 vec![format!("checks that fail: {}; only operators see why", degraded.len())];
         }
-        degraded.extend(self.access.callers.iter().flat_map(|callers| callers.warnings()));
-        degraded.extend(self.tls.as_ref().and_then(|tls| tls.warning()));
         let mut reasons = self.not_ready();
         let status = match (reasons.is_empty(), degraded.is_empty()) {
             (false, _) => Status::Unhealthy,

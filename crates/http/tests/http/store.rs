@@ -12,7 +12,7 @@ use serde_json::json;
 use tokio::net::TcpStream;
 use utoipa::ToSchema;
 
-use crate::admin::token;
+use crate::admin::{TOKEN, token};
 use crate::client::{Headers, complete, request};
 use crate::clock::AdvancedHost;
 use crate::serving::{Serving, serve_routes};
@@ -271,6 +271,11 @@ impl Served {
 
     pub(crate) async fn get(&self, path: &str, headers: Headers<'_>) -> TestResponse {
         self.send(&format!("GET {path}"), headers, "").await
+    }
+
+    /// `/health` as an operator sees it.
+    pub(crate) async fn health(&self) -> String {
+        self.get("/health", &[("authorization", &format!("Bearer {TOKEN}"))]).await.text()
     }
 
     /// Places an order, and returns its id.

@@ -9,10 +9,14 @@ use catga_core::Timestamp;
 use catga_host::{NotUtf8, without_mark};
 use serde::{Deserialize, Serialize};
 
+use super::KEY_START;
 use crate::Principal;
 
 /// Enough for some thousand keys.
 const FILE_BYTES_MAX: usize = 1 << 20;
+
+/// A longer word in an error may be a secret.
+const WORD_BYTES_MAX: usize = 24;
 
 /// The callers by the SHA-256 of their keys.
 pub(super) type KeyTable = HashMap<[u8; 32], Principal>;
@@ -47,8 +51,19 @@ pub(super) fn read(path: &Path) -> io::Result<String> {
 }
 
 /// # Errors
-/// What is invalid. It never quotes a hash, in place of which a key may have been pasted.
+/// What is invalid. It quotes no key that was pasted into the file.
 pub(super) fn parse(text: &str) -> Result<KeyTable, String> {
+    parse_entries(text).map_err(|error| without_keys(&error))
+}
+
+/// Replaces each word that may be a key.
+fn without_keys(error: &str) -> String {
+    let words = error.split_inclusive(|char: char| !char.is_ascii_alphanumeric() && char != '_');
+    let is_key = |word: &str| word.contains(KEY_START) || word.len() > WORD_BYTES_MAX;
+    words.map(|word| if is_key(word) { "… " } else { word }).collect()
+}
+
+fn parse_entries(text: &str) -> Result<KeyTable, String> {
     if text.len() > FILE_BYTES_MAX {
         return Err("the file must not be larger than 1 MiB".to_owned());
     }

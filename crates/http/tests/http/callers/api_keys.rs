@@ -36,7 +36,8 @@ async fn a_change_of_the_file_takes_effect_within_a_second() {
     fs::write(&file, format!("{first}[[key]\n")).expect("it is written");
     served.host.advance(1);
     assert_eq!(me(&billing).await.status, 200, "a typo locks no caller out");
-    let health = served.get("/health", &[]).await.text();
+    let health = served.health().await;
+    assert!(!served.get("/health", &[]).await.text().contains("keys.toml"));
     assert!(health.contains("keys.toml: line 6"), "{health}");
     served.host.advance(3601);
     assert_eq!(me(&billing).await.status, 503, "the file may have been meant to revoke it");
@@ -57,6 +58,8 @@ fn the_errors_of_a_file_name_the_cause_and_no_key() {
         (format!("\u{feff}[[key]]\r\nid = 'a'\r\nsha256 = '{hash} '\r\ngrants = ['b',]"), None),
         ("[[key]]\nid = 'a'\nsha256 = 'catga_secret'".to_owned(), Some("64 hexadecimal digits")),
         ("\n[[key]]\nid = 'a'\ngrant = 'secret'".to_owned(), Some("line 4: unknown field `grant`")),
+        ("key = 'catga_secret'".to_owned(), Some("line 1: invalid type")),
+        ("catga_secret = 1".to_owned(), Some("line 1: unknown field")),
         (format!("[[key]]\nid = 'a b'\nsha256 = '{hash}'"), Some("without blanks")),
         (format!("[[key]]\nid = 'a'\nsha256 = '{hash}'\n").repeat(2), Some("the same `sha256`")),
     ] {

@@ -2,7 +2,7 @@
 
 use catga::prelude::*;
 use catga::{Context, SagaState};
-use catga_http::{Routes, get};
+use catga_http::{Routes, get, post};
 use serde_json::json;
 
 use crate::store::{Draw, GetAccount, Served, Track, by_header, routes};
@@ -102,4 +102,18 @@ async fn a_saga_answers_only_the_caller_that_has_begun_it() {
     for other in OTHERS {
         assert_eq!(served.get(location, &[other]).await.status, 404, "{other:?}");
     }
+}
+
+#[tokio::test]
+async fn the_key_of_an_anonymous_saga_does_not_follow_from_the_id_of_its_call() {
+    let routes = Routes::new("").callers(by_header).route("/track", post::<Track>().open());
+    let served = Served::start(routes).await;
+    let body = json!({ "order": Uuid::nil() }).to_string();
+    let begun = served.send("POST /track", &[("prefer", "respond-async")], &body).await;
+    let location = begun.header("location").expect("it goes on");
+    assert_eq!(served.get(location, &[]).await.status, 202);
+    let events = served.node.events().page(10).await.expect("they are read").events;
+    let began = events.iter().find(|event| event.meta.stream.category() == "catga.saga");
+    let derived = served.node.sagas().key_of_call(began.expect("it has begun").meta.message_id);
+    assert_ne!(begun.json()["key"], derived);
 }

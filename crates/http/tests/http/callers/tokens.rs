@@ -69,7 +69,7 @@ async fn an_outage_of_the_issuer_is_503_and_known_keys_hold_for_an_hour() {
     let got = served.get("/me", &[("authorization", &token)]).await;
     assert_eq!((got.status.as_u16(), got.header("retry-after")), (503, Some("1")));
     assert_eq!(got.json()["code"], "authentication-unavailable");
-    let health = async || served.get("/health", &[]).await.text();
+    let health = async || served.health().await;
     let reasons = health().await;
     assert!(
         reasons.contains("Degraded") && reasons.contains(" since 20") && reasons.contains("502")
