@@ -105,6 +105,9 @@ impl ApplyThread {
 
     fn apply(&mut self, batch: Batch) -> Result<(), Fault> {
         let shared = &self.shared;
+        if let (Some(dir), Some(at_entry)) = (&self.dir, &batch.at_entry) {
+            dir.note_applied(at_entry.cursor.at)?;
+        }
         if !batch.entries.is_empty() {
             self.applier.apply(&batch.entries)?;
             shared.applied_bytes.fetch_add(batch.bytes as u64, Ordering::Relaxed);

@@ -1,5 +1,6 @@
 //! The data directory of a node whose log is on a tape.
 
+mod applied_point;
 mod identity;
 mod lost_entries;
 
@@ -12,6 +13,7 @@ use catga_host::{Files, Host};
 use catga_journal::segment::{FileKind, SegmentError, read_whole, write_whole};
 use catga_journal::{DiskOptions, LockedFiles, LogIndex};
 
+use self::applied_point::{AfterAppliedPoint, AppliedPoint};
 pub(crate) use self::identity::Identity;
 use crate::format::bookmark::Bookmark;
 use crate::{Options, faults};
@@ -39,6 +41,7 @@ const PARTS: [(&str, &str); 4] = [
 /// lock          locked by the process that uses the directory
 /// journal/      checkpoints, history and indexes
 /// bookmarks/    for each checkpoint, where the node reads on
+/// applied       the place of the last applied entry, and the running hash there
 /// views/        the state of projections
 /// subscribers/  the cursors of subscribers that run on every node
 /// lost-entries  written by a node that stops because the store has lost entries
@@ -47,6 +50,7 @@ const PARTS: [(&str, &str); 4] = [
 pub struct DataDir {
     dir: PathBuf,
     files: Arc<LockedFiles>,
+    applied: Arc<AppliedPoint>,
     /// None for a new directory.
     pub(crate) identity: Option<Identity>,
 }
@@ -70,7 +74,7 @@ impl DataDir {
         })?;
         let files = Arc::new(LockedFiles::new(files, lock));
         let identity = Identity::read(&*files, dir)?;
-        let data = Self { dir: dir.to_owned(), files, identity };
+        let data = Self { dir: dir.to_owned(), files, applied: Arc::default(), identity };
         match &data.identity {
             Some(identity) => identity.check(dir, options)?,
             None => data.check_empty()?,
@@ -103,7 +107,8 @@ impl DataDir {
 
     /// The files in it. The directory stays locked until they are dropped or the log shuts down.
     pub fn files(&self) -> Arc<dyn Files> {
-        Arc::clone(&self.files) as Arc<dyn Files>
+        let files = Arc::clone(&self.files) as Arc<dyn Files>;
+        Arc::new(AfterAppliedPoint(Arc::clone(&self.applied), files))
     }
 
     /// The path of the directory.
@@ -123,7 +128,7 @@ impl DataDir {
 
     /// The options of a replica in it.
     pub(crate) fn disk(&self, options: &Options) -> DiskOptions {
-        let disk = DiskOptions::new(self.files(), self.dir.join("journal"));
+        let disk = DiskOptions::new(Arc::clone(&self.files) as _, self.dir.join("journal"));
         disk.with_pace(options.pace).with_cluster(&options.application)
     }
 

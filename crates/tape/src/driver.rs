@@ -67,16 +67,21 @@ pub(crate) struct Driver {
     window: Arc<Window>,
     reload_from: Option<Point>,
     reader: Reader,
+    /// The place of the bookmark.
+    resumed_at: u64,
     /// The place that the reader returned last. Own records take the chain beyond it.
     read_place: u64,
     /// The end of the tape when the window was last compared with it.
     compared_end: u64,
     /// The failed attempts to attach since a record was read.
     attach_failures: u32,
-    /// Since when the tape lacks records that this node cannot write again.
-    short_since: Option<Duration>,
+    /// Since when the tape has been seen to end at this place, before records that this node cannot
+    /// write again.
+    short_since: Option<(Duration, u64)>,
     /// The last entry that the applier has or was sent.
     delivered: Option<LogIndex>,
+    /// The last entry that an earlier process has applied. The tape must still have it.
+    reached: Point,
     /// True once the tape was read up to its end at the start.
     is_ready: bool,
     /// What the next message to the apply thread contains.
@@ -98,6 +103,7 @@ impl Driver {
         commands: mpsc::UnboundedReceiver<Command>,
         bookmark: &Bookmark,
         applied: Option<LogIndex>,
+        reached: Point,
     ) -> Self {
         let mut driver = Self {
             commands,
@@ -105,11 +111,13 @@ impl Driver {
             window: Arc::new(Window::new(bookmark.cursor.at, 0)),
             reload_from: None,
             reader: Reader::Detached,
+            resumed_at: 0,
             read_place: 0,
             compared_end: 0,
             attach_failures: 0,
             short_since: None,
             delivered: applied,
+            reached,
             is_ready: false,
             batch: Batch::default(),
             pipeline: Pipeline::new(shared.address().clone(), shared.tape().properties()),
@@ -172,7 +180,9 @@ impl Driver {
         while let Poll::Ready(Some(command)) = self.commands.poll_recv(cx) {
             let accepts = self.leads() && self.stop_at.is_none();
             match command {
-                Command::Append(append) if accepts => self.pipeline.push_append(append),
+                Command::Append(append) if accepts && append.term == self.chain.cursor().term => {
+                    self.pipeline.push_append(append)
+                }
                 Command::Append(append) if self.stop_at.is_some() => {
                     append.fail(&AppendRejection::Stopped, "");
                 }

@@ -24,9 +24,9 @@ impl From<StoreError> for Fault {
 
 pub(crate) fn lost_records(store: &dyn Store, from: u64) -> Fault {
     unreadable(format!(
-        "{store} has lost records that this node has read (from place {from}): export the lost \
-         entries of each stopped node, then start it with an empty data directory, or restore a \
-         backup of one of them"
+        "{store} has lost records that this node has read (from place {from}): export them with \
+         `lost-entries`, then start this node with an empty data directory, or restore a backup \
+         of it (`backup --stopped`)"
     ))
 }
 

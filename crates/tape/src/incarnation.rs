@@ -35,7 +35,7 @@ impl Setup<'_> {
     where
         F: Future<Output = Result<T, StoreError>>,
     {
-        let (deadline, mut failures) = (self.host.now() + self.options.start_wait, 0);
+        let (deadline, mut failures) = (self.host.now().saturating_add(self.options.start_wait), 0);
         loop {
             match call().await {
                 Err(StoreError::Unavailable(error)) if self.host.now() < deadline => {

@@ -14,6 +14,7 @@ use tokio::sync::oneshot;
 use crate::apply::ApplyThread;
 use crate::driver::{Command, Driver};
 use crate::format::bookmark::Bookmark;
+use crate::format::record::Point;
 use crate::peers::heartbeats;
 use crate::pipeline::Append;
 use crate::shared::{APPENDS_MAX, READS_MAX, Receivers, Shared, lock};
@@ -77,7 +78,12 @@ impl TapeLog {
         let saved = dir.as_ref().and_then(|dir| dir.bookmark(applied));
         let bookmark = saved.unwrap_or_else(|| Bookmark::start_of(shared.birth()));
         lock(&shared.transfers).pieces = applier.pieces();
-        let driver = Driver::new(Arc::clone(&shared), receivers.commands, &bookmark, applied);
+        let reached = match &dir {
+            Some(dir) => dir.open_applied_point().await?,
+            None => Point::default(),
+        };
+        let driver =
+            Driver::new(Arc::clone(&shared), receivers.commands, &bookmark, applied, reached);
         let apply = ApplyThread {
             shared: Arc::clone(&shared),
             applier,
@@ -105,7 +111,7 @@ impl TapeLog {
     async fn caught_up(&self) -> Result<(), Fault> {
         let Shared { host, options, .. } = &*self.shared;
         loop {
-            let deadline = self.shared.view().progress_at + options.start_wait;
+            let deadline = self.shared.view().progress_at.saturating_add(options.start_wait);
             let wait = deadline.saturating_sub(host.now());
             if wait.is_zero() {
                 let why = self.shared.obstacle(&self.shared.view());
@@ -147,8 +153,9 @@ impl Log for TapeLog {
             return refused(AppendRejection::Overloaded);
         };
         let (reply, result) = oneshot::channel();
-        let deadline = host.now() + options.timing.answer_timeout;
-        let append = Append { entry, deadline, reply, may_count: false, _permit };
+        let deadline = host.now().saturating_add(options.timing.answer_timeout);
+        let append =
+            Append { entry, term: self.term(), deadline, reply, may_count: false, _permit };
         if commands.send(Command::Append(append)).is_err() {
             return refused(AppendRejection::Stopped);
         }

@@ -1,6 +1,7 @@
 //! Starts a node.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use catga_core::Fault;
 use catga_engine::MAX_ENTRY_BYTES;
@@ -22,6 +23,9 @@ use crate::{Address, Courier, DataDir, Options, Peers, Store, TapeLog, faults};
 const LIMIT_BYTES_MIN: usize = 1024;
 
 const NAME_BYTES_MAX: usize = 512;
+
+/// Timeouts are multiplied and added to the time, which must not overflow.
+const TIMING_MAX: Duration = Duration::from_secs(60 * 60);
 
 /// The most entries that a replica has in flight. More would only make them smaller.
 const APPENDS_IN_FLIGHT_MAX: usize = 4;
@@ -135,6 +139,8 @@ fn check_options(shared: &Shared) -> Result<(), Fault> {
         || options.timing.election_timeout < options.timing.heartbeat_interval
     {
         "the intervals must be above zero, and the election timeout at least a heartbeat".to_owned()
+    } else if options.timing.longest() > TIMING_MAX {
+        format!("the timeouts of a running node are at most {TIMING_MAX:?}")
     } else if shared.courier.message_bytes_max() < LIMIT_BYTES_MIN {
         format!("the messages between nodes must hold {LIMIT_BYTES_MIN} bytes: raise their limit")
     } else {

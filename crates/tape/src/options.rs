@@ -32,7 +32,8 @@ pub struct Options {
     pub retained_bytes: usize,
 }
 
-/// The timeouts of a node. They decide when it acts, never which records count.
+/// The timeouts of a node. They decide when it acts, never which records count. Each is an hour
+/// at most.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Timing {
@@ -48,6 +49,13 @@ pub struct Timing {
     /// How long a node waits for its peers to write lost records again that it no longer has
     /// itself; 10 s by default.
     pub repair_timeout: Duration,
+}
+
+impl Timing {
+    pub(crate) fn longest(&self) -> Duration {
+        let intervals = self.heartbeat_interval.max(self.check_interval);
+        intervals.max(self.election_timeout).max(self.answer_timeout).max(self.repair_timeout)
+    }
 }
 
 impl Default for Timing {

@@ -27,6 +27,8 @@ pub(crate) type AppendReply = oneshot::Sender<Result<LogIndex, AppendError>>;
 #[derive(Debug)]
 pub(crate) struct Append {
     pub(crate) entry: Bytes,
+    /// The term that the caller has seen. It may have prepared the entry without those of a later one.
+    pub(crate) term: u64,
     pub(crate) deadline: Duration,
     pub(crate) reply: AppendReply,
     /// True if an abandoned attempt would count should the store lose the record that voided it.

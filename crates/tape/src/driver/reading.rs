@@ -50,6 +50,7 @@ impl Driver {
             self.delivered = bookmark.applied;
         }
         self.window = Arc::new(Window::new(cursor.at, self.shared.options.retained_bytes));
+        self.resumed_at = cursor.at.place;
         self.chain = Chain::resume(cursor);
         self.reader = Reader::Detached;
         self.batch.is_due = true;
@@ -92,7 +93,7 @@ impl Driver {
             shared: Arc::clone(&self.shared),
             window: Arc::clone(&self.window),
             reload_from: self.reload_from,
-            applied: self.shared.birth().place(self.delivered),
+            applied: self.applied_place(),
         };
         self.attach_failures += 1;
         self.reader = Reader::Attaching(Box::pin(async move {
@@ -124,10 +125,15 @@ impl Driver {
     fn attach_failed(&mut self, error: AttachError, now: Duration) -> Result<(), Fault> {
         let store = Arc::clone(&self.shared.store);
         match error {
-            AttachError::Store(why) => self.note_error(why),
+            AttachError::Store(why) => {
+                // No peer can repair a store that is down.
+                self.short_since = None;
+                self.note_error(why);
+            }
             AttachError::Cut => self.install(),
             AttachError::Short(end) => {
-                let since = *self.short_since.get_or_insert(now);
+                self.short_since.take_if(|(_, before)| *before < end);
+                let (since, _) = *self.short_since.get_or_insert((now, end));
                 if now - since >= self.shared.options.timing.repair_timeout {
                     return Err(self.lost(end + 1));
                 }
@@ -223,6 +229,11 @@ impl Driver {
     }
 
     fn advance(&mut self, record: Record) -> Result<(), Fault> {
+        let next = self.chain.cursor().at.next(record.hash);
+        if next.place == self.reached.place && next != self.reached {
+            // Only the running hash is known, so the loss may begin at any place behind the state.
+            return Err(faults::lost_records(&*self.shared.store, self.resumed_at + 1));
+        }
         let outcome = self.chain.read(&record);
         let index = self.shared.birth().index(self.chain.cursor().term, self.chain.place());
         let mut own = self.pipeline.take_own(&record);
@@ -291,6 +302,11 @@ impl Driver {
         self.send(Work::Leadership(leadership));
     }
 
+    /// The highest place that this node has applied, also before a restart.
+    fn applied_place(&self) -> u64 {
+        self.shared.birth().place(self.delivered).max(self.reached.place)
+    }
+
     fn bookmark(&self) -> Bookmark {
         let compare_from = self.reload_from.unwrap_or_else(|| self.window.start());
         Bookmark { applied: self.delivered, cursor: self.chain.cursor().clone(), compare_from }
@@ -307,7 +323,8 @@ impl Driver {
             batch.bytes += size_of::<Work>();
             let (now, mut view) = (self.shared.host.now(), self.shared.view());
             view.cursor.clone_from(self.chain.cursor());
-            (view.highest_place, view.progress_at, view.error) = (place.max(applied), now, None);
+            (view.highest_place, view.progress_at, view.error) =
+                (place.max(self.applied_place()), now, None);
             if batch.has_counted {
                 view.heard_at = now;
             }

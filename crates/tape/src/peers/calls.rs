@@ -8,6 +8,9 @@ use super::wire::{self, ENVELOPE_BYTES, Request, Response, Topic};
 use crate::shared::{Shared, lock};
 use crate::{Address, CallError};
 
+/// The longest wait for one response. Couriers add it to their clocks, which must not overflow.
+const CALL_TIME_MAX: Duration = Duration::from_secs(365 * 24 * 60 * 60);
+
 /// The size of the largest request or response.
 pub(crate) fn message_bytes_max(shared: &Shared) -> usize {
     shared.options.entry_bytes_max + (1 << 20)
@@ -30,7 +33,7 @@ pub(crate) async fn call(
     if body.len() > limit {
         return Err(CallError::NotSent(format!("it exceeds the limit of {limit} bytes")));
     }
-    let exchange = Exchange { shared, to, deadline: shared.host.now() + within };
+    let exchange = Exchange { shared, to, deadline: shared.host.now().saturating_add(within) };
     let (mut id, mut offset) = (0, 0);
     if body.len() > part_bytes {
         id = lock(&shared.split).next_id();
@@ -77,7 +80,7 @@ struct Exchange<'a> {
 impl Exchange<'_> {
     async fn send(&self, request: Request) -> Result<Response, CallError> {
         let shared = self.shared;
-        let within = self.deadline.saturating_sub(shared.host.now());
+        let within = self.deadline.saturating_sub(shared.host.now()).min(CALL_TIME_MAX);
         if within.is_zero() {
             return Err(CallError::NotSent("its time has passed".to_owned()));
         }

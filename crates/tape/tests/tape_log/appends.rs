@@ -1,5 +1,7 @@
 //! The answers to appends.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use catga_host::Host;
 use catga_journal::{AppendError, AppendRejection, Log};
@@ -8,7 +10,8 @@ use catga_tape::simulated::Faults;
 use catga_testkit::run;
 use tokio::task::yield_now;
 
-use crate::cluster::{Cluster, ms, name};
+use crate::cluster::{Cluster, ms, name, spawn, wait_until};
+use crate::nodes::Nodes;
 
 #[test]
 fn append_takes_one_round_trip_and_does_not_wait_for_the_reader() {
@@ -135,5 +138,30 @@ fn deposed_leader_refuses_its_pending_entry_if_the_store_syncs() {
         let not_leader = AppendRejection::NotLeader { term: 2, leader: Some(name(1)) };
         assert_eq!(append.await.unwrap(), Err(AppendError::Refused(not_leader)));
         cluster.assert_entries(&[]).await;
+    });
+}
+
+#[test]
+fn node_whose_applier_is_behind_its_claim_refuses_entries() {
+    run(1, async |_| {
+        let mut nodes = Nodes::new(2);
+        for node in 0..2 {
+            nodes.start(node).await;
+            nodes.commit(1).await;
+        }
+        let log = Arc::clone(nodes.opened[0].as_ref().unwrap().replica.log());
+        // The apply thread waits for the disk while the leadership moves away and back.
+        nodes.machines[0].disk().set_sync_time(ms(2000)..=ms(2000));
+        let slow = Arc::clone(&log);
+        drop(spawn(&nodes.machines[0], async move { slow.snapshot().await }));
+        nodes.server.isolate_from_peers(&name(0));
+        wait_until(&*nodes.host, "node 1 leads", || nodes.journal(1).term() == 2).await;
+        nodes.power_cut(1).await;
+        let leads = || log.peers().members()[0].status.is_leader;
+        wait_until(&*nodes.host, "node 0 follows", || !leads()).await;
+        wait_until(&*nodes.host, "node 0 claims", leads).await;
+        assert_eq!(log.term(), 1);
+        let answer = log.append("prepared in term 1".into()).await;
+        assert!(matches!(answer, Err(AppendError::Refused(_))), "{answer:?}");
     });
 }

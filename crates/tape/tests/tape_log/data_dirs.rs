@@ -7,6 +7,7 @@ use catga_journal::Log;
 use catga_journal::segment::{FileKind, write_whole};
 use catga_tape::Options;
 use catga_tape::simulated::Server;
+use catga_testkit::disk::Lost;
 use catga_testkit::run;
 
 use crate::cluster::{ms, name};
@@ -147,4 +148,31 @@ fn directory_of_another_owner_is_refused_by_name() {
         files.remove(identity).unwrap();
         assert!(nodes.refusal(0, on_disk(0)).await.contains("has no file `identity`"));
     });
+}
+
+#[test]
+fn node_does_not_start_if_the_store_has_lost_entries_behind_its_checkpoint() {
+    for (is_power_cut, is_replaced) in [(false, false), (true, false), (true, true)] {
+        run(1, async |_| {
+            let mut nodes = Nodes::new(2);
+            nodes.start(0).await;
+            nodes.commit(5).await;
+            if is_power_cut {
+                // Without a view that may contain the entries, the node could forget them.
+                let dir = nodes.opened[0].as_ref().unwrap().dir.clone().unwrap();
+                let view = dir.views().join("orders.view");
+                write_whole(&*dir.files(), &view, FileKind::View, 6, b"5 orders").await.unwrap();
+                nodes.machines[0].disk().crash_losing(Lost::All);
+            }
+            nodes.machines[0].crash().await;
+            nodes.opened[0] = None;
+            nodes.server.lose_tail(2);
+            if is_replaced {
+                nodes.start(1).await;
+                nodes.commit(4).await;
+            }
+            let refusal = nodes.refusal(0, on_disk(0)).await;
+            assert!(refusal.contains("has lost records that this node has read"), "{refusal}");
+        });
+    }
 }

@@ -133,3 +133,22 @@ pub(crate) fn deposed_leader_is_in_doubt_since_the_store_may_lose_the_claim() {
         assert!(matches!(answer, Err(AppendError::InDoubt(_))), "a refused entry counts");
     });
 }
+
+#[test]
+fn wait_for_a_repair_begins_again_after_an_outage_of_the_store() {
+    run(1, async |host| {
+        let mut cluster = Cluster::new(1, 1);
+        cluster.configure = |options| options.retained_bytes = 1;
+        let cluster = cluster.started().await;
+        cluster.append(0, &["a", "b", "c"]).await;
+        let before = cluster.server.edit(|records| records.clone());
+        cluster.server.lose_tail(3);
+        host.advance(ms(1000)).await;
+        cluster.server.isolate(&name(0));
+        host.advance(ms(20_000)).await;
+        cluster.server.heal();
+        host.advance(ms(2000)).await;
+        cluster.server.edit(|records| *records = before);
+        cluster.assert_entries(&["a", "b", "c"]).await;
+    });
+}

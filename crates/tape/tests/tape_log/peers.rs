@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
 
 use bytes::Bytes;
 use catga_core::NodeName;
@@ -44,6 +45,7 @@ fn requests_and_responses_of_any_size_arrive_whole() {
             let response = peers.call(&name(0), request.clone(), ms(5000)).await;
             assert!(response.unwrap() == [b"node2", &request[..]].concat(), "{size} bytes");
         }
+        assert!(peers.call(&name(0), Bytes::new(), Duration::MAX).await.is_ok());
         let too_large = peers.call(&name(0), vec![0; 18 << 20].into(), ms(5000)).await;
         assert!(matches!(too_large, Err(PeerError::NotSent(_))));
         let unknown = peers.call(&name(5), Bytes::new(), ms(5000)).await;

@@ -48,8 +48,9 @@ fn start_waits_for_the_store_and_fails_after_a_time_without_progress() {
         cluster.server.isolate(&name(0));
         assert!(refusal(&mut cluster, 0).await.contains("cannot reach the simulated server"));
         assert!((ms(60_000)..ms(62_000)).contains(&host.now()));
+        cluster.configure = |options| options.start_wait = std::time::Duration::MAX;
         let start = cluster.launch(0, name(0));
-        host.advance(ms(50_000)).await;
+        host.advance(ms(500_000)).await;
         cluster.server.heal();
         start.await.unwrap().expect("the store is back in time");
     });
