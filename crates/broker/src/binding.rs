@@ -1,0 +1,106 @@
+#[cfg(test)]
+mod fuzz;
+
+use percent_encoding::{AsciiSet, CONTROLS, percent_decode_str, utf8_percent_encode};
+
+use crate::Message;
+
+/// What a value is escaped for where headers are lines of text, as in the HTTP binding of CloudEvents.
+const ESCAPED: &AsciiSet = &CONTROLS.add(b' ').add(b'"').add(b'%');
+
+const CONTENT_TYPE: &str = "content-type";
+const DATA_CONTENT_TYPE: &str = "datacontenttype";
+
+/// Maps a [`Message`] to the headers of a broker and back, by the binary mode of its
+/// [CloudEvents binding](https://github.com/cloudevents/spec/tree/main/cloudevents/bindings).
+#[derive(Clone, Copy, Debug)]
+pub struct Binding {
+    /// The prefixes of attributes. The first one is written.
+    prefixes: &'static [&'static str],
+    /// The header of the id; none if the broker has fields for the id and the content type.
+    id: Option<&'static str>,
+    is_escaped: bool,
+}
+
+impl Binding {
+    /// Kafka: `ce_type`.
+    pub const KAFKA: Self = Self { prefixes: &["ce_"], id: Some("message-id"), is_escaped: false };
+
+    /// NATS: `ce-type`. JetStream drops a message whose `Nats-Msg-Id` it has seen shortly before.
+    pub const NATS: Self = Self { prefixes: &["ce-"], id: Some("Nats-Msg-Id"), is_escaped: true };
+
+    /// AMQP: `cloudEvents_type`, and `cloudEvents:type` in received messages. The adapter maps the id and the
+    /// content type to properties.
+    pub const AMQP: Self =
+        Self { prefixes: &["cloudEvents_", "cloudEvents:"], id: None, is_escaped: false };
+
+    /// The headers of `message`.
+    pub fn headers(self, message: &Message) -> Vec<(String, String)> {
+        let mut headers = message.headers.clone();
+        for (name, value) in &message.attributes {
+            let value = match self.is_escaped {
+                true => utf8_percent_encode(value, ESCAPED).to_string(),
+                false => value.clone(),
+            };
+            headers.insert(format!("{}{name}", self.prefixes[0]), value);
+        }
+        if let Some(id) = self.id {
+            for (name, value) in [(id, &message.id), (CONTENT_TYPE, &message.content_type)] {
+                headers.extend(value.clone().map(|value| (name.to_owned(), value)));
+            }
+        }
+        headers.into_iter().collect()
+    }
+
+    /// The message with these headers, and without a body. Names may have any case.
+    pub fn message(self, headers: impl IntoIterator<Item = (String, String)>) -> Message {
+        let mut message = Message::default();
+        for (name, value) in headers {
+            if let Some(attribute) = self.attribute(&name) {
+                let value = match self.is_escaped {
+                    true => percent_decode_str(&value).decode_utf8_lossy().into_owned(),
+                    false => value,
+                };
+                message.attributes.insert(attribute, value);
+            } else if self.id.is_some_and(|id| name.eq_ignore_ascii_case(id)) {
+                message.id = Some(value);
+            } else if self.id.is_some() && name.eq_ignore_ascii_case(CONTENT_TYPE) {
+                message.content_type = Some(value);
+            } else {
+                message.headers.insert(name, value);
+            }
+        }
+        let attribute = |name| message.attributes.get(name).cloned();
+        message.id = attribute("id").or(message.id).filter(|id| !id.trim().is_empty());
+        message.key = attribute("subject");
+        message.content_type = message.content_type.or_else(|| attribute(DATA_CONTENT_TYPE));
+        message
+    }
+
+    fn attribute(self, header: &str) -> Option<String> {
+        self.prefixes.iter().find_map(|prefix| {
+            let (start, name) = header.split_at_checked(prefix.len())?;
+            start.eq_ignore_ascii_case(prefix).then(|| name.to_ascii_lowercase())
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn read(binding: Binding, headers: &[(&str, &str)]) -> Message {
+        binding.message(headers.iter().map(|&(name, value)| (name.into(), value.into())))
+    }
+
+    #[test]
+    fn headers_of_other_producers_are_read() {
+        let nats = [("Ce-Id", "a%20b"), ("nats-msg-id", "x"), ("ce-datacontenttype", "text/xml")];
+        let message = read(Binding::NATS, &nats);
+        assert_eq!(message.id.as_deref(), Some("a b"));
+        assert_eq!(message.content_type.as_deref(), Some("text/xml"));
+        let message = read(Binding::AMQP, &[("cloudEvents:type", "a"), ("Other", "b")]);
+        assert_eq!((message.attribute("type"), message.header("other")), (Some("a"), Some("b")));
+        assert_eq!(read(Binding::KAFKA, &[("message-id", " ")]).id, None);
+    }
+}

@@ -1,0 +1,31 @@
+use catga_fuzz::Choices;
+
+use super::Binding;
+use crate::Message;
+
+#[test]
+fn headers_round_trip() {
+    catga_fuzz::target!(5_000, 512, |input: &[u8]| {
+        let mut choices = Choices::new(input);
+        let binding = *choices.one_of(&[Binding::KAFKA, Binding::NATS, Binding::AMQP]);
+        let mut message = Message::default();
+        for number in 0..choices.below(4) {
+            message.attributes.insert(format!("a{number}"), choices.text(30));
+            message.headers.insert(format!("x-{}", choices.text(8)), choices.text(30));
+        }
+        if binding.id.is_some() {
+            message.id = choices.flip().then(|| format!("i{}", choices.text(10)));
+            message.content_type = choices.flip().then(|| choices.text(10));
+        }
+        let headers = binding.headers(&message);
+        for (name, value) in headers.iter().filter(|(name, _)| name.starts_with("ce-")) {
+            assert!(value.bytes().all(|byte| byte.is_ascii_graphic()), "{name}: {value:?}");
+        }
+        assert_eq!(binding.message(headers), message);
+
+        let prefix = choices.one_of(&["", "ce_", "CE-", "cloudEvents:"]);
+        let foreign =
+            binding.message([(format!("{prefix}{}", choices.text(12)), choices.text(30))]);
+        assert!(foreign.attributes.len() + foreign.headers.len() <= 1);
+    });
+}

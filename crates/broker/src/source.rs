@@ -1,0 +1,128 @@
+use std::fmt;
+use std::sync::Arc;
+
+use catga_host::BoxFuture;
+use futures_util::stream::BoxStream;
+
+use crate::{Message, Unavailable};
+
+/// Where an inbox takes its messages from.
+#[derive(Clone)]
+pub enum Source {
+    /// The broker remembers which messages are acknowledged.
+    Queue(Arc<dyn Queue>),
+    /// The journal remembers the offset of each partition.
+    Topic(Arc<dyn Topic>),
+}
+
+/// A queue that keeps each message until it is acknowledged. `Display` names it, without a password.
+///
+/// # Contract
+/// 1. *Delivery.* A single consumer gets the messages of a new queue in the order in which they were stored.
+/// 2. *Redelivery.* A message that is not acknowledged is delivered again, with the same id, some time after its
+///    consumer was dropped.
+/// 3. *Acknowledgement.* An acknowledged message is not delivered again, unless the broker or the connection fails.
+/// 4. *Outages.* The deliveries of a broken connection go on by themselves or end, with or without an error. The
+///    caller then consumes again.
+/// 5. *Bounds.* A consumer holds a bounded number of messages that are not acknowledged.
+pub trait Queue: fmt::Display + Send + Sync + 'static {
+    /// Checks the options when the node starts, without connecting.
+    ///
+    /// # Errors
+    /// What is wrong with them.
+    fn check(&self) -> Result<(), String> {
+        Ok(())
+    }
+
+    /// Makes one attempt to connect as a consumer.
+    fn consume(&self) -> BoxFuture<'_, Result<Deliveries, Unavailable>>;
+}
+
+/// The messages of a consumer of a [`Queue`].
+pub type Deliveries = BoxStream<'static, Result<Delivery, Unavailable>>;
+
+/// A message of a [`Queue`].
+pub struct Delivery {
+    /// The message.
+    pub message: Message,
+    /// Acknowledges the message when it is awaited, and not before.
+    pub acknowledge: BoxFuture<'static, Result<(), Unavailable>>,
+}
+
+/// Partitions of messages that can be read again from any offset. `Display` names it, without a password.
+///
+/// # Contract
+/// 1. *Partitions.* The name of a partition never changes, and no other topic has it: the journal stores it.
+/// 2. *Order.* Offsets increase within a partition. They may have gaps.
+/// 3. *Repeatable reads.* A read returns each message from its offset on that the broker still has, always with the
+///    same offset, and then waits for more.
+/// 4. *Lost offsets.* A read from an offset beyond the end of the partition fails, since the partition is not the
+///    one that was read before.
+/// 5. *Outages.* A read on a broken connection ends, with or without an error. It never skips a message.
+pub trait Topic: fmt::Display + Send + Sync + 'static {
+    /// Checks the options when the node starts, without connecting.
+    ///
+    /// # Errors
+    /// What is wrong with them.
+    fn check(&self) -> Result<(), String> {
+        Ok(())
+    }
+
+    /// Makes one attempt to get the names of the partitions.
+    fn partitions(&self) -> BoxFuture<'_, Result<Vec<String>, Unavailable>>;
+
+    /// Makes one attempt to read `partition` from the offset `from` on; zero is before all messages.
+    fn read<'a>(
+        &'a self,
+        partition: &'a str,
+        from: u64,
+    ) -> BoxFuture<'a, Result<Entries, Unavailable>>;
+}
+
+/// The messages of a partition of a [`Topic`].
+pub type Entries = BoxStream<'static, Result<Entry, Unavailable>>;
+
+/// A message of a [`Topic`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Entry {
+    /// Its offset in the partition.
+    pub offset: u64,
+    /// About how many messages followed it when it was read.
+    pub behind: u64,
+    /// The message.
+    pub message: Message,
+}
+
+impl Source {
+    /// Checks the options of the queue or the topic.
+    ///
+    /// # Errors
+    /// What is wrong with them.
+    pub fn check(&self) -> Result<(), String> {
+        match self {
+            Self::Queue(queue) => queue.check(),
+            Self::Topic(topic) => topic.check(),
+        }
+    }
+}
+
+impl fmt::Display for Source {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Queue(queue) => queue.fmt(f),
+            Self::Topic(topic) => topic.fmt(f),
+        }
+    }
+}
+
+impl fmt::Debug for Source {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Source({self})")
+    }
+}
+
+impl fmt::Debug for Delivery {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Delivery").field("message", &self.message).finish_non_exhaustive()
+    }
+}
