@@ -1,5 +1,6 @@
 mod assembly;
 mod balancing;
+mod bridges;
 mod module;
 mod overrides;
 mod testing;
@@ -25,7 +26,8 @@ use crate::saga::{rehearse, rehearse_at_start};
 use crate::tables::open as open_tables;
 use crate::views::Views;
 use crate::{
-    Backend, Limits, Memory, Node, Parts, Rehearsal, Schedule, StartError, StartFault, Wiring,
+    Backend, Inbox, Limits, Memory, Node, Parts, Rehearsal, Schedule, StartError, StartFault,
+    Wiring,
 };
 
 /// Builds and starts a node.
@@ -53,6 +55,7 @@ struct Options {
     is_balanced: bool,
     /// They follow all other steps.
     remote_steps: Vec<Step>,
+    inboxes: Vec<Inbox>,
 }
 
 /// The name of a node that is given none.
@@ -284,6 +287,7 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
             schedules,
             is_balanced,
             remote_steps,
+            inboxes,
             ..
         } = self.options;
         let name = name.unwrap_or_else(|| NodeName::new(DEFAULT_NAME));
@@ -303,6 +307,7 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
         for step in self.steps.into_iter().chain(remote_steps) {
             step(&mut assembly);
         }
+        inboxes.into_iter().for_each(|inbox| assembly.add_inbox(inbox));
         for schedule in schedules {
             match schedule.check(&assembly.catalog, &assembly.schedules) {
                 Ok(schedule) => assembly.schedules.push(schedule),
@@ -405,6 +410,7 @@ fn start_on(opened: Opened) -> BoxFuture<'static, Result<Node, StartError>> {
         node.0.subscriptions.wait_for_cursors(&node.0.committer).await;
         // Last, since the handlers that the agenda runs read views and call the node.
         let rehearsals = rehearse_at_start(&node.0.agenda).await;
+        node.0.subscriptions.start_inboxes(&node.0.agenda);
         let agenda = node.0.host.spawn("agenda", Box::pin(node.0.agenda.clone().run()));
         let tasks = rehearsals.into_iter().chain([agenda]);
         node.0.tasks.lock().unwrap_or_else(PoisonError::into_inner).extend(tasks);

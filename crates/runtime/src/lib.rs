@@ -48,6 +48,7 @@ mod sends;
 mod outside;
 mod rate;
 
+mod bridge;
 mod events;
 mod people;
 
@@ -67,6 +68,7 @@ mod status;
 pub use agenda::listing::Listing;
 pub use asking::Asking;
 pub use backend::{Backend, Memory, Parts};
+pub use bridge::{EventSet, Inbox, MapError, Outbox};
 #[doc(hidden)]
 pub use builder::{AnyBackend, Overridable};
 pub use builder::{Builder, Module};

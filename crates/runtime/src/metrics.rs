@@ -60,6 +60,7 @@ pub(crate) struct Metrics {
     paused: Family<Name, Gauge>,
     owned: Family<Name, Gauge>,
     dead_letters: Family<Name, Gauge>,
+    subscriber_behind: Family<Name, Gauge>,
     parked: Family<Name, Gauge>,
     held: Family<What, Gauge>,
     held_most: Family<What, Gauge>,
@@ -171,6 +172,12 @@ impl Metrics {
             "Dead letters of a subscriber, as reported by its owner",
             dead_letters.clone(),
         );
+        let subscriber_behind = Family::<Name, Gauge>::default();
+        registry.register(
+            "subscriber_behind",
+            "Effects that a subscriber has not processed, or messages that an inbox has not taken, on its owner",
+            subscriber_behind.clone(),
+        );
         let parked = Family::<Name, Gauge>::default();
         registry.register(
             "subscriber_parked",
@@ -202,6 +209,7 @@ impl Metrics {
             paused,
             owned,
             dead_letters,
+            subscriber_behind,
             parked,
             held,
             held_most,
@@ -279,6 +287,7 @@ impl Metrics {
             let known = |count: usize| if subscriber.is_owner { clamp(count as u64) } else { 0 };
             let dead_letters = self.dead_letters.get_or_create(&Name { name });
             dead_letters.set(known(subscriber.dead_letters));
+            self.subscriber_behind.get_or_create(&Name { name }).set(clamp(subscriber.behind));
             self.parked.get_or_create(&Name { name }).set(known(subscriber.parked));
         }
         for held in node.held() {

@@ -181,7 +181,7 @@ impl Node {
 
     /// The status of each subscriber.
     pub fn subscribers(&self) -> Vec<SubscriberStatus> {
-        self.0.subscriptions.status()
+        self.0.subscriptions.status(self.0.journal.applied().get())
     }
 
     /// Resumes a paused subscriber. Returns false if none of that name is paused on this node.

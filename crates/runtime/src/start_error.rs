@@ -57,6 +57,13 @@ pub enum StartFault {
         /// Why.
         reason: String,
     },
+    /// An outbox or an inbox is configured wrongly.
+    Bridge {
+        /// Its name.
+        name: &'static str,
+        /// What is wrong.
+        reason: String,
+    },
     /// A service could not be built.
     ServiceFailed {
         /// The Rust type of the service.
@@ -135,6 +142,7 @@ impl fmt::Display for StartFault {
             Self::Table { name, reason } => {
                 write!(f, "the table `{name}` cannot be opened: {reason}")
             }
+            Self::Bridge { name, reason } => write!(f, "the bridge `{name}` is invalid: {reason}"),
             Self::ServiceFailed { service, reason } => {
                 write!(f, "the service `{service}` could not be built: {reason}")
             }

@@ -189,8 +189,11 @@ pub struct SubscriberStatus {
     pub each: Each,
     /// True if this node delivers its events.
     pub is_owner: bool,
-    /// The offset up to which events are processed. Only current on the owner, like the next two fields.
+    /// The offset up to which events are processed. Only current on the owner, like the next three fields.
     pub cursor: Offset,
+    /// The effects of the journal after the cursor; for an inbox of a topic, the messages that it knows to be
+    /// waiting. Zero except on the owner.
+    pub behind: u64,
     /// The number of dead letters.
     pub dead_letters: usize,
     /// The number of events that wait behind dead letters.
@@ -203,7 +206,8 @@ impl SubscriberStatus {
     pub(crate) fn new(name: &'static str, each: Each) -> Self {
         let is_owner = each == Each::Node;
         let state = if is_owner { SubscriberState::Running } else { SubscriberState::Idle };
-        Self { name, each, is_owner, cursor: Offset::ZERO, dead_letters: 0, parked: 0, state }
+        let cursor = Offset::ZERO;
+        Self { name, each, is_owner, cursor, behind: 0, dead_letters: 0, parked: 0, state }
     }
 
     /// Problems of the subscriber, for the health of the node.

@@ -1,3 +1,4 @@
+mod bridges;
 mod cause;
 mod cursor;
 mod cursor_store;
@@ -12,9 +13,11 @@ mod outage;
 mod owner;
 mod ownership_epoch;
 mod progress;
+mod publishing;
 mod recording;
 mod records;
 mod requests;
+mod taking;
 
 #[cfg(test)]
 mod fuzz;
@@ -35,7 +38,7 @@ use catga_journal::Watermark;
 use futures_util::future::select;
 use tokio::sync::Notify;
 
-use self::delivery_target::{DeliveryTarget, LayeredSubscriber};
+use self::delivery_target::{LayeredSubscriber, Target};
 use self::node_cursor::NodeCursor;
 use self::node_cursors::NodeCursors;
 use crate::balance::Duty;
@@ -66,7 +69,7 @@ pub(crate) struct Subscription {
     each: Each,
     from: StartFrom,
     on_failure: OnFailure,
-    target: Box<dyn DeliveryTarget>,
+    target: Target,
     /// The views that its service reads.
     views: Views,
     status: Mutex<SubscriberStatus>,
@@ -87,15 +90,22 @@ impl Subscription {
         layers: Arc<L>,
         views: Views,
     ) -> Self {
+        let target = Target::Subscriber(Box::new(LayeredSubscriber { subscriber, layers }));
+        let events = <H::Event as Event>::NAMES;
+        let (from, on_failure) = (H::FROM, H::ON_FAILURE);
+        Self { from, on_failure, views, ..Self::of(H::NAME, H::EACH, events, target) }
+    }
+
+    fn of(name: &'static str, each: Each, events: &'static [&'static str], target: Target) -> Self {
         Self {
-            name: H::NAME,
-            events: <H::Event as Event>::NAMES,
-            each: H::EACH,
-            from: H::FROM,
-            on_failure: H::ON_FAILURE,
-            target: Box::new(LayeredSubscriber { subscriber, layers }),
-            views,
-            status: Mutex::new(SubscriberStatus::new(H::NAME, H::EACH)),
+            name,
+            events,
+            each,
+            from: StartFrom::Now,
+            on_failure: OnFailure::Park,
+            target,
+            views: Views::default(),
+            status: Mutex::new(SubscriberStatus::new(name, each)),
             node_cursor: OnceLock::new(),
             resumed: Notify::new(),
             draining: Watermark::default(),
@@ -112,6 +122,19 @@ impl Subscription {
             // `Each` is non-exhaustive, but core and runtime have the same version.
             _ => self.run_node_subscriber(committer, now).await,
         }
+    }
+
+    fn status(&self, applied: Offset) -> SubscriberStatus {
+        let mut status = self.lock().clone();
+        status.behind = match &self.target {
+            Target::Inbox(target) => target.monitor.behind(),
+            _ if status.is_owner => applied.0.saturating_sub(status.cursor.0),
+            _ => 0,
+        };
+        if let Some(monitor) = self.target.monitor() {
+            monitor.add_to(&mut status);
+        }
+        status
     }
 
     fn is_cluster_wide(&self) -> bool {
@@ -189,14 +212,15 @@ impl Subscriptions {
         tasks
     }
 
-    pub(crate) fn status(&self) -> Vec<SubscriberStatus> {
-        self.all.iter().map(|subscription| subscription.lock().clone()).collect()
+    /// The status of each subscriber, with the journal at `applied`.
+    pub(crate) fn status(&self, applied: Offset) -> Vec<SubscriberStatus> {
+        self.all.iter().map(|subscription| subscription.status(applied)).collect()
     }
 
     pub(crate) fn warnings(&self) -> Vec<String> {
-        let warnings = self.status();
-        let warnings = warnings.iter().flat_map(SubscriberStatus::warnings);
-        warnings.chain(self.cursors.warnings()).collect()
+        let warnings = self.all.iter().flat_map(|subscription| subscription.lock().warnings());
+        let outages = self.all.iter().filter_map(|it| it.target.monitor()?.warning());
+        warnings.chain(outages).chain(self.cursors.warnings()).collect()
     }
 
     pub(crate) fn resume(&self, name: &str) -> bool {

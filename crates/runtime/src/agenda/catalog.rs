@@ -11,10 +11,11 @@ use catga_core::{
     Context, CurrentCall, Dispatch, EncodedCommand, Envelope, Fault, Format, Handle, Journalled,
     Offset, Request, Slot,
 };
+use catga_engine::IdempotencyKey;
 use catga_host::BoxFuture;
 
 use super::stored::StoredCommand;
-use crate::commit::JoinedJob;
+use crate::commit::{JoinedJob, PayloadHashes};
 use crate::views::Views;
 
 /// The result of one attempt at a send or a step.
@@ -23,12 +24,34 @@ pub(crate) type Attempted = Result<StepResult, AttemptError>;
 /// Runs a handler that takes a `Tx`, and commits other writes in the same effect.
 pub(crate) trait JoinedHandler: Send + Sync + 'static {
     /// Returns the offset of the effect, or why there is none. A failed effect may still count.
+    fn try_joined<'a>(
+        &'a self,
+        payload: &'a Bytes,
+        context: &'a Context,
+        joined: &'a JoinedJob<'a>,
+        key: Option<(IdempotencyKey, PayloadHashes)>,
+    ) -> BoxFuture<'a, Result<Offset, JoinedError>>;
+
+    /// As [`try_joined`](Self::try_joined), without an idempotency key.
     fn run_joined<'a>(
         &'a self,
         payload: &'a Bytes,
         context: &'a Context,
         joined: &'a JoinedJob<'a>,
-    ) -> BoxFuture<'a, Result<Offset, String>>;
+    ) -> BoxFuture<'a, Result<Offset, String>> {
+        let joined = self.try_joined(payload, context, joined, None);
+        Box::pin(async { joined.await.map_err(|error| error.to_string()) })
+    }
+}
+
+/// Why a joined command has no effect.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum JoinedError {
+    #[error(transparent)]
+    Fault(#[from] Fault),
+    /// A rejection that is not recorded.
+    #[error("{0}")]
+    Transient(String),
 }
 
 pub(crate) type JoinedHandlers = BTreeMap<&'static str, Box<dyn JoinedHandler>>;

@@ -1,10 +1,11 @@
 use bytes::Bytes;
 use catga_core::{Context, CurrentCall, Durable, Failure, Handle, Layer, Offset, Request, Service};
+use catga_engine::IdempotencyKey;
 use catga_host::BoxFuture;
 
 use super::command_log::result;
 use super::{Execution, UntypedDispatch};
-use crate::agenda::catalog::JoinedHandler;
+use crate::agenda::catalog::{JoinedError, JoinedHandler};
 use crate::commit::{JoinedJob, PayloadHashes};
 
 impl<M, S, E, H> JoinedHandler for UntypedDispatch<M, S, E, H>
@@ -14,17 +15,21 @@ where
     E: Layer,
     H: Layer,
 {
-    fn run_joined<'a>(
+    fn try_joined<'a>(
         &'a self,
         payload: &'a Bytes,
         context: &'a Context,
         joined: &'a JoinedJob<'a>,
-    ) -> BoxFuture<'a, Result<Offset, String>> {
+        key: Option<(IdempotencyKey, PayloadHashes)>,
+    ) -> BoxFuture<'a, Result<Offset, JoinedError>> {
         Box::pin(async move {
             let (dispatch, committer) = (&self.dispatch, &self.dispatch.committer);
             let started = committer.host.now();
             let admitted = committer.admit(M::NAME, payload, PayloadHashes::default(), context);
-            let mut call = admitted.await.map_err(|fault| fault.to_string())?;
+            let mut call = admitted.await?;
+            if let Some((key, hashes)) = key {
+                (call.key, call.hashes) = (Some(key), hashes);
+            }
             call.joined = Some(joined);
             let mut message = None;
             let execution =
@@ -38,8 +43,11 @@ where
                 }
             };
             dispatch.metrics.record(result(&answer), committer.host.now().saturating_sub(started));
-            offset
-                .ok_or_else(|| answer.err().map(|failure| failure.to_string()).unwrap_or_default())
+            offset.ok_or_else(|| match answer {
+                Err(Failure::Fault(fault)) => JoinedError::Fault(fault),
+                Err(rejection) => JoinedError::Transient(rejection.to_string()),
+                Ok(_) => JoinedError::Transient(String::new()),
+            })
         })
     }
 }

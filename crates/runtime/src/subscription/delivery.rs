@@ -2,7 +2,7 @@ use std::sync::Arc;
 
 use catga_core::{Offset, RecordedEvent, Source, SubscriberError, Tx};
 
-use super::delivery_target::{BACKOFF, DeliveryError};
+use super::delivery_target::{BACKOFF, DeliveryError, DeliveryTarget, Target};
 use super::owner::StopReason;
 use super::ownership_epoch::OwnershipEpoch;
 use super::progress::Progress;
@@ -35,13 +35,18 @@ impl OwnershipEpoch<'_> {
         attempts_max: u32,
     ) -> Result<DeliveryOutcome, StopReason> {
         let (subscription, committer) = (self.subscription, self.committer);
+        let target = match &subscription.target {
+            Target::Subscriber(target) => &**target,
+            Target::Outbox(it) => return Box::pin(self.publish_one(it, event, tried, next)).await,
+            Target::Inbox(it) => return Box::pin(self.retry_failed(it, event, tried, next)).await,
+        };
         let mut failed = 0;
         loop {
             let attempt = tried.saturating_add(failed).saturating_add(1);
-            let delivered = if subscription.target.records() {
-                self.deliver_with_tx(event, attempt, next).await?
+            let delivered = if target.records() {
+                self.deliver_with_tx(target, event, attempt, next).await?
             } else {
-                let delivered = subscription.target.deliver(event, attempt, None).await;
+                let delivered = target.deliver(event, attempt, None).await;
                 delivered.inspect(|()| self.advance(next.clone()))
             };
             let error = match delivered {
@@ -75,6 +80,7 @@ impl OwnershipEpoch<'_> {
     /// again after a conflict.
     async fn deliver_with_tx(
         &mut self,
+        target: &dyn DeliveryTarget,
         event: &RecordedEvent,
         attempt: u32,
         next: &Progress,
@@ -89,7 +95,7 @@ impl OwnershipEpoch<'_> {
             let views = subscription.views.offset(committer.journal.applied().get());
             let source: Arc<dyn Source> = committer.clone();
             let mut tx = Tx::for_delivery(subscription.name, &event.meta, views, source);
-            let delivered = subscription.target.deliver(event, attempt, Some(&mut tx)).await;
+            let delivered = target.deliver(event, attempt, Some(&mut tx)).await;
             if let Err(error) = delivered {
                 return Ok(Err(error));
             }

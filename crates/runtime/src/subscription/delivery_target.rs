@@ -7,9 +7,29 @@ use catga_core::{
 };
 use catga_host::{Backoff, BoxFuture};
 
+use crate::bridge::{InboxTarget, Monitor, OutboxTarget};
+
 /// The delays between the attempts to deliver an event.
 pub(super) const BACKOFF: Backoff =
     Backoff::new(Duration::from_millis(100), Duration::from_secs(30));
+
+/// What a subscription delivers its events to.
+pub(super) enum Target {
+    Subscriber(Box<dyn DeliveryTarget>),
+    Outbox(Box<OutboxTarget>),
+    Inbox(Box<InboxTarget>),
+}
+
+impl Target {
+    /// None for a subscriber.
+    pub(super) fn monitor(&self) -> Option<&Monitor> {
+        match self {
+            Self::Subscriber(_) => None,
+            Self::Outbox(target) => Some(&target.monitor),
+            Self::Inbox(target) => Some(&target.monitor),
+        }
+    }
+}
 
 /// A subscriber with its layers, without their types.
 pub(super) trait DeliveryTarget: Send + Sync {

@@ -10,7 +10,7 @@ use catga_journal::Filter;
 use futures_util::future::{Either, select};
 
 use super::cursor::{Cursor, EventPosition};
-use super::delivery_target::{BACKOFF, DeliveryError};
+use super::delivery_target::{BACKOFF, DeliveryError, Target};
 use super::owner::EndedGuard;
 use super::{PAGE, SIGNALLED, Subscription};
 use crate::SubscriberState;
@@ -105,12 +105,15 @@ impl Subscription {
         event: &RecordedEvent,
         attempts: u32,
     ) -> Result<(), Stopped> {
+        let Target::Subscriber(target) = &self.target else {
+            unreachable!("a bridge has one owner in the cluster")
+        };
         let mut attempt = 1;
         loop {
             if self.draining.get() >= SIGNALLED {
                 return Err(Stopped);
             }
-            match self.target.deliver(event, attempt, None).await {
+            match target.deliver(event, attempt, None).await {
                 Ok(()) => {
                     self.set(|status| status.state = SubscriberState::Running);
                     return Ok(());

@@ -8,7 +8,7 @@ use std::task::Poll;
 use catga_core::{Fault, Offset};
 use catga_host::timeout;
 
-use super::delivery_target::BACKOFF;
+use super::delivery_target::{BACKOFF, Target};
 use super::ownership_epoch::OwnershipEpoch;
 use super::{SIGNALLED, Subscription};
 use crate::SubscriberState;
@@ -40,7 +40,10 @@ impl Subscription {
             let changes = committer.ownership_changes().get();
             let reason = if committer.owns(Duty::Subscriber(self.name)) {
                 let mut epoch = OwnershipEpoch::new(&self, &committer, changes);
-                let reason = epoch.run(now).await;
+                let reason = match &self.target {
+                    Target::Inbox(target) => Box::pin(epoch.run_with_intake(target, now)).await,
+                    _ => epoch.run(now).await,
+                };
                 if epoch.has_recorded() {
                     failures = 0;
                 }
@@ -74,6 +77,9 @@ impl Subscription {
     }
 
     fn idle(&self, state: SubscriberState) {
+        if let Some(monitor) = self.target.monitor() {
+            monitor.clear();
+        }
         self.set(|status| {
             status.is_owner = false;
             status.state = state;

@@ -2,6 +2,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
+use catga_broker::Publisher;
 use catga_core::{Offset, OnFailure, ReadLevel, RecordedEvent, Timestamp};
 use catga_journal::Filter;
 use catga_journal::failpoints::Failpoint;
@@ -9,9 +10,11 @@ use catga_journal::failpoints::Failpoint;
 use super::cursor::{Cursor, EventPosition};
 use super::dead_letter_queue::{DeadLetterLimits, FailedEvent};
 use super::delivery::DeliveryOutcome;
+use super::delivery_target::Target;
 use super::outage::{RecentFailures, Recovery};
 use super::owner::StopReason;
 use super::progress::Progress;
+use super::publishing::WINDOW;
 use super::records::RecordKeys;
 use super::{PAGE, SIGNALLED, Subscription};
 use crate::SubscriberState;
@@ -47,6 +50,8 @@ pub(super) struct OwnershipEpoch<'s> {
     pub(super) record_at: Option<Duration>,
     pub(super) has_recorded: bool,
     pub(super) failures: RecentFailures,
+    /// The connection of an outbox.
+    pub(super) publisher: Option<Box<dyn Publisher>>,
 }
 
 impl<'s> OwnershipEpoch<'s> {
@@ -67,6 +72,7 @@ impl<'s> OwnershipEpoch<'s> {
             record_at: None,
             has_recorded: false,
             failures: RecentFailures::default(),
+            publisher: None,
         }
     }
 
@@ -160,18 +166,30 @@ impl<'s> OwnershipEpoch<'s> {
     /// Delivers the next events, or waits for them.
     async fn deliver_page(&mut self) -> Result<(), StopReason> {
         let journal = &self.committer.journal;
-        let upto = self.progress.cursor.upto;
+        let (upto, target) = (self.progress.cursor.upto, &self.subscription.target);
+        let mut limit = PAGE;
+        if let Target::Outbox(outbox) = target {
+            if !Box::pin(self.connect_early(outbox)).await? {
+                return Ok(());
+            }
+            limit = WINDOW;
+        }
         if journal.applied().get() <= upto {
             return self.wait_for_events().await;
         }
         let filter = Filter::Names(self.subscription.events);
-        let page = match journal.page(upto, &filter, PAGE).await {
+        let page = match journal.page(upto, &filter, limit).await {
             Ok(page) => page,
             Err(fault) if is_retried_read(&fault) => {
                 return self.unless_stopped(self.committer.host.sleep(HISTORY_RETRY_WAIT)).await;
             }
             Err(fault) => return self.record_and_pause(fault.to_string()).await,
         };
+        if let Target::Outbox(outbox) = target
+            && !Box::pin(self.publish_page(outbox, &page.events)).await?
+        {
+            return Ok(());
+        }
         for event in &page.events {
             if self.progress.cursor.is_past(EventPosition::of(event)) {
                 continue;
@@ -180,7 +198,10 @@ impl<'s> OwnershipEpoch<'s> {
             if self.progress.queue().full_reason(self.dead_letter_limits()).is_some() {
                 return Ok(());
             }
-            self.process(event).await?;
+            match target {
+                Target::Inbox(inbox) => Box::pin(self.list_failed(inbox, event)).await?,
+                _ => self.process(event).await?,
+            }
             self.record_if_due().await?;
         }
         self.progress.cursor = Cursor::at(page.upto);
@@ -295,7 +316,7 @@ impl<'s> OwnershipEpoch<'s> {
         Ok(())
     }
 
-    async fn record_and_pause(&mut self, error: String) -> Result<(), StopReason> {
+    pub(super) async fn record_and_pause(&mut self, error: String) -> Result<(), StopReason> {
         if self.unrecorded > 0 {
             self.record().await?;
         }
@@ -329,7 +350,7 @@ impl<'s> OwnershipEpoch<'s> {
         self.subscription.unless_stopped(self.committer, self.changes, future).await
     }
 
-    fn dead_letter_limits(&self) -> DeadLetterLimits {
+    pub(super) fn dead_letter_limits(&self) -> DeadLetterLimits {
         let limits = &self.committer.limits;
         DeadLetterLimits { dead_letters: limits.dead_letters, parked: limits.parked }
     }

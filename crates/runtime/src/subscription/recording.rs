@@ -52,6 +52,16 @@ impl OwnershipEpoch<'_> {
         }
     }
 
+    /// Adopts `next` as the progress, which the effect at `offset` has recorded.
+    pub(super) fn adopt(&mut self, offset: Offset, next: Progress) {
+        self.fence = Some(offset);
+        self.progress = next.recorded();
+        self.recorded = self.progress.cursor.upto;
+        (self.unrecorded, self.record_at) = (0, None);
+        self.has_recorded = true;
+        self.update_status();
+    }
+
     /// Commits `effect` together with `next` and adopts it as the progress. Returns the offset of the
     /// conflict if one of the effect's own conditions failed.
     pub(super) async fn commit(
@@ -67,12 +77,7 @@ impl OwnershipEpoch<'_> {
         let (id, committed) = self.committer.commit_internal(effect).await;
         match committed.map_err(StopReason::Failed)? {
             Verdict::Counted { offset } => {
-                self.fence = Some(offset);
-                self.progress = next.recorded();
-                self.recorded = self.progress.cursor.upto;
-                (self.unrecorded, self.record_at) = (0, None);
-                self.has_recorded = true;
-                self.update_status();
+                self.adopt(offset, next);
                 Ok(None)
             }
             Verdict::Conflict { condition: 0, .. } | Verdict::Duplicate { .. } => {

@@ -1,0 +1,50 @@
+//! Bridges to message brokers: an [`Outbox`] publishes recorded events, and an [`Inbox`] turns messages into commands.
+//!
+//! Each is a subscriber with `each = "cluster"`, so it has the same owner, status and dead letters as those.
+
+mod cloud_event;
+mod event_set;
+mod outbox;
+mod outbox_target;
+
+mod body_hash;
+mod execution;
+mod failed_message;
+mod inbox;
+mod intake;
+mod queue_intake;
+mod topic_intake;
+
+mod monitor;
+
+#[cfg(test)]
+mod fuzz;
+
+use std::time::Duration;
+
+use catga_broker::Unavailable;
+use catga_host::{Host, timeout};
+
+pub use self::event_set::EventSet;
+pub(crate) use self::execution::Execution;
+pub(crate) use self::failed_message::{FAILED, FailedMessage};
+pub use self::inbox::Inbox;
+pub(crate) use self::intake::{InboxTarget, Intake};
+pub(crate) use self::monitor::Monitor;
+pub use self::outbox::Outbox;
+pub(crate) use self::outbox_target::{OutboxTarget, Unpublishable};
+
+/// The error of a function that maps events to messages, or messages to commands.
+pub type MapError = Box<dyn std::error::Error + Send + Sync>;
+
+/// The longest time of one call of a broker.
+const CALL_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// Limits the time of a call of a broker.
+async fn answered<T>(
+    host: &dyn Host,
+    call: impl Future<Output = Result<T, Unavailable>>,
+) -> Result<T, Unavailable> {
+    let silent = |_| Err(Unavailable::new(format!("no answer within {CALL_TIMEOUT:?}")));
+    timeout(host, CALL_TIMEOUT, call).await.unwrap_or_else(silent)
+}

@@ -1,0 +1,77 @@
+//! The attributes of CloudEvents 1.0 (<https://github.com/cloudevents/spec/blob/main/cloudevents/spec.md>).
+
+use catga_broker::Message;
+use catga_core::{Context, RecordedEvent, TraceContext};
+use xxhash_rust::xxh3::Xxh3;
+
+/// The most bytes of a correlation id that a command takes from a message. Each of its effects stores it.
+const CORRELATION_BYTES_MAX: usize = 256;
+
+/// The message of `event` without its body. `name` is the event's current name.
+pub(super) fn envelope(app: &str, name: &str, event: &RecordedEvent) -> Message {
+    let meta = &event.meta;
+    let (category, key) =
+        meta.stream.as_str().split_once('/').unwrap_or((meta.stream.as_str(), ""));
+    let (id, trace) = (event_id(event), meta.trace.map(TraceContext::to_traceparent));
+    let attributes = [
+        ("specversion", Some("1.0".to_owned())),
+        ("id", Some(id.clone())),
+        ("type", Some(name.to_owned())),
+        ("source", Some(format!("/{app}/{category}"))),
+        ("subject", Some(key.to_owned())),
+        ("time", Some(meta.at.to_string())),
+        ("streamversion", Some(meta.version.to_string())),
+        ("causationid", Some(meta.message_id.to_string())),
+        ("correlationid", meta.correlation.as_deref().map(str::to_owned)),
+        ("traceparent", trace.clone()),
+    ];
+    let mut message = Message::default();
+    for (name, value) in attributes {
+        // The specification allows no empty ones.
+        let value = value.filter(|value| !value.is_empty());
+        message.attributes.extend(value.map(|value| (name.to_owned(), value)));
+    }
+    // Where OpenTelemetry looks for it.
+    message.headers.extend(trace.map(|trace| ("traceparent".to_owned(), trace)));
+    (message.id, message.key, message.route) = (Some(id), Some(key.into()), Some(name.into()));
+    message
+}
+
+/// A UUID from what the journal stores of the event. It must never change between releases.
+///
+/// The incarnation is no part of it, so that a restore changes no id. The offset alone would not do, since a restored
+/// journal gives the offsets of lost events to new ones.
+fn event_id(event: &RecordedEvent) -> String {
+    let (meta, mut hash) = (&event.meta, Xxh3::new());
+    let (offset, command) = (meta.position.offset.0, meta.message_id);
+    let numbers =
+        [offset, meta.index.into(), meta.at.as_millis(), command.session.0, command.sequence];
+    for number in numbers {
+        hash.update(&number.to_le_bytes());
+    }
+    for part in [meta.stream.as_str().as_bytes(), event.name.as_bytes(), &event.payload] {
+        hash.update(&(part.len() as u64).to_le_bytes());
+        hash.update(part);
+    }
+    uuid::Builder::from_custom_bytes(hash.digest128().to_be_bytes()).into_uuid().to_string()
+}
+
+/// The type of a received message.
+pub(super) fn type_of(message: &Message) -> Option<&str> {
+    let name = message.attribute("type").or_else(|| message.header("type"));
+    name.map(str::trim).filter(|name| !name.is_empty())
+}
+
+/// The trace and the correlation of a received message.
+pub(super) fn context_of(message: &Message) -> Context {
+    let traces = [message.header("traceparent"), message.attribute("traceparent")];
+    let correlation =
+        message.attribute("correlationid").or_else(|| message.header("correlation-id"));
+    let mut context = Context::default();
+    context.trace = traces.into_iter().flatten().find_map(|text| TraceContext::parse(text.trim()));
+    context.correlation = correlation
+        .map(str::trim)
+        .filter(|text| (1..=CORRELATION_BYTES_MAX).contains(&text.len()))
+        .map(Into::into);
+    context
+}

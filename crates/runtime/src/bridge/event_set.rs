@@ -1,0 +1,27 @@
+use catga_core::StreamEvent;
+
+use crate::Outbox;
+
+/// A tuple of up to twelve types of recorded events, for [`Outbox::events`].
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` is not a tuple of recorded events",
+    note = "use `.event::<E>()` for one event; an ephemeral event cannot be published"
+)]
+pub trait EventSet {
+    /// Adds each type to `outbox`.
+    fn add_to(outbox: Outbox) -> Outbox;
+}
+
+macro_rules! event_sets {
+    () => {};
+    ($first:ident $($rest:ident)*) => {
+        impl<$first: StreamEvent, $($rest: StreamEvent),*> EventSet for ($first, $($rest,)*) {
+            fn add_to(outbox: Outbox) -> Outbox {
+                outbox.event::<$first>()$(.event::<$rest>())*
+            }
+        }
+        event_sets!($($rest)*);
+    };
+}
+
+event_sets!(A B C D E F G H I J K L);

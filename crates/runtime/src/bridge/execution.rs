@@ -1,0 +1,74 @@
+use catga_core::saga::StepResult;
+use catga_core::{Context, Due, EncodedCommand, Fault, Offset, StagedSend};
+use catga_engine::{IdempotencyKey, RecordedAnswer, Verdict};
+
+use crate::agenda::Agenda;
+use crate::agenda::catalog::{Handler, JoinedError};
+use crate::commit::{JoinedJob, PayloadHashes, Writes, changed_meanwhile, rejected};
+use crate::sends::Sender;
+
+/// The one effect that a message has.
+pub(crate) struct Execution<'a> {
+    pub(crate) agenda: &'a Agenda,
+    pub(crate) context: &'a Context,
+    /// What the ids of the command's sends derive from.
+    pub(crate) origin: &'a str,
+    /// The idempotency key of the message, and the hash of its body.
+    pub(crate) key: Option<(IdempotencyKey, PayloadHashes)>,
+    /// What the effect records besides, such as the offset of the message.
+    pub(crate) writes: Writes,
+}
+
+impl Execution<'_> {
+    /// Makes one attempt at `command`. A command whose handler takes no `Tx` is recorded as a send.
+    pub(crate) async fn run(self, command: &EncodedCommand) -> Result<Offset, JoinedError> {
+        let entry = self.agenda.catalog.get(&command.name).map_err(Fault::invalid)?;
+        if !matches!(entry.handler, Handler::Durable) {
+            return Ok(self.commit(Some(command)).await?);
+        }
+        let Self { agenda, context, origin, key, writes } = self;
+        let writes = |answer| {
+            if let StepResult::Rejection(error) = answer {
+                let (command, rejection) = (&*command.name, (entry.rejection)(&error));
+                tracing::info!(origin, command, rejection, "the handler rejected a message");
+            }
+            Ok(writes.clone())
+        };
+        let job = JoinedJob { origin, writes: &writes };
+        agenda.joined_handlers[&*command.name]
+            .try_joined(&command.payload, context, &job, key)
+            .await
+    }
+
+    /// Commits the writes, with a send of `command` if there is one.
+    pub(super) async fn commit(self, command: Option<&EncodedCommand>) -> Result<Offset, Fault> {
+        let Self { agenda, context, origin, key, mut writes } = self;
+        let committer = &agenda.committer;
+        let (key, hashes) = key.map_or_else(Default::default, |(key, hashes)| (Some(key), hashes));
+        // As a job, since its id is never retried: the key or the conditions keep a second effect from counting.
+        let job = JoinedJob { origin, writes: &|_| Ok(Writes::default()) };
+        let mut call = committer.admit("a message", &[], hashes, context).await?;
+        (call.key, call.joined) = (key, Some(&job));
+        if committer.is_balanced_follower() {
+            committer.find_orderer(&mut call).await?;
+        }
+        if let Some(command) = command {
+            let send = StagedSend::Send { command: command.clone(), due: Due::NOW, name: None };
+            let sender = Sender { context, id: call.id, origin: origin.to_owned(), is_job: false };
+            writes.append(committer.send_writes(&[send], &sender)?);
+        }
+        let mut effect =
+            committer.effect(&call, context, RecordedAnswer::None, Vec::new(), Vec::new());
+        writes.join(&mut effect);
+        let pending = committer.propose(&mut call, effect)?;
+        match committer.wait_for_verdict(&mut call, pending).await?.verdict {
+            Verdict::Counted { offset } | Verdict::Duplicate { of: offset } => Ok(offset),
+            Verdict::Conflict { .. } => Err(changed_meanwhile()),
+            Verdict::Invalid(why) => {
+                let fault = rejected(call.id, call.key.as_ref(), why);
+                committer.check_expired(call.id, &fault);
+                Err(fault)
+            }
+        }
+    }
+}

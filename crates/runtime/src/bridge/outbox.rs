@@ -1,0 +1,139 @@
+use std::fmt;
+use std::future::ready;
+
+use catga_broker::{Destination, Message};
+use catga_core::{FoldError, RecordedEvent, StartFrom, StreamEvent};
+use catga_host::BoxFuture;
+
+use super::{EventSet, MapError};
+use crate::{People, StartFault, Wiring};
+
+/// Publishes recorded events to a broker, at least once and in order for each stream.
+///
+/// ```
+/// # use catga::prelude::*;
+/// use catga::bridges::{MemoryBroker, Outbox};
+/// # #[derive(Event, Serialize, Deserialize)]
+/// # #[event(name = "order.placed", stream = Order, key = id)]
+/// # struct Placed { id: u64 }
+/// # #[derive(Clone, Default)]
+/// # struct Order;
+/// # #[aggregate(name = "order")]
+/// # impl Order { fn placed(&mut self, _: &Placed) {} }
+///
+/// let topic = MemoryBroker::new().topic("orders");
+/// let builder = Catga::builder().publish(Outbox::new("orders-out", topic).event::<Placed>());
+/// ```
+#[must_use = "an outbox publishes once it is passed to `Builder::publish`"]
+pub struct Outbox {
+    pub(crate) name: &'static str,
+    pub(crate) from: StartFrom,
+    pub(super) destination: Box<dyn Destination>,
+    pub(super) app: String,
+    pub(super) mappings: Vec<EventMapping>,
+}
+
+/// Turns the events of one type into messages.
+pub(super) struct EventMapping {
+    pub(super) name: &'static str,
+    /// With the former names.
+    names: &'static [&'static str],
+    register: fn(&mut Wiring),
+    pub(super) matches: fn(&RecordedEvent) -> bool,
+    pub(super) map: Box<Map>,
+}
+
+type Map = dyn Fn(&RecordedEvent, Message, &People) -> Result<Mapped, FoldError> + Send + Sync;
+type Mapped = BoxFuture<'static, Result<Message, MapError>>;
+
+impl Outbox {
+    /// An outbox without events. The journal stores its cursor under `name`, which no subscriber may have.
+    pub fn new(name: &'static str, destination: impl Destination) -> Self {
+        let (destination, app) = (Box::new(destination), "catga".to_owned());
+        Self { name, from: StartFrom::Now, destination, app, mappings: Vec::new() }
+    }
+
+    /// Publishes each `E` as a CloudEvent with a JSON body. Personal data stays encrypted.
+    pub fn event<E: StreamEvent>(self) -> Self {
+        self.map(|event: &E, message| Ok(message.set_json(event)?))
+    }
+
+    /// As [`event`](Self::event), for each type of a tuple.
+    pub fn events<S: EventSet>(self) -> Self {
+        S::add_to(self)
+    }
+
+    /// Publishes each `E` as `map` writes it. The message has the attributes of a CloudEvent and no body; `map` may
+    /// change all but its id. After an error the event is a dead letter.
+    pub fn map<E: StreamEvent>(
+        self,
+        map: impl Fn(&E, &mut Message) -> Result<(), MapError> + Send + Sync + 'static,
+    ) -> Self {
+        self.map_personal(move |event: E, mut message, _| {
+            ready(map(&event, &mut message).map(|()| message))
+        })
+    }
+
+    /// As [`map`](Self::map), with what decrypts personal data. Erasing a person does not reach the broker.
+    pub fn map_personal<E: StreamEvent, F>(
+        mut self,
+        map: impl Fn(E, Message, People) -> F + Send + Sync + 'static,
+    ) -> Self
+    where
+        F: Future<Output = Result<Message, MapError>> + Send + 'static,
+    {
+        self.mappings.push(EventMapping {
+            name: E::NAME,
+            names: E::NAMES,
+            register: Wiring::name::<E>,
+            matches: RecordedEvent::is::<E>,
+            map: Box::new(move |event, message, people| {
+                Ok(Box::pin(map(event.decode()?, message, people.clone())))
+            }),
+        });
+        self
+    }
+
+    /// Lets a new outbox begin with the first event of the journal, not with the first one after its start.
+    pub fn from_start(self) -> Self {
+        Self { from: StartFrom::Start, ..self }
+    }
+
+    /// Sets the application in the attribute `source`, `/APP/CATEGORY`; by default `catga`.
+    pub fn app(self, app: impl Into<String>) -> Self {
+        Self { app: app.into(), ..self }
+    }
+
+    /// Adds the configuration errors to `wiring`.
+    pub(crate) fn check(&self, wiring: &mut Wiring) {
+        let mut reasons = Vec::from_iter(self.destination.check().err());
+        if self.mappings.is_empty() {
+            reasons.push("it has no events: add some with `.event::<E>()`".to_owned());
+        }
+        for (index, mapping) in self.mappings.iter().enumerate() {
+            (mapping.register)(wiring);
+            if self.mappings[..index].iter().any(|earlier| earlier.name == mapping.name) {
+                reasons.push(format!("it has the event `{}` twice: keep one", mapping.name));
+            }
+        }
+        let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
+        if self.app.is_empty() || !self.app.bytes().all(is_plain) {
+            reasons
+                .push(format!("its app {:?} must be letters, digits, `-`, `_` and `.`", self.app));
+        }
+        let name = self.name;
+        wiring.faults.extend(reasons.into_iter().map(|reason| StartFault::Bridge { name, reason }));
+    }
+
+    /// The stored names of its events. They are leaked, once for each start of a node: the journal filters by
+    /// constants.
+    pub(crate) fn event_names(&self) -> &'static [&'static str] {
+        self.mappings.iter().flat_map(|mapping| mapping.names).copied().collect::<Vec<_>>().leak()
+    }
+}
+
+impl fmt::Debug for Outbox {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Outbox({} to {})", self.name, self.destination)
+    }
+}

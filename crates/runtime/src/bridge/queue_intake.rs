@@ -1,0 +1,29 @@
+use std::convert::Infallible;
+
+use catga_broker::{Delivery, Queue};
+
+use super::intake::{Interruption, Origin};
+use super::{Intake, answered};
+use crate::commit::Writes;
+
+impl Intake<'_> {
+    /// Takes one message at a time, and acknowledges it once its effect has counted.
+    pub(super) async fn take_queue(&self, queue: &dyn Queue) {
+        self.keep_reading("", || self.consume(queue)).await;
+    }
+
+    async fn consume(&self, queue: &dyn Queue) -> Result<Infallible, Interruption> {
+        let mut deliveries = self.while_owned(answered(self.host(), queue.consume())).await??;
+        loop {
+            let Delivery { message, acknowledge } = self.next("", &mut deliveries).await?;
+            let name = match &message.id {
+                Some(id) => format!("message `{id:.100}`"),
+                None => "a message".to_owned(),
+            };
+            let origin = Origin { partition: "", name, fence: None, writes: Writes::default() };
+            self.take(&message, origin).await?;
+            answered(self.host(), acknowledge).await?;
+            self.target.monitor.recovered("");
+        }
+    }
+}

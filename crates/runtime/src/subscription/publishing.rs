@@ -1,0 +1,217 @@
+//! The deliveries of an outbox: a window of events at a time.
+//!
+//! Each round publishes the first unconfirmed event of each stream and of each key. So neither a rejection nor a
+//! broken connection lets an event overtake an earlier one.
+
+use std::collections::{BTreeSet, VecDeque};
+
+use catga_broker::{Message, PublishError};
+use catga_core::RecordedEvent;
+
+use super::cursor::EventPosition;
+use super::delivery::DeliveryOutcome;
+use super::owner::StopReason;
+use super::ownership_epoch::OwnershipEpoch;
+use super::progress::Progress;
+use crate::bridge::{OutboxTarget, Unpublishable};
+
+/// The most events between the cursor and the last message in flight.
+pub(super) const WINDOW: usize = 256;
+
+/// The state of an event in the window.
+enum State {
+    Unconfirmed(Box<Message>),
+    Confirmed,
+    Failed(String),
+    Unreadable(String),
+    /// Its stream has a dead letter.
+    Blocked,
+}
+
+type Window<'e> = VecDeque<(&'e RecordedEvent, State)>;
+
+impl OwnershipEpoch<'_> {
+    /// Connects before there is an event, so that the health of the node tells of wrong options. False after a
+    /// failure and its wait.
+    pub(super) async fn connect_early(
+        &mut self,
+        outbox: &OutboxTarget,
+    ) -> Result<bool, StopReason> {
+        if self.publisher.is_some() {
+            return Ok(true);
+        }
+        let is_connected = self.connect(outbox).await?;
+        if is_connected {
+            outbox.monitor.recovered("");
+        }
+        Ok(is_connected)
+    }
+
+    /// Publishes the events after the cursor. False if the cursor has not passed all of them.
+    pub(super) async fn publish_page(
+        &mut self,
+        outbox: &OutboxTarget,
+        events: &[RecordedEvent],
+    ) -> Result<bool, StopReason> {
+        let mut window = Window::new();
+        for event in events {
+            if self.progress.cursor.is_past(EventPosition::of(event)) {
+                continue;
+            }
+            let state = match self.progress.queue().blocks(&event.meta.stream) {
+                true => State::Blocked,
+                false => self.prepare(outbox, event).await?,
+            };
+            let is_last = matches!(state, State::Unreadable(_));
+            window.push_back((event, state));
+            if is_last {
+                return self.publish_window(outbox, window).await.map(|_| false);
+            }
+        }
+        self.publish_window(outbox, window).await
+    }
+
+    /// Publishes a dead letter, or an event that has waited behind one, and adopts `next` as the progress.
+    pub(super) async fn publish_one(
+        &mut self,
+        outbox: &OutboxTarget,
+        event: &RecordedEvent,
+        tried: u32,
+        next: &Progress,
+    ) -> Result<DeliveryOutcome, StopReason> {
+        let mut window = Window::from([(event, self.prepare(outbox, event).await?)]);
+        loop {
+            match &window[0].1 {
+                State::Unconfirmed(_) => self.publish_round(outbox, &mut window, &[0]).await?,
+                State::Confirmed | State::Blocked => {
+                    self.advance(next.clone());
+                    return Ok(DeliveryOutcome::Delivered);
+                }
+                State::Failed(error) => {
+                    let (attempts, error) = (tried.saturating_add(1), error.clone());
+                    return Ok(DeliveryOutcome::Failed { attempts, error });
+                }
+                State::Unreadable(error) => return Ok(DeliveryOutcome::Unreadable(error.clone())),
+            }
+        }
+    }
+
+    async fn publish_window(
+        &mut self,
+        outbox: &OutboxTarget,
+        mut window: Window<'_>,
+    ) -> Result<bool, StopReason> {
+        while let Some((event, state)) = window.front() {
+            if self.progress.queue().full_reason(self.dead_letter_limits()).is_some() {
+                return Ok(false);
+            }
+            let (position, stream) = (EventPosition::of(event), &event.meta.stream);
+            let mut next = self.progress.after(position);
+            let is_blocked = next.queue().blocks(stream);
+            match state {
+                State::Confirmed => self.advance(next),
+                State::Failed(error) if !is_blocked => {
+                    self.dead_letter(event, 1, error, next).await?
+                }
+                State::Unreadable(error) if !is_blocked => {
+                    return self.record_and_pause(error.clone()).await.map(|()| false);
+                }
+                State::Unconfirmed(_) if !is_blocked => {
+                    self.check_active()?;
+                    self.record_if_due().await?;
+                    let round = self.next_round(&window);
+                    self.publish_round(outbox, &mut window, &round).await?;
+                    continue;
+                }
+                _ => {
+                    next.queue_mut().park(stream, position);
+                    self.advance(next);
+                }
+            }
+            window.pop_front();
+        }
+        self.record_if_due().await.map(|()| true)
+    }
+
+    /// The indexes of the events that no earlier one of their stream or key waits before.
+    fn next_round(&self, window: &Window<'_>) -> Vec<usize> {
+        let (mut streams, mut keys, mut round) = (BTreeSet::new(), BTreeSet::new(), Vec::new());
+        for (index, (event, state)) in window.iter().take(WINDOW).enumerate() {
+            let stream = &event.meta.stream;
+            let is_first = !matches!(state, State::Confirmed) && streams.insert(stream);
+            if let State::Unconfirmed(message) = state
+                && !self.progress.queue().blocks(stream)
+                && message.key.as_ref().is_none_or(|key| keys.insert(key))
+                && is_first
+            {
+                round.push(index);
+            }
+        }
+        round
+    }
+
+    /// Makes one attempt at the events of `round`, and waits after an outage.
+    async fn publish_round(
+        &mut self,
+        outbox: &OutboxTarget,
+        window: &mut Window<'_>,
+        round: &[usize],
+    ) -> Result<(), StopReason> {
+        let Some(publisher) = &mut self.publisher else {
+            return self.connect(outbox).await.map(drop);
+        };
+        let messages = round.iter().filter_map(|&index| match &window[index].1 {
+            State::Unconfirmed(message) => Some((**message).clone()),
+            _ => None,
+        });
+        let messages: Vec<_> = messages.collect();
+        let results =
+            OutboxTarget::publish(&*self.committer.host, &mut **publisher, &messages).await;
+        let mut outage = None;
+        for (&index, result) in round.iter().zip(results) {
+            match result {
+                Ok(()) => window[index].1 = State::Confirmed,
+                Err(PublishError::Rejected(why)) => {
+                    window[index].1 = State::Failed(format!("the broker rejects it: {why}"));
+                }
+                Err(PublishError::Unavailable(error)) => outage = Some(error),
+            }
+        }
+        let Some(error) = outage else {
+            outbox.monitor.recovered("");
+            return Ok(());
+        };
+        self.publisher = None;
+        self.wait_after(outbox, error.to_string()).await
+    }
+
+    async fn prepare(
+        &self,
+        outbox: &OutboxTarget,
+        event: &RecordedEvent,
+    ) -> Result<State, StopReason> {
+        loop {
+            match outbox.message(&*self.committer.host, event).await {
+                Ok(Some(message)) => return Ok(State::Unconfirmed(Box::new(message))),
+                Ok(None) => return Ok(State::Confirmed),
+                Err(Unpublishable::Failed(error)) => return Ok(State::Failed(error)),
+                Err(Unpublishable::Unreadable(error)) => return Ok(State::Unreadable(error)),
+                Err(Unpublishable::NotNow(error)) => self.wait_after(outbox, error).await?,
+            }
+        }
+    }
+
+    /// Makes one attempt to connect. False after a failure and its wait.
+    async fn connect(&mut self, outbox: &OutboxTarget) -> Result<bool, StopReason> {
+        match self.unless_stopped(outbox.connect(&*self.committer.host)).await? {
+            Ok(publisher) => self.publisher = Some(publisher),
+            Err(error) => self.wait_after(outbox, error.to_string()).await?,
+        }
+        Ok(self.publisher.is_some())
+    }
+
+    async fn wait_after(&self, outbox: &OutboxTarget, error: String) -> Result<(), StopReason> {
+        let host = &*self.committer.host;
+        self.unless_stopped(host.sleep(outbox.monitor.failed(host, "", error))).await
+    }
+}

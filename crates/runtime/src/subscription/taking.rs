@@ -1,0 +1,103 @@
+//! An inbox as a subscriber. Its intake records each message that it cannot run as an event, in one effect with the
+//! offset or the key of the message. The subscriber makes that event a dead letter, and runs the message again on
+//! request.
+
+use std::sync::Arc;
+
+use catga_core::{Offset, RecordedEvent};
+use catga_journal::Watermark;
+use futures_util::future::join;
+
+use super::SIGNALLED;
+use super::cursor::EventPosition;
+use super::delivery::DeliveryOutcome;
+use super::owner::StopReason;
+use super::ownership_epoch::OwnershipEpoch;
+use super::progress::Progress;
+use crate::SubscriberState;
+use crate::bridge::{Execution, FailedMessage, InboxTarget, Intake};
+use crate::commit::Writes;
+use crate::race::unless;
+
+impl OwnershipEpoch<'_> {
+    /// Runs the epoch, and takes messages until it ends.
+    pub(super) async fn run_with_intake(
+        &mut self,
+        target: &InboxTarget,
+        now: Offset,
+    ) -> StopReason {
+        let (subscription, released) = (self.subscription, &Watermark::default());
+        let intake = async {
+            let started = async {
+                // Otherwise the cursor could begin after a failed message.
+                subscription.cursor_recorded.reach(SIGNALLED).await;
+                target.agenda.wait().await
+            };
+            let Some(agenda) = unless(released.reach(SIGNALLED), started).await else { return };
+            let is_paused = &|| matches!(subscription.lock().state, SubscriberState::Paused { .. });
+            Box::pin(Intake { target, agenda, released, is_paused }.run()).await;
+        };
+        let epoch = async {
+            let reason = self.run(now).await;
+            released.advance(SIGNALLED);
+            reason
+        };
+        join(epoch, intake).await.0
+    }
+
+    /// Makes the event a dead letter if it is a failed message of this inbox.
+    pub(super) async fn list_failed(
+        &mut self,
+        target: &InboxTarget,
+        event: &RecordedEvent,
+    ) -> Result<(), StopReason> {
+        let next = self.progress.after(EventPosition::of(event));
+        if event.meta.stream != target.inbox.stream() {
+            self.advance(next);
+            return Ok(());
+        }
+        let failed = FailedMessage::of(event).map(|failed| (failed.attempts, failed.error));
+        let (attempts, error) = failed.unwrap_or_else(|error| (1, error));
+        self.dead_letter(event, attempts, &error, next).await
+    }
+
+    /// Makes one attempt at a failed message, in one effect with `next`.
+    pub(super) async fn retry_failed(
+        &mut self,
+        target: &InboxTarget,
+        event: &RecordedEvent,
+        tried: u32,
+        next: &Progress,
+    ) -> Result<DeliveryOutcome, StopReason> {
+        let failed =
+            |error| Ok(DeliveryOutcome::Failed { attempts: tried.saturating_add(1), error });
+        let message = match FailedMessage::of(event) {
+            Ok(FailedMessage { message: Some(message), .. }) => message,
+            Ok(FailedMessage { error, .. }) => {
+                return failed(format!("the message was too large to keep; discard it: {error}"));
+            }
+            Err(error) => return Ok(DeliveryOutcome::Unreadable(error)),
+        };
+        let command = match target.inbox.command_of(&message) {
+            Ok(Some(command)) => command,
+            Ok(None) => {
+                self.advance(next.clone());
+                return Ok(DeliveryOutcome::Delivered);
+            }
+            Err(error) => return failed(error),
+        };
+        let agenda: &Arc<_> = self.unless_stopped(target.agenda.wait()).await?;
+        let mut writes = Writes { records: next.writes(&self.keys), ..Writes::default() };
+        writes.require(self.keys.cursor.clone(), self.fence);
+        let (meta, context) = (&event.meta, &target.inbox.context_of(&message));
+        let origin = &format!("{}/{}/{}", meta.stream, meta.version, meta.at);
+        // If the outcome is unknown, either this effect or the next one of the epoch conflicts.
+        match (Execution { agenda, context, origin, key: None, writes }).run(&command).await {
+            Ok(offset) => {
+                self.adopt(offset, next.clone());
+                Ok(DeliveryOutcome::Delivered)
+            }
+            Err(error) => failed(error.to_string()),
+        }
+    }
+}
