@@ -3,6 +3,7 @@
 //! [`NatsOptions`] open a [`NatsConnection`], which implements the ports [`Store`](catga_tape::Store) and
 //! [`Courier`](catga_tape::Courier). Programs use it through the feature `nats` of the crate `catga`.
 
+mod bridge;
 mod connection;
 mod courier;
 mod jetstream;
@@ -12,5 +13,6 @@ mod options;
 #[cfg(test)]
 mod fuzz;
 
+pub use bridge::{JetStream, JetStreamConsumer, JetStreamStream, JetStreamSubject};
 pub use connection::NatsConnection;
 pub use options::NatsOptions;

@@ -1,1 +1,17 @@
-//! Catga's bridges to RabbitMQ.
+//! Catga's bridges to RabbitMQ, by AMQP 0-9-1.
+//!
+//! [`RabbitMq`] has the options. Its [`RabbitExchange`] and [`RabbitQueue`] implement the ports of `catga-broker`.
+//! Programs use them through the feature `rabbitmq` of the crate `catga`.
+
+mod exchange;
+mod options;
+mod properties;
+mod publisher;
+mod queue;
+
+#[cfg(test)]
+mod fuzz;
+
+pub use exchange::RabbitExchange;
+pub use options::RabbitMq;
+pub use queue::RabbitQueue;

@@ -1,0 +1,42 @@
+use std::fmt;
+
+use catga_broker::{Destination, Publisher, Unavailable};
+use catga_host::BoxFuture;
+use lapin::ExchangeKind;
+use lapin::options::ExchangeDeclareOptions;
+use lapin::types::FieldTable;
+
+use crate::RabbitMq;
+use crate::publisher::ChannelPublisher;
+
+/// An exchange to which an outbox publishes, from [`RabbitMq::exchange`].
+#[derive(Clone, Debug)]
+pub struct RabbitExchange {
+    pub(crate) server: RabbitMq,
+    pub(crate) name: String,
+}
+
+impl Destination for RabbitExchange {
+    fn check(&self) -> Result<(), String> {
+        self.server.check(&self.name)
+    }
+
+    fn connect(&self) -> BoxFuture<'_, Result<Box<dyn Publisher>, Unavailable>> {
+        Box::pin(async {
+            let (link, name) = self.server.connect(&self.name).await?;
+            // Only asks whether it exists, of any kind.
+            let passive = ExchangeDeclareOptions { passive: true, ..Default::default() };
+            let (kind, arguments) = (ExchangeKind::Topic, FieldTable::default());
+            let exists =
+                link.channel.exchange_declare(name.clone(), kind, passive, arguments).await;
+            exists.map_err(Unavailable::new)?;
+            ChannelPublisher::open(link, name, None).await
+        })
+    }
+}
+
+impl fmt::Display for RabbitExchange {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "exchange {} at {}", self.name, self.server)
+    }
+}

@@ -1,0 +1,85 @@
+//! Maps messages to the properties of AMQP and back.
+
+use catga_broker::{Binding, Message};
+use lapin::BasicProperties;
+use lapin::types::{AMQPValue, FieldTable, ShortString};
+
+/// The delivery mode of a message that the broker writes to disk.
+const PERSISTENT: u8 = 2;
+
+/// Half the default `frame_max`: the properties must fit into one frame, or the broker closes the connection.
+const HEADERS_BYTES_MAX: usize = 64 << 10;
+
+pub(crate) fn short(what: &str, text: &str) -> Result<ShortString, String> {
+    let bytes = text.len();
+    ShortString::try_new(text)
+        .map_err(|_| format!("{what} has {bytes} bytes, and the limit is 255"))
+}
+
+/// # Errors
+/// When AMQP cannot represent them.
+pub(crate) fn properties(message: &Message) -> Result<BasicProperties, String> {
+    let (mut headers, mut bytes) = (FieldTable::default(), 0);
+    for (name, value) in Binding::AMQP.headers(message) {
+        bytes += name.len() + value.len() + 6;
+        headers.insert(short("the name of a header", &name)?, AMQPValue::LongString(value.into()));
+    }
+    if bytes > HEADERS_BYTES_MAX {
+        return Err(format!(
+            "its headers have {bytes} bytes, and the limit is {HEADERS_BYTES_MAX}"
+        ));
+    }
+    let mut properties =
+        BasicProperties::default().with_delivery_mode(PERSISTENT).with_headers(headers);
+    if let Some(id) = &message.id {
+        properties = properties.with_message_id(short("its id", id)?);
+    }
+    if let Some(content_type) = &message.content_type {
+        properties = properties.with_content_type(short("its content type", content_type)?);
+    }
+    // For receivers that do not know CloudEvents.
+    let attribute = |name| ShortString::try_new(message.attribute(name)?).ok();
+    if let Some(name) = attribute("type") {
+        properties = properties.with_type(name);
+    }
+    if let Some(correlation) = attribute("correlationid") {
+        properties = properties.with_correlation_id(correlation);
+    }
+    Ok(properties)
+}
+
+/// The properties `type` and `correlation-id` become headers. Headers that are tables or arrays are left out.
+pub(crate) fn received(properties: &BasicProperties, route: &str, body: Vec<u8>) -> Message {
+    let headers = properties.headers().iter().flat_map(FieldTable::inner);
+    let headers = headers.filter_map(|(name, value)| Some((name.to_string(), text(value)?)));
+    let property = |value: &Option<ShortString>| {
+        value.as_ref().map(ToString::to_string).filter(|text| !text.trim().is_empty())
+    };
+    let others = [("type", properties.kind()), ("correlation-id", properties.correlation_id())];
+    let others = others.into_iter().filter_map(|(name, it)| Some((name.to_owned(), property(it)?)));
+    let mut message = Binding::AMQP.message(headers.chain(others));
+    message.id = message.id.take().or_else(|| property(properties.message_id()));
+    message.content_type = property(properties.content_type()).or(message.content_type.take());
+    (message.route, message.body) = (Some(route.to_owned()), body.into());
+    message
+}
+
+fn text(value: &AMQPValue) -> Option<String> {
+    Some(match value {
+        AMQPValue::LongString(text) => String::from_utf8_lossy(text.as_bytes()).into_owned(),
+        AMQPValue::ByteArray(bytes) => String::from_utf8_lossy(bytes.as_slice()).into_owned(),
+        AMQPValue::ShortString(text) => text.to_string(),
+        AMQPValue::Boolean(value) => value.to_string(),
+        AMQPValue::ShortShortInt(number) => number.to_string(),
+        AMQPValue::ShortShortUInt(number) => number.to_string(),
+        AMQPValue::ShortInt(number) => number.to_string(),
+        AMQPValue::ShortUInt(number) => number.to_string(),
+        AMQPValue::LongInt(number) => number.to_string(),
+        AMQPValue::LongUInt(number) => number.to_string(),
+        AMQPValue::LongLongInt(number) => number.to_string(),
+        AMQPValue::Float(number) => number.to_string(),
+        AMQPValue::Double(number) => number.to_string(),
+        AMQPValue::Timestamp(seconds) => seconds.to_string(),
+        _ => return None,
+    })
+}

@@ -1,0 +1,107 @@
+use catga_broker::{Message, PublishError, Publisher, Unavailable};
+use catga_host::BoxFuture;
+use lapin::options::{BasicPublishOptions, ConfirmSelectOptions};
+use lapin::types::ShortString;
+
+use crate::options::Link;
+use crate::properties::{properties, short};
+
+/// Without this, RabbitMQ confirms a message that no queue takes.
+const MANDATORY: BasicPublishOptions = BasicPublishOptions { mandatory: true, immediate: false };
+
+type Results = Vec<Result<(), PublishError>>;
+
+/// Publishes with [confirms](https://www.rabbitmq.com/docs/confirms#publisher-confirms).
+pub(crate) struct ChannelPublisher {
+    link: Link,
+    exchange: ShortString,
+    /// The routing key of all messages, for the default exchange.
+    queue: Option<ShortString>,
+}
+
+impl ChannelPublisher {
+    pub(crate) async fn open(
+        link: Link,
+        exchange: ShortString,
+        queue: Option<ShortString>,
+    ) -> Result<Box<dyn Publisher>, Unavailable> {
+        let confirms = link.channel.confirm_select(ConfirmSelectOptions::default()).await;
+        confirms.map_err(Unavailable::new)?;
+        Ok(Box::new(Self { link, exchange, queue }))
+    }
+
+    /// Sets the results that are failures.
+    async fn publish_all(&self, messages: &[Message], results: &mut Results) -> lapin::Result<()> {
+        let (mut confirms, mut sent) = (Vec::new(), Ok(()));
+        for (index, message) in messages.iter().enumerate() {
+            let route = message.route.as_deref().unwrap_or_default();
+            let route = self.queue.clone().map_or_else(|| short("its routing key", route), Ok);
+            let (route, properties) = match route.and_then(|it| Ok((it, properties(message)?))) {
+                Ok(encoded) => encoded,
+                Err(why) => {
+                    results[index] = Err(PublishError::Rejected(why));
+                    continue;
+                }
+            };
+            let (channel, exchange) = (&self.link.channel, self.exchange.clone());
+            match channel.basic_publish(exchange, route, MANDATORY, &message.body, properties).await
+            {
+                Ok(confirm) => confirms.push((index, confirm)),
+                Err(error) => {
+                    // The confirms have the reason why the channel has closed.
+                    sent = Err(error);
+                    break;
+                }
+            }
+        }
+        for (index, confirm) in confirms {
+            let confirmation = confirm.await?;
+            if !confirmation.is_ack() {
+                let full = Unavailable::new("a queue has not accepted a message; it may be full");
+                results[index] = Err(full.into());
+            }
+            // The client gives a returned message to the next confirmation, which may be that of another message.
+            let Some(returned) = confirmation.take_message() else { continue };
+            let id = returned.delivery.properties.message_id().as_ref().map(ShortString::as_str);
+            let why = format!(
+                "no queue takes the routing key `{}` ({}); bind one",
+                returned.delivery.routing_key, returned.reply_text
+            );
+            for (message, result) in messages.iter().zip(&mut *results) {
+                if message.id.as_deref() == id {
+                    *result = Err(PublishError::Rejected(why.clone()));
+                }
+            }
+        }
+        sent
+    }
+}
+
+impl Publisher for ChannelPublisher {
+    fn publish<'a>(&'a mut self, messages: &'a [Message]) -> BoxFuture<'a, Results> {
+        Box::pin(async move {
+            let mut results = vec![Ok(()); messages.len()];
+            let Err(error) = self.publish_all(messages, &mut results).await else { return results };
+            let error = error.to_string();
+            let limit = size_limit(&error);
+            for (message, result) in messages.iter().zip(&mut results) {
+                let bytes = message.body.len();
+                if let Some(limit) = limit.filter(|limit| bytes > *limit) {
+                    let why =
+                        format!("its body has {bytes} bytes, and `max_message_size` is {limit}");
+                    *result = Err(PublishError::Rejected(why));
+                } else if result.is_ok() {
+                    // Also if it was confirmed: its return may be lost with another confirmation.
+                    *result = Err(Unavailable::new(&error).into());
+                }
+            }
+            results
+        })
+    }
+}
+
+/// The limit in the error with which RabbitMQ closes a channel: "message size 9 is larger than configured max size 8".
+pub(crate) fn size_limit(error: &str) -> Option<usize> {
+    let (_, rest) = error.split_once("is larger than")?.1.split_once("max size ")?;
+    rest.split(|c: char| !c.is_ascii_digit()).next()?.parse().ok()
+}
