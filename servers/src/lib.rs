@@ -1,4 +1,4 @@
-//! Real servers for tests and benchmarks: PostgreSQL, PgBouncer, Redis, NATS.
+//! Real servers for tests and benchmarks: PostgreSQL, PgBouncer, Redis, NATS, RabbitMQ, Tansu for Kafka.
 //!
 //! `cargo xtask test` installs missing ones [once](install_missing), before the first test. Each test then starts a
 //! private server on a free port, which ends with the test, also if that is killed.
@@ -10,7 +10,9 @@ mod port;
 mod postgres;
 mod process;
 mod program;
+mod rabbitmq;
 mod redis;
+mod tansu;
 mod user;
 
 pub use install::{install_missing, install_packages};
@@ -19,4 +21,6 @@ pub use pgbouncer::PgBouncer;
 pub use port::Port;
 pub use postgres::Postgres;
 pub use program::{PGBOUNCER, POSTGRES, Program, REDIS};
+pub use rabbitmq::RabbitMq;
 pub use redis::Redis;
+pub use tansu::Tansu;

@@ -1,0 +1,183 @@
+use std::env;
+use std::ffi::OsString;
+use std::fs::{self, File};
+use std::net::{Ipv4Addr, TcpStream};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, bail};
+use rustix::process::Signal;
+use tempfile::TempDir;
+
+use crate::install::{install, private_directory};
+use crate::process::Process;
+use crate::{Port, Program};
+
+/// Not in `ALL`: its script has no `--version`, and would start a server.
+const PROGRAM: Program = Program {
+    name: "RabbitMQ",
+    programs: &["rabbitmq-server"],
+    variable: "RABBITMQ_BIN",
+    // Before the path, where Debian has a script that changes to the user and the directories of the service.
+    directories: &["/usr/lib/rabbitmq/bin"],
+    debian: "rabbitmq-server",
+    conda: "rabbitmq-server",
+};
+
+/// One scheduler that does not spin, and no listener for other machines.
+const ERLANG: &str = "+S 1:1 +sbwt none +sbwtdcpu none +sbwtdio none -start_epmd false \
+                      -kernel inet_dist_use_interface {127,0,0,1}";
+
+const START_TIMEOUT: Duration = Duration::from_secs(240);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// A private RabbitMQ server in a temporary directory, on a free port of 127.0.0.1. It takes some seconds to start, and
+/// ends when this is dropped.
+///
+/// ```no_run
+/// let server = catga_servers::RabbitMq::start("max_message_size = 65536")?;
+/// println!("{}", server.url());
+/// # Ok::<_, anyhow::Error>(())
+/// ```
+#[derive(Debug)]
+pub struct RabbitMq {
+    programs: PathBuf,
+    process: Option<Process>,
+    /// Erlang's port mapper. The server would start one that outlives it.
+    _epmd: Process,
+    /// Of AMQP, of the port mapper, and of Erlang's distribution.
+    ports: [Port; 3],
+    dir: TempDir,
+}
+
+impl RabbitMq {
+    /// The user, who may do everything.
+    pub const USER: &str = "catga";
+    /// The password of the user.
+    pub const PASSWORD: &str = "secret";
+
+    /// Starts a server with more lines of `rabbitmq.conf`.
+    ///
+    /// # Errors
+    /// When RabbitMQ is not installed or does not start. The error has its log.
+    pub fn start(settings: &str) -> Result<Self> {
+        let programs = find()?;
+        let dir = tempfile::Builder::new().prefix("catga-rabbitmq-").tempdir()?;
+        let ports = [Port::reserve()?, Port::reserve()?, Port::reserve()?];
+        let (port, user, password) = (ports[0].number(), Self::USER, Self::PASSWORD);
+        let own = format!(
+            "listeners.tcp.1 = 127.0.0.1:{port}\ndefault_user = {user}\ndefault_pass = {password}\n\
+             log.file = false\nlog.console = true\n"
+        );
+        fs::write(dir.path().join("rabbitmq.conf"), format!("{own}{settings}\n"))?;
+        fs::write(dir.path().join("enabled_plugins"), "[].\n")?;
+        let mut epmd = Command::new("env");
+        epmd.arg(path_with(&programs)).args(["epmd", "-address", "127.0.0.1", "-port"]);
+        epmd.arg(ports[1].number().to_string());
+        let log = File::create(dir.path().join("epmd.log"))?;
+        let epmd = Process::start(&epmd, dir.path(), log, None)?;
+        let mut server = Self { programs, process: None, _epmd: epmd, ports, dir };
+        server.restart()?;
+        Ok(server)
+    }
+
+    /// The URL, with the user and the password.
+    pub fn url(&self) -> String {
+        format!("amqp://{}:{}@127.0.0.1:{}", Self::USER, Self::PASSWORD, self.ports[0].number())
+    }
+
+    /// Kills the server, as `kill -9` does.
+    ///
+    /// # Errors
+    /// When it cannot be waited for.
+    pub fn kill(&mut self) -> Result<()> {
+        self.process.take().map_or(Ok(()), |process| process.end(Signal::KILL))
+    }
+
+    /// Kills the server if it runs, and starts it with its data and its port.
+    ///
+    /// # Errors
+    /// When it does not start.
+    pub fn restart(&mut self) -> Result<()> {
+        self.kill()?;
+        let (dir, [_, epmd, distribution]) = (self.dir.path(), &self.ports);
+        let mut server = Command::new("env");
+        server.arg(path_with(&self.programs));
+        for (variable, file) in [
+            ("HOME", ""),
+            ("RABBITMQ_CONF_ENV_FILE", "none.conf"),
+            ("RABBITMQ_ADVANCED_CONFIG_FILE", "none.config"),
+            ("RABBITMQ_CONFIG_FILE", "rabbitmq.conf"),
+            ("RABBITMQ_ENABLED_PLUGINS_FILE", "enabled_plugins"),
+            ("RABBITMQ_MNESIA_BASE", "data"),
+            ("RABBITMQ_LOG_BASE", "logs"),
+        ] {
+            server.arg(format!("{variable}={}", dir.join(file).display()));
+        }
+        server.arg(format!("ERL_EPMD_PORT={}", epmd.number()));
+        server.arg(format!("RABBITMQ_DIST_PORT={}", distribution.number()));
+        server.arg(format!("RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS={ERLANG}"));
+        server.args(["ERL_EPMD_ADDRESS=127.0.0.1", "RABBITMQ_NODENAME=rabbit@localhost"]);
+        // The script then becomes the server, so that signals reach it.
+        server.arg("RUNNING_UNDER_SYSTEMD=true").arg(self.programs.join(PROGRAM.programs[0]));
+        let mut process = Process::start(&server, dir, File::create(dir.join("log"))?, None)?;
+        wait_until_listening("RabbitMQ", &mut process, self.ports[0].number(), &dir.join("log"))?;
+        self.process = Some(process);
+        Ok(())
+    }
+}
+
+pub(crate) fn wait_until_listening(
+    name: &str,
+    process: &mut Process,
+    port: u16,
+    log: &Path,
+) -> Result<()> {
+    let since = Instant::now();
+    while TcpStream::connect((Ipv4Addr::LOCALHOST, port)).is_err() {
+        if process.ended()?.is_some() || since.elapsed() > START_TIMEOUT {
+            bail!("{name} does not start: {}", fs::read_to_string(log)?);
+        }
+        sleep(POLL_INTERVAL);
+    }
+    Ok(())
+}
+
+/// Installs RabbitMQ unless it is found.
+pub(crate) fn install_if_missing() -> Result<()> {
+    if find().is_err() && given().is_none() {
+        install(&PROGRAM)?;
+    }
+    find().map(drop)
+}
+
+fn given() -> Option<PathBuf> {
+    env::var_os(PROGRAM.variable).filter(|given| !given.is_empty()).map(PathBuf::from)
+}
+
+/// Returns the directory of the variable, of the package, of the path, or of a former installation.
+fn find() -> Result<PathBuf> {
+    let Program { programs, variable, directories, debian, conda, .. } = PROGRAM;
+    let path = env::var_os("PATH").unwrap_or_default();
+    let known = directories.iter().map(PathBuf::from).chain(env::split_paths(&path));
+    let known = known.chain([private_directory().join(conda).join("bin")]);
+    let places = given().map_or_else(|| known.collect(), |given| vec![given]);
+    let found = places.into_iter().find(|place| place.join(programs[0]).is_file());
+    let found = found.with_context(|| {
+        format!(
+            "RabbitMQ is missing: run `cargo xtask test`, which installs it, install the package `{debian}`, or set \
+             {variable} to the directory of `{}`",
+            programs[0]
+        )
+    });
+    Ok(std::path::absolute(found?)?)
+}
+
+/// The argument of `env` for a path with `programs`, where conda has Erlang too.
+fn path_with(programs: &Path) -> OsString {
+    let mut path = OsString::from("PATH=");
+    path.extend([programs.as_os_str(), ":".as_ref(), &env::var_os("PATH").unwrap_or_default()]);
+    path
+}
