@@ -68,6 +68,7 @@ mod serve;
 #[cfg(feature = "servers")]
 mod tape;
 
+pub mod bridges;
 #[cfg(feature = "config")]
 pub mod config;
 #[cfg(feature = "enrolment")]

@@ -15,6 +15,7 @@ pages! {
     Resilience: "docs/resilience.md",
     Sagas: "docs/sagas.md",
     SendsAndSchedules: "docs/sends-and-schedules.md",
+    Bridges: "docs/bridges.md",
     Http: "docs/http.md",
     History: "docs/history.md",
     PersonalData: "docs/personal-data.md",

@@ -1,0 +1,17 @@
+//! Bridges to message brokers: an [`Outbox`] publishes recorded events, and an [`Inbox`] turns messages into commands.
+//!
+//! The features `nats`, `rabbitmq` and `kafka` add the brokers. A [`MemoryBroker`] replaces them in tests.
+//! `docs/bridges.md` has the guarantees.
+
+pub use catga_broker::{
+    Destination, MemoryBroker, MemoryQueue, MemoryTopic, Message, Queue, Source, Topic,
+};
+#[cfg(feature = "kafka")]
+pub use catga_kafka::{Kafka, KafkaTopic};
+#[cfg(feature = "nats")]
+pub use catga_nats::{
+    JetStream, JetStreamConsumer, JetStreamStream, JetStreamSubject, NatsOptions,
+};
+#[cfg(feature = "rabbitmq")]
+pub use catga_rabbitmq::{RabbitExchange, RabbitMq, RabbitQueue};
+pub use catga_runtime::{EventSet, Inbox, MapError, Outbox};
