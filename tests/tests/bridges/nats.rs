@@ -2,10 +2,11 @@ use std::time::Duration;
 
 use async_nats::jetstream::consumer::pull;
 use async_nats::jetstream::{self, stream};
-use catga::bridges::{Inbox, JetStream, NatsOptions};
+use catga::bridges::{Destination, Inbox, JetStream, NatsOptions, Topic};
 use catga::host::TokioHost;
 use catga_broker::conformance::{Subject, suite};
 use catga_servers::Nats;
+use futures_util::StreamExt;
 
 use crate::certificates::Certificates;
 use crate::ledger::*;
@@ -66,6 +67,16 @@ async fn streams_and_consumers_conform_with_tls_and_a_password() {
         let node = ledger().take(inbox.command::<Book>()).start().await.expect("it starts");
         assert_eq!(wait_until_counted(&node, expected.len()).await, expected, "without headers");
     }
+    // As two outboxes with the same event, each of which repeats it.
+    for subject in ["c.json", "c.csv", "c.json", "c.csv"] {
+        let mut publisher = nats.subject(subject).connect().await.expect("connected");
+        assert_eq!(publisher.publish(&[message("event", &1)]).await, [Ok(())]);
+    }
+    assert_eq!(context.get_stream("c").await.expect("a stream").cached_info().state.messages, 5);
+    let stream = nats.stream("c");
+    let mut entries = stream.read("c", 4).await.expect("it is read");
+    let entry = entries.next().await.expect("an entry").expect("read");
+    assert_eq!(entry.message.id.as_deref(), Some("event"));
     expect_outage(nats.subject("none"), "create one with the subjects `none.>`").await;
     expect_outage(JetStream::new(options.user("shop", "no secret")).subject("a"), "\"shop\"").await;
 }

@@ -61,6 +61,11 @@ pub(super) fn received(message: &async_nats::Message) -> Message {
     let headers =
         headers.filter_map(|(name, values)| Some((name.to_string(), values.last()?.to_string())));
     let mut received = Binding::NATS.message(headers);
+    // An outbox has added the subject to `Nats-Msg-Id`.
+    let id = received.id.as_deref().and_then(|id| id.strip_suffix(message.subject.as_str()));
+    if let Some(id) = id.and_then(|id| id.strip_suffix('@')) {
+        received.id = Some(id.to_owned());
+    }
     (received.route, received.body) = (Some(message.subject.to_string()), message.payload.clone());
     received
 }

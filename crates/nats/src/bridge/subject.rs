@@ -91,7 +91,8 @@ impl Publisher for SubjectPublisher {
 impl SubjectPublisher {
     async fn publish_one(&self, message: &Message) -> Result<(), PublishError> {
         let (subject, prefix) = (subject(&self.prefix, message)?, &self.prefix);
-        let request = Request::new().headers(headers(message)?).payload(message.body.clone());
+        let request =
+            Request::new().headers(headers(message, &subject)?).payload(message.body.clone());
         let request = request.timeout(Some(ACK_TIMEOUT));
         let answer = self.connection.client().send_request(subject, request).await;
         let answer = answer.map_err(|error| match error.kind() {
@@ -135,9 +136,13 @@ fn subject(prefix: &str, message: &Message) -> Result<String, PublishError> {
     }
 }
 
-fn headers(message: &Message) -> Result<HeaderMap, PublishError> {
+fn headers(message: &Message, subject: &str) -> Result<HeaderMap, PublishError> {
     let mut headers = HeaderMap::new();
-    for (name, value) in Binding::NATS.headers(message) {
+    for (name, mut value) in Binding::NATS.headers(message) {
+        // A stream drops repeated ids across all its subjects, and two outboxes may publish the same event to it.
+        if name == "Nats-Msg-Id" {
+            value = format!("{value}@{subject}");
+        }
         match (name.parse::<HeaderName>(), value.parse::<HeaderValue>()) {
             (Ok(name), Ok(value)) => headers.insert(name, value),
             _ => {
