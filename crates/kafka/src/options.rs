@@ -1,3 +1,4 @@
+use std::collections::BTreeMap;
 use std::fmt;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -94,7 +95,8 @@ impl Kafka {
 
     /// A topic, for an outbox or an inbox.
     pub fn topic(&self, name: &str) -> KafkaTopic {
-        KafkaTopic { cluster: self.clone(), name: name.trim().to_owned() }
+        let (name, first_offsets) = (name.trim().to_owned(), BTreeMap::new());
+        KafkaTopic { cluster: self.clone(), name, first_offsets }
     }
 
     fn sasl(

@@ -10,8 +10,9 @@ use tokio::time::{sleep, timeout};
 /// The bytes of a fetch. A broker returns the first batch even if it is larger.
 const FETCH_BYTES: i32 = 1 << 20;
 
-/// The bytes of a fetch after one that returned only markers of transactions, which the client hides with their offsets.
-const FETCH_BYTES_MAX: i32 = 64 << 20;
+/// So many fetches without records before the end of the partition are an error. The client hides the offsets of
+/// batches without visible records, so the reader cannot pass them safely.
+const EMPTY_FETCHES_MAX: u32 = 3;
 
 /// How long the broker waits for a record.
 const FETCH_WAIT_MS: i32 = 500;
@@ -48,7 +49,7 @@ impl Reader {
     }
 
     async fn next_entry(mut self) -> Result<Option<(Entry, Self)>, Unavailable> {
-        let mut bytes = FETCH_BYTES;
+        let mut empty_fetches = 0;
         loop {
             if let Some(RecordAndOffset { record, offset }) = self.fetched.next() {
                 self.next = offset.saturating_add(1);
@@ -56,17 +57,37 @@ impl Reader {
                 let message = received(self.client.topic(), record);
                 return Ok(Some((Entry { offset: offset.unsigned_abs(), behind, message }, self)));
             }
-            let fetch = self.client.fetch_records(self.next, 1..bytes, FETCH_WAIT_MS);
-            let fetched = timeout(FETCH_TIMEOUT, fetch).await;
-            let fetched =
-                fetched.map_err(|_| Unavailable::new("the broker does not answer a fetch"))?;
-            let (records, end) = fetched.map_err(Unavailable::new)?;
+            let (records, end) = match self.fetch(FETCH_BYTES).await {
+                // The client fails a whole fetch for one batch that it cannot decode. So only the first batch.
+                Err(_) => self.fetch(2).await?,
+                Ok(fetched) => fetched,
+            };
             if records.is_empty() {
-                bytes = if end > self.next { FETCH_BYTES_MAX } else { FETCH_BYTES };
+                // The last offset may be the marker of a transaction.
+                empty_fetches =
+                    if end.saturating_sub(self.next) > 1 { empty_fetches + 1 } else { 0 };
+                if empty_fetches == EMPTY_FETCHES_MAX {
+                    return Err(self.failed(format!(
+                        "the partition ends at offset {end}, but the broker returns no records: a transaction is \
+                         open, or they were compacted; `KafkaTopic::skip_to` passes them"
+                    )));
+                }
                 sleep(EMPTY_WAIT).await;
             }
             (self.fetched, self.end) = (records.into_iter(), end);
         }
+    }
+
+    /// Returns the next records and the high watermark. `bytes` is the first size that is too large.
+    async fn fetch(&self, bytes: i32) -> Result<(Vec<RecordAndOffset>, i64), Unavailable> {
+        let fetch = self.client.fetch_records(self.next, 1..bytes, FETCH_WAIT_MS);
+        let fetched = timeout(FETCH_TIMEOUT, fetch).await;
+        fetched.map_err(|_| self.failed("no answer"))?.map_err(|error| self.failed(error))
+    }
+
+    fn failed(&self, why: impl std::fmt::Display) -> Unavailable {
+        let (partition, offset) = (self.client.partition(), self.next);
+        Unavailable::new(format!("cannot read partition {partition} at offset {offset}: {why}"))
     }
 }
 

@@ -1,3 +1,4 @@
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
@@ -15,9 +16,18 @@ use crate::reader::Reader;
 pub struct KafkaTopic {
     pub(crate) cluster: Kafka,
     pub(crate) name: String,
+    /// The first offset to read, of some partitions.
+    pub(crate) first_offsets: BTreeMap<usize, u64>,
 }
 
 impl KafkaTopic {
+    /// Lets an inbox skip the records of `partition` before `offset`, such as a batch that it cannot read.
+    #[must_use]
+    pub fn skip_to(mut self, partition: usize, offset: u64) -> Self {
+        self.first_offsets.insert(partition, offset);
+        self
+    }
+
     /// The number of partitions: at least one. They are numbered from zero.
     pub(crate) async fn partition_count(&self, client: &Client) -> Result<usize, Unavailable> {
         let topics = client.list_topics().await.map_err(Unavailable::new)?;
@@ -83,7 +93,8 @@ impl Topic for KafkaTopic {
             let number =
                 number.ok_or_else(|| Unavailable::new(format!("no partition {partition}")))?;
             let client = self.partition(&self.cluster.connect().await?, number).await?;
-            Reader::open(client, from).await
+            let first = self.first_offsets.get(&number).copied().unwrap_or_default();
+            Reader::open(client, from.max(first)).await
         })
     }
 }

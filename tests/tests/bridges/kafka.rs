@@ -70,13 +70,15 @@ async fn topics_conform_with_tls_and_a_password() {
     let kafka = anonymous.clone().scram_sha512("shop", "secret");
     let (topic, mut keyed) = (kafka.topic("keyed"), message("1", &1));
     keyed.key = Some("abc".to_owned());
-    assert_eq!(topic.connect().await.expect("connected").publish(&[keyed]).await, [Ok(())]);
+    let mut publisher = topic.connect().await.expect("connected");
+    for _ in 0..2 {
+        assert_eq!(publisher.publish(std::slice::from_ref(&keyed)).await, [Ok(())]);
+    }
+    let topic = topic.skip_to(4, 1);
     let mut entries = topic.read("keyed:4", 0).await.expect("a partition");
     let entry = tokio::time::timeout(std::time::Duration::from_secs(60), entries.next()).await;
-    assert_eq!(
-        entry.expect("in time").expect("an entry").expect("read").message.key.as_deref(),
-        Some("abc")
-    );
+    let entry = entry.expect("in time").expect("an entry").expect("read");
+    assert_eq!((entry.offset, entry.message.key.as_deref()), (1, Some("abc")));
 
     expect_outage(kafka.topic("none"), "no such topic").await;
     expect_outage(anonymous.scram_sha256("shop", "no secret").topic("checked"), "Sasl").await;
