@@ -7,6 +7,7 @@
 
 mod error;
 mod message;
+mod structured;
 
 mod destination;
 mod source;

@@ -193,6 +193,24 @@ fn messages_go_to_the_first_mapping_that_takes_them() {
 }
 
 #[test]
+fn structured_cloud_events_are_read_and_never_ignored() {
+    catga_testkit::run(8, async |host| {
+        let queue = MemoryBroker::new().queue("commands");
+        let event = serde_json::json!({"id": "1", "type": "ledger.book", "data": book("a", 1)});
+        let batch = serde_json::json!([event]);
+        for (id, format, body) in [("a", "", &event), ("b", "", &event), ("c", "-batch", &batch)] {
+            let mut message = message(id, body);
+            message.content_type = Some(format!("application/cloudevents{format}+json"));
+            queue.push(message);
+        }
+        let inbox = Inbox::new(IN, queue).command::<Book>().command::<Transfer>().ignore_others();
+        let node = ledger().host(host).take(inbox).start().await.expect("it starts");
+        assert!(wait_until_letters(&node, IN, 1).await[0].error.starts_with("message `c`"));
+        assert_eq!(numbers(&node).await, [1]);
+    });
+}
+
+#[test]
 fn trace_and_correlation_pass_through_a_node() {
     catga_testkit::run(7, async |host| {
         let broker = MemoryBroker::new();

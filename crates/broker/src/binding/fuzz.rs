@@ -29,3 +29,21 @@ fn headers_round_trip() {
         assert!(foreign.attributes.len() + foreign.headers.len() <= 1);
     });
 }
+
+#[test]
+fn structured_events_have_an_id_and_a_type_or_are_rejected() {
+    catga_fuzz::target!(5_000, 256, |input: &[u8]| {
+        let mut choices = Choices::new(input);
+        let data = choices.text(20);
+        let event = serde_json::json!({"id": "1", "type": "a", "data": data});
+        let mut body = event.to_string().into_bytes();
+        let content_type = Some("application/cloudevents+json".to_owned());
+        let mut message = Message { content_type, body: body.clone().into(), ..Message::default() };
+        assert_eq!(message.to_binary_mode().and_then(|it| it.json().ok()), Some(data));
+        choices.change(&mut body);
+        message.body = body.into();
+        if let Some(read) = message.to_binary_mode() {
+            assert!(read.id.is_some() && read.attribute("type").is_some(), "{read:?}");
+        }
+    });
+}

@@ -131,6 +131,12 @@ impl Inbox {
 
     /// The command of `message`; none if the message is ignored.
     pub(crate) fn command_of(&self, message: &Message) -> Result<Option<EncodedCommand>, String> {
+        // Never ignored: its type is unknown.
+        if message.is_structured() {
+            return Err(
+                "it is a structured CloudEvent, but not a single valid one in JSON".to_owned()
+            );
+        }
         let name = type_of(message);
         for CommandMapping { command, is_by_type, map, .. } in &self.mappings {
             let has_type = name.map_or(self.mappings.len() == 1, |name| name == *command);

@@ -94,6 +94,8 @@ impl Intake<'_> {
         origin: Origin<'_>,
     ) -> Result<Taken, Interruption> {
         let (inbox, committer) = (&self.target.inbox, &self.agenda.committer);
+        let binary = message.to_binary_mode();
+        let message = binary.as_ref().unwrap_or(message);
         let Some(mut command) = inbox.command_of(message).transpose() else {
             return Ok(Taken::Ignored);
         };

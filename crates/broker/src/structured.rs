@@ -1,0 +1,66 @@
+//! The structured mode of CloudEvents, in which the attributes are in the body.
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use serde_json::{Map, Value};
+
+use crate::Message;
+
+impl Message {
+    /// True for a CloudEvent in structured mode, or a batch of them, in any format.
+    pub fn is_structured(&self) -> bool {
+        media_type(self.content_type.as_deref()).starts_with("application/cloudevents")
+    }
+
+    /// The same CloudEvent in binary mode; none unless this is a valid one in structured mode and in JSON.
+    pub fn to_binary_mode(&self) -> Option<Self> {
+        if media_type(self.content_type.as_deref()) != "application/cloudevents+json" {
+            return None;
+        }
+        let mut fields: Map<String, Value> = self.json().ok()?;
+        let (data, encoded) = (fields.remove("data"), fields.remove("data_base64"));
+        let mut message = self.clone();
+        for (name, value) in fields {
+            match value {
+                Value::Null => None,
+                Value::String(text) => message.attributes.insert(name, text),
+                other => message.attributes.insert(name, other.to_string()),
+            };
+        }
+        message.attribute("type")?;
+        message.id = Some(message.attribute("id").filter(|id| !id.trim().is_empty())?.to_owned());
+        message.key = message.key.or_else(|| message.attributes.get("subject").cloned());
+        let content_type = message.attributes.remove("datacontenttype");
+        message.content_type = content_type.or_else(|| Some("application/json".to_owned()));
+        let is_json = media_type(message.content_type.as_deref()).ends_with("json");
+        message.body = match (data, encoded) {
+            (_, Some(Value::String(encoded))) => STANDARD.decode(encoded).ok()?.into(),
+            (Some(Value::String(text)), _) if !is_json => text.into(),
+            (data, _) => data.map(|data| data.to_string()).unwrap_or_default().into(),
+        };
+        Some(message)
+    }
+}
+
+/// Without parameters, in lower case.
+fn media_type(content_type: Option<&str>) -> String {
+    content_type.and_then(|text| text.split(';').next()).unwrap_or_default().trim().to_lowercase()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn data_is_json_text_or_base64() {
+        let body = |fields: &str| {
+            let content_type = Some("Application/CloudEvents+JSON; charset=utf-8".to_owned());
+            let body = format!(r#"{{"id": "1", "type": "a", {fields}}}"#).into();
+            Message { content_type, body, ..Message::default() }.to_binary_mode().map(|it| it.body)
+        };
+        assert_eq!(body(r#""data": "x""#), Some("\"x\"".into()));
+        assert_eq!(body(r#""data": "x", "datacontenttype": "text/csv""#), Some("x".into()));
+        assert_eq!(body(r#""data_base64": "eA==""#), Some("x".into()));
+        assert_eq!(body(r#""data_base64": "?""#), None);
+    }
+}
