@@ -11,9 +11,9 @@ pub fn module<E: Layer, H: Layer>(module: Module<E, H>) -> Module<E, H> {
     module.service(state::Orders::new)
 }
 
-/// Reserves the articles and takes the payment, or does neither. The reply is the id of the order.
+/// Reserves the articles and takes the payment, or does neither.
 #[derive(Debug, Command, Serialize, Deserialize, ToSchema)]
-#[command(name = "orders.place", reply = Uuid, error = OrderError)]
+#[command(name = "orders.place", reply = Receipt, error = OrderError)]
 pub struct PlaceOrder {
     /// The article.
     pub sku: String,
@@ -21,6 +21,13 @@ pub struct PlaceOrder {
     pub quantity: u32,
     /// The total price.
     pub cents: u32,
+}
+
+/// The reply to an order.
+#[derive(Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct Receipt {
+    /// The id of the order.
+    pub order: Uuid,
 }
 
 /// Asks how many orders were placed.

@@ -36,7 +36,8 @@ const TOKEN: &str = "0123456789abcdef";
 /// The program, in a directory with a `catga.toml` and the file of a secret.
 fn program(dir: &Path) -> Command {
     let file = "node.data_dir = 'elsewhere'\nmodules.payments.card_limit_cents = 7\n[http]\nport = 0\n\
-                admin_token_file = 'token'\ngrace = '1ms'\ncors_origins = ['https://shop.example']";
+                admin_token_file = 'token'\ngrace = '1ms'\ncors_origins = ['https://shop.example']\n\
+                connections_max = 77\n[backup]\ndir = 'copies'";
     std::fs::write(dir.join("catga.toml"), file).expect("written");
     std::fs::write(dir.join("token"), format!("{TOKEN}\n")).expect("written");
     let mut command = Command::new(env!("CARGO_BIN_EXE_modular"));
@@ -106,6 +107,8 @@ fn the_program_serves_with_the_settings_of_its_file() {
     let address = line.split(' ').find_map(|word| word.strip_prefix("address=")).expect("logged");
     assert!(!address.ends_with(":5001") && dir.path().join("elsewhere").is_dir(), "{line}");
 
+    assert!(line.contains("connections_max=77"), "{line}");
+
     let restocked = request(address, "POST", "/stock/tea", r#"{"quantity": 5}"#);
     assert!(restocked.starts_with("HTTP/1.1 2"), "{restocked}");
     assert!(restocked.contains("access-control-allow-origin: https://shop.example"), "{restocked}");
@@ -115,7 +118,7 @@ fn the_program_serves_with_the_settings_of_its_file() {
     let events = request(address, "GET", "/events", "");
     assert!(events.starts_with("HTTP/1.1 200") && events.contains("inventory.changed"), "{events}");
 
-    let listed =
-        program(dir.path()).args(["sends", "list", "--at", address]).output().expect("it runs");
-    assert!(listed.status.success(), "a command finds the token in the file: {listed:?}");
+    let backup = program(dir.path()).args(["backup", "--at", address]).output().expect("it runs");
+    assert!(backup.status.success(), "the command finds the token in the file: {backup:?}");
+    assert!(dir.path().join("copies").read_dir().is_ok_and(|mut files| files.next().is_some()));
 }

@@ -1,7 +1,7 @@
 use catga::Wiring;
 use catga::prelude::*;
 
-use super::{CountOrders, OrderError, PlaceOrder};
+use super::{CountOrders, OrderError, PlaceOrder, Receipt};
 use crate::inventory::{InventoryError, Reserve, Restock};
 use crate::payments::{Charge, PaymentError, Refund};
 
@@ -51,7 +51,7 @@ impl Orders {
 
 #[service]
 impl Orders {
-    async fn place(&self, cmd: PlaceOrder, saga: &Saga) -> Answer<Uuid, OrderError> {
+    async fn place(&self, cmd: PlaceOrder, saga: &Saga) -> Answer<Receipt, OrderError> {
         let PlaceOrder { sku, quantity, cents } = cmd;
         let (order, payment) = (saga.id("order"), saga.id("payment"));
         saga.send(Reserve { sku: sku.clone(), quantity })
@@ -64,7 +64,7 @@ impl Orders {
             .map_err(|it| it.map_rejection(|PaymentError::Declined| OrderError::Declined))?;
         let placed = Placed { order, sku, quantity, payment };
         saga.send(Record(placed)).await.map_err(Failure::into_fault)?;
-        Ok(order)
+        Ok(Receipt { order })
     }
 
     async fn record(&self, cmd: Record, tx: &mut Tx) -> Answer<()> {
