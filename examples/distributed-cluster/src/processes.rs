@@ -11,6 +11,15 @@ use crate::node::Over;
 /// The name and the role of each node.
 const NODES: [(&str, &str); 3] = [("api1", "api"), ("api2", "api"), ("worker", "worker")];
 
+/// Fails if a port of a node is taken. Otherwise the program there would be taken for the node.
+pub(crate) fn check_ports(first: u16) -> Result<()> {
+    for port in (first..=u16::MAX).take(NODES.len()) {
+        TcpListener::bind((Ipv4Addr::LOCALHOST, port))
+            .with_context(|| format!("cannot listen on port {port}; choose others with --port"))?;
+    }
+    Ok(())
+}
+
 /// Starts the nodes on the ports from `first` on, and waits until they are ready. They are killed when they are
 /// dropped.
 pub(crate) async fn start_nodes(
@@ -22,9 +31,6 @@ pub(crate) async fn start_nodes(
     let program = std::env::current_exe()?;
     let mut nodes = Vec::new();
     for ((name, role), port) in NODES.into_iter().zip(first..=u16::MAX) {
-        // Otherwise another program there would be taken for the node.
-        TcpListener::bind((Ipv4Addr::LOCALHOST, port))
-            .with_context(|| format!("cannot listen on port {port}; choose others with --port"))?;
         let options = ServerOptions::new(&program, dir.join(name)).node(name).verbose();
         let mut options = options.arguments(["--role", role, "--over", name_of(over)]);
         options.variables.extend_from_slice(variables);

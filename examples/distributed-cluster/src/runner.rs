@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 use std::io::{Write, stdout};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail};
@@ -12,13 +12,14 @@ use catga_fleet::{Server, Servers};
 use tokio::time::sleep;
 
 use crate::node::Over;
-use crate::processes::{name_of, start_nodes};
+use crate::processes::{check_ports, name_of, start_nodes};
 use crate::servers::{NATS, POSTGRES, PrivateServer, PrivateServers, REDIS};
 
 /// How long a killed process stays down, so that the user can see the others go on.
 const RESTART_DELAY: Duration = Duration::from_secs(5);
 
 pub(crate) async fn run(over: Over, dir: &Path, port: u16) -> Result<()> {
+    check_ports(port)?;
     let is_set = |name: &str| Environment::of_process().is_set(name);
     // The directory of a node belongs to one journal, so each kind of journal has its own directories.
     let (dir, _removed_at_the_end) = match over {
@@ -51,7 +52,7 @@ pub(crate) async fn run(over: Over, dir: &Path, port: u16) -> Result<()> {
 }
 
 /// A private Redis or PostgreSQL loses its data at the end, so the nodes must lose theirs.
-fn temporary() -> Result<(std::path::PathBuf, Option<tempfile::TempDir>)> {
+fn temporary() -> Result<(PathBuf, Option<tempfile::TempDir>)> {
     let dir = tempfile::Builder::new().prefix("distributed-cluster-").tempdir()?;
     writeln!(stdout(), "The database is a temporary one: its orders are removed at the end.")?;
     Ok((dir.path().to_owned(), Some(dir)))

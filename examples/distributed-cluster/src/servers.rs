@@ -52,13 +52,13 @@ impl PrivateServers {
         nats.chain(redis).chain(postgres).collect()
     }
 
-    /// All servers. Redis or PostgreSQL is the last one.
+    /// All servers.
     pub(crate) fn all(&mut self) -> Vec<&mut dyn PrivateServer> {
-        let mut all: Vec<&mut dyn PrivateServer> = Vec::new();
-        all.extend(self.nats.iter_mut().flat_map(|nats| &mut nats.servers).map(|it| it as _));
-        all.extend(self.redis.as_mut().map(|it| it as _));
-        all.extend(self.postgres.as_mut().map(|it| it as _));
-        all
+        let nats = self.nats.iter_mut().flat_map(|nats| &mut nats.servers);
+        let nats = nats.map(|server| server as &mut dyn PrivateServer);
+        let redis = self.redis.as_mut().map(|server| server as &mut dyn PrivateServer);
+        let postgres = self.postgres.as_mut().map(|server| server as &mut dyn PrivateServer);
+        nats.chain(redis).chain(postgres).collect()
     }
 }
 

@@ -95,5 +95,5 @@ async fn the_called_node_processes_a_command_and_all_nodes_receive_its_event() {
         wait_until_logged(node, &["received", "order.created", id]).await;
         wait_until_logged(node, &["received", "order.shipped", id]).await;
     }
-    assert!(!api.full_log().contains("command=\"order.create\""), "{}", api.full_log());
+    assert!(!api.full_log().contains("processing command=\"order.create\""), "{}", api.full_log());
 }

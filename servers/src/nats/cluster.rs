@@ -1,8 +1,9 @@
+use std::fs::{self, File, TryLockError};
 use std::path::Path;
 use std::thread::sleep;
 use std::time::Instant;
 
-use anyhow::{Result, bail};
+use anyhow::{Context, Result, bail};
 use serde_json::Value;
 
 use super::{Nats, POLL_INTERVAL, START_TIMEOUT};
@@ -21,6 +22,8 @@ pub struct NatsCluster {
     /// The servers `nats1`, `nats2` and `nats3`.
     pub servers: Vec<Nats>,
     _routes: [Port; 3],
+    /// NATS does not lock its data, and two servers would corrupt it.
+    _lock: Option<File>,
 }
 
 impl NatsCluster {
@@ -36,12 +39,13 @@ impl NatsCluster {
     /// As [`start`](Self::start), with data and logs in `dir`, where they stay.
     ///
     /// # Errors
-    /// As for [`start`](Self::start).
+    /// As for [`start`](Self::start), and when another cluster uses `dir`.
     pub fn start_in(dir: &Path, settings: &str) -> Result<Self> {
         Self::launch(Some(dir), settings)
     }
 
     fn launch(kept: Option<&Path>, settings: &str) -> Result<Self> {
+        let lock = kept.map(lock).transpose()?;
         let routes = [Port::reserve()?, Port::reserve()?, Port::reserve()?];
         let urls = routes.each_ref().map(|port| format!("\"nats://127.0.0.1:{}\"", port.number()));
         let urls = urls.join(", ");
@@ -51,7 +55,8 @@ impl NatsCluster {
                 format!("cluster {{ name: catga, listen: \"{listen}\", routes: [{urls}] }}");
             Nats::create(&format!("nats{number}"), kept, &format!("{cluster}\n{settings}"))
         });
-        let mut cluster = Self { servers: servers.collect::<Result<_>>()?, _routes: routes };
+        let servers = servers.collect::<Result<_>>()?;
+        let mut cluster = Self { servers, _routes: routes, _lock: lock };
         cluster.restart()?;
         cluster.wait_until_ready()?;
         Ok(cluster)
@@ -117,6 +122,34 @@ impl NatsCluster {
     }
 }
 
+fn lock(dir: &Path) -> Result<File> {
+    let file = fs::create_dir_all(dir).and_then(|()| File::create(dir.join("nats.lock")));
+    let file = file.with_context(|| format!("cannot write to {}", dir.display()))?;
+    match file.try_lock() {
+        Ok(()) => Ok(file),
+        Err(TryLockError::WouldBlock) => {
+            bail!(
+                "other NATS servers use {}: stop them, or choose another directory",
+                dir.display()
+            )
+        }
+        Err(error) => Err(error).with_context(|| format!("cannot lock {}", dir.display())),
+    }
+}
+
 fn items(array: &Value) -> &[Value] {
     array.as_array().map_or(&[], Vec::as_slice)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_directory_in_use_starts_no_server() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let _held = lock(dir.path()).expect("it is free");
+        let error = NatsCluster::start_in(dir.path(), "").expect_err("it is in use");
+        assert!(error.to_string().starts_with("other NATS servers use"), "{error}");
+    }
 }
