@@ -45,6 +45,8 @@ const NO_MAJORITY: &str = "check that a majority of the servers runs";
 pub(super) enum ApiError {
     Unanswered(RequestError),
     Rejected(Rejection),
+    /// The servers of a stream run, but none of them leads it.
+    NoLeader,
     Malformed(String),
 }
 
@@ -115,12 +117,6 @@ pub(super) fn decode<T: DeserializeOwned>(response: &Message) -> Result<T, ApiEr
 }
 
 impl ApiError {
-    /// The error of a stream whose servers answer, but have no leader.
-    pub(super) fn no_leader() -> Self {
-        let description = "the stream has no leader".to_owned();
-        Self::Rejected(Rejection { status: 503, code: code::NOT_AVAILABLE, description })
-    }
-
     /// The `err_code` of a rejection.
     pub(super) fn code(&self) -> Option<u32> {
         match self {
@@ -147,6 +143,7 @@ impl ApiError {
             Self::Unanswered(RequestError::NoResponders) => !is_without_jetstream(connection),
             Self::Unanswered(RequestError::NotSent(_)) | Self::Malformed(_) => false,
             Self::Unanswered(RequestError::Disconnected | RequestError::TimedOut(_)) => true,
+            Self::NoLeader => true,
             Self::Rejected(rejection) => {
                 [code::NOT_AVAILABLE, code::NO_PEERS].contains(&rejection.code)
             }
@@ -158,6 +155,7 @@ impl ApiError {
         let failed = format!("cannot {action} in NATS at {} ({self})", connection.options());
         let rejection = match self {
             Self::Rejected(rejection) => rejection,
+            Self::NoLeader => return StoreError::Unavailable(format!("{failed}: {NO_MAJORITY}")),
             Self::Malformed(_) => return StoreError::Unavailable(failed),
             Self::Unanswered(error) => return unanswered(connection, error, &failed),
         };
@@ -193,7 +191,7 @@ fn unanswered(connection: &NatsConnection, error: &RequestError, failed: &str) -
             StoreError::Unavailable(format!("{OFF}. If it is on, its servers have no leader"))
         }
         RequestError::TimedOut(_) => StoreError::Unavailable(format!("{failed}: {NO_MAJORITY}")),
-        _ => StoreError::Unavailable(failed.to_owned()),
+        RequestError::NotSent(_) | RequestError::Disconnected => connection.link().failure(error),
     }
 }
 
@@ -213,6 +211,7 @@ impl fmt::Display for ApiError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Unanswered(error) => error.fmt(f),
+            Self::NoLeader => f.write_str("the stream has no leader"),
             Self::Rejected(Rejection { code, description, .. }) => {
                 write!(f, "{description}, error {code}")
             }

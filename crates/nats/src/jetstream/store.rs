@@ -54,7 +54,7 @@ impl JetStreamStore {
             match self.pointer.acknowledged(sequence, pending).await {
                 // Only a message that no server has taken is repeated. After any other, false would not prove that the
                 // pointer is that of another call.
-                Err(ApiError::Unanswered(RequestError::NoResponders)) => Err(ApiError::no_leader()),
+                Err(ApiError::Unanswered(RequestError::NoResponders)) => Err(ApiError::NoLeader),
                 result => Ok(result),
             }
         };

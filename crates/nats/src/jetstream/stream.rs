@@ -60,7 +60,7 @@ impl Stream {
     /// Asks the leader of the stream for its settings and state. None if the stream does not exist.
     pub(super) async fn find(&self) -> Result<Option<Info>, StoreError> {
         let found = api::repeat(&self.connection, |within| self.find_once(within)).await;
-        found.map_err(|error| self.failure("find", &error))
+        found.map_err(|error| self.failure("query", &error))
     }
 
     async fn find_once(&self, within: Duration) -> Result<Option<Info>, ApiError> {
@@ -73,7 +73,7 @@ impl Stream {
         match api::request_once::<Info>(connection, link, &operation, &json!({}), within).await {
             // Without a leader, each server of the stream answers with its own state, which may be old.
             Ok(info) if info.config.num_replicas > 1 && !info.has_leader() => {
-                Err(ApiError::no_leader())
+                Err(ApiError::NoLeader)
             }
             Ok(info) => Ok(Some(info)),
             // A server that has not recovered the stream yet says this too. Only the leader of the cluster answers the
@@ -83,7 +83,7 @@ impl Stream {
                 let names: Names =
                     api::request_once(connection, link, "STREAM.NAMES", &filter, within).await?;
                 let exists = names.streams.unwrap_or_default().contains(&self.name.stream);
-                if exists { Err(ApiError::no_leader()) } else { Ok(None) }
+                if exists { Err(ApiError::NoLeader) } else { Ok(None) }
             }
             Err(error) => Err(error),
         }

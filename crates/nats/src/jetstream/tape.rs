@@ -80,7 +80,7 @@ async fn outcome(stream: &Stream, first: u64, sent: Vec<Pending>) -> Result<(), 
                 // Only the leader of a stream subscribes to its subject.
                 let is_leaderless =
                     matches!(error, ApiError::Unanswered(RequestError::NoResponders));
-                let error = if is_leaderless { ApiError::no_leader() } else { error };
+                let error = if is_leaderless { ApiError::NoLeader } else { error };
                 return Err(WriteError::Unknown(stream.failure("write to", &error).to_string()));
             }
         }
