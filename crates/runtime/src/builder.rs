@@ -3,6 +3,7 @@ mod balancing;
 mod bridges;
 mod module;
 mod overrides;
+mod schedules;
 mod testing;
 
 use std::fmt;
@@ -10,8 +11,8 @@ use std::pin::pin;
 use std::sync::{Arc, PoisonError};
 
 use catga_core::{
-    Command, Contract, Identity, Layer, NodeName, PersonCipher, ReadLevel, Service, Stack,
-    Subscriber, TableBackend,
+    Contract, Identity, Layer, NodeName, PersonCipher, ReadLevel, Service, Stack, Subscriber,
+    TableBackend,
 };
 use catga_host::{BoxFuture, Deadlines, Host, StopSignals, TokioHost};
 use futures_util::future::{Either, select};
@@ -189,32 +190,6 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
         self.steps.push(Box::new(move |assembly| {
             assembly.add_subscriber(subscriber, handlers, Views::default())
         }));
-        self
-    }
-
-    /// Sends a command at each time of a cron expression; see [`Schedule`].
-    ///
-    /// ```
-    /// # use catga::prelude::*;
-    /// # #[derive(Command, Serialize, Deserialize)]
-    /// # #[command(name = "books.close")]
-    /// # struct CloseBooks {}
-    /// let builder = Catga::builder().schedule("close-books", "0 3 * * * Europe/Berlin", || CloseBooks {});
-    /// ```
-    #[must_use]
-    pub fn schedule<C: Command>(
-        self,
-        name: impl Into<String>,
-        cron: &str,
-        command: impl Fn() -> C + Send + Sync + 'static,
-    ) -> Self {
-        self.schedule_with(Schedule::new(name, cron, move |_| command()))
-    }
-
-    /// Adds a [`Schedule`] that has options, or whose command needs the time of the occurrence.
-    #[must_use]
-    pub fn schedule_with(mut self, schedule: Schedule) -> Self {
-        self.options.schedules.push(schedule);
         self
     }
 

@@ -1,3 +1,4 @@
+mod admission;
 mod admitted_command;
 mod append;
 mod call_context;
@@ -17,20 +18,19 @@ mod writes;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
 
 use catga_core::{
     AttemptId, Condition, Context, Fault, FaultCode, MessageId, NewEvent, NodeName, Offset,
-    Outcome, PersonCipher, Position, Timestamp,
+    Outcome, PersonCipher, Position,
 };
-use catga_engine::{Effect, Lookup, RecordedAnswer};
-use catga_host::{Deadlines, Host, timeout};
+use catga_engine::{Effect, RecordedAnswer};
+use catga_host::{Deadlines, Host};
 use catga_journal::{Committed, Held, Journal, RecordedOutcome, Role};
-use tokio::sync::{Semaphore, SemaphorePermit, SetOnce};
+use tokio::sync::{Semaphore, SetOnce};
 
 use self::admitted_command::SessionGuard;
 pub(crate) use self::admitted_command::{AdmittedCommand, Forwarded};
-use self::call_context::{idempotency_key, metadata};
+use self::call_context::metadata;
 use self::clock_check::ClockCheck;
 pub(crate) use self::engine_upgrade::EngineUpgrade;
 use self::faults::in_doubt;
@@ -47,17 +47,12 @@ pub(crate) use self::single_node_upgrade::SingleNodeUpgrade;
 pub(crate) use self::writes::{JoinedJob, Writes, changed_meanwhile};
 use crate::aggregate_cache::AggregateCache;
 use crate::balance::{Announcement, Balance, Reservations};
-use crate::forward::{
-    ForwardContext, ForwardedCommand, LeaderCall, RequestBatcher, catch_up, open_session,
-};
+use crate::forward::{ForwardContext, LeaderCall, RequestBatcher, catch_up, open_session};
 use crate::in_flight::InFlightCommands;
 use crate::sends::SendCount;
 use crate::session::{Session, SessionAcks};
 use crate::stream_queues::StreamQueues;
 use crate::{Limits, PeerCalls};
-
-/// How many bytes of payload count as one more command against `limits.in_flight`.
-const PAYLOAD_PER_PERMIT: usize = 16 << 10;
 
 /// Commits effects to the journal: admits commands, assigns ids, finds duplicates and enforces
 /// deadlines. It knows no message types.
@@ -151,101 +146,6 @@ impl Committer {
         Ok(committer)
     }
 
-    /// Admits a command: waits a bounded time for a permit and sets its id, key and deadline.
-    pub(crate) async fn admit(
-        &self,
-        name: &str,
-        payload: &[u8],
-        hashes: PayloadHashes,
-        context: &Context,
-    ) -> Result<AdmittedCommand<'_>, Fault> {
-        let limits = &self.limits;
-        if payload.len() > limits.command_bytes {
-            return Err(Fault::new(
-                FaultCode::CommandTooLarge,
-                format!(
-                    "command `{name}` has {} bytes, and the limit is {}",
-                    payload.len(),
-                    limits.command_bytes
-                ),
-            ));
-        }
-        let key = idempotency_key(name, context);
-        if let Err(full) = self.check_session() {
-            // The retry of a recorded command still gets its answer.
-            let id = context.message_id.unwrap_or_default();
-            if self.journal.lookup(id, key.as_ref(), hashes.exact) == Lookup::New {
-                return Err(full);
-            }
-        }
-        let until = self.host.now().saturating_add(context.deadline.unwrap_or(limits.deadline));
-        let weight = self.weight(payload.len());
-        let permit = match self.permits.try_acquire_many(weight) {
-            Ok(permit) => permit,
-            // Boxed, since it is rare and would enlarge the future of every command.
-            Err(_) => Box::pin(self.wait_for_permit(name, weight, until)).await?,
-        };
-        let id = context.message_id.unwrap_or_else(|| self.session.next_id());
-        let session_guard = SessionGuard { committer: self, id, is_local: true, in_doubt: false };
-        Ok(AdmittedCommand {
-            id,
-            key,
-            hashes,
-            at: Timestamp::from_millis(self.host.wall_ms()),
-            until,
-            forwarded: None,
-            joined: None,
-            orderer: None,
-            session_guard,
-            _permit: permit,
-        })
-    }
-
-    /// Admits a command that a peer forwarded.
-    pub(crate) async fn admit_command(
-        &self,
-        command: &ForwardedCommand,
-        hashes: PayloadHashes,
-        remaining: Duration,
-    ) -> Result<AdmittedCommand<'_>, Fault> {
-        let forwarded =
-            Forwarded { acks: command.acks.clone(), proposed: RecordedAnswer::default() };
-        let (id, bytes) = (command.id, command.payload.len());
-        let mut admitted = self.admit_forwarded(id, bytes, remaining, Box::new(forwarded)).await?;
-        admitted.key = idempotency_key(&command.name, &command.context);
-        admitted.hashes = hashes;
-        admitted.at = command.at;
-        Ok(admitted)
-    }
-
-    async fn admit_forwarded(
-        &self,
-        id: MessageId,
-        bytes: usize,
-        remaining: Duration,
-        forwarded: Box<Forwarded>,
-    ) -> Result<AdmittedCommand<'_>, Fault> {
-        let until = self.host.now().saturating_add(remaining);
-        let weight = self.weight(bytes);
-        let permit = match self.permits.try_acquire_many(weight) {
-            Ok(permit) => permit,
-            Err(_) => Box::pin(self.wait_for_permit("a peer", weight, until)).await?,
-        };
-        let session_guard = SessionGuard { committer: self, id, is_local: false, in_doubt: false };
-        Ok(AdmittedCommand {
-            id,
-            key: None,
-            hashes: PayloadHashes::default(),
-            at: Timestamp::default(),
-            until,
-            forwarded: Some(forwarded),
-            joined: None,
-            orderer: None,
-            session_guard,
-            _permit: permit,
-        })
-    }
-
     /// True if this node runs commands: it leads or has no peers.
     pub(crate) fn runs_here(&self) -> bool {
         self.peers.is_none() || self.leads()
@@ -318,35 +218,6 @@ impl Committer {
             Some(forwarded) => forwarded.acks.clone(),
             None => self.session.acks(command.id, || self.host.now()),
         }
-    }
-
-    #[cold]
-    async fn wait_for_permit(
-        &self,
-        name: &str,
-        weight: u32,
-        until: Duration,
-    ) -> Result<SemaphorePermit<'_>, Fault> {
-        let wait = self.limits.queue_wait.min(until.saturating_sub(self.host.now()));
-        match timeout(&*self.host, wait, self.permits.acquire_many(weight)).await {
-            Ok(Ok(permit)) => Ok(permit),
-            // The semaphore closes when the node has drained.
-            Ok(Err(_)) => Err(crate::node::shutting_down()),
-            Err(_) => Err(Fault::new(
-                FaultCode::Overloaded,
-                format!(
-                    "`{name}` waited {wait:?} while {} commands were in flight \
-                     (`limits.in_flight`); try again later",
-                    self.limits.in_flight
-                ),
-            )),
-        }
-    }
-
-    /// The permits that a command with a payload of `bytes` takes.
-    fn weight(&self, bytes: usize) -> u32 {
-        let weight = 1 + bytes / PAYLOAD_PER_PERMIT;
-        u32::try_from(weight.min(self.limits.in_flight)).unwrap_or(u32::MAX)
     }
 
     /// Reads the answer of the command that is recorded at `offset`.

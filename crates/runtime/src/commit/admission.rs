@@ -1,0 +1,141 @@
+//! Admits commands: bounds their number, and gives each its id, key and deadline.
+
+use std::time::Duration;
+
+use catga_core::{Context, Fault, FaultCode, MessageId, Timestamp};
+use catga_engine::{Lookup, RecordedAnswer};
+use catga_host::timeout;
+use tokio::sync::SemaphorePermit;
+
+use super::call_context::idempotency_key;
+use super::{AdmittedCommand, Committer, Forwarded, PayloadHashes, SessionGuard};
+use crate::forward::ForwardedCommand;
+
+/// How many bytes of payload count as one more command against `limits.in_flight`.
+const PAYLOAD_PER_PERMIT: usize = 16 << 10;
+
+impl Committer {
+    /// Admits a command: waits a bounded time for a permit and sets its id, key and deadline.
+    pub(crate) async fn admit(
+        &self,
+        name: &str,
+        payload: &[u8],
+        hashes: PayloadHashes,
+        context: &Context,
+    ) -> Result<AdmittedCommand<'_>, Fault> {
+        let limits = &self.limits;
+        if payload.len() > limits.command_bytes {
+            return Err(Fault::new(
+                FaultCode::CommandTooLarge,
+                format!(
+                    "command `{name}` has {} bytes, and the limit is {}",
+                    payload.len(),
+                    limits.command_bytes
+                ),
+            ));
+        }
+        let key = idempotency_key(name, context);
+        if let Err(full) = self.check_session() {
+            // The retry of a recorded command still gets its answer.
+            let id = context.message_id.unwrap_or_default();
+            if self.journal.lookup(id, key.as_ref(), hashes.exact) == Lookup::New {
+                return Err(full);
+            }
+        }
+        let until = self.host.now().saturating_add(context.deadline.unwrap_or(limits.deadline));
+        let weight = self.weight(payload.len());
+        let permit = match self.permits.try_acquire_many(weight) {
+            Ok(permit) => permit,
+            // Boxed, since it is rare and would enlarge the future of every command.
+            Err(_) => Box::pin(self.wait_for_permit(name, weight, until)).await?,
+        };
+        let id = context.message_id.unwrap_or_else(|| self.session.next_id());
+        let session_guard = SessionGuard { committer: self, id, is_local: true, in_doubt: false };
+        Ok(AdmittedCommand {
+            id,
+            key,
+            hashes,
+            at: Timestamp::from_millis(self.host.wall_ms()),
+            until,
+            forwarded: None,
+            joined: None,
+            orderer: None,
+            session_guard,
+            _permit: permit,
+        })
+    }
+
+    /// Admits a command that a peer forwarded.
+    pub(crate) async fn admit_command(
+        &self,
+        command: &ForwardedCommand,
+        hashes: PayloadHashes,
+        remaining: Duration,
+    ) -> Result<AdmittedCommand<'_>, Fault> {
+        let forwarded =
+            Forwarded { acks: command.acks.clone(), proposed: RecordedAnswer::default() };
+        let (id, bytes) = (command.id, command.payload.len());
+        let mut admitted = self.admit_forwarded(id, bytes, remaining, Box::new(forwarded)).await?;
+        admitted.key = idempotency_key(&command.name, &command.context);
+        admitted.hashes = hashes;
+        admitted.at = command.at;
+        Ok(admitted)
+    }
+
+    pub(super) async fn admit_forwarded(
+        &self,
+        id: MessageId,
+        bytes: usize,
+        remaining: Duration,
+        forwarded: Box<Forwarded>,
+    ) -> Result<AdmittedCommand<'_>, Fault> {
+        let until = self.host.now().saturating_add(remaining);
+        let weight = self.weight(bytes);
+        let permit = match self.permits.try_acquire_many(weight) {
+            Ok(permit) => permit,
+            Err(_) => Box::pin(self.wait_for_permit("a peer", weight, until)).await?,
+        };
+        let session_guard = SessionGuard { committer: self, id, is_local: false, in_doubt: false };
+        Ok(AdmittedCommand {
+            id,
+            key: None,
+            hashes: PayloadHashes::default(),
+            at: Timestamp::default(),
+            until,
+            forwarded: Some(forwarded),
+            joined: None,
+            orderer: None,
+            session_guard,
+            _permit: permit,
+        })
+    }
+
+    #[cold]
+    async fn wait_for_permit(
+        &self,
+        name: &str,
+        weight: u32,
+        until: Duration,
+    ) -> Result<SemaphorePermit<'_>, Fault> {
+        let wait = self.limits.queue_wait.min(until.saturating_sub(self.host.now()));
+        match timeout(&*self.host, wait, self.permits.acquire_many(weight)).await {
+            Ok(Ok(permit)) => Ok(permit),
+            // The semaphore closes when the node has drained.
+            Ok(Err(_)) => Err(crate::node::shutting_down()),
+            Err(_) => Err(Fault::new(
+                FaultCode::Overloaded,
+                format!(
+                    "`{name}` waited {wait:?} while {} commands were in flight \
+                     (`limits.in_flight`); try again later",
+                    self.limits.in_flight
+                ),
+            )),
+        }
+    }
+
+    /// The permits that a command with a payload of `bytes` takes.
+    fn weight(&self, bytes: usize) -> u32 {
+        let weight = 1 + bytes / PAYLOAD_PER_PERMIT;
+        u32::try_from(weight.min(self.limits.in_flight)).unwrap_or(u32::MAX)
+    }
+}

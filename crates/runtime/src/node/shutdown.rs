@@ -1,0 +1,71 @@
+use std::sync::PoisonError;
+use std::time::Duration;
+
+use catga_host::{BoxFuture, timeout};
+use futures_util::future::join;
+
+use super::Node;
+
+/// How long a stopping leader waits for its successor. An election without it takes less.
+const LEADER_TRANSFER_WAIT: Duration = Duration::from_secs(5);
+
+impl Node {
+    /// Shuts down gracefully. Returns true if all calls and deliveries in flight completed. A second call
+    /// returns at once.
+    ///
+    /// 1. The node rejects new calls. Calls, sends and steps in flight and deliveries with `each = "cluster"` have
+    ///    [`Limits::drain_wait`](crate::Limits::drain_wait) to complete; those subscribers then record their cursors.
+    /// 2. A leader transfers its leadership within 5 s, and the listener for peers closes.
+    /// 3. Deliveries to subscribers with `each = "node"` have the rest of that time to complete.
+    /// 4. The node writes their cursors and the last checkpoints of its projections, and closes its tables, within
+    ///    10 s each, and closes the journal.
+    ///
+    /// # Cancel safety
+    /// After dropping the future, the node keeps draining and calls in flight continue.
+    pub fn shutdown(&self) -> BoxFuture<'_, bool> {
+        // Boxed, so that this crate compiles it, and not each program again.
+        Box::pin(self.drain_and_stop())
+    }
+
+    async fn drain_and_stop(&self) -> bool {
+        let inner = &self.0;
+        if !inner.lifecycle.drain() {
+            return true;
+        }
+        tracing::info!(node = %inner.name, "draining");
+        let until = inner.host.now().saturating_add(inner.limits.drain_wait);
+        // Sends and steps are admitted like commands, so they end first.
+        let commands = async {
+            inner.agenda.stop().await;
+            inner.committer.idle().await;
+        };
+        let idle = join(commands, inner.subscriptions.stop_owned());
+        let drained = timeout(&*inner.host, inner.limits.drain_wait, idle).await.is_ok();
+        if let Some(peers) = &inner.committer.peers
+            && timeout(&*inner.host, LEADER_TRANSFER_WAIT, peers.hand_over()).await.is_err()
+        {
+            tracing::warn!(node = %inner.name, "leadership was not transferred within {LEADER_TRANSFER_WAIT:?}");
+        }
+        drop(self.take_listener().await);
+        // Last, so that they get the latest events and a slow delivery delays nothing else.
+        let left = until.saturating_sub(inner.host.now());
+        let stopped =
+            timeout(&*inner.host, left, inner.subscriptions.stop_node_subscribers()).await;
+        let drained = drained && stopped.is_ok();
+        let tasks =
+            std::mem::take(&mut *inner.tasks.lock().unwrap_or_else(PoisonError::into_inner));
+        for task in &tasks {
+            task.abort();
+        }
+        for task in tasks {
+            task.await;
+        }
+        inner.subscriptions.finish(&inner.host).await;
+        inner.projections.finish(&inner.host).await;
+        inner.tables.close(&inner.host).await;
+        inner.journal.shutdown().await;
+        inner.lifecycle.stop();
+        tracing::info!(node = %inner.name, drained, "stopped");
+        drained
+    }
+}
