@@ -318,7 +318,7 @@ fn start_on(opened: Opened) -> BoxFuture<'static, Result<Node, StartError>> {
     Box::pin(async move {
         let Opened { name, host, limits, mut assembly, parts } = opened;
         let Parts { journal, views, cursors, data_dir, peers, is_balanced, listener } = parts;
-        if let Some(command) = assembly.remote.filter(|_| peers.is_none()) {
+        if let Some(command) = assembly.remote.first().copied().filter(|_| peers.is_none()) {
             journal.shutdown().await;
             return Err(balancing::without_peers(command));
         }

@@ -38,12 +38,29 @@ impl Node {
         health.degraded.extend(self.0.subscriptions.warnings());
         health.degraded.extend(self.0.agenda.health_warnings());
         health.degraded.extend(self.0.committer.clock_warning());
-        if let Some(balance) = &self.0.committer.balance {
-            let leader = self.0.journal.leadership().leader;
-            health.degraded.extend(balance.directory.saga_warning(&self.0.name, leader.as_ref()));
-        }
+        health.degraded.extend(self.balance_warnings());
         let certificate = CertificateStatus::of(self);
         health.degraded.extend(certificate.iter().flat_map(CertificateStatus::warnings));
         health
+    }
+
+    fn balance_warnings(&self) -> Vec<String> {
+        let (Some(balance), Some(leader)) =
+            (&self.0.committer.balance, self.0.journal.leadership().leader)
+        else {
+            return Vec::new();
+        };
+        let directory = &balance.directory;
+        let mut warnings = Vec::from_iter(directory.saga_warning(&self.0.name, &leader));
+        // A leader that announces nothing may have any handler.
+        if leader == self.0.name || directory.knows(&leader) {
+            let missing = self.0.remote_commands.iter().filter(|it| !directory.has_handler(it));
+            warnings.extend(missing.map(|command| {
+                format!(
+                    "no running node has a handler for `{command}`: start a node with its service"
+                )
+            }));
+        }
+        warnings
     }
 }

@@ -47,6 +47,8 @@ pub(crate) struct Inner {
     pub(crate) registry: Registry,
     /// Runs the commands that peers forward.
     pub(crate) remote_handlers: RemoteHandlers,
+    /// The commands whose handlers are on other nodes.
+    pub(crate) remote_commands: Vec<&'static str>,
     /// The views that the service of each message reads.
     pub(crate) views: HashMap<TypeId, Views>,
     pub(crate) committer: Arc<Committer>,

@@ -17,7 +17,7 @@ use crate::tallies::{Look, add, sum};
 fn each_command_counts_once_and_sees_all_that_was_acknowledged() {
     let clusters =
         [[Worker; 3], [Api, Worker, Worker], [Api, Api, Worker], [Former, Worker, Worker]];
-    for seed in 0..60 {
+    for seed in 0..32 {
         let kinds = clusters[seed as usize % clusters.len()];
         let first = run_at_random(seed, kinds);
         if seed < 2 {

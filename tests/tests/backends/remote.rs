@@ -51,11 +51,13 @@ fn a_call_waits_for_a_worker_until_its_deadline() {
             "{fault}"
         );
         assert!(fault.outcome() == Outcome::NotExecuted && fault.is_retryable());
+        assert!(node.health().degraded[0].contains("has a handler for `tally.add`"));
         let worker = async {
             host.sleep(3 * SECOND).await;
             Box::pin(start_node(&cluster, 1, Worker, &runs)).await
         };
-        assert_eq!(join(node.send(add("a")), worker).await.0, Ok(0));
+        let (answer, _worker) = join(node.send(add("a")), worker).await;
+        assert_eq!((answer, node.health().degraded), (Ok(0), Vec::new()));
     });
 }
 

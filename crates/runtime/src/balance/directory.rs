@@ -99,6 +99,11 @@ impl Directory {
         handlers.nth(turn).map(|(name, _)| name.clone())
     }
 
+    /// True if a peer that answers has a handler of any kind for `command`.
+    pub(crate) fn has_handler(&self, command: &str) -> bool {
+        self.lock().peers.values().any(|peer| peer.has_command(command))
+    }
+
     pub(crate) fn is_saga(&self, command: &str) -> bool {
         self.lock().peers.values().any(|peer| contains(&peer.sagas, command))
     }
@@ -144,13 +149,9 @@ impl Directory {
     }
 
     /// Warns of a saga of `node`, which is this one, that the owner of the sagas lacks.
-    pub(crate) fn saga_warning(
-        &self,
-        node: &NodeName,
-        leader: Option<&NodeName>,
-    ) -> Option<String> {
+    pub(crate) fn saga_warning(&self, node: &NodeName, leader: &NodeName) -> Option<String> {
         let state = self.lock();
-        let owner = saga_owner(state.peers.iter().chain([(node, &state.own)]), leader?)?;
+        let owner = saga_owner(state.peers.iter().chain([(node, &state.own)]), leader)?;
         let sagas = &state.peers.get(owner)?.sagas;
         let missing = state.own.sagas.iter().find(|saga| !contains(sagas, saga))?;
         Some(format!(

@@ -43,8 +43,8 @@ pub(super) struct Assembly {
     /// Handlers that are registered once the journal is open.
     durable: Vec<RegisterDurable>,
     sagas: Vec<RegisterSaga>,
-    /// The first command whose handler is on other nodes.
-    pub(super) remote: Option<&'static str>,
+    /// The commands whose handlers are on other nodes.
+    pub(super) remote: Vec<&'static str>,
     pub(super) catalog: Catalog,
     pub(super) schedules: Vec<CheckedSchedule>,
     pub(super) saga_hook: Option<Arc<dyn SagaHook>>,
@@ -75,7 +75,7 @@ impl Assembly {
             registry: Registry::default(),
             durable: Vec::new(),
             sagas: Vec::new(),
-            remote: None,
+            remote: Vec::new(),
             catalog: Catalog::default(),
             schedules: Vec::new(),
             table_folders: Vec::new(),
@@ -145,7 +145,7 @@ impl Assembly {
         }
         self.wiring.name::<M>();
         self.handled.insert(TypeId::of::<M>(), "another node");
-        self.remote.get_or_insert(M::NAME);
+        self.remote.push(M::NAME);
         let views = self.wiring.all_views();
         self.sagas.push(Box::new(move |registry, agenda, metrics| {
             let (agenda, metrics) = (agenda.clone(), metrics.handler(M::NAME));
@@ -231,6 +231,7 @@ impl Assembly {
             journal,
             registry,
             remote_handlers,
+            remote_commands: self.remote,
             views: self.views,
             committer,
             projections: Projections(self.wiring.projectors),
