@@ -119,7 +119,7 @@ async fn serve_megabyte(client: impl AsyncFnOnce(DuplexStream)) -> Duration {
     let (mut stream, server) = tokio::io::duplex(1024);
     stream.write_all(REQUEST).await.expect("it takes bytes");
     let began = host.now();
-    connections.serve(Connection::new(server));
+    connections.serve(Connection::new(server), ([127, 0, 0, 1], 1).into());
     client(stream).await;
     connections.drain().await;
     host.now() - began
@@ -167,7 +167,7 @@ async fn ask(client: &mut DuplexStream) {
 async fn an_idle_connection_is_kept_longer_than_load_balancers_keep_theirs() {
     let connections = connections_with(ClientLimits::default());
     let (mut client, server) = tokio::io::duplex(1024);
-    connections.serve(Connection::new(server));
+    connections.serve(Connection::new(server), ([127, 0, 0, 1], 1).into());
     for _ in 0..2 {
         tokio::time::sleep(Duration::from_secs(70)).await;
         ask(&mut client).await;
@@ -181,7 +181,7 @@ async fn an_idle_connection_is_kept_longer_than_load_balancers_keep_theirs() {
 async fn a_request_whose_head_is_incomplete_when_draining_begins_is_answered() {
     let connections = connections();
     let (mut client, server) = tokio::io::duplex(1024);
-    connections.serve(Connection::new(server));
+    connections.serve(Connection::new(server), ([127, 0, 0, 1], 1).into());
     ask(&mut client).await;
     let (begin, rest) = REQUEST.split_at(10);
     client.write_all(begin).await.expect("it takes bytes");

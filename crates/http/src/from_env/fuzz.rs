@@ -27,7 +27,7 @@ fn an_environment_gives_an_address_or_names_the_invalid_variable() {
             Ok(address) => {
                 let port = port.as_deref().map(trimmed).filter(|port| !port.is_empty());
                 assert_eq!(port.map_or(Ok(5001), str::parse), Ok(address.port()));
-                assert!(endpoint(address).starts_with("http://"));
+                assert!(endpoint("http", address).starts_with("http://"));
             }
             Err(ServeError::Environment { name, value, .. }) => {
                 let wrong = if name == "PORT" { &port } else { &bind };

@@ -30,7 +30,7 @@ pub(super) fn common_name(mut subject: &[u8]) -> Option<&str> {
 /// Removes the first value from `der` and returns its content, if it has one of `tags`.
 fn take<'d>(der: &mut &'d [u8], tags: &[u8]) -> Option<&'d [u8]> {
     let (tag, length, rest) = match **der {
-        [tag, length @ 0..0x80, ref rest @ ..] | [tag, 0x81, length, ref rest @ ..] => {
+        [tag, length @ 0..=0x7f, ref rest @ ..] | [tag, 0x81, length, ref rest @ ..] => {
             (tag, u16::from(length), rest)
         }
         [tag, 0x82, high, low, ref rest @ ..] => (tag, u16::from_be_bytes([high, low]), rest),
