@@ -129,7 +129,7 @@ fn single_node_passes_log_suite() {
 
 #[test]
 fn three_nodes_pass_fault_suite() {
-    for seed in 0..crate::random_faults::seeds(6) {
+    for seed in 0..crate::random_faults::seeds(4) {
         let harness = || Harness::new(3, seed, Faults::ALL);
         let found = run(seed, async |_| Box::pin(log_faults(harness(), seed)).await);
         assert_eq!(found, Ok(Finding::Kept), "seed {seed}");

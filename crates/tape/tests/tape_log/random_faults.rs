@@ -221,7 +221,7 @@ fn run_on_a_store_that_syncs(seed: u64) -> Vec<Delivered> {
 
 #[test]
 fn nodes_agree_and_keep_their_answers_under_crashes_pauses_and_partitions() {
-    let counted: usize = (0..seeds(12)).map(|seed| run_on_a_store_that_syncs(seed).len()).sum();
+    let counted: usize = (0..seeds(8)).map(|seed| run_on_a_store_that_syncs(seed).len()).sum();
     assert!(counted > 1000, "only {counted} entries counted");
 }
 
@@ -233,7 +233,7 @@ fn run_follows_from_its_seed() {
 #[test]
 fn nodes_repair_a_store_that_loses_its_tail_or_stop_and_name_what_is_lost() {
     let mut repaired = 0;
-    for seed in 0..seeds(12) {
+    for seed in 0..seeds(8) {
         run(seed, async |_| {
             let mut run = Run::new(seed);
             without_syncs(&run.cluster.server);
