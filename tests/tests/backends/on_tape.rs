@@ -1,17 +1,20 @@
 //! Whole nodes on simulated machines, with a simulated server.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use catga::prelude::*;
 use catga::tools::{Which, restore_to_on};
-use catga::{Builder, DataDir, ENGINE_VERSION, MemberState, MembershipError, NodeName, Servers};
+use catga::{
+    Builder, DataDir, ENGINE_VERSION, FaultCode, MemberState, MembershipError, NodeName, Servers,
+};
 use catga_host::Host;
 use catga_tape::simulated::Server;
 use catga_testkit::{VirtualHost, run};
 use catga_tests::machines::{Machines, name};
 use futures_util::future::join;
 
-use crate::tallies::{AddTwice, Runs, SECOND, add, api, contend, fault, sum, worker};
+use crate::tallies::{AddLater, AddTwice, Runs, SECOND, add, api, contend, fault, sum, worker};
 
 struct Rig {
     machines: Machines,
@@ -77,6 +80,75 @@ fn commands_count_once_on_all_nodes_although_a_worker_and_the_leader_die() {
         for node in [&restarted, &other, &api] {
             assert_eq!(sum(node).await, 64 * 4 + 2);
             assert_eq!(node.health().degraded, [""; 0]);
+        }
+    });
+}
+
+#[test]
+fn a_node_answers_the_retry_of_a_command_that_it_has_applied_although_it_cannot_go_on() {
+    run(1, async |host| {
+        let rig = Rig::new(&host);
+        let _leader = rig.start_worker(0, "/data").await;
+        let nodes = [rig.start_worker(1, "/data").await, rig.start_api(2).await];
+        assert_eq!(nodes[0].send(add("a")).key("once").await, Ok(0));
+        host.sleep(SECOND).await;
+        for node in &nodes {
+            rig.server.isolate(&node.name());
+            let short = Duration::from_millis(1);
+            assert_eq!(node.send(add("a")).key("once").deadline(short).await, Ok(0));
+        }
+        host.sleep(15 * SECOND).await;
+        for node in &nodes {
+            assert_eq!(fault(node.send(add("a")).await).code(), FaultCode::LogUnavailable);
+            assert_eq!(node.send(add("a")).key("once").await, Ok(0));
+        }
+    });
+}
+
+#[test]
+fn a_node_gives_up_its_duties_while_it_cannot_reach_the_store() {
+    run(1, async |host| {
+        let rig = Rig::new(&host);
+        let leader = rig.start_api(0).await;
+        let workers = [rig.start_worker(1, "/data").await, rig.start_worker(2, "/data").await];
+        let add_later = async || {
+            host.sleep(15 * SECOND).await;
+            leader.send(AddLater(1)).await.expect("a worker with the store runs it");
+            host.sleep(5 * SECOND).await;
+        };
+        add_later().await;
+        rig.server.isolate_from_store(&workers[0].name());
+        add_later().await;
+        rig.server.heal();
+        add_later().await;
+        for duty in ["add", "audit"] {
+            assert_eq!(rig.runs.of(duty), ["node2", "node3", "node2"], "{duty}");
+        }
+    });
+}
+
+#[test]
+fn a_single_node_takes_up_its_duties_again_when_the_store_is_back() {
+    run(1, async |host| {
+        let rig = Rig::new(&host);
+        let node = rig.start_worker(0, "/data").await;
+        node.send(AddLater(10)).await.expect("sent");
+        rig.server.isolate_from_store(&node.name());
+        host.sleep(20 * SECOND).await;
+        rig.server.heal();
+        host.sleep(20 * SECOND).await;
+        assert_eq!((sum(&node).await, rig.runs.of("audit").len()), (1, 1));
+    });
+}
+
+#[test]
+fn a_call_may_have_the_longest_deadline() {
+    run(1, async |host| {
+        let rig = Rig::new(&host);
+        let _leader = rig.start_worker(0, "/data").await;
+        let nodes = [rig.start_worker(1, "/data").await, rig.start_api(2).await];
+        for (before, node) in (0..).zip(&nodes) {
+            assert_eq!(node.send(add("a")).deadline(Duration::MAX).await, Ok(before));
         }
     });
 }

@@ -24,6 +24,8 @@ struct State {
     own: Announcement,
     /// True from the end of the node's start until it has stopped.
     is_announced: bool,
+    /// False while the journal is unavailable, and once it has failed.
+    has_journal: bool,
     /// The members that answered when they were last asked.
     peers: BTreeMap<NodeName, Announcement>,
     ownership: Ownership,
@@ -34,14 +36,15 @@ struct State {
 impl Directory {
     pub(super) fn new(own: Announcement) -> Self {
         let (peers, ownership) = (BTreeMap::new(), Ownership::default());
-        let state = Mutex::new(State { own, is_announced: false, peers, ownership, turn: 0 });
+        let (is_announced, has_journal) = (false, true);
+        let state = Mutex::new(State { own, is_announced, has_journal, peers, ownership, turn: 0 });
         Self { state, ownership_changes: Watermark::default(), losses: Watermark::default() }
     }
 
-    /// The announcement of this node; none while it starts, and once it has stopped.
+    /// The announcement of this node; none while it starts or cannot use its journal, and once it has stopped.
     pub(crate) fn own(&self) -> Option<Announcement> {
         let state = self.lock();
-        state.is_announced.then(|| state.own.clone())
+        (state.is_announced && state.has_journal).then(|| state.own.clone())
     }
 
     pub(super) fn set_announced(&self, is_announced: bool) {
@@ -124,7 +127,8 @@ impl Directory {
     /// Decides anew what `node`, which is this one, owns.
     pub(super) fn update_ownership(&self, node: &NodeName, journal: &dyn Journal) {
         let mut state = self.lock();
-        let ownership = match state.is_announced {
+        state.has_journal = journal.unavailable().is_none() && journal.failure().is_none();
+        let ownership = match state.is_announced && state.has_journal {
             true => Ownership::of((node, &state.own), &state.peers, &journal.leadership()),
             false => Ownership::default(),
         };

@@ -26,6 +26,8 @@ impl Committer {
         for former in directory.peers().iter().filter(|peer| !members.contains(peer)) {
             self.note_announcement(former, None);
         }
+        // Also without members, since the journal may have become unavailable, or available again.
+        directory.update_ownership(&self.node, &*self.journal);
         let request = announce_request(directory.own(), TIMEOUT);
         let exchange = |member| {
             let call = peers.call(member, request.clone(), TIMEOUT);

@@ -63,7 +63,8 @@ impl Committer {
                         Err(fault) if is_retried_at_leader(&fault) => {
                             leader_call.failed_locally(&fault);
                         }
-                        appended => break appended.map_err(|fault| leader_call.conclude(fault)),
+                        Err(fault) => break leader_call.conclude(fault).await,
+                        Ok(offset) => break Ok(offset),
                     }
                 }
                 Ok(Target::Remote(leader)) => {

@@ -140,7 +140,8 @@ impl<S, E, H> DurableDispatch<S, E, H> {
                 }
                 _ => {
                     leader_call.note_doubt(&fault);
-                    break Routed::Here(Execution::Failed(leader_call.conclude(fault)));
+                    let resolution = leader_call.conclude(fault).await;
+                    break self.resolved(resolution).await;
                 }
             }
             call.set_in_doubt(leader_call.is_in_doubt());

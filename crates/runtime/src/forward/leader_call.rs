@@ -2,7 +2,7 @@ mod balanced;
 
 use std::future::{pending, poll_fn};
 use std::pin::pin;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::task::Poll;
 use std::time::Duration;
 
@@ -38,6 +38,8 @@ pub(crate) struct LeaderCall<'a> {
     until: Duration,
     /// Ready when this node has applied the effect.
     applied: Either<Counted, BoxFuture<'a, Offset>>,
+    /// On a balanced node, the offset of the applied effect while `applied` still waits for the leader.
+    counted_at: Option<Arc<OnceLock<Offset>>>,
     /// True if an attempt may have been recorded, or may still be.
     in_doubt: bool,
     /// The leader that a peer named.
@@ -81,6 +83,7 @@ impl<'a> LeaderCall<'a> {
             context,
             until,
             applied: Either::Left(applied),
+            counted_at: None,
             in_doubt: false,
             hint: None,
             last_tried: None,
@@ -113,9 +116,17 @@ impl<'a> LeaderCall<'a> {
         self.in_doubt |= fault.outcome() == Outcome::Unknown;
     }
 
-    /// Gives `fault` the outcome `Unknown` if an earlier attempt is in doubt.
-    pub(crate) fn conclude(&self, fault: Fault) -> Fault {
-        if self.in_doubt { fault.with_outcome(Outcome::Unknown) } else { fault }
+    /// Ends the call in `fault`, unless this node has applied the effect. The outcome is `Unknown` if an earlier
+    /// attempt is in doubt.
+    pub(crate) async fn conclude(&mut self, fault: Fault) -> Resolution {
+        if let Some(offset) = self.applied_offset().await {
+            return Ok(offset);
+        }
+        if let Some(offset) = self.counted_at.as_ref().and_then(|it| it.get().copied()) {
+            let _ = self.context.deadlines.by(self.until, &mut self.applied).await;
+            return Ok(offset);
+        }
+        Err(if self.in_doubt { fault.with_outcome(Outcome::Unknown) } else { fault })
     }
 
     /// Waits for a leader, and after a failed attempt for the end of the backoff.
@@ -128,17 +139,17 @@ impl<'a> LeaderCall<'a> {
                 return Err(Ok(offset));
             }
             if let Some(fault) = self.context.journal.failure() {
-                return Err(Err(self.conclude(fault)));
+                return Err(self.conclude(fault).await);
             }
             // A command in doubt keeps waiting, since its outcome may still become known.
             if !self.in_doubt
                 && let Some(why) = self.context.journal.unavailable()
             {
-                return Err(Err(Fault::new(FaultCode::LogUnavailable, why)));
+                return Err(self.conclude(Fault::new(FaultCode::LogUnavailable, why)).await);
             }
             let now = self.context.host.now();
             if now >= self.until {
-                return Err(Err(self.deadline_passed()));
+                return Err(self.conclude(self.deadline_passed()).await);
             }
             // Read before the leader, so that no change in between is missed.
             let changes = self.context.journal.leadership_changes().get();
@@ -217,7 +228,10 @@ impl<'a> LeaderCall<'a> {
             false => Either::Right(context.requests.send(to, request, self.until)),
         };
         match self.exchange(to, call).await? {
-            Ok(bytes) => return self.handle_response(to, bytes),
+            Ok(bytes) => match self.handle_response(to, bytes) {
+                Ok(answer) => return Ok(answer),
+                Err(fault) => return Err(self.conclude(fault).await),
+            },
             Err(PeerError::NotSent(why)) => {
                 self.retry(false, format!("the request was not sent to {to}: {why}"));
             }
@@ -261,12 +275,10 @@ impl<'a> LeaderCall<'a> {
         &mut self,
         from: &NodeName,
         bytes: Bytes,
-    ) -> Result<Option<EncodedAnswer>, Resolution> {
+    ) -> Result<Option<EncodedAnswer>, Fault> {
         match ForwardResponse::decode(bytes) {
             Ok(ForwardResponse::Completed(answer)) => return Ok(Some(answer)),
-            Ok(ForwardResponse::Failed { fault, retry: false }) => {
-                return Err(Err(self.conclude(fault)));
-            }
+            Ok(ForwardResponse::Failed { fault, retry: false }) => return Err(fault),
             Ok(ForwardResponse::Failed { fault, retry: true }) => {
                 let in_doubt = fault.outcome() == Outcome::Unknown;
                 self.retry(in_doubt, format!("{from} failed: {}", fault.message()));

@@ -1,6 +1,6 @@
 //! The requests of a balanced node.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -20,11 +20,14 @@ use crate::race::unless;
 const RESPONSE_WAIT: Duration = Duration::from_millis(10);
 
 impl<'a> LeaderCall<'a> {
-    /// Makes an effect that this node has applied resolve the call only once the leader has applied it too.
+    /// Makes an effect that this node has applied resolve the call only once the leader has applied it too,
+    /// or in place of a failure.
     pub(crate) fn behind_leader(mut self, committer: &'a Committer) -> Self {
-        let applied = self.applied;
+        let (applied, counted_at) = (self.applied, Arc::new(OnceLock::new()));
+        self.counted_at = Some(Arc::clone(&counted_at));
         self.applied = Either::Right(Box::pin(async move {
             let offset = applied.await;
+            let _ = counted_at.set(offset);
             if !committer.leads() {
                 committer.host.sleep(RESPONSE_WAIT).await;
             }
