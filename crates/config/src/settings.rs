@@ -61,6 +61,7 @@ pub(crate) const SETTINGS: &[Setting] = &[
     row("http.bind", "BIND", IpAddress, "localhost"),
     row("http.admin_token", "ADMIN_TOKEN", Secret, ""),
     row("http.cors_origins", "CORS_ORIGINS", List, ""),
+    row("http.trusted_proxies", "TRUSTED_PROXIES", List, ""),
     row("http.connections_max", "CATGA__HTTP__CONNECTIONS_MAX", POSITIVE, "4096"),
     row("http.header_wait", "CATGA__HTTP__HEADER_WAIT", Time, "10s"),
     row("http.body_wait", "CATGA__HTTP__BODY_WAIT", Time, "30s"),
