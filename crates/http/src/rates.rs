@@ -4,7 +4,6 @@ mod buckets;
 #[cfg(test)]
 mod fuzz;
 mod proxies;
-mod rate;
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -13,11 +12,11 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use axum::http::request::Parts;
 use catga_host::Host;
 use catga_runtime::Node;
+pub use catga_runtime::Rate;
 
 use self::buckets::Buckets;
 pub(crate) use self::buckets::Limit;
 pub(crate) use self::proxies::{EXPECTED_PROXY, Network, Proxies};
-pub use self::rate::Rate;
 use crate::Principal;
 use crate::access::AccessError;
 

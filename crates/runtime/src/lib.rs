@@ -96,8 +96,6 @@ pub use peers::{PeerCalls, PeerRequests};
 pub use people::People;
 pub use rate::Rate;
 #[doc(hidden)]
-pub use rate::TokenBucket;
-#[doc(hidden)]
 pub use saga::hook::{AttemptFuture, DueAttempt, Moment, SagaHook};
 pub use saga::{
     CompensationState, Rehearsal, SagaAnswer, SagaHandle, SagaState, SagaStatus, SagaSummary,

@@ -126,8 +126,15 @@ impl<E> Outside<E> {
     }
 
     /// Limits the rate of attempts on this node. [`Rate::default`] is 100 a second with a burst of 200.
+    ///
+    /// # Panics
+    /// If the rate or its burst is zero.
     #[must_use]
+    #[track_caller]
     pub fn rate(self, rate: Rate) -> Self {
+        if let Some(fault) = rate.fault() {
+            panic!("{fault}");
+        }
         self.dependency.set_rate(rate);
         self
     }

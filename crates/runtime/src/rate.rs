@@ -1,8 +1,7 @@
+use std::fmt;
 use std::time::Duration;
 
 /// A rate limit: a steady rate, and the burst that is allowed after a pause.
-///
-/// The default is 100 a second with a burst of 200.
 ///
 /// ```
 /// # use catga_runtime::Rate;
@@ -10,73 +9,78 @@ use std::time::Duration;
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Rate {
-    /// The time in which the bucket gains one token.
-    interval: Duration,
+    count: u32,
+    period: Duration,
     burst: u32,
 }
 
 impl Rate {
-    /// `count` a second, with a burst of as many.
-    ///
-    /// # Panics
-    /// If `count` is zero.
-    #[track_caller]
-    pub fn per_second(count: u32) -> Self {
-        Self::per(Duration::from_secs(1), count)
+    /// `count` requests in each second, also at once.
+    pub const fn per_second(count: u32) -> Self {
+        Self::per(count, Duration::from_secs(1))
     }
 
-    /// `count` a minute, with a burst of as many.
-    ///
-    /// # Panics
-    /// If `count` is zero.
-    #[track_caller]
-    pub fn per_minute(count: u32) -> Self {
-        Self::per(Duration::from_secs(60), count)
+    /// `count` requests in each minute, also at once.
+    pub const fn per_minute(count: u32) -> Self {
+        Self::per(count, Duration::from_secs(60))
     }
 
-    /// Sets how many are allowed at once after a pause.
-    ///
-    /// # Panics
-    /// If `burst` is zero.
+    /// `count` requests in each hour, also at once.
+    pub const fn per_hour(count: u32) -> Self {
+        Self::per(count, Duration::from_secs(3600))
+    }
+
+    const fn per(count: u32, period: Duration) -> Self {
+        Self { count, period, burst: count }
+    }
+
+    /// Sets how many requests are admitted at once.
     #[must_use]
-    #[track_caller]
-    pub fn burst(self, burst: u32) -> Self {
-        assert!(burst > 0, "the burst of a rate must be above zero");
-        Self { burst, ..self }
+    pub const fn burst(mut self, burst: u32) -> Self {
+        self.burst = burst;
+        self
     }
 
-    #[track_caller]
-    fn per(period: Duration, count: u32) -> Self {
-        assert!(count > 0, "a rate must be above zero");
-        Self { interval: period / count, burst: count }
+    /// Why the rate cannot be used, if it cannot.
+    #[doc(hidden)]
+    pub fn fault(self) -> Option<String> {
+        (self.count == 0 || self.burst == 0)
+            .then(|| format!("a {self} admits no request; both numbers must be at least 1"))
     }
 
-    pub(crate) fn interval(self) -> Duration {
-        self.interval
+    /// The time in which a bucket regains one request.
+    #[doc(hidden)]
+    pub fn interval(self) -> Duration {
+        self.period / self.count.max(1)
+    }
+
+    /// The time in which an empty bucket becomes full.
+    #[doc(hidden)]
+    pub fn refill_time(self) -> Duration {
+        self.interval() * self.burst
     }
 }
 
+/// 100 requests in a second, with a burst of 200.
 impl Default for Rate {
     fn default() -> Self {
         Self::per_second(100).burst(200)
     }
 }
 
+impl fmt::Display for Rate {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "rate of {} in {:?} with a burst of {}", self.count, self.period, self.burst)
+    }
+}
+
 /// A token bucket, stored as the time at which it is full again. A new one is full.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct TokenBucket {
+pub(crate) struct TokenBucket {
     full_at: Duration,
 }
 
 impl TokenBucket {
-    /// Takes a token.
-    ///
-    /// # Errors
-    /// The time until the bucket has one.
-    pub fn take(&mut self, rate: Rate, now: Duration) -> Result<(), Duration> {
-        self.reserve(rate, now, Duration::ZERO).map(drop)
-    }
-
     /// Takes a token that the bucket has within `wait_max`, and returns the time until then.
     pub(crate) fn reserve(
         &mut self,
@@ -84,17 +88,12 @@ impl TokenBucket {
         now: Duration,
         wait_max: Duration,
     ) -> Result<Duration, Duration> {
-        let full_at = self.full_at.max(now) + rate.interval;
-        let wait = (full_at - now).saturating_sub(rate.interval * rate.burst);
+        let full_at = self.full_at.max(now) + rate.interval();
+        let wait = (full_at - now).saturating_sub(rate.refill_time());
         if wait > wait_max {
             return Err(wait);
         }
         self.full_at = full_at;
         Ok(wait)
-    }
-
-    /// True if the bucket is like a new one.
-    pub fn is_full(&self, now: Duration) -> bool {
-        self.full_at <= now
     }
 }

@@ -99,7 +99,7 @@ impl<K: Clone + Eq + Hash> Table<K> {
     fn after_one(&self, limit: &Limit, key: &K, now: Duration) -> Result<Duration, Exhausted> {
         let (rate, interval) = (limit.rate, limit.rate.interval());
         let full_at = self.full_at.get(&self.bucket(limit, key)).map_or(now, |at| now.max(*at));
-        match (full_at + interval - now).saturating_sub(interval * rate.burst) {
+        match (full_at + interval - now).saturating_sub(rate.refill_time()) {
             Duration::ZERO => Ok(full_at + interval),
             wait => Err((rate, wait)),
         }

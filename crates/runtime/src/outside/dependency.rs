@@ -8,8 +8,9 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 
 use super::breaker::{Breaker, Circuit, Ticket, Transition};
 use super::metrics::DependencyMetrics;
+use crate::Rate;
 use crate::agenda::failures::shortened;
-use crate::{Rate, TokenBucket};
+use crate::rate::TokenBucket;
 
 /// The default of the attempts that run at once, and of those that wait.
 const CONCURRENCY: (u32, u32) = (100, 1000);
