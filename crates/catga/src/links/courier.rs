@@ -28,6 +28,9 @@ const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(3);
 /// Limits the tasks that wait for a database that does not answer.
 const REFRESH_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// Limits the test whether a port refuses connections, so that tests of a silent machine do not add up.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
+
 /// The options of the links of the process `me`. Its life is its id, so that no request reaches a later process.
 pub(super) fn transport_options(
     app: &str,
@@ -144,7 +147,7 @@ impl Courier for LinkCourier {
             return self.call_self(request, within);
         }
         let (host, directory, to) = (self.host.clone(), self.directory.clone(), to.clone());
-        let until = host.now() + within;
+        let until = host.now().saturating_add(within);
         Box::pin(async move {
             let left = || until.saturating_sub(host.now());
             let not_connected =
@@ -154,11 +157,19 @@ impl Courier for LinkCourier {
                 .map_err(not_connected)??;
             let (transport, recipient) =
                 (&directory.transport, Recipient { address, id: Some(to.life.0) });
-            match transport.call(&recipient, Topic::Application, vec![request], left()).await {
+            let mut link = transport.link(&recipient.address);
+            let response = tokio::select! {
+                biased;
+                response = transport.call(&recipient, Topic::Application, vec![request], left()) => response,
+                // A link stays up until its next attempt to connect fails. A request from that time would wait for
+                // its timeout, and delay the election.
+                true = async { link.wait_for(|state| *state == LinkState::Crashed).await.is_ok() } => {
+                    Err(LinkError::Lost("the process has ended".to_owned()))
+                }
+            };
+            match response {
                 Ok(response) => Ok(response),
-                Err(LinkError::NotSent(_))
-                    if has_ended(&transport.link(&recipient.address).borrow(), &to) =>
-                {
+                Err(LinkError::NotSent(_)) if has_ended(&link.borrow(), &to) => {
                     Err(CallError::Gone)
                 }
                 Err(LinkError::NotSent(why)) => Err(CallError::NotSent(why)),
@@ -216,8 +227,12 @@ async fn connect(
 /// Connects in a task of `host`, since the caller may be on a thread whose runtime has no I/O.
 async fn refuses_connections(host: &dyn Host, endpoint: &Endpoint) -> bool {
     let (connecting, (sender, refused)) = (host.connect(endpoint), tokio::sync::oneshot::channel());
+    let expired = host.sleep(PROBE_TIMEOUT);
     let probe = async move {
-        let error = connecting.await.err();
+        let error = tokio::select! {
+            connected = connecting => connected.err(),
+            () = expired => None,
+        };
         let _ = sender.send(error.is_some_and(|it| it.kind() == ErrorKind::ConnectionRefused));
     };
     drop(host.spawn("probe", Box::pin(probe)));
