@@ -4,7 +4,7 @@ use std::fs;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use catga::{Call, Fault, Layer, Limits, Offset, Position, Settled};
+use catga::{Call, Catga, Fault, Layer, Limits, Offset, Position, Settled};
 use catga_http::{ApiKeys, Principal, Routes, get};
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
@@ -13,7 +13,7 @@ use tower_http::compression::CompressionLayer;
 
 use crate::client::{Headers, request, wait_until_served};
 use crate::pages::check_references;
-use crate::store::{GetOrder, Order, PageOrders, Served, builder, by_header, routes};
+use crate::store::{GetOrder, Order, PageOrders, Served, add_to, builder, by_header, routes};
 
 const ANN: (&str, &str) = ("x-user", "ann,acme");
 const BOB: (&str, &str) = ("x-user", "bob,acme");
@@ -303,8 +303,12 @@ async fn a_stream_ends_with_the_problem_once_its_query_is_denied() {
             }
         }
     }
-    let served =
-        Served::start_with(builder().edge(Ban), live_routes().callers(by_header), |it| it).await;
+    let served = Served::start_with(
+        add_to(Catga::builder().edge(Ban)),
+        live_routes().callers(by_header),
+        |it| it,
+    )
+    .await;
     let order = served.place(&[ANN], "tea").await;
     let mut sources = Vec::new();
     for end in ["live", "events"] {

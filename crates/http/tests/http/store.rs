@@ -203,7 +203,11 @@ impl Store {
 }
 
 pub(crate) fn builder() -> Builder {
-    Catga::builder().service(|n| Store(n.projection()))
+    add_to(Catga::builder())
+}
+
+pub(crate) fn add_to<B: Backend, E: Layer>(builder: Builder<B, E>) -> Builder<B, E> {
+    builder.service(|n| Store(n.projection()))
 }
 
 /// The routes, without a way to authenticate.
