@@ -319,13 +319,14 @@ async fn a_stream_ends_with_the_problem_once_its_query_is_denied() {
     }
     IS_BANNED.store(true, Ordering::Relaxed);
     served.host.advance(60);
-    served.ship(&order).await;
-    for source in &mut sources {
+    // The events end by the clock, and the live query by the effect that follows.
+    for source in sources.iter_mut().rev() {
         let event = source.event().await.expect("the problem");
         assert!(
             event.starts_with("event: problem\ndata: {") && event.contains("banned"),
             "{event}"
         );
         assert_eq!(source.event().await, None);
+        served.ship(&order).await;
     }
 }
