@@ -91,6 +91,8 @@ pub(crate) struct View {
     pub(crate) compared_place: u64,
     /// The last error since a record was read.
     pub(crate) error: Option<String>,
+    /// The first place of the tape, if records before it were removed.
+    pub(crate) removed_below: Option<u64>,
     /// True if the node is about to stop, and claims no more.
     pub(crate) is_retired: bool,
     pub(crate) has_stopped: bool,

@@ -1,12 +1,12 @@
-//! Notices what no record tells: a new incarnation, a tape that has become shorter, and a reader
-//! that returns nothing.
+//! Notices what no record tells: a new incarnation, a tape that has lost its beginning or its end,
+//! and a reader that returns nothing.
 
 use std::sync::Arc;
 
 use crate::driver::Command;
-use crate::faults;
 use crate::format::birth::PointerValue;
 use crate::shared::Shared;
+use crate::{faults, snapshots};
 
 /// Runs until it is aborted. The driver reports a store that cannot be reached.
 pub(crate) async fn run(shared: Arc<Shared>) {
@@ -32,5 +32,31 @@ pub(crate) async fn run(shared: Arc<Shared>) {
             send(Command::Recheck("the tape has records that its reader does not return"));
         }
         before = (place, ends.last);
+        if ends.first > shared.view().removed_below.unwrap_or(1) {
+            keep_removed_records(&shared, ends.first).await;
+        }
     }
+}
+
+/// Writes a checkpoint, since a restart cannot read the records below `first` again. The next check repeats a failed
+/// one.
+async fn keep_removed_records(shared: &Shared, first: u64) {
+    let node = shared.name();
+    tracing::error!(%node, "{}", removed_records(shared, first));
+    if shared.options.data_dir.is_some()
+        && let Err(fault) = snapshots::make(shared).await
+    {
+        tracing::error!(%node, %fault, "cannot write a checkpoint of the removed records");
+        return;
+    }
+    shared.view().removed_below = Some(first);
+}
+
+/// Says that the records below `first` are missing, and what to do.
+pub(crate) fn removed_records(shared: &Shared, first: u64) -> String {
+    format!(
+        "the records before place {first} were removed from {}, so only the nodes have them: keep the data \
+         directories, and make a backup",
+        shared.store
+    )
 }

@@ -82,6 +82,23 @@ fn node_does_not_start_on_a_tape_that_lacks_its_state() {
 }
 
 #[test]
+fn purge_is_reported_and_survives_a_power_cut_of_the_only_node() {
+    run(1, async |_| {
+        let mut nodes = Nodes::new(1);
+        nodes.start(0).await;
+        nodes.commit(5).await;
+        nodes.server.cut(u64::MAX);
+        nodes.commit(2).await;
+        nodes.machine(0).sleep(ms(3000)).await;
+        let degraded = nodes.journal(0).degraded().unwrap();
+        assert!(degraded.contains("were removed") && degraded.contains("backup"), "{degraded}");
+        nodes.power_cut(0).await;
+        nodes.start(0).await;
+        nodes.assert_events(7).await;
+    });
+}
+
+#[test]
 fn node_below_a_cut_fetches_the_pieces_of_a_checkpoint() {
     run(1, async |_| {
         let mut nodes = Nodes::new(3);
