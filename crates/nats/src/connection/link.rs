@@ -1,9 +1,11 @@
 use std::fmt;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use async_nats::connection::State;
-use async_nats::{Client, Event, HeaderMap, Message, ServerError, StatusCode, Subscriber};
+use async_nats::{
+    Client, ClientError, Event, HeaderMap, Message, ServerError, StatusCode, Subscriber,
+};
 use bytes::Bytes;
 use catga_tape::StoreError;
 use futures_util::{FutureExt, StreamExt};
@@ -36,6 +38,8 @@ struct LinkState {
     losses: watch::Sender<()>,
     /// The last violation of permissions, which the server reports without naming the request.
     denial: Mutex<Option<(Instant, String)>>,
+    /// Why the last attempt to reconnect failed.
+    reconnect_error: Mutex<Option<String>>,
 }
 
 /// The reason why a request has no response.
@@ -58,6 +62,7 @@ impl Link {
             requests: Arc::default(),
             losses: watch::Sender::new(()),
             denial: Mutex::default(),
+            reconnect_error: Mutex::default(),
         });
         let observer = state.clone();
         // Boxed, since it is large.
@@ -112,7 +117,10 @@ impl Link {
     ) -> Result<T, RequestError> {
         // The client would keep the message, and send it after any delay.
         if self.client.connection_state() != State::Connected {
-            return Err(RequestError::NotSent("there is no connection".to_owned()));
+            return Err(RequestError::NotSent(match &*self.state.reconnect_error() {
+                Some(error) => format!("there is no connection: {error}"),
+                None => "there is no connection".to_owned(),
+            }));
         }
         // Unconstrained, because tokio otherwise makes a busy task yield although the queue has room.
         match unconstrained(call).now_or_never() {
@@ -145,6 +153,10 @@ impl Link {
 }
 
 impl LinkState {
+    fn reconnect_error(&self) -> MutexGuard<'_, Option<String>> {
+        self.reconnect_error.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     fn observe(&self, client: &str, event: Event) {
         let servers = &self.servers;
         match event {
@@ -153,7 +165,11 @@ impl LinkState {
                 self.requests.abandon();
                 self.losses.send_replace(());
             }
-            Event::Connected => tracing::info!(%servers, client, "connected to NATS"),
+            Event::Connected => {
+                tracing::info!(%servers, client, "connected to NATS");
+                *self.reconnect_error() = None;
+            }
+            Event::ClientError(ClientError::Other(error)) => *self.reconnect_error() = Some(error),
             Event::ServerError(ServerError::Other(error)) => {
                 tracing::warn!(%servers, client, error, "NATS reports an error");
                 if error.starts_with("Permissions Violation") {
