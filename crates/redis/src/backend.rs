@@ -40,16 +40,20 @@ impl Redis {
         Self { location: Location::parse(address.as_ref()).map(Arc::new) }
     }
 
-    /// The server whose address is in the environment variable `Redis__Connection`.
+    /// The server whose address is in the environment variable `Redis__Connection`, by default `localhost:6379`.
     ///
     /// # Errors
-    /// When the variable is missing, blank or in quotes. The error does not contain it.
+    /// When the variable is in quotes. The error does not contain it.
     pub fn from_env() -> Result<Self, VariableError> {
-        Self::journal_from_variables(&Environment::of_process())?.ok_or(VariableError {
-            name: VARIABLE,
-            value: String::new(),
-            expected: "set it to the address of a Redis server, such as localhost:6379",
-        })
+        Self::from_variables(&Environment::of_process())
+    }
+
+    /// As [`from_env`](Self::from_env), with `variables`.
+    ///
+    /// # Errors
+    /// When the variable is invalid.
+    pub fn from_variables(variables: &Environment) -> Result<Self, VariableError> {
+        Ok(Self::journal_from_variables(variables)?.unwrap_or_else(|| Self::new("localhost:6379")))
     }
 
     /// The server whose address is in the variable `Redis__Connection`; none if that is not set.

@@ -10,7 +10,9 @@ mod runner;
 mod servers;
 mod service;
 
+use std::io::{Write, stderr};
 use std::path::PathBuf;
+use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Result, anyhow, ensure};
@@ -67,9 +69,15 @@ struct Options {
 }
 
 #[tokio::main]
-async fn main() -> Result<()> {
+async fn main() -> ExitCode {
     catga_cli::run_operator_command().await;
-    let options = Options::parse();
+    let Err(error) = Box::pin(run(Options::parse())).await else { return ExitCode::SUCCESS };
+    // Without a backtrace: the runner shows only the last lines of a node that has failed.
+    let _ = writeln!(stderr(), "error: {error:#}");
+    ExitCode::FAILURE
+}
+
+async fn run(options: Options) -> Result<()> {
     if options.with_parent {
         catga_fleet::end_with_parent()?;
     }

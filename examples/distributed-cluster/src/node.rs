@@ -1,7 +1,7 @@
 //! One node. This is the only code of a node that knows NATS or PostgreSQL.
 
 use catga::prelude::*;
-use catga::{Environment, Nats, Postgres, Redis};
+use catga::{Nats, Postgres, Redis};
 
 use crate::service::{Billing, EventLog, Orders, routes};
 
@@ -27,6 +27,8 @@ pub(crate) enum Over {
 /// Serves until a signal comes.
 pub(crate) async fn serve(role: Role, over: Over) -> catga::Result<()> {
     let _logging = catga::logging::start()?;
+    let config = Config::load()?; // catga.toml, and over it the environment
+    let variables = config.variables();
     let builder =
         Catga::builder().service(|n| Orders { book: n.projection() }).service(|_| EventLog);
     let builder = match role {
@@ -34,14 +36,12 @@ pub(crate) async fn serve(role: Role, over: Over) -> catga::Result<()> {
         Role::Worker => builder.service(|_| Billing),
     };
     let builder = match over {
-        Over::Nats => builder.nats(Nats::from_env()?),
-        Over::Redis => builder.nats(Nats::from_env()?.journal(Redis::from_env()?)),
-        Over::Postgres => builder.postgres(Postgres::from_env()?),
+        Over::Nats => builder.nats(Nats::from_variables(variables)?),
+        Over::Redis => builder
+            .nats(Nats::from_variables(variables)?.journal(Redis::from_variables(variables)?)),
+        Over::Postgres => builder.postgres(Postgres::from_variables(variables)?),
     };
-    // Without a directory for checkpoints, a node reads the whole journal at each start.
-    let node = match Environment::of_process().path("DATA_DIR")? {
-        Some(dir) => builder.data_dir(dir).start().await?,
-        None => builder.start().await?,
-    };
+    // Without DATA_DIR, for checkpoints, a node reads the whole journal at each start.
+    let node = builder.config(&config).start().await?;
     Ok(catga::serve(node, routes()).await?)
 }

@@ -6,7 +6,6 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail};
-use catga::Environment;
 use catga::host::StopSignals;
 use catga_fleet::{Server, Servers};
 use tokio::time::sleep;
@@ -20,7 +19,8 @@ const RESTART_DELAY: Duration = Duration::from_secs(5);
 
 pub(crate) async fn run(over: Over, dir: &Path, port: u16) -> Result<()> {
     check_ports(port)?;
-    let is_set = |name: &str| Environment::of_process().is_set(name);
+    let config = catga::Config::load()?;
+    let is_set = |name: &str| config.variables().is_set(name);
     // The directory of a node belongs to one journal, so each kind of journal has its own directories.
     let (dir, _removed_at_the_end) = match over {
         Over::Nats if !is_set(NATS) => (dir.join("private"), None),

@@ -84,10 +84,7 @@ impl Nats {
         let expected = match value.to_ascii_lowercase().as_str() {
             "jetstream" | "nats" => return Ok(nats.journal(JournalStore::JetStream)),
             #[cfg(feature = "redis")]
-            "redis" | "valkey" => {
-                let redis = Redis::journal_from_variables(variables)?;
-                return Ok(nats.journal(redis.unwrap_or_else(|| Redis::new("localhost:6379"))));
-            }
+            "redis" | "valkey" => return Ok(nats.journal(Redis::from_variables(variables)?)),
             #[cfg(not(feature = "redis"))]
             "redis" | "valkey" => "this program was built without the feature `redis` of `catga`",
             #[cfg(feature = "postgres")]
