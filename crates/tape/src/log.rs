@@ -198,7 +198,7 @@ impl Log for TapeLog {
     fn degraded(&self) -> Option<String> {
         let removed_below = self.shared.view().removed_below;
         if let Some(first) = removed_below {
-            return Some(crate::watchdog::removed_records(&self.shared, first));
+            return Some(watchdog::removed_records(&self.shared, first));
         }
         let applied = self.shared.applied_bytes.load(Ordering::Relaxed);
         (self.dir.is_none() && applied >= MEMORY_BYTES_DEGRADED).then(|| {
