@@ -42,7 +42,7 @@ async fn restore_third(machines: &mut Machines, copy: &Copy) {
 fn leader_replicates_lost_entries_again() {
     catga_testkit::run(1, async |test| {
         let mut machines = Machines::new(&test, 1, 3);
-        let ([leader, second, third], copy) = cluster_and_copy(&machines).await;
+        let ([leader, second, third], copy) = Box::pin(cluster_and_copy(&machines)).await;
         second.shutdown().await;
         for _ in 0..3 {
             order(&leader, "ann").await;
@@ -61,7 +61,7 @@ fn leader_replicates_lost_entries_again() {
 fn node_stops_if_the_cluster_has_lost_what_it_applied() {
     catga_testkit::run(1, async |test| {
         let mut machines = Machines::new(&test, 1, 3);
-        let ([first, second, third], copy) = cluster_and_copy(&machines).await;
+        let ([first, second, third], copy) = Box::pin(cluster_and_copy(&machines)).await;
         second.shutdown().await;
         for _ in 0..3 {
             order(&first, "ann").await;
