@@ -3,7 +3,7 @@ use catga_host::BoxFuture;
 use futures_util::future::join_all;
 
 use super::Subject;
-use super::subject::{ends, expect, write};
+use super::subject::{ends, expect, wait_until_answering, write};
 use crate::{Pointer, StoreError};
 
 const RACERS: usize = 4;
@@ -75,6 +75,7 @@ async fn store_3_only_create_makes_a_tape(subject: &Subject) {
     store.create(1).await.expect("a tape is created");
     is_missing(2).await;
     let tape = store.open(1).await.expect("store 3: an empty tape exists");
+    wait_until_answering(&*tape).await;
     write(&*tape, 1, 2).await;
     let again = store.create(1).await.expect("store 3: an existing tape is opened");
     expect(&mut again.read(0), 1, 2).await;
@@ -86,8 +87,9 @@ async fn store_3_racing_clients_create_one_tape(subject: &Subject) {
     let stores = join_all((0..RACERS).map(|_| subject.connect(&app))).await;
     let tapes = join_all(stores.iter().map(|store| store.create(1))).await;
     for (place, tape) in (1..).zip(tapes) {
-        write(&*tape.expect("store 3: each of the racing clients gets the tape"), place, place)
-            .await;
+        let tape = tape.expect("store 3: each of the racing clients gets the tape");
+        wait_until_answering(&*tape).await;
+        write(&*tape, place, place).await;
     }
 }
 
@@ -99,6 +101,7 @@ async fn store_3_incarnations_and_applications_are_separate(subject: &Subject) {
     for (store, incarnation) in [(&store, 7), (&store, u64::MAX), (&other, 7)] {
         let tape = store.create(incarnation).await.expect("a tape is created");
         assert_eq!(ends(&*tape).await, (1, 0), "store 3: the tape {incarnation} of {store} is new");
+        wait_until_answering(&*tape).await;
         write(&*tape, 1, 1).await;
     }
 }

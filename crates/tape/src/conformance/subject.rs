@@ -6,7 +6,7 @@ use bytes::Bytes;
 use catga_host::{BoxFuture, Host, timeout};
 use futures_util::StreamExt;
 
-use crate::{Records, Store, Tape};
+use crate::{Records, Store, Tape, WriteError};
 
 /// Limits each check, so that a call that never ends fails with the name of its rule.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(120);
@@ -61,6 +61,9 @@ impl Subject {
         while tapes.len() < N {
             tapes.push(self.connect(&app).await.open(1).await.expect("the tape exists"));
         }
+        for tape in &tapes {
+            wait_until_answering(&**tape).await;
+        }
         tapes.try_into().expect("there are N of them")
     }
 
@@ -82,6 +85,12 @@ impl fmt::Debug for Subject {
 /// The usual record at `place`.
 pub(super) fn record(place: u64) -> Bytes {
     format!("record {place}").into()
+}
+
+/// Waits until a new tape answers writes. A server of a cluster may not know its leader yet.
+pub(super) async fn wait_until_answering(tape: &dyn Tape) {
+    const GAP: u64 = 1 << 40;
+    while let Err(WriteError::Unknown(_)) = tape.write(GAP, vec![record(GAP)]).await {}
 }
 
 /// Writes the usual records from `first` to `last` in one call.
