@@ -42,6 +42,8 @@ Environment:
                   notice [500ms]
   CORS_ORIGINS    the origins whose web pages may call the node from a browser, separated by commas:
                   https://shop.example,http://localhost:3000; * for all [none]
+  TRUSTED_PROXIES the addresses or networks of proxies whose X-Forwarded-For names the client, for
+                  rate limits [none]
   ENGINE_VERSION_MAX
                   the newest engine version that this node supports [the newest of this build]
   RUST_LOG        the log filter [info,openraft=error,async_nats=warn,catga_http::access=warn];
