@@ -1,6 +1,6 @@
 //! Checks the compiler's messages for common mistakes.
 //!
-//! `TRYBUILD=overwrite cargo test -p catga-macros --test compile_fail` updates the expected
+//! `TRYBUILD=overwrite cargo test -p catga-macro-tests --test compile_fail` updates the expected
 //! messages. They belong to the compiler version in `rust-version`.
 
 #[test]
