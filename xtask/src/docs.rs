@@ -11,8 +11,9 @@ pub(crate) fn run() -> Result<()> {
 /// Returns the step that builds the documentation. Warnings, such as dead links, are errors.
 pub(crate) fn step() -> Step {
     let mut command = cargo();
+    // `--examples` turns on the features of dev-dependencies, so cargo reuses what the lints have checked.
     command
-        .args(["doc", "--workspace", "--no-deps", "--locked"])
+        .args(["doc", "--workspace", "--lib", "--examples", "--no-deps", "--locked"])
         .env("RUSTDOCFLAGS", "-D warnings");
     Step::program("documentation", command)
 }
