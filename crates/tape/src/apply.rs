@@ -50,8 +50,11 @@ pub(crate) struct ApplyThread {
     pub(crate) shared: Arc<Shared>,
     pub(crate) applier: Box<dyn Applier>,
     pub(crate) dir: Option<DataDir>,
-    /// For restarts. It covers no later record, so that the loss of one does not prevent them.
-    pub(crate) at_entry: Bookmark,
+    /// For restarts. It is at the last entry, or a whole window before the last record, so that the loss of a recent
+    /// barrier does not prevent them.
+    pub(crate) restart: Bookmark,
+    /// Replaces `restart` when it leaves the window.
+    pub(crate) next_restart: Bookmark,
     /// For peers. The tape may be cut behind the last entry.
     pub(crate) latest: Bookmark,
 }
@@ -118,9 +121,16 @@ impl ApplyThread {
         }
         if let Some(at_entry) = batch.at_entry {
             self.latest.clone_from(&at_entry);
-            self.at_entry = at_entry;
+            self.next_restart.clone_from(&at_entry);
+            self.restart = at_entry;
         }
         if let Some(latest) = batch.latest {
+            // Without an entry there is no checkpoint to which a bookmark could belong.
+            let has_left_window = latest.compare_from.place > self.next_restart.cursor.at.place;
+            if has_left_window && latest.applied.is_some() && self.dir.is_some() {
+                self.restart = std::mem::replace(&mut self.next_restart, latest.clone());
+                shared.checkpoint_due.store(self.restart.compare_from.place, Ordering::Release);
+            }
             self.latest = latest;
         }
         if shared.backlog.fetch_sub(batch.bytes, Ordering::AcqRel) >= BACKLOG_BYTES_MAX {
@@ -132,8 +142,8 @@ impl ApplyThread {
     /// The bookmark is durable before the checkpoint begins.
     async fn snapshot(&mut self) -> Result<PendingSnapshot, Fault> {
         let Some(dir) = &self.dir else { return self.applier.snapshot() };
-        dir.save_bookmark(&self.at_entry).await?;
-        let (shared, place) = (Arc::clone(&self.shared), self.at_entry.compare_from.place);
+        dir.save_bookmark(&self.restart).await?;
+        let (shared, place) = (Arc::clone(&self.shared), self.restart.compare_from.place);
         let checkpoint = self.applier.snapshot()?;
         Ok(PendingSnapshot::new(checkpoint.upto(), async move {
             let written = checkpoint.build().await?;
@@ -148,7 +158,8 @@ impl ApplyThread {
         }
         self.applier.install(snapshot).await?;
         self.shared.checkpointed.fetch_max(bookmark.compare_from.place, Ordering::AcqRel);
-        (self.at_entry, self.latest) = (bookmark.clone(), bookmark);
+        (self.restart, self.next_restart) = (bookmark.clone(), bookmark.clone());
+        self.latest = bookmark;
         Ok(())
     }
 

@@ -31,6 +31,17 @@ pub(crate) async fn cut(shared: &Shared, ends: Ends) {
     }
 }
 
+/// Writes a checkpoint if barriers have moved the bookmark, so that neither a restart nor a cut depends on an entry
+/// that may never come. The next check repeats a failed one.
+pub(crate) async fn checkpoint_barriers(shared: &Shared) {
+    let due = shared.checkpoint_due.load(Ordering::Acquire);
+    if shared.checkpointed.load(Ordering::Acquire) < due
+        && let Err(fault) = snapshots::make(shared).await
+    {
+        tracing::warn!(node = %shared.name(), %fault, "cannot write a checkpoint; retrying");
+    }
+}
+
 /// Makes sure that a restart does not need the records below `first`, and reports their removal unless this node
 /// allows cuts. The next check repeats a failed checkpoint.
 pub(crate) async fn note_first_place(shared: &Shared, first: u64) {

@@ -90,7 +90,8 @@ impl TapeLog {
             shared: Arc::clone(&shared),
             applier,
             dir: dir.clone(),
-            at_entry: bookmark.clone(),
+            restart: bookmark.clone(),
+            next_restart: bookmark.clone(),
             latest: bookmark,
         };
         let tasks = [

@@ -44,6 +44,8 @@ pub(crate) struct Shared {
     pub(crate) applied: Watermark,
     /// The last place that a restart from the newest durable checkpoint does not read; 0 without a checkpoint.
     pub(crate) checkpointed: AtomicU64,
+    /// A checkpoint is due while `checkpointed` is below this place, although no entry has made one due.
+    pub(crate) checkpoint_due: AtomicU64,
     pub(crate) append_permits: Arc<Semaphore>,
     pub(crate) read_permits: Arc<Semaphore>,
     pub(crate) state: Watched<State>,
@@ -134,6 +136,7 @@ impl Shared {
             applied_bytes: AtomicU64::new(0),
             applied: Watermark::default(),
             checkpointed: AtomicU64::new(0),
+            checkpoint_due: AtomicU64::new(0),
             append_permits: Arc::new(Semaphore::new(APPENDS_MAX)),
             read_permits: Arc::new(Semaphore::new(READS_MAX)),
             state: Watched::new(state),

@@ -33,6 +33,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
             send(Command::Recheck("the tape has records that its reader does not return"));
         }
         before = (place, ends.last);
+        cuts::checkpoint_barriers(&shared).await;
         cuts::note_first_place(&shared, ends.first).await;
         cuts::cut(&shared, ends).await;
         let space = shared.tape().space().await;

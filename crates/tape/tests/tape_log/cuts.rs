@@ -1,5 +1,6 @@
 //! A leader that cuts the tape.
 
+use catga_core::ReadLevel;
 use catga_host::Host;
 use catga_tape::Options;
 use catga_testkit::run;
@@ -44,6 +45,46 @@ fn tape_stays_short_and_all_nodes_restart_after_power_cuts() {
         first_after_load(&mut nodes).await;
         nodes.assert_events(250).await;
         assert!((0..3).all(|node| nodes.journal(node).degraded().is_none()));
+    });
+}
+
+/// Writes `count` barriers, and waits for the next checks.
+async fn read(nodes: &Nodes, count: u64) {
+    let before = nodes.server.ends().last;
+    for _ in 0..count {
+        nodes.journal(1).head(ReadLevel::Linearizable).await.expect("a read index");
+    }
+    nodes.host.sleep(ms(7000)).await;
+    assert_eq!(nodes.server.ends().last - before, count, "only reads write barriers");
+}
+
+#[test]
+fn tape_of_nodes_that_only_read_stays_short() {
+    run(1, async |_| {
+        let mut nodes = Nodes::new(3);
+        for node in 0..2 {
+            nodes.try_start(node, cutting(node)).await.unwrap();
+        }
+        nodes.commit(5).await;
+        for _ in 0..3 {
+            nodes.assert_events(5).await;
+            read(&nodes, 300).await;
+            // A window has 25 barriers.
+            let ends = nodes.server.ends();
+            assert!(ends.last - ends.first < 3 * 30, "{ends:?}");
+            for node in 0..2 {
+                nodes.power_cut(node).await;
+            }
+            // No node has saved a bookmark within its window.
+            nodes.server.lose_tail(20);
+            for node in 0..2 {
+                nodes.try_start(node, cutting(node)).await.unwrap();
+                assert_eq!(nodes.journal(node).checkpoint().taken_over, 0);
+            }
+        }
+        nodes.try_start(2, cutting(2)).await.unwrap();
+        nodes.commit(5).await;
+        nodes.assert_events(10).await;
     });
 }
 
