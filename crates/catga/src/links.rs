@@ -2,12 +2,14 @@
 //! members of a Raft cluster do.
 //!
 //! PostgreSQL holds what a cluster has in its configuration: the addresses of the processes, and the secret that they
-//! prove to each other. So only a process that can read the journal becomes a peer, wherever it connects from.
+//! prove to each other. So only a process that can read the journal becomes a peer, wherever it connects from. With TLS,
+//! a peer also needs a certificate that names it.
 
 mod courier;
 mod directory;
 mod options;
 mod registration;
+mod tls;
 
 #[cfg(test)]
 mod tests;
@@ -33,10 +35,11 @@ pub(crate) struct Links {
 }
 
 impl Links {
-    /// Reads or creates the secret of `app`, and listens for peers of the process `me`.
+    /// Listens for peers of the process `me`, and then reads or creates the secret of `app`.
     ///
     /// # Errors
-    /// When the database cannot be used, an option is invalid, or the port is in use. Nothing stays open.
+    /// When the database cannot be used, an option or a TLS file is invalid, or the port is in use. Nothing
+    /// stays open.
     pub(crate) async fn open(
         host: Arc<dyn Host>,
         postgres: &Postgres,
@@ -45,14 +48,22 @@ impl Links {
         options: &LinkOptions,
     ) -> Result<Self, StoreError> {
         let registry = postgres.registry(app)?;
+        #[cfg(feature = "tls")]
+        let credentials = options.credentials(&host, app, &me.name)?;
+        let bound = options.listen(&*host).await?;
         let candidate = (0..4).map(|_| format!("{:016x}", host.random())).collect();
         let secret = Secret::new(registry.prepare(candidate).await?).map_err(|error| {
             StoreError::Unusable(format!(
                 "the table link_secret of {app} is invalid, since {error}: delete its row, and restart all nodes"
             ))
         })?;
-        let (listener, endpoint) = options.listen(&*host, &registry).await?;
+        let (listener, endpoint) = bound.with_endpoint(&registry).await;
         let options = courier::transport_options(app, &me, &endpoint, secret);
+        #[cfg(feature = "tls")]
+        let options = match credentials {
+            Some(credentials) => courier::with_tls(options, (app, &me.name), credentials),
+            None => options,
+        };
         let transport = PeerTransport::new(host.clone(), options);
         let listener = peer_listener::open(&host, listener, &transport);
         let courier = Arc::new(LinkCourier::new(host, registry, transport, me, endpoint));

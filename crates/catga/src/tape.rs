@@ -5,10 +5,13 @@ mod backend;
 mod configured;
 mod connect;
 mod former_members;
+#[cfg(all(feature = "http", feature = "nats"))]
+mod http_port;
 #[cfg(feature = "nats")]
 mod nats;
 mod node_name;
 mod peers;
+mod tls;
 
 use std::any::Any;
 use std::sync::Arc;
@@ -21,9 +24,14 @@ use catga_tape::{Courier, Store};
 
 #[cfg(feature = "nats")]
 pub use self::nats::{JournalStore, Nats};
+#[cfg(feature = "postgres")]
+pub(crate) use self::tls::TLS_VARIABLES;
 use crate::DataDir;
 #[cfg(feature = "postgres")]
 use crate::{Postgres, links::LinkOptions};
+
+/// The port on which a node serves HTTP unless `PORT` is set.
+const DEFAULT_PORT: u16 = 5001;
 
 /// The name of an application that is given none.
 const DEFAULT_APPLICATION: &str = "catga";
@@ -145,6 +153,14 @@ impl Servers {
 
     pub(crate) fn with_data(self, data: DataDir) -> Self {
         Self { data: Some(data), ..self }
+    }
+
+    /// True if peers connect to the HTTP port of the node.
+    pub(crate) fn has_links(&self) -> bool {
+        #[cfg(feature = "postgres")]
+        return matches!(self.kind, Kind::Postgres(_));
+        #[cfg(not(feature = "postgres"))]
+        false
     }
 
     fn application(&self) -> Result<String, VariableError> {

@@ -17,7 +17,7 @@ use crate::peers::server::Server;
 use crate::peers::wire::Status;
 use crate::shared::{Receivers, Shared, lock};
 use crate::tasks::on_thread;
-use crate::{Address, Courier, DataDir, Options, Peers, Store, TapeLog, faults};
+use crate::{Address, CallError, Courier, DataDir, Options, Peers, Store, TapeLog, faults};
 
 /// The least limit of a record or a message that leaves room for a body.
 const LIMIT_BYTES_MIN: usize = 1024;
@@ -159,13 +159,12 @@ async fn find_others(shared: &Shared) -> Result<Vec<(Address, Status)>, Fault> {
     let (own, mut others) = (shared.address(), Vec::new());
     for (address, status) in found.into_iter().zip(statuses) {
         lock(&shared.members).add(&address, shared.host.now());
-        let Ok(status) = status else { continue };
-        if address.name == own.name {
+        if address.name == own.name && matches!(status, Ok(_) | Err(CallError::SameName)) {
             let name = &own.name;
             let why = format!("{name} runs already: stop it, or set NODE_ID to another name");
             return Err(faults::unavailable(why));
         }
-        others.push((address, status));
+        others.extend(status.ok().map(|status| (address, status)));
     }
     Ok(others)
 }

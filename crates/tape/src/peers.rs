@@ -67,6 +67,7 @@ impl Peers {
             response.map_err(|error| match error {
                 CallError::Gone => gone(),
                 CallError::NotSent(why) => PeerError::NotSent(why),
+                CallError::SameName => PeerError::NotSent(CallError::SameName.to_string()),
                 CallError::Unknown(why) => PeerError::Unknown(why),
             })
         })

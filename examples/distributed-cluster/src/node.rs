@@ -35,10 +35,10 @@ pub(crate) async fn serve(role: Role, over: Over) -> catga::Result<()> {
         Role::Api => builder,
         Role::Worker => builder.service(|_| Billing),
     };
+    let nats = || Nats::from_variables(variables).map(Nats::open_port);
     let builder = match over {
-        Over::Nats => builder.nats(Nats::from_variables(variables)?),
-        Over::Redis => builder
-            .nats(Nats::from_variables(variables)?.journal(Redis::from_variables(variables)?)),
+        Over::Nats => builder.nats(nats()?),
+        Over::Redis => builder.nats(nats()?.journal(Redis::from_variables(variables)?)),
         Over::Postgres => builder.postgres(Postgres::from_variables(variables)?),
     };
     // Without DATA_DIR, for checkpoints, a node reads the whole journal at each start.

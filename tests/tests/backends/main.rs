@@ -6,7 +6,9 @@ mod tallies;
 
 mod balanced;
 mod duties;
+mod link_tls;
 mod on_tape;
 mod random_faults;
 mod real_servers;
 mod remote;
+mod starts;

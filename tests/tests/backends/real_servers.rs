@@ -11,17 +11,17 @@ use catga_servers::Port;
 
 use crate::tallies::{Runs, add, api, sum, worker};
 
-fn host() -> Arc<dyn Host> {
+pub(crate) fn host() -> Arc<dyn Host> {
     Arc::new(TokioHost::current())
 }
 
-fn from_variables(variables: &[(&str, &str)]) -> Result<Nats, String> {
+pub(crate) fn from_variables(variables: &[(&str, &str)]) -> Result<Nats, String> {
     let variables = Environment::from_iter(variables.iter().copied());
     Nats::from_variables(&variables).map_err(|error| error.to_string())
 }
 
 /// Runs a node without handlers, which leads, and a worker that restarts. Returns the log and what it survives.
-async fn run_program(servers: impl Fn(usize) -> Servers) -> (&'static str, String) {
+pub(crate) async fn run_program(servers: impl Fn(usize) -> Servers) -> (&'static str, String) {
     let (dir, runs) = (tempfile::tempdir().expect("a directory"), Runs::default());
     let builder = api(Catga::builder(), host(), "api").servers(servers(0));
     let front = builder.data_dir(dir.path().join("api")).start().await.expect("it starts");

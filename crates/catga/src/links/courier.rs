@@ -4,6 +4,8 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
+#[cfg(feature = "tls")]
+use catga_cluster::Credentials;
 use catga_cluster::{
     Address as Endpoint, LinkState, Peer, PeerTransport, Peers, Recipient, Secret, Serve, StoreId,
     Topic, TransportOptions,
@@ -38,7 +40,7 @@ pub(super) fn transport_options(
     endpoint: &Endpoint,
     secret: Secret,
 ) -> TransportOptions {
-    // With the life, because the handshake rejects an equal name, and a process must reach its namesake to notice it.
+    // With the life, because the handshake rejects an equal name.
     let name = NodeName::new(format!("{}@{:x}", me.name, me.life.0));
     let peer = Peer { name, id: me.life.0, store: StoreId(me.life.0.into()) };
     let mut options = TransportOptions::new(format!("postgres:{app}"), peer, endpoint.clone());
@@ -48,6 +50,17 @@ pub(super) fn transport_options(
     (options.keepalive_interval, options.keepalive_timeout) =
         (KEEPALIVE_INTERVAL, KEEPALIVE_TIMEOUT);
     options
+}
+
+/// Requires TLS on the links of the node `name`. The handshake then has the names that the certificate has.
+#[cfg(feature = "tls")]
+pub(super) fn with_tls(
+    mut options: TransportOptions,
+    (app, name): (&str, &NodeName),
+    credentials: Arc<Credentials>,
+) -> TransportOptions {
+    (options.cluster, options.me.name) = (app.to_owned(), name.clone());
+    options.with_tls(credentials)
 }
 
 /// Carries requests over the links between the processes of a [`Registry`].
@@ -80,6 +93,12 @@ impl LinkCourier {
     /// The sizes and limits of the tables of the links.
     pub(crate) fn held(&self) -> Vec<FillLevel> {
         self.directory.transport.held()
+    }
+
+    /// None without TLS.
+    #[cfg(feature = "tls")]
+    pub(crate) fn credentials(&self) -> Option<&Arc<Credentials>> {
+        self.directory.transport.credentials()
     }
 
     fn call_self(
@@ -212,11 +231,18 @@ async fn connect(
     if is_new && refuses_connections(host, &endpoint).await {
         return Err(CallError::Gone);
     }
-    let state = link
-        .wait_for(|state| !matches!(state, LinkState::Connecting | LinkState::Unresponsive))
-        .await;
-    match state.as_deref() {
-        Ok(state) if has_ended(state, to) => Err(CallError::Gone),
+    let is_settled =
+        |state: &LinkState| !matches!(state, LinkState::Connecting | LinkState::Unresponsive);
+    let state = link.wait_for(is_settled).await.map(|state| state.clone());
+    match state {
+        Ok(state) if has_ended(&state, to) => Err(CallError::Gone),
+        // With TLS, a namesake rejects the handshake and names its id. The rejection may be a second old.
+        Ok(LinkState::Rejected(why))
+            if to.name == directory.me.name && why.contains(&format!("({})", to.life.0)) =>
+        {
+            let is_gone = refuses_connections(host, &endpoint).await;
+            Err(if is_gone { CallError::Gone } else { CallError::SameName })
+        }
         Ok(LinkState::Rejected(why)) => {
             Err(CallError::NotSent(format!("no connection to {endpoint}: {why}")))
         }

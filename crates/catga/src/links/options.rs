@@ -19,19 +19,17 @@ pub(crate) struct LinkOptions {
     /// `host:port`. By default the address of the listener; for a wildcard, the address of this machine on its route
     /// to the database.
     pub(crate) advertise: Option<String>,
+    #[cfg(feature = "tls")]
+    pub(crate) tls: Option<catga_cluster::Tls>,
 }
 
 impl LinkOptions {
-    /// Sets the missing options from `PORT`, `BIND` and `CLUSTER_ADDRESS`.
+    /// Sets the missing options from `PORT`, `BIND` and `CLUSTER_ADDRESS`, and the TLS files from their variables.
     ///
     /// # Errors
-    /// When a variable is invalid, or asks for TLS between nodes.
+    /// When a variable is invalid.
     pub(crate) fn with_variables(mut self, variables: &Environment) -> Result<Self, VariableError> {
-        if let Some(value) = variables.text("CLUSTER_TLS_CA")? {
-            let expected = "nodes with a journal in PostgreSQL cannot use TLS between them: unset it, or connect \
-                            them by NATS with TLS";
-            return Err(VariableError { name: "CLUSTER_TLS_CA", value, expected });
-        }
+        self = self.with_tls_variables(variables)?;
         if self.listen.is_none() {
             let ip = variables.bind()?.unwrap_or(Ipv4Addr::LOCALHOST.into());
             self.listen = Some(SocketAddr::new(ip, variables.port()?.unwrap_or(DEFAULT_PORT)));
@@ -42,15 +40,11 @@ impl LinkOptions {
         Ok(self)
     }
 
-    /// Opens the listener, and returns it with the address for peers.
+    /// Opens the listener. It needs no database.
     ///
     /// # Errors
     /// When the advertised address is invalid, or the port is in use.
-    pub(super) async fn listen(
-        &self,
-        host: &dyn Host,
-        registry: &Registry,
-    ) -> Result<(Listener, Endpoint), StoreError> {
+    pub(super) async fn listen(&self, host: &dyn Host) -> Result<BoundListener, StoreError> {
         let advertised = self.advertise.as_deref().map(parse_advertised).transpose()?;
         let address = self.listen.unwrap_or((Ipv4Addr::LOCALHOST, DEFAULT_PORT).into());
         let failed = |error| StoreError::Unusable(bind_error(address, &error));
@@ -60,9 +54,24 @@ impl LinkOptions {
             false => host.listen(address).await,
         };
         let listener = listener.map_err(failed)?;
-        let mut local = listener.local_addr().map_err(failed)?;
+        let local = listener.local_addr().map_err(failed)?;
+        Ok(BoundListener { listener, local, advertised })
+    }
+}
+
+/// A listener whose address for peers may depend on the route to the database.
+pub(super) struct BoundListener {
+    listener: Listener,
+    local: SocketAddr,
+    advertised: Option<MemberAddress>,
+}
+
+impl BoundListener {
+    /// Returns the listener with the address for peers.
+    pub(super) async fn with_endpoint(self, registry: &Registry) -> (Listener, Endpoint) {
+        let Self { listener, mut local, advertised } = self;
         if let Some(advertised) = advertised {
-            return Ok((listener, advertised.address()));
+            return (listener, advertised.address());
         }
         if local.ip().is_unspecified() {
             local.set_ip(
@@ -76,7 +85,7 @@ impl LinkOptions {
                 );
             }
         }
-        Ok((listener, local.to_string().into()))
+        (listener, local.to_string().into())
     }
 }
 

@@ -36,7 +36,7 @@ fn new_process(name: &str) -> Address {
 }
 
 fn at(port: u16) -> LinkOptions {
-    LinkOptions { listen: Some((Ipv4Addr::LOCALHOST, port).into()), advertise: None }
+    LinkOptions { listen: Some((Ipv4Addr::LOCALHOST, port).into()), ..LinkOptions::default() }
 }
 
 struct Echo;

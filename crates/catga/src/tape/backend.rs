@@ -30,6 +30,7 @@ impl Backend for Servers {
             );
             faults.push(StartFault::Missing { option: "credentials", why });
         }
+        self.check_tls(faults);
         if let Some(data) = &self.data {
             data.check(faults);
         }
@@ -61,6 +62,8 @@ impl Servers {
                      memory, and reads it again at each start"
                 ),
             }
+            #[cfg(all(feature = "http", feature = "nats"))]
+            let http_port = self.open_http_port(&host).await?;
             let app = options.application.clone();
             let stores = self.stores(&*host, &app).await?;
             stores.check_unused(&*host, &app).await?;
@@ -75,6 +78,10 @@ impl Servers {
                     .with_views(dir.files(), dir.views())
                     .with_cursors(dir.files(), dir.subscribers())
                     .with_data_dir(dir.path());
+            }
+            #[cfg(all(feature = "http", feature = "nats"))]
+            if let Some(listener) = http_port {
+                parts = parts.with_listener(listener);
             }
             if let Some((listener, _)) = &transport.port {
                 parts = parts.with_listener(Arc::clone(listener));

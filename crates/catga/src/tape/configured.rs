@@ -52,14 +52,6 @@ impl Servers {
         }
         Ok(servers)
     }
-
-    /// True if peers connect to the HTTP port of the node.
-    pub(crate) fn has_links(&self) -> bool {
-        #[cfg(feature = "postgres")]
-        return matches!(self.kind, Kind::Postgres(_));
-        #[cfg(not(feature = "postgres"))]
-        false
-    }
 }
 
 fn kind(former: Option<&Kind>, values: Values<'_>) -> Result<Kind, VariableError> {

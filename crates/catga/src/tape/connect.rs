@@ -5,7 +5,7 @@ use std::sync::Arc;
 use catga_core::{Fault, FaultCode, NodeName};
 use catga_host::{BoxFuture, Connection, Host};
 use catga_journal::FillLevel;
-use catga_runtime::OpenListener;
+use catga_runtime::{CertificateStatus, OpenListener};
 #[cfg(any(feature = "nats", feature = "postgres"))]
 use catga_tape::{Address, Life, StoreError};
 use catga_tape::{Courier, Store, has_journal};
@@ -34,6 +34,16 @@ pub(super) struct Transport {
 pub(super) trait PeerPort: Send + Sync {
     fn accept(&self, connection: Connection) -> BoxFuture<'static, ()>;
     fn held(&self) -> Vec<FillLevel>;
+
+    /// None without TLS.
+    fn certificate(&self) -> Option<CertificateStatus> {
+        None
+    }
+
+    /// True if the TLS files have changed.
+    fn reload_certificate(&self) -> BoxFuture<'_, Result<bool, String>> {
+        Box::pin(std::future::ready(Ok(false)))
+    }
 }
 
 #[cfg(feature = "postgres")]
@@ -44,6 +54,23 @@ impl PeerPort for crate::links::LinkCourier {
 
     fn held(&self) -> Vec<FillLevel> {
         Self::held(self)
+    }
+
+    #[cfg(feature = "tls")]
+    fn certificate(&self) -> Option<CertificateStatus> {
+        let certificate = self.credentials()?.certificate();
+        let lifetime = certificate.not_after.saturating_sub(certificate.not_before);
+        let mut status = CertificateStatus::new(certificate.valid_for, lifetime);
+        status.refused = certificate.reload_failure.map(|error| error.to_string());
+        Some(status)
+    }
+
+    #[cfg(feature = "tls")]
+    fn reload_certificate(&self) -> BoxFuture<'_, Result<bool, String>> {
+        Box::pin(async {
+            let Some(credentials) = self.credentials() else { return Ok(false) };
+            credentials.reload_on_thread().await.map_err(|error| error.to_string())
+        })
     }
 }
 

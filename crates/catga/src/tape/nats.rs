@@ -22,6 +22,8 @@ pub struct Nats {
     /// The other stores that the variables name. None of them may hold a journal of the application.
     pub(super) unused: Vec<JournalStore>,
     pub(super) trusts_network: bool,
+    #[cfg(feature = "http")]
+    pub(super) opens_port: bool,
     pub(super) application: Option<String>,
     pub(super) variables: Environment,
 }
@@ -47,8 +49,16 @@ impl Nats {
     }
 
     fn with(options: NatsOptions, variables: Environment) -> Self {
-        let (journal, unused) = (JournalStore::JetStream, Vec::new());
-        Self { options, journal, unused, trusts_network: false, application: None, variables }
+        Self {
+            options,
+            journal: JournalStore::JetStream,
+            unused: Vec::new(),
+            trusts_network: false,
+            #[cfg(feature = "http")]
+            opens_port: false,
+            application: None,
+            variables,
+        }
     }
 
     /// Reads the environment of the process.

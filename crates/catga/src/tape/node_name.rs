@@ -1,9 +1,6 @@
 use catga_host::VariableError;
 
-use super::Servers;
-
-/// The port on which a node serves HTTP unless `PORT` is set.
-const DEFAULT_PORT: u16 = 5001;
+use super::{DEFAULT_PORT, Servers};
 
 impl Servers {
     /// The name of a node whose program gives it none: `NODE_ID`, else its host and port, which no other process has.

@@ -8,10 +8,10 @@ use catga_core::NodeName;
 use catga_host::{BoxFuture, Connection, Host};
 use catga_journal::{FillLevel, Journal};
 use catga_runtime::{
-    MemberState, MemberStatus, MembershipChange, MembershipError, PeerCalls, PeerError,
-    PeerRequests,
+    CertificateStatus, MemberState, MemberStatus, MembershipChange, MembershipError, PeerCalls,
+    PeerError, PeerRequests,
 };
-use catga_tape::{Courier, Opened, Peers, RequestHandler};
+use catga_tape::{CallError, Courier, Opened, Peers, RequestHandler};
 
 use super::connect::{PeerPort, Transport};
 use super::former_members::FormerMembers;
@@ -114,13 +114,25 @@ impl PeerCalls for TapePeers {
             let own = &self.courier.address().name;
             let found = self.courier.discover(ANSWER_WAIT).await;
             for namesake in found.iter().filter(|address| address.name == *own) {
-                // A process that is found may have ended. One that runs answers any request.
-                if self.courier.call(namesake, Bytes::new(), ANSWER_WAIT).await.is_ok() {
+                // A process that is found may have ended. A running process answers or rejects any request.
+                let answer = self.courier.call(namesake, Bytes::new(), ANSWER_WAIT).await;
+                if matches!(answer, Ok(_) | Err(CallError::SameName)) {
                     return true;
                 }
             }
             false
         })
+    }
+
+    fn certificate(&self) -> Option<CertificateStatus> {
+        self.port.as_ref()?.certificate()
+    }
+
+    fn reload_certificate(&self) -> BoxFuture<'_, Result<bool, String>> {
+        match &self.port {
+            Some(port) => port.reload_certificate(),
+            None => Box::pin(ready(Ok(false))),
+        }
     }
 
     fn accept(&self, connection: Connection) -> BoxFuture<'static, ()> {

@@ -13,7 +13,7 @@ use crate::StoreError;
 /// # Contract
 /// 1. A request reaches its handler at most once and unchanged, and each response reaches its own request.
 /// 2. A request reaches only the process of its [`Address`], never a later one of the same name.
-/// 3. [`CallError::Gone`] and [`CallError::NotSent`] prove that no handler has seen the request, and none will.
+/// 3. Each error but [`CallError::Unknown`] proves that no handler has seen the request, and none will.
 /// 4. Each call ends within the given time, or soon after.
 /// 5. The numbers of waiting and of running requests are bounded.
 pub trait Courier: fmt::Debug + Send + Sync + 'static {
@@ -79,6 +79,9 @@ pub enum CallError {
     /// The request was not sent, for this reason.
     #[error("the request was not sent: {0}")]
     NotSent(String),
+    /// The process runs, and takes no request from a process that has its own name.
+    #[error("the process has the name of this one")]
+    SameName,
     /// The request may have been handled, or may still be.
     #[error("no response: {0}")]
     Unknown(String),

@@ -1,0 +1,58 @@
+//! The HTTP port of a node on NATS, which no peer needs.
+
+use std::future::ready;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::Arc;
+
+use catga_core::{Fault, FaultCode};
+use catga_host::{BoxFuture, Host, VariableError, listen_with_localhost};
+use catga_http::StartupListener;
+use catga_runtime::OpenListener;
+
+use super::{DEFAULT_PORT, Kind, Nats, Servers};
+use crate::cluster::listening::bind_error;
+
+impl Nats {
+    /// Opens the HTTP port, `PORT` of `BIND`, before the node connects to NATS. If the port is in use, the start fails
+    /// and has changed nothing. Probes are answered while the node starts, and [`serve`](crate::serve()) takes the port over.
+    ///
+    /// By default a node on NATS opens no port, since its program may serve no HTTP, or have a listener of its own.
+    ///
+    /// ```no_run
+    /// # async fn example() -> catga::Result<()> {
+    /// use catga::prelude::*;
+    /// use catga::{Nats, Routes};
+    ///
+    /// let node = Catga::builder().nats(Nats::from_env()?.open_port()).start().await?;
+    /// catga::serve(node, Routes::new("Orders")).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    #[must_use]
+    pub fn open_port(self) -> Self {
+        Self { opens_port: true, ..self }
+    }
+}
+
+impl Servers {
+    /// Listens where the HTTP server would, if the program asks for that by [`Nats::open_port`].
+    pub(super) async fn open_http_port(
+        &self,
+        host: &Arc<dyn Host>,
+    ) -> Result<Option<Arc<dyn OpenListener>>, Fault> {
+        if !matches!(&self.kind, Kind::Nats(nats) if nats.opens_port) {
+            return Ok(None);
+        }
+        let invalid = |error: VariableError| Fault::invalid(error.to_string());
+        let bind = self.variables.bind().map_err(invalid)?;
+        let port = self.variables.port().map_err(invalid)?.unwrap_or(DEFAULT_PORT);
+        let address = SocketAddr::new(bind.unwrap_or(Ipv4Addr::LOCALHOST.into()), port);
+        let listener = match bind.is_some_and(|ip| ip.is_loopback()) {
+            true => host.listen(address).await,
+            false => listen_with_localhost(&**host, address).await,
+        };
+        let failed = |error| Fault::new(FaultCode::LogUnavailable, bind_error(address, &error));
+        let drop_peer = |_| Box::pin(ready(())) as BoxFuture<'static, ()>;
+        Ok(Some(StartupListener::open(Arc::clone(host), listener.map_err(failed)?, drop_peer)))
+    }
+}
