@@ -2,6 +2,7 @@
 
 mod filter;
 mod lines;
+mod raft_stop;
 
 use std::backtrace::{Backtrace, BacktraceStatus};
 use std::io::{self, IsTerminal, Write};
@@ -17,6 +18,7 @@ use tracing_subscriber::{EnvFilter, fmt};
 pub use self::filter::FILTER;
 use self::filter::directives;
 use self::lines::{Format, Lines};
+use self::raft_stop::WithoutRaftStop;
 use crate::Tracer;
 
 /// The target of the warnings about the variables of the log.
@@ -60,6 +62,7 @@ pub fn start_logging(variables: &Environment, tracer: Option<Tracer>) -> io::Res
     tracing_subscriber::registry()
         .with(tracer)
         .with(lines)
+        .with(WithoutRaftStop)
         .with(filter.parse(valid.join(",")).map_err(io::Error::other)?)
         .try_init()
         .map_err(io::Error::other)?;
