@@ -6,7 +6,10 @@ use catga::http::{ApiKeys, Principal};
 use clap::Subcommand;
 use serde_json::json;
 
-use crate::{Done, Output};
+use crate::{Done, Output, config};
+
+/// The variable of the setting `http.api_keys.file`.
+const FILE: &str = "CATGA__HTTP__API_KEYS__FILE";
 
 /// The commands for API keys.
 #[derive(Debug, Subcommand)]
@@ -26,14 +29,16 @@ pub enum KeysCommand {
         /// When the key expires, such as 2030-01-31T00:00:00Z.
         #[arg(long, value_name = "TIME")]
         expires: Option<Timestamp>,
-        /// The file that the program gives to `ApiKeys::in_file`. It is created if it is missing.
-        #[arg(long, default_value = "keys.toml")]
-        file: PathBuf,
+        /// The file of keys, which is created if it is missing [default: the setting `http.api_keys.file`, or
+        /// keys.toml]
+        #[arg(long)]
+        file: Option<PathBuf>,
     },
 }
 
 pub(crate) fn run(command: KeysCommand, output: Output) -> Done {
     let KeysCommand::Add { id, grants, tenant, expires, file } = command;
+    let file = file.map_or_else(configured_file, Ok)?;
     let grants = grants.iter().flat_map(|grants| grants.split_whitespace());
     let mut caller = Principal::new(id.trim()).with_grants(grants);
     caller.tenant = tenant.map(|tenant| tenant.trim().into());
@@ -43,4 +48,15 @@ pub(crate) fn run(command: KeysCommand, output: Output) -> Done {
     let _ =
         writeln!(io::stderr(), "{} has the hash of this key, which is shown once:", file.display());
     output.write(&json!({ "id": &*caller.id, "key": key }), || key.clone())
+}
+
+fn configured_file() -> Result<PathBuf, String> {
+    let variables = config::variables();
+    match variables.path(FILE).map_err(|error| error.to_string())? {
+        Some(file) => Ok(file),
+        None if variables.contains(FILE) => {
+            Err(format!("{FILE} is blank: name the file of keys, or unset it"))
+        }
+        None => Ok("keys.toml".into()),
+    }
 }

@@ -353,3 +353,23 @@ async fn an_operator_reaches_a_node_by_https() -> Result<(), Box<dyn Error>> {
     assert!(output.status.success(), "{output:?}");
     Ok(())
 }
+
+#[test]
+fn a_key_is_added_to_the_file_of_the_settings() -> Result<(), Box<dyn Error>> {
+    let dir = tempfile::tempdir()?;
+    let add = |options: &[&str], variable: Option<&str>| {
+        let mut catga = Command::new(env!("CARGO_BIN_EXE_catga"));
+        catga.env_clear().envs(variable.map(|file| ("CATGA__HTTP__API_KEYS__FILE", file)));
+        let output =
+            catga.current_dir(dir.path()).args(["keys", "add", "a"]).args(options).output();
+        output.expect("it runs").status.success()
+    };
+    let exists = |file: &str| dir.path().join(file).exists();
+    assert!(!add(&[], Some("")) && !exists("keys.toml"));
+    assert!(add(&[], None) && exists("keys.toml"));
+    fs::write(dir.path().join("catga.toml"), "http.api_keys.file = 'file.toml'")?;
+    assert!(add(&[], None) && exists("file.toml"));
+    assert!(add(&[], Some("variable.toml")) && exists("variable.toml"));
+    assert!(add(&["--file", "option.toml"], None) && exists("option.toml"));
+    Ok(())
+}
