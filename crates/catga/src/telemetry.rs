@@ -37,8 +37,23 @@ pub struct Telemetry {
 /// # Errors
 /// When the program has a `tracing` subscriber already, or no thread can be started. Invalid variables are logged.
 pub fn start() -> Result<Telemetry> {
-    let (tracer, mut telemetry) = layer()?;
-    let logging = catga_telemetry::start_logging(&Environment::of_process(), Some(tracer))?;
+    start_from(&Environment::of_process())
+}
+
+/// As [`start`], with other variables than those of the process. With those of a configuration, its section `traces`
+/// counts.
+///
+/// ```
+/// let variables = catga::Environment::from_iter([("LOG_FORMAT", "json")]); // or `config.variables()`
+/// let _telemetry = catga::telemetry::start_from(&variables)?;
+/// # Ok::<(), catga::Error>(())
+/// ```
+///
+/// # Errors
+/// As for [`start`].
+pub fn start_from(variables: &Environment) -> Result<Telemetry> {
+    let (tracer, mut telemetry) = layer_from(variables)?;
+    let logging = catga_telemetry::start_logging(variables, Some(tracer))?;
     telemetry.logging = Some(logging);
     Ok(telemetry)
 }

@@ -94,7 +94,7 @@ impl Config {
     }
 
     /// The environment, in which each setting of the framework is under the name of its variable. It is for functions
-    /// such as `Postgres::from_variables`.
+    /// such as `Postgres::from_variables`. For their errors, the origin of each such setting is under its path.
     pub fn variables(&self) -> &Environment {
         &self.variables
     }

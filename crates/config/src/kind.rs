@@ -22,6 +22,8 @@ pub(crate) enum Kind {
     Secret,
     /// Addresses of servers, which may contain passwords.
     Connection,
+    /// Any text: its component logs an invalid one, and the node starts.
+    Unchecked,
 }
 
 /// The name under which a single value is checked.
@@ -42,6 +44,7 @@ impl Kind {
         let why = |error: VariableError| error.expected.to_owned();
         let expect = |is_valid: bool, why: &str| is_valid.then_some(()).ok_or_else(|| why.into());
         match self {
+            Self::Unchecked => Ok(()),
             Self::Text | Self::List => variable.text(NAME).map(drop).map_err(why),
             Self::Path => variable.path(NAME).map(drop).map_err(why),
             Self::Secret => variable.shared_secret(NAME).map(drop).map_err(why),

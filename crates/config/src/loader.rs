@@ -91,10 +91,12 @@ impl Loader {
 
         let mut reader = Reader { faults, ..Reader::new(&entries) };
         for setting in SETTINGS {
-            match reader.setting(setting) {
-                Some(value) => variables.insert(setting.variable.to_owned(), value.into()),
-                None => variables.remove(setting.variable),
-            };
+            variables.remove(setting.variable);
+            variables.remove(setting.path);
+            if let Some((value, origin)) = reader.setting(setting) {
+                variables.insert(setting.variable.to_owned(), value.into());
+                variables.insert(setting.path.to_owned(), origin.to_string().into());
+            }
         }
         for (key, check) in &self.sections {
             check(&mut reader, key);
@@ -112,7 +114,12 @@ impl Loader {
         if let Some(text) = &self.text {
             return Ok((None, file::parse(DEFAULT_FILE.as_ref(), text)?));
         }
-        let named = Environment::from_iter(variables.clone()).path("CATGA_CONFIG");
+        let variables = Environment::from_iter(variables.clone());
+        // The file that was meant may have the settings of callers.
+        if variables.contains("CATGA_CONFIG") && !variables.is_set("CATGA_CONFIG") {
+            return Err("CATGA_CONFIG is blank; name the file of settings, or unset it".to_owned());
+        }
+        let named = variables.path("CATGA_CONFIG");
         let named = named.map_err(|error| error.to_string())?.or_else(|| self.file.clone());
         let path = named.clone().unwrap_or_else(|| DEFAULT_FILE.into());
         match file::read(&path) {

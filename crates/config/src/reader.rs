@@ -6,7 +6,7 @@ use crate::config::HIDDEN;
 use crate::entry::{Entry, Key, Value, trimmed};
 use crate::kind::Kind;
 use crate::settings::Setting;
-use crate::{ListedSetting, file};
+use crate::{ListedSetting, Origin, file};
 
 pub(crate) struct Reader<'a> {
     pub(crate) entries: &'a [Entry],
@@ -31,13 +31,13 @@ impl<'a> Reader<'a> {
         Self { entries, known, unread, listing: Vec::new(), faults: Vec::new() }
     }
 
-    /// The value of a setting of the framework, as its variable would have it.
-    pub(crate) fn setting(&mut self, setting: &Setting) -> Option<String> {
+    /// The value of a setting of the framework, as its variable would have it, and its origin.
+    pub(crate) fn setting(&mut self, setting: &Setting) -> Option<(String, Origin)> {
         let (key, kind) = (Key::parse(setting.path), setting.kind);
         let rules = Rules {
             is_secret: kind.is_secret(),
             may_be_file: kind.is_secret(),
-            keeps_blank: kind == Kind::Secret,
+            keeps_blank: kind == Kind::Secret || setting.is_protection,
         };
         let Some(found) = self.find(&key, rules) else {
             let value = (!setting.default.is_empty()).then(|| setting.default.to_owned());
@@ -45,8 +45,17 @@ impl<'a> Reader<'a> {
             self.listing.push(ListedSetting { path, value, origin: None, overridden });
             return None;
         };
+        let text = found.entry.value.text();
+        if setting.is_protection && trimmed(&text).is_empty() {
+            self.faults.push(format!(
+                "{}: `{key}` is blank, and the server would run without this protection; set a value, or remove \
+                 the setting",
+                found.entry.origin
+            ));
+            return None;
+        }
         kind.check(&found.entry).map_err(|why| self.invalid(&found, why)).ok()?;
-        Some(found.entry.value.text())
+        Some((text, found.entry.origin))
     }
 
     /// Finds and lists the value of `key` in the source with the highest rank.

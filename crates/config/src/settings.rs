@@ -1,7 +1,7 @@
 //! The settings of the framework. `docs/configuration.md` describes each.
 
 use crate::kind::Kind::{
-    self, Bytes, Connection, IpAddress, List, Number, Path, Secret, Text, Time,
+    self, Bytes, Connection, IpAddress, List, Number, Path, Secret, Text, Time, Unchecked,
 };
 
 pub(crate) struct Setting {
@@ -11,6 +11,8 @@ pub(crate) struct Setting {
     pub(crate) kind: Kind,
     /// The built-in value, for listings; empty if there is none, or if it depends on other settings.
     pub(crate) default: &'static str,
+    /// True if a blank value is an error, since a server without the setting admits or reveals more.
+    pub(crate) is_protection: bool,
 }
 
 const fn row(
@@ -19,7 +21,11 @@ const fn row(
     kind: Kind,
     default: &'static str,
 ) -> Setting {
-    Setting { path, variable, kind, default }
+    Setting { path, variable, kind, default, is_protection: false }
+}
+
+const fn protection(path: &'static str, variable: &'static str, kind: Kind) -> Setting {
+    Setting { path, variable, kind, default: "", is_protection: true }
 }
 
 const COUNT: Kind = Number(0, i32::MAX as u64);
@@ -68,18 +74,18 @@ pub(crate) const SETTINGS: &[Setting] = &[
     row("http.answer_wait", "CATGA__HTTP__ANSWER_WAIT", Time, "30s"),
     row("http.idle_timeout", "HTTP_IDLE_TIMEOUT", Time, "75s"),
     row("http.grace", "DRAIN_WAIT", Time, "500ms"),
-    row("http.tls_cert", "CATGA__HTTP__TLS_CERT", Path, ""),
-    row("http.tls_key", "CATGA__HTTP__TLS_KEY", Path, ""),
-    row("http.tls_client_ca", "CATGA__HTTP__TLS_CLIENT_CA", Path, ""),
-    row("http.tokens.issuer", "CATGA__HTTP__TOKENS__ISSUER", Text, ""),
-    row("http.tokens.audience", "CATGA__HTTP__TOKENS__AUDIENCE", Text, ""),
-    row("http.tokens.keys_url", "CATGA__HTTP__TOKENS__KEYS_URL", Text, ""),
-    row("http.tokens.keys_file", "CATGA__HTTP__TOKENS__KEYS_FILE", Path, ""),
-    row("http.tokens.issuer_ca", "CATGA__HTTP__TOKENS__ISSUER_CA", Path, ""),
-    row("http.tokens.tenant_claim", "CATGA__HTTP__TOKENS__TENANT_CLAIM", Text, ""),
+    protection("http.tls_cert", "CATGA__HTTP__TLS_CERT", Path),
+    protection("http.tls_key", "CATGA__HTTP__TLS_KEY", Path),
+    protection("http.tls_client_ca", "CATGA__HTTP__TLS_CLIENT_CA", Path),
+    protection("http.tokens.issuer", "CATGA__HTTP__TOKENS__ISSUER", Text),
+    protection("http.tokens.audience", "CATGA__HTTP__TOKENS__AUDIENCE", Text),
+    protection("http.tokens.keys_url", "CATGA__HTTP__TOKENS__KEYS_URL", Text),
+    protection("http.tokens.keys_file", "CATGA__HTTP__TOKENS__KEYS_FILE", Path),
+    protection("http.tokens.issuer_ca", "CATGA__HTTP__TOKENS__ISSUER_CA", Path),
+    protection("http.tokens.tenant_claim", "CATGA__HTTP__TOKENS__TENANT_CLAIM", Text),
     row("http.tokens.grant_claims", "CATGA__HTTP__TOKENS__GRANT_CLAIMS", List, ""),
     row("http.tokens.prefix", "CATGA__HTTP__TOKENS__PREFIX", Text, ""),
-    row("http.api_keys.file", "CATGA__HTTP__API_KEYS__FILE", Path, ""),
+    protection("http.api_keys.file", "CATGA__HTTP__API_KEYS__FILE", Path),
     row("http.api_keys.prefix", "CATGA__HTTP__API_KEYS__PREFIX", Text, ""),
     row("http.rate.per_second", "CATGA__HTTP__RATE__PER_SECOND", POSITIVE, ""),
     row("http.rate.per_minute", "CATGA__HTTP__RATE__PER_MINUTE", POSITIVE, ""),
@@ -102,6 +108,10 @@ pub(crate) const SETTINGS: &[Setting] = &[
         POSITIVE,
         "",
     ),
+    row("traces.endpoint", "OTEL_EXPORTER_OTLP_ENDPOINT", Unchecked, ""),
+    row("traces.service_name", "OTEL_SERVICE_NAME", Unchecked, ""),
+    row("traces.sampler", "OTEL_TRACES_SAMPLER", Unchecked, "parentbased_always_on"),
+    row("traces.sampler_arg", "OTEL_TRACES_SAMPLER_ARG", Unchecked, ""),
     row("backup.dir", "BACKUP_DIR", Path, ""),
     row("backup.keep", "BACKUP_KEEP", POSITIVE, ""),
     row("limits.command_bytes", "CATGA__LIMITS__COMMAND_BYTES", Bytes, "1MiB"),
