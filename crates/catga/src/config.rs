@@ -1,6 +1,8 @@
 //! One tree of settings from code, `catga.toml` and the environment. `docs/configuration.md` lists the settings.
 
 mod backend;
+#[cfg(feature = "http")]
+mod http;
 mod limits;
 mod values;
 
@@ -35,6 +37,8 @@ impl<B: Backend, E: Layer, H: Layer> WithConfig for Builder<B, E, H> {
             let values = Values(&config);
             limits::apply(values, &mut node.limits);
             backend::apply(values, node);
+            #[cfg(feature = "http")]
+            http::apply(values, node);
             node.variables = Some(config.variables().clone());
         })
     }

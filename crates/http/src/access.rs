@@ -18,7 +18,7 @@ pub(crate) use self::caller_fields::{CallerFields, FilledField};
 pub(crate) use self::error::AccessError;
 pub(crate) use self::guard::{Admitted, Audience, Guard, RECHECK_INTERVAL};
 pub(crate) use self::middleware::guarded;
-pub(crate) use self::policy::Policy;
+pub(crate) use self::policy::{NEEDS_CALLERS, Policy};
 use crate::AdminToken;
 use crate::callers::Callers;
 use crate::rates::RateLimiter;

@@ -52,6 +52,14 @@ pub enum ServeError {
          in CATGA__HTTP__TOKENS__ISSUER, and add `.config(&Config::load()?)` to the builder of the node; or unset it"
     )]
     CallersNotConfigured(String),
+    /// This variable is meant to set tokens or API keys and is blank, and the server has none.
+    #[error(
+        "the variable {0} is blank, so the server would admit all clients: set a value, or unset it"
+    )]
+    BlankVariable(String),
+    /// Settings of the configuration are invalid. Each reason names their lines or variables.
+    #[error("the settings are invalid: {}", .0.join("; "))]
+    Settings(Vec<String>),
     /// The routes are invalid.
     #[error(transparent)]
     Routes(#[from] RoutesError),

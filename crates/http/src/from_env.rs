@@ -65,6 +65,20 @@ pub fn backups_from_env() -> Result<Option<Backups>, ServeError> {
     backups(&Environment::of_process())
 }
 
+/// As [`backups_from_env`], with other variables, such as those of a configuration.
+///
+/// ```
+/// let variables = catga_host::Environment::from_iter([("BACKUP_DIR", "/backups")]);
+/// assert!(catga_http::backups_from_variables(&variables)?.is_some());
+/// # Ok::<(), catga_http::ServeError>(())
+/// ```
+///
+/// # Errors
+/// As for [`backups_from_env`].
+pub fn backups_from_variables(variables: &Environment) -> Result<Option<Backups>, ServeError> {
+    backups(variables)
+}
+
 pub(crate) fn backups(variables: &Environment) -> Result<Option<Backups>, ServeError> {
     let expected = "it must be the number of backups to keep, such as 30";
     let keep = variables.parse::<NonZeroUsize>("BACKUP_KEEP", expected)?;

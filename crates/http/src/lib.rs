@@ -100,6 +100,7 @@ mod log_interval;
 mod origins;
 mod request_phase;
 mod server;
+mod settings;
 mod shutdown_signal;
 mod startup_listener;
 mod upgrade;
@@ -115,7 +116,7 @@ pub use callers::{
 };
 pub use draining::Draining;
 pub use error::{RoutesError, ServeError};
-pub use from_env::{backups_from_env, check_environment};
+pub use from_env::{backups_from_env, backups_from_variables, check_environment};
 #[cfg(feature = "https")]
 pub use https::Https;
 pub use page::{Page, Paged};
@@ -124,6 +125,7 @@ pub use rates::Rate;
 pub use route::{Route, delete, get, patch, post, put};
 pub use routes::Routes;
 pub use server::{Server, serve};
+pub use settings::setting_faults;
 #[allow(deprecated, reason = "programs may still use the old name")]
 pub use startup_listener::Entrance;
 pub use startup_listener::StartupListener;

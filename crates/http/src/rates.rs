@@ -17,6 +17,7 @@ pub use catga_runtime::Rate;
 
 use self::buckets::Buckets;
 pub(crate) use self::buckets::Limit;
+pub(crate) use self::configured::contradictions;
 pub(crate) use self::proxies::{EXPECTED_PROXY, Network, Proxies};
 use crate::Principal;
 use crate::access::AccessError;
@@ -132,4 +133,32 @@ impl RateLimiter {
 
 fn too_many_failures((_, wait): buckets::Exhausted) -> AccessError {
     AccessError::RateLimited("this address has sent too many wrong credentials".to_owned(), wait)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::{Ipv4Addr, SocketAddr};
+
+    use axum::extract::ConnectInfo;
+    use axum::http::Request;
+    use catga_host::TokioHost;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn no_number_of_addresses_takes_the_bucket_of_a_caller() {
+        let host: Arc<dyn Host> = Arc::new(TokioHost::current());
+        let limiter = RateLimiter::new(&host, RateOptions::default(), Proxies::default());
+        let limits = [limiter.add(Rate::per_hour(1))];
+        let (mut request, ()) = Request::new(()).into_parts();
+        let rejected = (0..100_010).filter(|number| {
+            let address = SocketAddr::from((Ipv4Addr::from_bits(*number), 1));
+            request.extensions.insert(ConnectInfo(address));
+            limiter.count(&limits, None, &request).is_err()
+        });
+        assert_ne!(rejected.count(), 0, "the table of addresses is full");
+        for id in ["ann", "bob"] {
+            assert!(limiter.count(&limits, Some(&Principal::new(id)), &request).is_ok());
+        }
+    }
 }

@@ -167,7 +167,8 @@ impl Routes {
     /// # Errors
     /// All invalid routes at once.
     pub fn into_router(self, node: Node) -> Result<Router, RoutesError> {
-        Ok(self.configured(&node)?.assemble(node, &Settings::default())?.regular)
+        let routes = self.configured(&node).map_err(RoutesError)?;
+        Ok(routes.assemble(node, &Settings::default())?.regular)
     }
 
     /// True if the program determines who calls.

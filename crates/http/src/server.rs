@@ -160,8 +160,8 @@ impl Server {
     }
 
     /// Lets web pages of these origins call the node from a browser (CORS), such as `https://shop.example`;
-    /// `*` allows all. The default is only the node's own origin. While the node is starting, only
-    /// `CORS_ORIGINS` counts.
+    /// `*` allows all. The default is only the node's own origin. While the node is starting, only its
+    /// configuration or `CORS_ORIGINS` counts.
     ///
     /// ```no_run
     /// # fn example(server: catga_http::Server) {

@@ -16,6 +16,11 @@ use crate::observer::{new_trace, trace_of};
 use crate::problem::Problem;
 use crate::{connections, from_env, health, origins, reconnect, upgrade};
 
+tokio::task_local! {
+    /// The configuration of the node whose backend is being opened.
+    static VARIABLES: Environment;
+}
+
 /// The HTTP port of a node that is starting.
 ///
 /// A node starts once it has reached a quorum of its peers, so they must reach it before it serves. They
@@ -35,6 +40,16 @@ pub struct StartupListener {
 pub type Entrance = StartupListener;
 
 impl StartupListener {
+    /// Gives the listeners that `opening` opens the allowed origins in `variables`, in place of those of the process. So
+    /// no backend has to pass on the settings of HTTP.
+    #[doc(hidden)]
+    pub fn with_variables<F: Future>(
+        variables: Environment,
+        opening: F,
+    ) -> impl Future<Output = F::Output> {
+        VARIABLES.scope(variables, opening)
+    }
+
     /// Serves `listener`, and hands the connections of peers to `peers`, whose futures run in tasks of
     /// their own.
     ///
@@ -46,8 +61,9 @@ impl StartupListener {
         peers: impl Fn(Connection) -> BoxFuture<'static, ()> + Send + Sync + 'static,
     ) -> Arc<Self> {
         let address = listener.local_addr().expect("a listener has a local address");
+        let variables = VARIABLES.try_with(Clone::clone).unwrap_or(Environment::of_process());
         // The server reports an invalid variable.
-        let origins = from_env::cors_origins(&Environment::of_process()).unwrap_or_default();
+        let origins = from_env::cors_origins(&variables).unwrap_or_default();
         let app = match &*origins {
             [] => router(&host, Arc::new(peers)),
             some => origins::allow(some, router(&host, Arc::new(peers))),

@@ -3,6 +3,9 @@ use crate::Rate;
 use crate::callers::Tenants;
 use crate::operation::Operation;
 
+/// The end of each error of an option that has no effect without callers. One advice follows all of them.
+pub(crate) const NEEDS_CALLERS: &str = "needs callers";
+
 /// What a route of a message says about its callers.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Policy {
@@ -40,7 +43,7 @@ impl Policy {
         ];
         for (option, _) in given.into_iter().filter(|(_, is_given)| *is_given) {
             if access.callers.is_none() {
-                add(&format!("`.{option}(…)` needs callers; add `Routes::callers`"));
+                add(&format!("`.{option}(…)` {NEEDS_CALLERS}"));
             } else if self.is_open {
                 add(&format!("`.open()` contradicts `.{option}(…)`; remove one"));
             } else if self.for_operators {

@@ -5,6 +5,7 @@ use std::error::Error;
 use catga_host::Environment;
 
 use super::{ApiKeys, Authentication};
+use crate::settings::with_origins;
 
 /// The variables of the settings `http.tokens`.
 pub(super) mod of_tokens {
@@ -18,10 +19,21 @@ pub(super) mod of_tokens {
     pub(crate) const PREFIX: &str = "CATGA__HTTP__TOKENS__PREFIX";
     pub(super) const ALL: [&str; 8] =
         [ISSUER, AUDIENCE, KEYS_URL, KEYS_FILE, ISSUER_CA, TENANT, GRANTS, PREFIX];
+    pub(super) const PATHS: [&str; 8] = [
+        "http.tokens.issuer",
+        "http.tokens.audience",
+        "http.tokens.keys_url",
+        "http.tokens.keys_file",
+        "http.tokens.issuer_ca",
+        "http.tokens.tenant_claim",
+        "http.tokens.grant_claims",
+        "http.tokens.prefix",
+    ];
 }
 
 const KEYS_FILE: &str = "CATGA__HTTP__API_KEYS__FILE";
 const KEYS_PREFIX: &str = "CATGA__HTTP__API_KEYS__PREFIX";
+const KEYS_PATHS: [&str; 2] = ["http.api_keys.file", "http.api_keys.prefix"];
 
 /// What an [`Authentication`] was made of.
 pub(super) enum Options {
@@ -30,15 +42,27 @@ pub(super) enum Options {
     Tokens(Box<super::Tokens>),
 }
 
-/// Changes the tokens and the API keys among `callers`, or adds them.
-///
-/// # Errors
-/// When the settings are incomplete or ambiguous.
-pub(crate) fn configure(
+/// Changes the tokens and the API keys among `callers`, or adds them. Returns why settings are incomplete or ambiguous.
+pub(crate) fn configure(callers: &mut Vec<Authentication>, variables: &Environment) -> Vec<String> {
+    let applied = [
+        (configure_tokens(callers, variables), &of_tokens::PATHS[..]),
+        (configure_keys(callers, variables), &KEYS_PATHS[..]),
+    ];
+    let fault =
+        |(result, paths): (Result<_, _>, _)| Some(with_origins(result.err()?, variables, paths));
+    applied.into_iter().filter_map(fault).collect()
+}
+
+#[cfg_attr(
+    not(feature = "tokens"),
+    allow(unused_variables, clippy::ptr_arg, reason = "only the feature adds callers")
+)]
+fn configure_tokens(
     callers: &mut Vec<Authentication>,
     variables: &Environment,
 ) -> Result<(), Box<dyn Error>> {
-    if of_tokens::ALL.iter().any(|name| variables.is_set(name)) {
+    // A blank prefix counts too: the server must not run open if that is all that the section has.
+    if of_tokens::ALL.iter().any(|name| variables.contains(name)) {
         #[cfg(not(feature = "tokens"))]
         return Err("`http.tokens` needs a program with the feature `tokens` of `catga`".into());
         #[cfg(feature = "tokens")]
@@ -51,8 +75,15 @@ pub(crate) fn configure(
             replace(callers, ("http.tokens", variables.text(of_tokens::PREFIX)?), of_kind, make)?;
         }
     }
+    Ok(())
+}
+
+fn configure_keys(
+    callers: &mut Vec<Authentication>,
+    variables: &Environment,
+) -> Result<(), Box<dyn Error>> {
     let (file, prefix) = (variables.path(KEYS_FILE)?, variables.text(KEYS_PREFIX)?);
-    if file.is_some() || prefix.is_some() {
+    if file.is_some() || variables.contains(KEYS_PREFIX) {
         let of_kind = |options: &Options| match options {
             Options::ApiKeys(keys) => Some(keys.clone()),
             #[cfg(feature = "tokens")]

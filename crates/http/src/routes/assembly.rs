@@ -11,7 +11,7 @@ use catga_host::BoxFuture;
 use catga_runtime::Node;
 
 use super::{ErasedRoute, Routes};
-use crate::access::{Access, Audience, Guard, guarded};
+use crate::access::{Access, Audience, Guard, NEEDS_CALLERS, guarded};
 use crate::admin::BackupDirectory;
 use crate::connections::{BODY_WAIT, Encryption, plain_router};
 use crate::document::BuiltIn;
@@ -111,6 +111,9 @@ impl Routes {
                 access,
                 &mut faults,
             );
+        }
+        if let Some(last) = faults.iter().rposition(|fault| fault.ends_with(NEEDS_CALLERS)) {
+            faults[last].push_str("; add `Routes::callers`");
         }
         if !access.has_operators() {
             self.events.retain(|events| !events.policy.for_operators);

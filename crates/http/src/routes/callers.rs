@@ -3,13 +3,14 @@
 use std::sync::Arc;
 
 use axum::Router;
+use catga_host::Environment;
 use catga_runtime::Node;
 
 use super::{Routes, Settings};
-use crate::access::{Access, Audience};
+use crate::access::{Access, Audience, NEEDS_CALLERS};
 use crate::callers::{self, Callers};
 use crate::rates::{RateLimiter, RateOptions};
-use crate::{Authentication, Rate, RoutesError};
+use crate::{Authentication, Rate, ServeError, setting_faults};
 
 #[derive(Default)]
 pub(super) struct AccessOptions {
@@ -81,20 +82,45 @@ impl Routes {
         self
     }
 
+    /// Checks whether the `variables` of a configuration fit these routes, so that a program can fail before its node
+    /// starts. A server finds the same errors.
+    ///
+    /// ```
+    /// let config = catga::Config::loader().text("http.rate.burst = 5").load()?;
+    /// let checked = catga_http::Routes::new("Shop").check_settings(config.variables());
+    /// assert!(checked.is_err_and(|error| error.to_string().contains("catga.toml:1")));
+    /// # Ok::<(), catga::Error>(())
+    /// ```
+    ///
+    /// # Errors
+    /// When settings of origins, proxies, callers or rates are invalid, incomplete or ambiguous.
+    pub fn check_settings(mut self, variables: &Environment) -> Result<(), ServeError> {
+        let mut faults: Vec<_> =
+            setting_faults(variables).iter().map(ToString::to_string).collect();
+        let mut further = self.access.configure(variables);
+        further.retain(|fault| !faults.contains(fault));
+        faults.append(&mut further);
+        if faults.is_empty() { Ok(()) } else { Err(ServeError::Settings(faults)) }
+    }
+
     /// Applies the callers and the rates in the configuration of `node`, if it has one.
-    pub(crate) fn configured(mut self, node: &Node) -> Result<Self, RoutesError> {
+    pub(crate) fn configured(mut self, node: &Node) -> Result<Self, Vec<String>> {
         let Some(variables) = node.configured_variables() else { return Ok(self) };
-        let AccessOptions { callers, rates, .. } = &mut self.access;
-        let applied = [callers::configure(callers, variables), rates.configure(variables)];
-        let faults: Vec<_> =
-            applied.into_iter().filter_map(Result::err).map(|it| it.to_string()).collect();
-        if faults.is_empty() { Ok(self) } else { Err(RoutesError(faults)) }
+        let faults = self.access.configure(variables);
+        if faults.is_empty() { Ok(self) } else { Err(faults) }
     }
 }
 
 impl AccessOptions {
     pub(super) fn has_callers(&self) -> bool {
         !self.callers.is_empty()
+    }
+
+    /// Applies the settings of callers and rates, and returns their errors.
+    fn configure(&mut self, variables: &Environment) -> Vec<String> {
+        let mut faults = callers::configure(&mut self.callers, variables);
+        faults.extend(self.rates.configure(variables).err().map(|error| error.to_string()));
+        faults
     }
 
     /// Starts the authentication, and adds what is wrong with it to `faults`.
@@ -117,11 +143,11 @@ impl AccessOptions {
         );
         check(
             !has_callers && settings.operator_grant.is_some(),
-            "`Server::operators` needs callers; add `Routes::callers`",
+            &format!("`Server::operators` {NEEDS_CALLERS}"),
         );
         check(
             !has_callers && self.rates.failures.is_some(),
-            "`Routes::failed_authentications` needs callers; add `Routes::callers`",
+            &format!("`Routes::failed_authentications` {NEEDS_CALLERS}"),
         );
         faults.extend(
             [self.rates.all, self.rates.failures].into_iter().flatten().filter_map(Rate::fault),

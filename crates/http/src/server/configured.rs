@@ -4,11 +4,13 @@ use catga_host::Environment;
 use catga_runtime::{Backups, Node};
 
 use super::Server;
+use crate::settings::with_origins;
 use crate::{ServeError, from_env};
 
 /// The files with the certificate, the key and the CAs of clients.
 const TLS: [&str; 3] =
     ["CATGA__HTTP__TLS_CERT", "CATGA__HTTP__TLS_KEY", "CATGA__HTTP__TLS_CLIENT_CA"];
+const TLS_PATHS: [&str; 3] = ["http.tls_cert", "http.tls_key", "http.tls_client_ca"];
 
 /// The variables of the node's configuration, or else those of the process.
 pub(super) fn variables(node: &Node) -> Environment {
@@ -40,16 +42,18 @@ impl Server {
             Some(backups) => Some(overridden(backups, variables)?),
             None => from_env::backups(variables)?,
         };
+        let invalid_tls = |why: &str| ServeError::Https(with_origins(why, variables, &TLS_PATHS));
         #[cfg(feature = "https")]
         {
             let files = [variables.path(TLS[0])?, variables.path(TLS[1])?, variables.path(TLS[2])?];
-            self.tls = crate::Https::configured(self.tls, files).map_err(ServeError::Https)?;
+            self.tls =
+                crate::Https::configured(self.tls, files).map_err(|why| invalid_tls(&why))?;
         }
         if cfg!(not(feature = "https")) && TLS.iter().any(|name| variables.is_set(name)) {
             let why = "this program was built without the feature `https` of `catga`";
-            return Err(ServeError::Https(why.to_owned()));
+            return Err(invalid_tls(why));
         }
-        self.routes = self.routes.configured(&self.node)?;
+        self.routes = self.routes.configured(&self.node).map_err(ServeError::Settings)?;
         Ok(self)
     }
 }

@@ -1,22 +1,24 @@
 //! Finds settings that an operator has given and the program has not read, so that a server does not run open by mistake.
 
 use std::env;
-use std::ffi::OsString;
 use std::path::Path;
 
+use catga_host::Environment;
 use catga_runtime::Node;
 
 use crate::ServeError;
 
-/// The beginnings of the variables that set callers, with single underscores.
-const OF_CALLERS: [&str; 2] = ["CATGA_HTTP_TOKENS_", "CATGA_HTTP_API_KEYS_"];
+/// The sections of the settings of callers, without separators.
+const OF_CALLERS: [&str; 2] = ["httptokens", "httpapikeys"];
 
 /// For a server without callers: fails if a variable was meant to set them, and warns of an unread file.
 pub(super) fn check(node: &Node) -> Result<(), ServeError> {
-    let is_set = |(_, value): &(_, OsString)| !value.to_string_lossy().trim().is_empty();
-    let mut names = env::vars_os().filter(is_set).filter_map(|(name, _)| name.into_string().ok());
+    let mut names = env::vars_os().filter_map(|(name, _)| name.into_string().ok());
     if let Some(name) = names.find(|name| sets_callers(name)) {
-        return Err(ServeError::CallersNotConfigured(name));
+        return Err(match Environment::of_process().is_set(&name) {
+            true => ServeError::CallersNotConfigured(name),
+            false => ServeError::BlankVariable(name),
+        });
     }
     let has_file = env::var_os("CATGA_CONFIG").is_some() || Path::new("catga.toml").exists();
     if has_file && node.configured_variables().is_none() {
@@ -28,9 +30,11 @@ pub(super) fn check(node: &Node) -> Result<(), ServeError> {
     Ok(())
 }
 
-/// Ignores the case, and how many underscores separate the words.
+/// Ignores the case and the separators of words. A name without `CATGA` must begin with `HTTP__`, since other programs
+/// have variables that begin with `HTTP_`.
 fn sets_callers(name: &str) -> bool {
-    let words: Vec<_> = name.split('_').filter(|word| !word.is_empty()).collect();
-    let name = words.join("_").to_ascii_uppercase();
-    OF_CALLERS.iter().any(|beginning| name.starts_with(beginning))
+    let name = name.to_ascii_lowercase();
+    let letters = name.replace(['_', '-'], "");
+    let path = letters.strip_prefix("catga").or(name.starts_with("http__").then_some(&*letters));
+    path.is_some_and(|path| OF_CALLERS.iter().any(|section| path.starts_with(section)))
 }

@@ -66,14 +66,54 @@ async fn incomplete_or_ambiguous_settings_stop_the_server() {
         ("api_keys.prefix = 'key:'", routes(), "needs `http.api_keys.file`"),
         ("api_keys.file = 'missing.toml'", routes(), "missing.toml"),
         ("rate.burst = 5", routes(), "`http.rate` needs either"),
-        ("rate = { per_second = 1, per_minute = 1 }", routes(), "`http.rate` needs either"),
+        ("api_keys.prefix = ''", routes(), "needs `http.api_keys.file`"),
+        ("tokens.grant_claims = []", routes(), "set both `http.tokens.issuer` and"),
         ("tls_key = 'key.pem'", routes(), "set both `http.tls_cert` and"),
     ] {
         let node = configured(&format!("[http]\n{toml}")).start().await.expect("it starts");
         let server = Server::new(node, routes).listen(([127, 0, 0, 1], 0).into());
         let error = server.drain_on(async {}).run().await.expect_err(toml).to_string();
-        assert!(error.contains(expected), "{error}");
+        assert!(error.contains(expected) && error.contains("(catga.toml:2)"), "{error}");
     }
     let node = configured("http.rate.burst = 5").start().await.expect("it starts");
     assert!(routes().into_router(node).is_err(), "a router has the settings too");
+}
+
+#[tokio::test]
+async fn invalid_settings_prevent_the_start_of_the_node_and_name_their_origins() {
+    let per_minute = "CATGA__HTTP__RATE__PER_MINUTE";
+    for (toml, variable, expected) in [
+        ("cors_origins = ['shop.example']", ("", ""), "`shop.example` (catga.toml:2)"),
+        ("", ("Http__CorsOrigins", "shop.example"), "`shop.example` (Http__CorsOrigins)"),
+        ("trusted_proxies = ['nginx']", ("", ""), "`nginx` (catga.toml:2)"),
+        ("idle_timeout = '0s'", ("", ""), "`0` (catga.toml:2)"),
+        ("admin_token = 'hunter2'", ("", ""), "so short (catga.toml:2)"),
+        ("rate.per_second = 1", (per_minute, "1"), &format!("(catga.toml:2, {per_minute})")),
+        ("failed_authentications = { per_second = 1, per_minute = 1 }", ("", ""), "(catga.toml:2)"),
+    ] {
+        let loader = Config::loader().text(format!("[http]\n{toml}")).variables([variable]);
+        let start = builder().config(&loader.load().expect("the types are right")).start();
+        let error = start.await.expect_err(toml).to_string();
+        assert!(error.contains(expected) && !error.contains("hunter2"), "{error}");
+    }
+}
+
+#[test]
+fn a_blank_setting_of_callers_or_https_is_an_error_in_each_source() {
+    let of_tokens = ["issuer", "audience", "keys_url", "keys_file", "issuer_ca", "tenant_claim"];
+    let others = ["api_keys.file", "tls_cert", "tls_key", "tls_client_ca"];
+    let paths = of_tokens.map(|name| format!("http.tokens.{name}")).into_iter();
+    for path in paths.chain(others.map(|name| format!("http.{name}"))) {
+        let variable = Config::variable_of(&path).expect("it is a setting");
+        let empty = || Config::loader().text("").variables([("", ""); 0]);
+        for (loader, origin) in [
+            (empty().variables([(variable, "")]), variable),
+            (empty().text(format!("{path} = 'x'")).variables([(variable, " \n")]), variable),
+            (empty().text(format!("{path} = ''")), "catga.toml:1"),
+            (empty().set(&path, ""), "code"),
+        ] {
+            let error = loader.load().expect_err(&path).to_string();
+            assert!(error.contains(&format!("{origin}: `{path}` is blank")), "{error}");
+        }
+    }
 }

@@ -49,6 +49,10 @@ async fn contradicting_options_name_their_route() {
         let error = error(&node, routes);
         assert!(error.contains(expected), "{expected}: {error}");
     }
+    let routes = none().route("/a", me().needs("a")).route("/b", order());
+    let both = error(&node, routes);
+    assert!(both.contains("GET /a") && both.contains("GET /b"), "{both}");
+    assert_eq!(both.matches("add `Routes::callers`").count(), 1, "{both}");
     let global = none().callers(tokens().tenant("org")).ids_are_global().route("/a", order());
     assert!(global.into_router(node.clone()).is_ok());
     let error = Server::new(node, none()).operators("admin").run().await.expect_err("no callers");

@@ -1,0 +1,38 @@
+//! Applies the settings of `http` that concern the start of a node.
+
+use std::sync::Arc;
+
+use catga_core::{Fault, NodeName};
+use catga_host::{Environment, Host};
+use catga_http::{StartupListener, setting_faults};
+use catga_runtime::{AnyBackend, Backend, Limits, Memory, Overridable, Parts, StartFault};
+
+use super::Values;
+
+pub(super) fn apply(values: Values<'_>, node: &mut Overridable) {
+    let variables = values.variables().clone();
+    node.faults.extend(setting_faults(&variables));
+    let backend = std::mem::replace(&mut node.backend, AnyBackend::new(Memory));
+    node.backend = AnyBackend::new(WithOrigins { backend, variables });
+}
+
+/// A backend whose port allows the configured origins while the node starts.
+#[derive(Debug)]
+struct WithOrigins {
+    backend: AnyBackend,
+    variables: Environment,
+}
+
+impl Backend for WithOrigins {
+    fn check(&self, faults: &mut Vec<StartFault>) {
+        self.backend.check(faults);
+    }
+
+    fn set_limits(&mut self, limits: &Limits) {
+        self.backend.set_limits(limits);
+    }
+
+    async fn open(self, host: Arc<dyn Host>, node: NodeName) -> Result<Parts, Fault> {
+        StartupListener::with_variables(self.variables, self.backend.open(host, node)).await
+    }
+}

@@ -1,0 +1,58 @@
+//! A program without `.config(…)`, in a process of its own, with settings that were meant for it.
+
+use std::path::Path;
+use std::process::Command;
+use std::{env, fs};
+
+use catga::Catga;
+use catga_http::{Routes, Server};
+
+/// Makes the test below the program.
+const IS_PROGRAM: &str = "TEST_IS_PROGRAM";
+
+const WARNING: &str = "the server does not apply catga.toml or CATGA_CONFIG";
+
+/// Starts and stops a server without callers in `dir`, and returns its log.
+fn run_in(dir: &Path, variables: &[(&str, &str)]) -> String {
+    let mut command = Command::new(env::current_exe().expect("the test has a path"));
+    command.args(["--exact", "unread_settings::an_unread_file_is_a_warning"]).current_dir(dir);
+    command.env_clear().env(IS_PROGRAM, "1").envs(variables.iter().copied());
+    String::from_utf8(command.output().expect("it runs").stderr).expect("UTF-8")
+}
+
+async fn program() {
+    let _logging = catga::logging::start().expect("it is the only subscriber");
+    let node = Catga::builder().start().await.expect("it starts");
+    let server = Server::new(node, Routes::new("")).listen(([127, 0, 0, 1], 0).into());
+    if let Err(error) = server.grace(std::time::Duration::ZERO).drain_on(async {}).run().await {
+        tracing::error!("{error}");
+    }
+}
+
+#[tokio::test]
+async fn an_unread_file_is_a_warning() {
+    if env::var_os(IS_PROGRAM).is_some() {
+        return program().await;
+    }
+    let dir = tempfile::tempdir().expect("a directory");
+    let warns = |variables| {
+        let log = run_in(dir.path(), variables);
+        assert!(log.contains("serving"), "{log}");
+        log.contains(WARNING)
+    };
+    assert!(!warns(&[("HTTP_API_KEYS_URL", "of another program")]));
+    assert!(warns(&[("CATGA_CONFIG", "shop.toml")]));
+    fs::write(dir.path().join("catga.toml"), "").expect("written");
+    assert!(warns(&[]));
+}
+
+#[test]
+fn an_unread_or_blank_variable_of_callers_stops_the_server() {
+    let dir = tempfile::tempdir().expect("a directory");
+    for name in ["CATGA__HTTP__TOKENS__ISSUER", "catga_http_api_keys_file", "Http__ApiKeys__File"] {
+        for (value, why) in [("x", "has no effect"), ("", "is blank"), (" \r\n", "is blank")] {
+            let log = run_in(dir.path(), &[(name, value)]);
+            assert!(log.contains(&format!("{name} {why}")) && !log.contains("serving"), "{log}");
+        }
+    }
+}
