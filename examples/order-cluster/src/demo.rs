@@ -38,6 +38,9 @@ pub(crate) async fn demo(demo: Demo) -> Result<ExitCode, Box<dyn Error>> {
         true => vec![ServerOptions::new(program, dir)],
         false => ServerOptions::cluster(program, &dir),
     };
+    // The clients have no credentials, and are faster than any rate limit.
+    let without_file = |options: ServerOptions| options.variable("CATGA_CONFIG", "/dev/null");
+    let options: Vec<_> = options.into_iter().map(without_file).collect();
     let tested = tokio::select! {
         tested = test(&demo, options.clone()) => tested,
         interrupted = tokio::signal::ctrl_c() => {

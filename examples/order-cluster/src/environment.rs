@@ -8,6 +8,8 @@ use catga::{Environment, Limits, VariableError};
 /// The environment variables, for `--help`.
 pub(crate) const VARIABLES: &str = "\
 Environment:
+  CATGA_CONFIG    the file of settings, such as tokens, API keys, HTTPS, rate limits and traces; see
+                  docs/configuration.md. The variables override it [catga.toml, if it exists]
   NODE_ID         run only this node in this process: node1, node2 and so on, or its host name in
                   CLUSTER_MEMBERS
   PORT            run only the node with this port; with --nodes 1 the port to listen on [5001]

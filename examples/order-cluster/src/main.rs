@@ -4,11 +4,13 @@ mod demo;
 #[cfg(test)]
 mod deployments;
 mod environment;
+mod leader;
 mod members;
 mod node;
 mod options;
 mod output;
 mod runner;
+mod settings;
 
 use std::error::Error;
 use std::num::NonZeroUsize;
@@ -24,7 +26,7 @@ use order_cluster::CLUSTER;
 use order_cluster::service::{Orders, readers};
 use tokio::runtime::{Builder, Runtime};
 
-use crate::node::{NodeEnvironment, NodeOptions, Storage};
+use crate::node::{NodeOptions, Storage};
 use crate::options::{Options, Task};
 use crate::runner::Runner;
 
@@ -72,28 +74,31 @@ async fn run() -> Result<ExitCode, Box<dyn Error>> {
 
 /// Checks whether the nodes of `task` can run on this machine.
 async fn check_machine(task: Task, output: Output) -> Result<ExitCode, Box<dyn Error>> {
-    let environment = NodeEnvironment::read()?;
-    let (mut checks, dir) = match task {
-        Task::RunNode(NodeOptions { storage: Storage::Cluster(member, data), .. }) => {
-            (doctor(&member.cluster(data.dir())?).await, data.path)
+    let (mut checks, dir, settings) = match task {
+        Task::RunNode(NodeOptions {
+            storage: Storage::Cluster(member, data), settings, ..
+        }) => {
+            let cluster = member.cluster(data.dir(), settings.variables())?;
+            (doctor(&cluster).await, data.path, settings)
         }
-        Task::RunNode(NodeOptions { storage: Storage::Disk(data), .. }) => {
-            (doctor(&data.dir()).await, data.path)
+        Task::RunNode(NodeOptions { storage: Storage::Disk(data), settings, .. }) => {
+            (doctor(&data.dir()).await, data.path, settings)
         }
         // All nodes share this disk, and need no name resolution.
-        Task::RunAll(Runner { dir, members, tls }) => {
+        Task::RunAll(Runner { dir, members, tls, settings }) => {
             let mut checks = doctor(&DataDir::new(&dir)).await;
             for mut member in members.all() {
                 member.tls.clone_from(&tls);
-                let cluster = member.cluster(DataDir::new(dir.join(&member.name)))?;
+                let data = DataDir::new(dir.join(&member.name));
+                let cluster = member.cluster(data, settings.variables())?;
                 let mut own = doctor(&cluster).await;
                 own.retain(|check| check.severity == Severity::Error && !checks.contains(check));
                 checks.extend(own);
             }
-            (checks, dir)
+            (checks, dir, settings)
         }
         _ => return Err("a node without storage has no requirements to check".into()),
     };
-    checks.extend(environment.check_backups(&dir).await);
+    checks.extend(settings.check_backups(&dir).await);
     Ok(if print_checks(&checks, output)? { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }

@@ -154,10 +154,14 @@ fn listed(members: &[Member], what: impl Fn(&Member) -> String) -> String {
 }
 
 impl Member {
-    /// Returns the configuration of this member, with its data in `dir`. The environment can override it,
-    /// and sets the address to listen on, the secret of the cluster and the files for TLS.
-    pub(crate) fn cluster(&self, dir: DataDir) -> Result<Cluster, catga::EnvironmentError> {
-        if !self.has_tls() && !Environment::of_process().is_set("CLUSTER_SECRET") {
+    /// Returns the configuration of this member, with its data in `dir`. The `variables` can override it,
+    /// and set the address to listen on, the secret of the cluster and the files for TLS.
+    pub(crate) fn cluster(
+        &self,
+        dir: DataDir,
+        variables: &Environment,
+    ) -> Result<Cluster, catga::EnvironmentError> {
+        if !self.has_tls(variables) && !variables.is_set("CLUSTER_SECRET") {
             tracing::info!(
                 "CLUSTER_SECRET and TLS are not set: only nodes of this user on this machine can be peers"
             );
@@ -174,23 +178,22 @@ impl Member {
             Some(dir) => cluster.tls(certificates::of(dir, &self.name)),
             None => cluster,
         };
-        cluster.with_env()
+        cluster.with_variables(variables)
     }
 
     /// Returns true if the nodes use TLS.
-    pub(crate) fn has_tls(&self) -> bool {
-        self.tls.is_some() || Environment::of_process().is_set("CLUSTER_TLS_CA")
+    pub(crate) fn has_tls(&self, variables: &Environment) -> bool {
+        self.tls.is_some() || variables.is_set("CLUSTER_TLS_CA")
     }
 
     /// Returns the service that signs certificates for new nodes. It needs the private key of the CA, in the
     /// directory of the certificates or by an environment variable.
-    pub(crate) fn enrolment(&self, wiring: &mut Wiring) -> Enrolment {
-        let enrolment = Enrolment::new(wiring, CLUSTER);
-        let Some(dir) = &self.tls else { return enrolment.with_env() };
-        let enrolment = enrolment.ca(dir.join(certificates::CA));
-        let key = dir.join(certificates::CA_KEY);
-        let enrolment = if key.exists() { enrolment.ca_key(key) } else { enrolment };
-        enrolment.with_env()
+    pub(crate) fn enrolment(&self, wiring: &mut Wiring, variables: &Environment) -> Enrolment {
+        let in_dir = |name| self.tls.as_ref().map(|dir| dir.join(name));
+        let ca = variables.path("CLUSTER_TLS_CA").ok().flatten().or(in_dir(certificates::CA));
+        let key = in_dir(certificates::CA_KEY).filter(|key| key.exists());
+        let enrolment = ca.into_iter().fold(Enrolment::new(wiring, CLUSTER), Enrolment::ca);
+        key.into_iter().fold(enrolment, Enrolment::ca_key).with_env()
     }
 }
 

@@ -11,6 +11,7 @@ use crate::environment::{CLUSTER_VARIABLES, VARIABLES, own_address};
 use crate::members::Members;
 use crate::node::{Data, NodeOptions, Storage};
 use crate::runner::Runner;
+use crate::settings::Settings;
 
 /// The order service.
 ///
@@ -103,16 +104,11 @@ pub(crate) enum Task {
 }
 
 impl Options {
-    /// Determines the task from the options and the environment. Exits if options conflict.
+    /// Determines the task from the options and the settings. Exits if options conflict.
     ///
     /// # Errors
-    /// When a variable is invalid, or the environment matches no member.
+    /// When a setting is invalid, or the settings match no member.
     pub(crate) fn task(self) -> Result<Task, Box<dyn Error>> {
-        let variables = Environment::of_process();
-        let node = variables.text("NODE_ID")?;
-        let data_dir = variables.path("DATA_DIR")?;
-        let dir = |node: &str| data_dir.clone().unwrap_or_else(|| default_dir(node));
-        let default_node = node.clone().unwrap_or_else(|| "node1".to_owned());
         match self.tool {
             Some(Tool::Operator(command)) => return Ok(Task::Operate(Box::new(command))),
             Some(Tool::Doctor { layout, output }) => {
@@ -123,14 +119,24 @@ impl Options {
         }
         let count = self.layout.nodes.parse().expect("clap accepts only numbers");
         let is_standalone = count == 1;
-        self.check_conflicts(is_standalone, &variables)?;
+        let process = Environment::of_process();
+        self.check_conflicts(is_standalone, &process)?;
         if self.demo {
+            // The demo reads no file, whose `node.data_dir` may have real orders.
+            let data_dir = process.path("DATA_DIR")?;
             if let Some(dir) = data_dir.as_ref().filter(|_| !is_standalone) {
                 check_parent_dir(dir)?;
             }
             let (kills, orders) = (self.kills.into(), self.orders as usize);
             return Ok(Task::Demo(Demo { is_standalone, dir: data_dir, kills, orders }));
         }
+        let settings = Box::new(Settings::read(self.with_parent)?);
+        let variables = settings.variables().clone();
+        self.check_conflicts(is_standalone, &variables)?;
+        let node = variables.text("NODE_ID")?;
+        let data_dir = variables.path("DATA_DIR")?;
+        let dir = |node: &str| data_dir.clone().unwrap_or_else(|| default_dir(node));
+        let default_node = node.clone().unwrap_or_else(|| "node1".to_owned());
         let addresses =
             if is_standalone { Vec::new() } else { variables.list("CLUSTER_MEMBERS")? };
         let are_local = addresses.is_empty();
@@ -155,6 +161,7 @@ impl Options {
                 storage,
                 port: None,
                 with_parent: self.with_parent,
+                settings,
             }));
         }
         // PORT is where the node listens. Behind another address, only its name identifies the member.
@@ -175,7 +182,7 @@ impl Options {
                 }
                 let dir = data_dir.unwrap_or_else(|| DEFAULT_DIR.into());
                 check_parent_dir(&dir)?;
-                return Ok(Task::RunAll(Runner { members, dir, tls: self.layout.tls }));
+                return Ok(Task::RunAll(Runner { members, dir, tls: self.layout.tls, settings }));
             }
             (false, port) => {
                 let mut member = members.find(node.as_deref(), port)?;
@@ -187,7 +194,13 @@ impl Options {
         // The port of a member is in its address.
         let is_member = matches!(storage, Storage::Cluster(..));
         let port = (!is_member && !variables.is_set("PORT")).then_some(self.layout.port);
-        Ok(Task::RunNode(NodeOptions { name, storage, port, with_parent: self.with_parent }))
+        Ok(Task::RunNode(NodeOptions {
+            name,
+            storage,
+            port,
+            with_parent: self.with_parent,
+            settings,
+        }))
     }
 }
 

@@ -3,6 +3,7 @@
 use catga::http::{Routes, get, post};
 
 use crate::messages::{CancelOrder, CreateOrder, GetOrder, GetOrderPage};
+use crate::owned::{CancelOwnOrder, GetOwnOrder};
 
 /// Returns the routes of the service.
 pub fn routes() -> Routes {
@@ -14,4 +15,23 @@ pub fn routes() -> Routes {
             get::<GetOrderPage>().operation("GetCustomerOrders"),
         )
         .route("/orders/{orderId}/cancel", post::<CancelOrder>())
+}
+
+/// Returns the same routes for a server with callers, in which the caller is the customer.
+///
+/// ```no_run
+/// let keys = catga::http::ApiKeys::in_file("keys.toml")?;
+/// let routes = order_cluster::routes::routes_of_callers().callers(keys);
+/// # Ok::<(), catga::Error>(())
+/// ```
+pub fn routes_of_callers() -> Routes {
+    const CUSTOMER: &str = "customerId";
+    let create = post::<CreateOrder>().created(|it| format!("/orders/{}", it.order_id));
+    let list = get::<GetOrderPage>().operation("GetCustomerOrders");
+    let cancel = post::<CancelOwnOrder>().operation("CancelOrder");
+    Routes::new("Order service")
+        .route("/orders", create.caller_is(CUSTOMER))
+        .route("/orders/{orderId}", get::<GetOwnOrder>().operation("GetOrder").caller_is(CUSTOMER))
+        .route("/orders/customer/{customerId}", list.caller_is(CUSTOMER))
+        .route("/orders/{orderId}/cancel", cancel.caller_is(CUSTOMER))
 }

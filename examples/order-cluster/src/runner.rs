@@ -8,8 +8,10 @@ use std::time::Duration;
 use catga::host::StopSignals;
 use catga_fleet::{ServerError, ServerOptions, Servers};
 
+use crate::leader;
 use crate::members::Members;
 use crate::output::print;
+use crate::settings::Settings;
 
 /// How often the processes are checked.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -27,6 +29,8 @@ pub(crate) struct Runner {
     pub(crate) dir: PathBuf,
     /// The directory of the certificates, for TLS between the nodes.
     pub(crate) tls: Option<PathBuf>,
+    /// What each node reads again.
+    pub(crate) settings: Box<Settings>,
 }
 
 /// Runs the nodes until a signal comes or the majority is lost, and shuts them down.
@@ -97,15 +101,15 @@ async fn supervise(servers: &mut Servers, runner: &Runner) -> Vec<ServerError> {
         Ok(failed) => failed,
         Err(why) => return vec![why],
     };
-    match servers.leader().await {
-        Ok((leader, _)) => print(&welcome(runner, servers, leader)),
+    match leader::find(servers, &runner.settings).await {
+        Ok(leader) => print(&welcome(runner, servers, leader)),
         Err(why) => return vec![why],
     }
     for why in &failed {
         print(&format!("\n{why}; the other nodes continue.\n"));
     }
     loop {
-        if let Err(why) = check_nodes(servers, &mut failed).await {
+        if let Err(why) = check_nodes(servers, &runner.settings, &mut failed).await {
             failed.push(why);
             return failed;
         }
@@ -121,6 +125,7 @@ async fn supervise(servers: &mut Servers, runner: &Runner) -> Vec<ServerError> {
 /// Restarts killed nodes. A node that exited on its own would do so again: it is added to `failed`.
 async fn check_nodes(
     servers: &mut Servers,
+    settings: &Settings,
     failed: &mut Vec<ServerError>,
 ) -> Result<(), ServerError> {
     let mut killed = Vec::new();
@@ -138,14 +143,19 @@ async fn check_nodes(
             failed.push(why);
         }
     }
-    if killed.is_empty() { Ok(()) } else { restart(servers, &killed).await }
+    if killed.is_empty() { Ok(()) } else { restart(servers, settings, &killed).await }
 }
 
 /// Starts all killed nodes before it waits for any: they may need each other for a quorum.
-async fn restart(servers: &mut Servers, killed: &[usize]) -> Result<(), ServerError> {
+async fn restart(
+    servers: &mut Servers,
+    settings: &Settings,
+    killed: &[usize],
+) -> Result<(), ServerError> {
     tokio::time::sleep(RESTART_DELAY).await;
     // Without a quorum there is no leader.
-    if let Ok(Ok((leader, _))) = tokio::time::timeout(RESTART_DELAY, servers.leader()).await {
+    let found = tokio::time::timeout(RESTART_DELAY, leader::find(servers, settings)).await;
+    if let Ok(Ok(Some(leader))) = found {
         print(&format!("{} is the leader.\n", servers.all()[leader].options().node));
     }
     for number in killed {
@@ -176,18 +186,20 @@ fn with_advice(why: ServerError) -> String {
     format!("{why}{advice}")
 }
 
-fn welcome(runner: &Runner, servers: &Servers, leader: usize) -> String {
+fn welcome(runner: &Runner, servers: &Servers, leader: Option<usize>) -> String {
+    let (scheme, curl_scheme) =
+        if runner.settings.has_https() { ("https", "https://") } else { ("http", "") };
     let members = runner.members.all();
     let count = members.len();
     let mut text = format!("The order service is running: {count} processes form one cluster.\n\n");
     for (number, member) in members.iter().enumerate() {
-        let role = if number == leader { "   leader" } else { "" };
+        let role = if Some(number) == leader { "   leader" } else { "" };
         let state = match servers.all()[number].pid() {
             Some(pid) => format!("process {pid}{role}"),
             None => "has exited".to_owned(),
         };
         // Writing to a string cannot fail.
-        let _ = writeln!(text, "  {}  http://localhost:{}   {state}", member.name, member.port);
+        let _ = writeln!(text, "  {}  {scheme}://localhost:{}   {state}", member.name, member.port);
     }
     let port = |number: usize| members[number].port;
     let (one, two, three) = (port(0), port(1), port(count - 1));
@@ -196,15 +208,15 @@ fn welcome(runner: &Runner, servers: &Servers, leader: usize) -> String {
     let _ = write!(
         text,
         r#"
-  the API        http://localhost:{one}/swagger-ui
+  the API        {scheme}://localhost:{one}/swagger-ui
   data and logs  {dir}/node1, {dir}/node1.log and so on
 
 Place an order at one node, read it at another, and look up the leader:
 
-  curl -i localhost:{one}/orders -H 'Content-Type: application/json' -H 'Idempotency-Key: a-1' \
+  curl -i {curl_scheme}localhost:{one}/orders -H 'Content-Type: application/json' -H 'Idempotency-Key: a-1' \
        -d '{{"productId": "PROD-001", "quantity": 2, "customerId": "ann"}}'
-  curl localhost:{two}/orders/customer/ann -H 'Catga-Read: linearizable'
-  curl localhost:{three}/cluster/status
+  curl {curl_scheme}localhost:{two}/orders/customer/ann -H 'Catga-Read: linearizable'
+  curl {curl_scheme}localhost:{three}/cluster/status
 
 Kill the leader with `kill -9` and its process id: the other nodes continue, and it is restarted.
 If a node exits on its own, its error is printed here, and the other nodes continue without it.
@@ -212,5 +224,10 @@ Ctrl-C drains and stops all nodes.
 "#,
         dir = dir.display()
     );
+    if runner.settings.has_callers() {
+        text.push_str(
+            "The settings have callers: send a token or an API key with each request, and no `customerId`.\n",
+        );
+    }
     text
 }

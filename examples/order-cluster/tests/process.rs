@@ -4,6 +4,7 @@ mod process {
     pub(crate) mod client;
     mod doctor;
     pub(crate) mod program;
+    mod settings;
     mod telemetry;
 }
 
@@ -181,10 +182,17 @@ fn errors_name_ports_in_use_and_invalid_options() {
 
 #[test]
 fn a_server_does_not_run_open_if_a_variable_was_meant_to_close_it() {
-    for name in ["CATGA__HTTP__TOKENS__ISSUER", "catga_http_api_keys_file"] {
+    for (name, value, why) in [
+        ("CATGA__HTTP__TOKENS__ISSUER", "x", "set both"),
+        ("CATGA__HTTP__TOKENS__ISSUER", "", "is blank"),
+        ("CATGA__HTTP__API_KEYS__FILE", " ", "is blank"),
+        ("CATGA__HTTP__API_KEYS__PREFIX", "", "is blank"),
+        ("catga_http_api_keys_file", "x", "has no effect"),
+        ("CATGA_CONFIG", "", "is blank"),
+    ] {
         let (status, output) =
-            Program::run_to_end(&["--nodes", "1"], &[("PORT", "0"), (name, "x")]);
-        assert!(!status.success() && output.contains(&format!("{name} has no effect")), "{output}");
+            Program::run_to_end(&["--nodes", "1"], &[("PORT", "0"), (name, value)]);
+        assert!(!status.success() && output.contains(name) && output.contains(why), "{output}");
     }
 }
 

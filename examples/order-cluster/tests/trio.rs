@@ -4,6 +4,10 @@
 mod http;
 #[path = "trio/runner.rs"]
 mod runner;
+#[path = "trio/settings.rs"]
+mod settings;
+#[path = "trio/stops.rs"]
+mod stops;
 
 use std::fs;
 use std::io::{Read, Write};

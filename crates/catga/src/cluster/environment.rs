@@ -83,7 +83,17 @@ impl Cluster {
         Self::read(variables)
     }
 
-    pub(super) fn with_variables(self, variables: &Environment) -> Result<Self, EnvironmentError> {
+    /// As [`with_env`](Self::with_env), with these `variables`.
+    ///
+    /// ```
+    /// let variables = catga::Environment::from_iter([("NODE_ID", "node1")]);
+    /// let cluster = catga::Cluster::new("orders", ["http://localhost:5001"]).with_variables(&variables)?;
+    /// # Ok::<(), catga::EnvironmentError>(())
+    /// ```
+    ///
+    /// # Errors
+    /// As for [`with_env`](Self::with_env).
+    pub fn with_variables(self, variables: &Environment) -> Result<Self, EnvironmentError> {
         let mut reader = VariableReader::of(variables);
         let this = self.with_node_variables(&mut reader);
         reader.finish(this)

@@ -50,9 +50,19 @@ impl Runner {
 
     /// Like [`spawn`](Self::spawn), with additional `options`.
     pub(crate) fn spawn_with(dir: &TempDir, port: u16, options: &[&str]) -> Self {
+        Self::spawn_with_variables(dir, port, options, &[])
+    }
+
+    /// Like [`spawn_with`](Self::spawn_with), with additional `variables`.
+    pub(crate) fn spawn_with_variables(
+        dir: &TempDir,
+        port: u16,
+        options: &[&str],
+        variables: &[(&str, &str)],
+    ) -> Self {
         let dir = dir.path().to_owned();
         let port_option = ["--port", &port.to_string()];
-        let mut command = program(&[&port_option, options].concat(), &[], &dir);
+        let mut command = program(&[&port_option, options].concat(), variables, &dir);
         let mut child = command.spawn().expect("the program starts");
         let stdout = BufReader::new(child.stdout.take().expect("stdout is piped"));
         Self { child, stdout, port, dir }

@@ -1,0 +1,145 @@
+//! Reads and checks `catga.toml` and the environment, before a node opens its data.
+
+use std::error::Error;
+use std::ffi::OsString;
+use std::path::Path;
+
+use catga::host::MachineCheck;
+use catga::http::{AdminToken, backups_from_variables, check_environment};
+use catga::{Backups, Config, Environment, Limits, Routes};
+use catga_cli::operator_token;
+use order_cluster::routes::{routes, routes_of_callers};
+
+use crate::environment::limits;
+
+/// The settings that the service cannot apply, and why.
+const UNSUPPORTED: [(&str, &str); 3] = [
+    ("cluster.id", "its cluster is always `order-cluster`"),
+    ("journal.in", "it keeps its journal on its own disks"),
+    ("http.tokens.tenant_claim", "its customers have no tenants"),
+];
+
+/// The settings of a node, or of all nodes on this machine.
+pub(crate) struct Settings {
+    pub(crate) config: Config,
+    pub(crate) limits: Limits,
+    pub(crate) token: Option<AdminToken>,
+    backups: Option<Backups>,
+}
+
+impl Settings {
+    /// Reads all sources. If the node `has_parent`, that process has chosen its data directory.
+    ///
+    /// # Errors
+    /// When settings are invalid: their variables or lines are named.
+    pub(crate) fn read(has_parent: bool) -> Result<Self, Box<dyn Error>> {
+        check_variables()?;
+        let config = Config::loader().variables(own_variables(has_parent)).load()?;
+        for setting in config.settings() {
+            let unsupported = UNSUPPORTED.iter().find(|(path, _)| *path == setting.path);
+            if let (Some((path, why)), Some(origin)) = (unsupported, &setting.origin) {
+                let advice = "remove the setting";
+                return Err(
+                    format!("{origin}: the service has no `{path}`: {why}; {advice}").into()
+                );
+            }
+        }
+        let variables = config.variables();
+        routes().check_settings(variables)?;
+        check_backup_dir(variables)?;
+        let token = variables.secret("ADMIN_TOKEN")?;
+        let token = token.as_deref().map(AdminToken::new).transpose()?;
+        let (limits, backups) = (limits(variables)?, backups_from_variables(variables)?);
+        Ok(Self { config, limits, token, backups })
+    }
+
+    /// The environment, with each setting under the name of its variable.
+    pub(crate) fn variables(&self) -> &Environment {
+        self.config.variables()
+    }
+
+    /// True if requests need a token or an API key.
+    pub(crate) fn has_callers(&self) -> bool {
+        self.has("http.tokens.issuer") || self.has("http.api_keys.file")
+    }
+
+    /// True if the nodes serve HTTPS.
+    pub(crate) fn has_https(&self) -> bool {
+        self.has("http.tls_cert")
+    }
+
+    fn has(&self, path: &str) -> bool {
+        Config::variable_of(path).is_some_and(|name| self.variables().is_set(name))
+    }
+
+    pub(crate) fn routes(&self) -> Routes {
+        if self.has_callers() { routes_of_callers() } else { routes() }
+    }
+
+    /// Checks BACKUP_DIR, if it is set.
+    pub(crate) async fn check_backups(&self, data_dir: &Path) -> Option<MachineCheck> {
+        Some(catga::tools::check_backups(self.backups.as_ref()?, data_dir).await)
+    }
+
+    /// Creates the directory for backups if it is missing.
+    pub(crate) fn make_backup_dir(&self) -> Result<(), String> {
+        let Some(dir) = self.backups.as_ref().map(Backups::dir) else { return Ok(()) };
+        std::fs::create_dir_all(dir).map_err(|error| backup_dir_error(dir, &error.to_string()))
+    }
+}
+
+/// The variables of the process that concern this service. Those of a journal on servers and `CLUSTER_ID` belong to
+/// other programs.
+fn own_variables(has_parent: bool) -> Vec<(String, OsString)> {
+    let is_own = |(name, _): &(String, OsString)| {
+        let name = name.to_ascii_uppercase();
+        let of_servers = ["JOURNAL__", "NATS__", "REDIS__", "POSTGRES__"];
+        let is_parent_dir = has_parent && name.replace('_', "").ends_with("NODEDATADIR");
+        name != "CLUSTER_ID" && !is_parent_dir && !of_servers.iter().any(|it| name.starts_with(it))
+    };
+    let all =
+        std::env::vars_os().filter_map(|(name, value)| Some((name.into_string().ok()?, value)));
+    let mut variables: Vec<_> = all.filter(is_own).collect();
+    // As a variable, `KEYS_MAX` overrides `limits.keys` in the file.
+    let process = Environment::of_process();
+    if let Ok(Some(keys)) = process.parse::<u64>("KEYS_MAX", "") {
+        let keys = i32::try_from(keys).unwrap_or(i32::MAX);
+        variables.insert(0, ("CATGA__LIMITS__KEYS".to_owned(), keys.to_string().into()));
+    }
+    variables
+}
+
+/// Checks the variables of `--help`, and names all invalid ones at once.
+fn check_variables() -> Result<(), String> {
+    let token = operator_token().and_then(|token| {
+        let token = token.map(|token| AdminToken::new(&token)).transpose();
+        token.map_err(|error| format!("ADMIN_TOKEN: {error}"))
+    });
+    let variables = Environment::of_process();
+    let faults = [
+        limits(&variables).err().map(|error| error.to_string()),
+        token.err(),
+        backups_from_variables(&variables).err().map(|error| error.to_string()),
+        check_backup_dir(&variables).err(),
+        check_environment().err().map(|error| error.to_string()),
+    ];
+    let faults: Vec<_> = faults.into_iter().flatten().collect();
+    if faults.is_empty() { Ok(()) } else { Err(faults.join("\n")) }
+}
+
+/// Checks that BACKUP_DIR is a directory, or can be created. An invalid value is reported by
+/// `backups_from_variables`.
+fn check_backup_dir(variables: &Environment) -> Result<(), String> {
+    let Ok(Some(dir)) = variables.path("BACKUP_DIR") else { return Ok(()) };
+    match dir.ancestors().find(|part| part.exists()) {
+        Some(part) if !part.is_dir() => {
+            Err(backup_dir_error(&dir, &format!("`{}` is a file", part.display())))
+        }
+        _ => Ok(()),
+    }
+}
+
+fn backup_dir_error(dir: &Path, why: &str) -> String {
+    let must = "it must be a directory, or a path where one can be created";
+    format!("`backup.dir` (BACKUP_DIR) is `{}`: {must}: {why}", dir.display())
+}
