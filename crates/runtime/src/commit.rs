@@ -240,8 +240,12 @@ impl Committer {
     pub(crate) fn acks(&self, command: &AdmittedCommand<'_>) -> SessionAcks {
         match &command.forwarded {
             Some(forwarded) => forwarded.acks.clone(),
-            None => self.session.acks(command.id, || self.host.now()),
+            None => self.own_acks(command.id),
         }
+    }
+
+    fn own_acks(&self, id: MessageId) -> SessionAcks {
+        self.session.acks(id, || (self.host.now(), self.journal.low_water(id.session)))
     }
 
     /// Reads the answer of the command that is recorded at `offset`.

@@ -16,6 +16,12 @@ pub(crate) const KEPT_MAX: usize = 1024;
 /// to the caller.
 const RETRYABLE_IDS: u64 = 65_536;
 
+/// While ids are kept, only one effect in this many raises the low-water mark, since it must name all of them.
+const RAISE_INTERVAL: u64 = 1024;
+
+/// How far a kept id may hold the engine's mark back. The engine remembers all ids above its mark, in 24 bytes each.
+const HELD_BACK_MAX: u64 = 1 << 20;
+
 /// The session of this process in the journal. It generates message ids and knows which of them may
 /// still be retried.
 #[derive(Debug)]
@@ -28,6 +34,8 @@ pub(crate) struct Session {
     /// The length of [`Ids::kept`]. Written before `lowest`: a reader that sees the low-water mark pass a
     /// kept id also sees that ids are kept.
     kept: AtomicUsize,
+    /// The sequence of the last effect that named the kept ids.
+    raised_by: AtomicU64,
     /// Notified when the journal has closed the session.
     closed: Notify,
 }
@@ -59,6 +67,7 @@ impl Session {
             ids: Mutex::new(Ids::new()),
             lowest: AtomicU64::new(1),
             kept: AtomicUsize::new(0),
+            raised_by: AtomicU64::new(0),
             closed: Notify::new(),
         }
     }
@@ -85,6 +94,7 @@ impl Session {
         let mut ids = self.lock();
         *ids = Ids::new();
         self.kept.store(0, Ordering::Relaxed);
+        self.raised_by.store(0, Ordering::Relaxed);
         self.lowest.store(1, Ordering::Relaxed);
         self.id.store(id.0, Ordering::Release);
     }
@@ -114,8 +124,12 @@ impl Session {
         MessageId::new(self.id(), sequence)
     }
 
-    /// The acknowledgements that an effect with `id` carries.
-    pub(crate) fn acks(&self, id: MessageId, now: impl FnOnce() -> Duration) -> SessionAcks {
+    /// The acknowledgements that an effect with `id` carries. `state` returns the time and the engine's low-water mark.
+    pub(crate) fn acks(
+        &self,
+        id: MessageId,
+        state: impl FnOnce() -> (Duration, Option<u64>),
+    ) -> SessionAcks {
         // A retry of another session's id.
         if id.session != self.id() {
             return SessionAcks::default();
@@ -124,14 +138,23 @@ impl Session {
         if self.kept.load(Ordering::Relaxed) == 0 {
             return SessionAcks { low_water: low_water(lowest), kept: Vec::new() };
         }
-        let now = now();
+        // A command that runs again after a conflict names them again.
+        let raised_by = self.raised_by.load(Ordering::Relaxed);
+        if id.sequence != raised_by && id.sequence < raised_by + RAISE_INTERVAL {
+            return SessionAcks::default();
+        }
+        let (now, engine_mark) = state();
         let mut ids = self.lock();
         if id.session != self.id() {
             return SessionAcks::default();
         }
-        ids.kept.retain(|_, until| *until > now);
-        self.kept.store(ids.kept.len(), Ordering::Relaxed);
+        self.raised_by.store(id.sequence, Ordering::Relaxed);
         let low_water = low_water(ids.lowest);
+        // The engine's mark stops at a kept id for which it has no room.
+        let stopped_at = engine_mark.filter(|mark| ids.kept.contains_key(mark));
+        let given_up = stopped_at.unwrap_or(u64::MAX)..low_water.saturating_sub(HELD_BACK_MAX);
+        ids.kept.retain(|sequence, until| *until > now && !given_up.contains(sequence));
+        self.kept.store(ids.kept.len(), Ordering::Relaxed);
         let kept = ids.kept.range(..low_water).map(|(sequence, _)| *sequence).collect();
         SessionAcks { low_water, kept }
     }
@@ -212,16 +235,19 @@ mod tests {
         assert_eq!(second, MessageId::new(SessionId(5), 2));
         session.finish(second);
         let later = finish_many(&session, RETRYABLE_IDS + 10);
-        assert_eq!(session.acks(later, || NOW).low_water, 1, "the first is in flight");
+        assert_eq!(session.acks(later, || (NOW, None)).low_water, 1, "the first is in flight");
         session.finish(first);
-        assert_eq!(session.acks(later, || NOW), SessionAcks { low_water: 13, kept: vec![] });
+        assert_eq!(
+            session.acks(later, || (NOW, None)),
+            SessionAcks { low_water: 13, kept: vec![] }
+        );
     }
 
     #[test]
     fn the_latest_ids_can_be_retried_after_an_answer() {
         let session = Session::new(SessionId(5));
         let later = finish_many(&session, RETRYABLE_IDS);
-        assert_eq!(session.acks(later, || NOW).low_water, 1);
+        assert_eq!(session.acks(later, || (NOW, None)).low_water, 1);
     }
 
     #[test]
@@ -229,9 +255,12 @@ mod tests {
         let session = Session::new(SessionId(5));
         session.keep(session.next_id(), NOW);
         let later = finish_many(&session, RETRYABLE_IDS + 1);
-        assert_eq!(session.acks(later, || NOW), SessionAcks { low_water: 3, kept: vec![1] });
         assert_eq!(
-            session.acks(later, || NOW + UNKNOWN_KEPT_FOR),
+            session.acks(later, || (NOW, None)),
+            SessionAcks { low_water: 3, kept: vec![1] }
+        );
+        assert_eq!(
+            session.acks(later, || (NOW + UNKNOWN_KEPT_FOR, None)),
             SessionAcks { low_water: 3, kept: vec![] }
         );
     }
@@ -242,9 +271,40 @@ mod tests {
         for _ in 0..=KEPT_MAX {
             session.keep(session.next_id(), NOW);
         }
-        let acks = session.acks(finish_many(&session, 2 * RETRYABLE_IDS), || NOW);
+        let acks = session.acks(finish_many(&session, 2 * RETRYABLE_IDS), || (NOW, None));
         assert_eq!(acks.kept.len(), KEPT_MAX);
         assert_eq!(acks.kept.first(), Some(&2), "the oldest was dropped");
+    }
+
+    #[test]
+    fn few_effects_name_the_kept_ids() {
+        let session = Session::new(SessionId(5));
+        session.keep(session.next_id(), NOW);
+        session.finish(finish_many(&session, RETRYABLE_IDS));
+        let acks = (0..3 * RAISE_INTERVAL).map(|_| {
+            let id = session.next_id();
+            session.finish(id);
+            session.acks(id, || (NOW, None))
+        });
+        let raises: Vec<_> = acks.filter(|acks| *acks != SessionAcks::default()).collect();
+        assert_eq!(raises.len(), 3);
+        assert!(raises.iter().all(|acks| acks.kept == [1]), "{raises:?}");
+        assert_eq!(raises[2].low_water - raises[0].low_water, 2 * RAISE_INTERVAL);
+    }
+
+    #[test]
+    fn a_kept_id_without_room_in_the_engine_holds_its_mark_back_only_so_far() {
+        let session = Session::new(SessionId(5));
+        session.keep(session.next_id(), NOW);
+        session.keep(session.next_id(), NOW);
+        let kept_after = |count, engine_mark| {
+            let id = finish_many(&session, count);
+            session.finish(id);
+            session.acks(id, || (NOW, Some(engine_mark))).kept
+        };
+        assert_eq!(kept_after(HELD_BACK_MAX, 2), [1, 2]);
+        assert_eq!(kept_after(2 * RETRYABLE_IDS, 3), [1, 2], "the engine has kept both");
+        assert_eq!(kept_after(RAISE_INTERVAL, 2), [1]);
     }
 
     #[test]
@@ -254,8 +314,8 @@ mod tests {
         session.next_id();
         session.finish(other);
         session.keep(other, NOW);
-        assert_eq!(session.acks(other, || NOW), SessionAcks::default());
-        assert_eq!(session.acks(MessageId::new(SessionId(5), 1), || NOW).low_water, 1);
+        assert_eq!(session.acks(other, || (NOW, None)), SessionAcks::default());
+        assert_eq!(session.acks(MessageId::new(SessionId(5), 1), || (NOW, None)).low_water, 1);
     }
 
     #[test]
@@ -287,7 +347,7 @@ mod tests {
         session.keep(old, NOW);
         session.id_unknown(old);
         assert!(!session.lock().closed);
-        assert_eq!(session.acks(old, || NOW), SessionAcks::default());
-        assert_eq!(session.acks(first, || NOW), SessionAcks { low_water: 1, kept: vec![] });
+        assert_eq!(session.acks(old, || (NOW, None)), SessionAcks::default());
+        assert_eq!(session.acks(first, || (NOW, None)), SessionAcks { low_water: 1, kept: vec![] });
     }
 }

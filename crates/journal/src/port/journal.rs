@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use catga_core::{
-    Fault, MessageId, Offset, Position, ReadLevel, RecordedEvent, StreamName, StreamSlice,
+    Fault, MessageId, Offset, Position, ReadLevel, RecordedEvent, SessionId, StreamName,
+    StreamSlice,
 };
 use catga_engine::{
     Effect, FIRST_ENGINE_VERSION, IdempotencyKey, Lookup, RecordHead, RememberedKeys,
@@ -47,6 +48,13 @@ pub trait Journal: fmt::Debug + Send + Sync + 'static {
 
     /// Looks up a message id or an idempotency key in this node's current state.
     fn lookup(&self, id: MessageId, key: Option<&IdempotencyKey>, payload_hash: u64) -> Lookup;
+
+    /// The sequence below which this node's engine has forgotten the ids of `session`, except the
+    /// [kept](Effect::kept) ones; none if the session is not open, or if this journal cannot tell.
+    fn low_water(&self, session: SessionId) -> Option<u64> {
+        let _ = session;
+        None
+    }
 
     /// Returns the offset at which a command with this id or key counted, whatever its payload, and
     /// the [`digest`](Effect::digest) recorded there; none if it has not counted, or if this

@@ -1,4 +1,6 @@
-use catga_core::{Fault, MessageId, Offset, Position, ReadLevel, StreamName, StreamSlice};
+use catga_core::{
+    Fault, MessageId, Offset, Position, ReadLevel, SessionId, StreamName, StreamSlice,
+};
 use catga_engine::{Effect, IdempotencyKey, Lookup, RecordHead, RememberedKeys};
 use catga_host::{BoxFuture, timeout};
 use std::future::ready;
@@ -34,6 +36,10 @@ impl<L: Log> Journal for Replica<L> {
         let known = self.shared.read(|state| state.engine.lookup(id, key, payload_hash));
         // A stopped replica cannot tell whether an id is new. `Expired` says that.
         known.unwrap_or(Lookup::Expired)
+    }
+
+    fn low_water(&self, session: SessionId) -> Option<u64> {
+        self.shared.read(|state| Some(state.engine.session(session)?.low_water)).ok()?
     }
 
     fn recorded(

@@ -34,7 +34,7 @@ impl Committer {
         // The id is never retried, so it must not displace the ids in doubt that callers may retry.
         let _session_guard = SessionGuard { committer: self, id, is_local: true, in_doubt: false };
         let mut effect = Effect::new(id, self.next_attempt(id));
-        let acks = self.session.acks(id, || self.host.now());
+        let acks = self.own_acks(id);
         (effect.low_water, effect.kept) = (acks.low_water, acks.kept);
         (effect.at, effect.events) = (at, events);
         (effect.records, effect.conditions) = (records, conditions);
