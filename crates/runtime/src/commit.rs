@@ -44,7 +44,7 @@ pub(crate) use self::faults::{rejected, too_late, unencodable};
 pub(crate) use self::internal_effect::InternalEffect;
 pub(crate) use self::lookup::CommandLookup;
 pub(crate) use self::ordering::{Orderer, Proposal};
-pub(crate) use self::overload::early_rejection;
+pub(crate) use self::overload::is_of_backlog;
 pub(crate) use self::payload_hashes::{HasUnorderedData, PayloadHashes};
 pub(crate) use self::people::{
     ADDED, ERASED, RecordedPerson, checked_id, is_of_person, key_record, people_added,

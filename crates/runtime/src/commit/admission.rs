@@ -170,6 +170,10 @@ impl Committer {
         let permit = timeout(&*self.host, wait, self.permits.acquire_many(weight)).await;
         if permit.is_err() {
             entry.got_no_permit();
+            if self.backlog.is_warning_due(self.host.now()) {
+                let (node, in_flight) = (&self.node, self.limits.in_flight);
+                tracing::warn!(%node, in_flight, "overloaded: commands get no place in flight");
+            }
         }
         match permit {
             Ok(Ok(permit)) => Ok(permit),
@@ -182,7 +186,8 @@ impl Committer {
                      (`limits.in_flight`); try again later",
                     self.limits.in_flight
                 ),
-            )),
+            )
+            .with_retry_after(wait)),
         }
     }
 

@@ -101,7 +101,7 @@ pub(super) fn identity(
     key.cloned().map(CommandIdentity::Key).or(id.map(CommandIdentity::Id))
 }
 
-/// The time after which to try again, if `fault` is an early rejection.
-pub(crate) fn early_rejection(fault: &Fault) -> Option<Duration> {
-    fault.retry_after().filter(|_| fault.code() == FaultCode::Overloaded)
+/// True if `fault` rejects a command at its admission, because of the backlog.
+pub(crate) fn is_of_backlog(fault: &Fault) -> bool {
+    fault.retry_after().is_some() && fault.code() == FaultCode::Overloaded
 }

@@ -2,7 +2,7 @@ use std::time::Duration;
 
 use catga_core::{Answer, DomainError, Failure, FaultCode, Report, Request};
 
-use crate::commit::early_rejection;
+use crate::commit::is_of_backlog;
 use crate::metrics::CommandResult;
 
 pub(crate) fn result<R, E>(answer: &Answer<R, E>) -> CommandResult {
@@ -31,7 +31,7 @@ pub(crate) fn log<M: Request>(
             tracing::debug!(command = M::NAME, id, duration_ms, "running");
         }
         // A line for each would add to the overload, of which the node warns by itself.
-        Err(Failure::Fault(fault)) if early_rejection(fault).is_some() => {
+        Err(Failure::Fault(fault)) if is_of_backlog(fault) => {
             tracing::debug!(command = M::NAME, id, duration_ms, %fault, "failed");
         }
         Err(Failure::Fault(fault)) => {
