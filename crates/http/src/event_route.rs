@@ -26,7 +26,7 @@ use crate::page::link_next;
 use crate::principal::PrincipalReader;
 use crate::reply::{json_bytes, keep_private, set_position};
 use crate::routes::Assembly;
-use crate::streams::Streams;
+use crate::streams::{self, Streams};
 use crate::{Page, Problem, sse};
 
 pub(crate) struct EventRoute {
@@ -135,6 +135,7 @@ impl EventRoute {
             context.after = seen.filter(|seen| seen.incarnation == incarnation).max();
         }
         let is_stream = request.method == Method::GET && sse::is_accepted(&request.headers);
+        let request = if is_stream { streams::detached(request) } else { request };
         let reader = Reader { route: Arc::clone(self), request, admitted, context, trace };
         reader.check().await?;
         let events = self.node().events().stream_named(stream);

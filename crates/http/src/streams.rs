@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use axum::body::Body;
 use axum::http::request::Parts;
+use axum::http::{HeaderValue, Uri};
 use axum::response::Response;
 use catga_core::{Fault, FaultCode};
 use catga_host::{BoxFuture, Host, timeout};
@@ -86,12 +87,13 @@ impl Streams {
         };
         self.lock().add(client.as_ref()).map_err(|why| Fault::new(FaultCode::Overloaded, why))?;
         let (drain, host) = (self.drain.clone(), Arc::clone(&guard.access.host));
-        let (guard, request) = (Arc::clone(guard), request.clone());
+        let (guard, caller) = (Arc::clone(guard), caller.map(|it| Box::new((it, request.clone()))));
         let ended = Box::pin(async move {
             let Some(caller) = caller else { return drain.begun().await };
+            let (caller, request) = *caller;
             tokio::select! {
                 () = drain.begun() => {}
-                () = guard.credential_ended(caller, &request) => {}
+                () = Box::pin(guard.credential_ended(caller, &request)) => {}
             }
         });
         Ok(OpenStream { streams: Arc::clone(self), client, host, ended })
@@ -100,6 +102,20 @@ impl Streams {
     fn lock(&self) -> MutexGuard<'_, OpenCounts> {
         self.open.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+/// Copies the URI and the headers. They are slices of a read buffer of 8 KiB, which a stream would keep in memory.
+pub(crate) fn detached(mut request: Parts) -> Parts {
+    if let Ok(copy) = Uri::try_from(request.uri.to_string()) {
+        request.uri = copy;
+    }
+    for value in request.headers.values_mut() {
+        if let Ok(mut copy) = HeaderValue::from_bytes(value.as_bytes()) {
+            copy.set_sensitive(value.is_sensitive());
+            *value = copy;
+        }
+    }
+    request
 }
 
 impl OpenCounts {

@@ -19,7 +19,7 @@ use crate::access::Admitted;
 use crate::call_headers::CallHeaders;
 use crate::dispatch::AskQuery;
 use crate::etag::EntityTag;
-use crate::sse;
+use crate::{sse, streams};
 
 /// A slow query pauses so many times as long as it has run, so that its streams leave time for other requests.
 const PAUSE_FACTOR: u32 = 9;
@@ -52,7 +52,8 @@ impl<M: Query> Endpoint<M> {
         let waits = headers.context().deadline.is_some();
         let mut response = if is_stream || waits && request.headers().contains_key(IF_NONE_MATCH) {
             let started = self.observer.node.host().now();
-            let watched = Box::pin(self.watch(request.into_parts().0, &mut headers, is_stream));
+            let request = streams::detached(request.into_parts().0);
+            let watched = Box::pin(self.watch(request, &mut headers, is_stream));
             let watched = CatchPanic::new(watched).await.unwrap_or_else(|panic| {
                 Err(CallError::Fault(Fault::new(FaultCode::Panicked, panic)))
             });
@@ -146,7 +147,8 @@ impl<M: Query> LiveQuery<M> {
             let pause = self.took.saturating_mul(PAUSE_FACTOR).min(PAUSE_MAX);
             self.endpoint.observer.node.host().sleep(pause).await;
             self.changes.changed().await.expect("the endpoint holds the sender");
-            let reply = self.ask().await?;
+            // Boxed, so that a waiting stream does not hold the memory of a call.
+            let reply = Box::pin(self.ask()).await?;
             if reply.tag != tag {
                 return Ok(reply);
             }
