@@ -92,10 +92,16 @@ impl Loader {
         let mut reader = Reader { faults, ..Reader::new(&entries) };
         for setting in SETTINGS {
             variables.remove(setting.variable);
-            variables.remove(setting.path);
+            // The origin is stored under the path. One without a dot could be a variable of the program.
+            let has_origin = setting.path.contains('.');
+            if has_origin {
+                variables.remove(setting.path);
+            }
             if let Some((value, origin)) = reader.setting(setting) {
                 variables.insert(setting.variable.to_owned(), value.into());
-                variables.insert(setting.path.to_owned(), origin.to_string().into());
+                if has_origin {
+                    variables.insert(setting.path.to_owned(), origin.to_string().into());
+                }
             }
         }
         for (key, check) in &self.sections {

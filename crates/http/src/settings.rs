@@ -7,7 +7,7 @@ use catga_runtime::StartFault;
 
 use crate::{AdminTokenError, ServeError, from_env, rates};
 
-/// The errors in the settings of a server that do not depend on the program, so that its node need not start.
+/// The errors in the settings of a server that do not depend on its routes.
 #[doc(hidden)]
 pub fn setting_faults(variables: &Environment) -> Vec<StartFault> {
     let read = [

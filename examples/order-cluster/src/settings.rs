@@ -100,8 +100,12 @@ fn own_variables(has_parent: bool) -> Vec<(String, OsString)> {
     let all =
         std::env::vars_os().filter_map(|(name, value)| Some((name.into_string().ok()?, value)));
     let mut variables: Vec<_> = all.filter(is_own).collect();
-    // As a variable, `KEYS_MAX` overrides `limits.keys` in the file.
     let process = Environment::of_process();
+    // An entrypoint may have read a secret from its file into the variable.
+    variables.retain(|(name, _)| {
+        !matches!(name.strip_suffix("_FILE"), Some(plain @ ("ADMIN_TOKEN" | "CLUSTER_SECRET")) if process.is_set(plain))
+    });
+    // As a variable, `KEYS_MAX` overrides `limits.keys` in the file.
     if let Ok(Some(keys)) = process.parse::<u64>("KEYS_MAX", "") {
         let keys = i32::try_from(keys).unwrap_or(i32::MAX);
         variables.insert(0, ("CATGA__LIMITS__KEYS".to_owned(), keys.to_string().into()));

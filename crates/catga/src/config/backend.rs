@@ -76,7 +76,14 @@ fn choose(values: Values<'_>, node: &mut Overridable) -> Result<Vec<&'static str
             let servers = crate::Servers::configured(servers, data, values, &mut node.name);
             let servers = servers.map_err(|why| invalid("journal", "configured", why))?;
             used.extend(["app", "journal."]);
-            used.extend(servers.has_links().then_some("cluster.address"));
+            if servers.has_links() {
+                used.extend([
+                    "cluster.address",
+                    "cluster.tls_ca",
+                    "cluster.tls_cert",
+                    "cluster.tls_key",
+                ]);
+            }
             node.backend = AnyBackend::new(servers);
         }
     } else if let Some(data) = data {

@@ -11,7 +11,10 @@ use super::Values;
 
 pub(super) fn apply(values: Values<'_>, node: &mut Overridable) {
     let variables = values.variables().clone();
-    node.faults.extend(setting_faults(&variables));
+    // No error, since the program may run no server, or one of its own with the same variables.
+    for fault in setting_faults(&variables) {
+        tracing::warn!(%fault, "an HTTP server will not start with this setting");
+    }
     let backend = std::mem::replace(&mut node.backend, AnyBackend::new(Memory));
     node.backend = AnyBackend::new(WithOrigins { backend, variables });
 }

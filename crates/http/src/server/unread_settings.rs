@@ -33,8 +33,10 @@ pub(super) fn check(node: &Node) -> Result<(), ServeError> {
 /// Ignores the case and the separators of words. A name without `CATGA` must begin with `HTTP__`, since other programs
 /// have variables that begin with `HTTP_`.
 fn sets_callers(name: &str) -> bool {
-    let name = name.to_ascii_lowercase();
-    let letters = name.replace(['_', '-'], "");
-    let path = letters.strip_prefix("catga").or(name.starts_with("http__").then_some(&*letters));
-    path.is_some_and(|path| OF_CALLERS.iter().any(|section| path.starts_with(section)))
+    let (name, mut path) = (name.to_ascii_lowercase(), String::new());
+    (name.starts_with("catga") || name.starts_with("http__"))
+        && name.split(['_', '-']).any(|word| {
+            path.push_str(word);
+            OF_CALLERS.contains(&path.strip_prefix("catga").unwrap_or(&path))
+        })
 }

@@ -80,7 +80,7 @@ async fn incomplete_or_ambiguous_settings_stop_the_server() {
 }
 
 #[tokio::test]
-async fn invalid_settings_prevent_the_start_of_the_node_and_name_their_origins() {
+async fn invalid_settings_name_their_origins_and_do_not_stop_a_node_without_a_server() {
     let per_minute = "CATGA__HTTP__RATE__PER_MINUTE";
     for (toml, variable, expected) in [
         ("cors_origins = ['shop.example']", ("", ""), "`shop.example` (catga.toml:2)"),
@@ -92,8 +92,9 @@ async fn invalid_settings_prevent_the_start_of_the_node_and_name_their_origins()
         ("failed_authentications = { per_second = 1, per_minute = 1 }", ("", ""), "(catga.toml:2)"),
     ] {
         let loader = Config::loader().text(format!("[http]\n{toml}")).variables([variable]);
-        let start = builder().config(&loader.load().expect("the types are right")).start();
-        let error = start.await.expect_err(toml).to_string();
+        let config = loader.load().expect("the types are right");
+        builder().config(&config).start().await.expect(toml).shutdown().await;
+        let error = routes().check_settings(config.variables()).expect_err(toml).to_string();
         assert!(error.contains(expected) && !error.contains("hunter2"), "{error}");
     }
 }
