@@ -11,7 +11,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 
 /// The largest future that is stored without an allocation. A larger one is boxed.
-pub const IN_PLACE_BYTES: usize = 256;
+pub const IN_PLACE_BYTES: usize = 512;
 
 /// Storage for one future of any type with the output `T`, so that dispatch through a trait object does not
 /// allocate.
