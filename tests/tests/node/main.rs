@@ -4,6 +4,7 @@
 
 mod checkpoints;
 mod commands;
+mod defaults;
 mod durable;
 mod former_names;
 mod history;
