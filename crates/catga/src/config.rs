@@ -34,6 +34,9 @@ impl<B: Backend, E: Layer, H: Layer> WithConfig for Builder<B, E, H> {
     fn config(self, config: &Config) -> Self {
         let config = config.clone();
         self.override_at_start(move |node| {
+            for warning in config.warnings() {
+                tracing::warn!("{warning}");
+            }
             let values = Values(&config);
             limits::apply(values, &mut node.limits);
             backend::apply(values, node);

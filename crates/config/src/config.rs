@@ -32,6 +32,7 @@ pub struct Config {
     pub(crate) sections: Vec<Key>,
     pub(crate) variables: Environment,
     pub(crate) listing: Vec<ListedSetting>,
+    pub(crate) warnings: Vec<String>,
 }
 
 /// A setting with its value and origin. It contains no secret.
@@ -107,6 +108,17 @@ impl Config {
     /// All settings of the framework, and then the values in the sections of the program.
     pub fn settings(&self) -> &[ListedSetting] {
         &self.listing
+    }
+
+    /// The probable mistakes that are no errors, such as a misspelled `CATGA_CONFIG`. A node logs them at its start.
+    ///
+    /// ```
+    /// let loader = catga_config::Config::loader().variables([("CATGA_CONFG", "shop.toml")]);
+    /// assert!(loader.load()?.warnings()[0].contains("set CATGA_CONFIG"));
+    /// # Ok::<(), catga_config::ConfigError>(())
+    /// ```
+    pub fn warnings(&self) -> &[String] {
+        &self.warnings
     }
 
     /// The file that was read, if there is one.

@@ -24,9 +24,16 @@ pub(crate) fn read(path: &Path) -> io::Result<String> {
     Ok(text.trim_start_matches('\u{feff}').to_owned())
 }
 
-/// The values in `text`, which is the file at `path`.
-pub(crate) fn parse(path: &Path, text: &str) -> Result<Vec<Entry>, String> {
-    let mut parser = Parser { path, text, entries: Vec::new() };
+/// What a TOML file contains.
+#[derive(Default)]
+pub(crate) struct Contents {
+    pub(crate) entries: Vec<Entry>,
+    pub(crate) empty_tables: Vec<(Key, Origin)>,
+}
+
+/// Parses `text`, which is the file at `path`.
+pub(crate) fn parse(path: &Path, text: &str) -> Result<Contents, String> {
+    let mut parser = Parser { path, text, contents: Contents::default() };
     match DeTable::parse(text) {
         Ok(table) => parser.add_table(&Key::default(), table.get_ref()),
         // The `Display` of the error quotes the line, which may have a secret.
@@ -35,13 +42,13 @@ pub(crate) fn parse(path: &Path, text: &str) -> Result<Vec<Entry>, String> {
             return Err(format!("{origin}: invalid TOML: {}", error.message()));
         }
     }
-    Ok(parser.entries)
+    Ok(parser.contents)
 }
 
 struct Parser<'a> {
     path: &'a Path,
     text: &'a str,
-    entries: Vec<Entry>,
+    contents: Contents,
 }
 
 impl Parser<'_> {
@@ -54,6 +61,10 @@ impl Parser<'_> {
 
     fn add(&mut self, key: Key, spanned: &Spanned<DeValue<'_>>) {
         let value = match spanned.get_ref() {
+            DeValue::Table(table) if table.is_empty() => {
+                let origin = self.origin(spanned.span().start);
+                return self.contents.empty_tables.push((key, origin));
+            }
             DeValue::Table(table) => return self.add_table(&key, table),
             DeValue::Array(items) => {
                 let scalars = items.iter().map(|item| scalar(item.get_ref()));
@@ -68,7 +79,8 @@ impl Parser<'_> {
             other => scalar(other),
         };
         let origin = self.origin(spanned.span().start);
-        self.entries.extend(value.map(|value| Entry { key, value, origin, is_alias: false }));
+        let entry = value.map(|value| Entry { key, value, origin, is_alias: false });
+        self.contents.entries.extend(entry);
     }
 
     fn origin(&self, at: usize) -> Origin {

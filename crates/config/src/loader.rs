@@ -7,6 +7,7 @@ use catga_host::Environment;
 use serde::de::DeserializeOwned;
 
 use crate::entry::{Entry, Key, Value};
+use crate::file::Contents;
 use crate::reader::Reader;
 use crate::settings::SETTINGS;
 use crate::variables::{self, Variables};
@@ -14,6 +15,10 @@ use crate::{Config, ConfigError, Origin, file, section};
 
 /// The file that is read if it exists, in the working directory.
 const DEFAULT_FILE: &str = "catga.toml";
+
+/// The sections that close a server, each with the settings that it needs.
+const OF_CALLERS: [(&str, &str); 2] =
+    [("http.tokens", "`issuer` and `audience`"), ("http.api_keys", "`file`")];
 
 /// Reads a [`Config`]. The environment overrides the file, and the file overrides the values of the code.
 #[derive(Clone, Default)]
@@ -83,11 +88,13 @@ impl Loader {
             paths.map(|it| Key::parse(it.path).root()).chain(own.clone()).collect();
 
         // Without the file, its values would be reported as missing.
-        let (file, mut entries) =
+        let (file, Contents { mut entries, empty_tables }) =
             self.read_file(&variables).map_err(|fault| ConfigError { faults: vec![fault] })?;
         let mut faults = Vec::new();
         entries.extend(self.values.iter().cloned());
         entries.extend(variables::entries(&variables, &sections, &mut faults));
+        faults.extend(empty_sections_of_callers(&empty_tables, &entries));
+        let warnings = variables::misspellings_of_config(&variables);
 
         let mut reader = Reader { faults, ..Reader::new(&entries) };
         for setting in SETTINGS {
@@ -113,10 +120,10 @@ impl Loader {
             return Err(ConfigError { faults });
         }
         let variables = variables.into_iter().collect();
-        Ok(Config { file, entries, sections: own, variables, listing })
+        Ok(Config { file, entries, sections: own, variables, listing, warnings })
     }
 
-    fn read_file(&self, variables: &Variables) -> Result<(Option<PathBuf>, Vec<Entry>), String> {
+    fn read_file(&self, variables: &Variables) -> Result<(Option<PathBuf>, Contents), String> {
         if let Some(text) = &self.text {
             return Ok((None, file::parse(DEFAULT_FILE.as_ref(), text)?));
         }
@@ -129,19 +136,33 @@ impl Loader {
         let named = named.map_err(|error| error.to_string())?.or_else(|| self.file.clone());
         let path = named.clone().unwrap_or_else(|| DEFAULT_FILE.into());
         match file::read(&path) {
-            Ok(text) => file::parse(&path, &text).map(|entries| (Some(path), entries)),
+            Ok(text) => file::parse(&path, &text).map(|contents| (Some(path), contents)),
             Err(error) if error.kind() == ErrorKind::NotFound && named.is_none() => {
-                Ok((None, Vec::new()))
+                Ok((None, Contents::default()))
             }
             Err(error) => Err(format!("cannot read {}: {error}", path.display())),
         }
     }
 }
 
+/// The errors for tables of callers that the file has and no source fills.
+fn empty_sections_of_callers(empty_tables: &[(Key, Origin)], entries: &[Entry]) -> Vec<String> {
+    let fault = |(path, needed): (&str, &str)| {
+        let section = Key::parse(path);
+        let (_, origin) = empty_tables.iter().find(|(key, _)| key.is_in(&section))?;
+        let is_set = entries.iter().any(|it| it.key.is_in(&section) && !it.is_blank_variable());
+        (!is_set).then(|| {
+            format!(
+                "{origin}: `{path}` is empty, and the server would run without this protection; set {needed}, or \
+                 remove the table"
+            )
+        })
+    };
+    OF_CALLERS.into_iter().filter_map(fault).collect()
+}
+
 fn of_process() -> Variables {
-    std::env::vars_os()
-        .filter_map(|(name, value)| Some((name.into_string().ok()?, value)))
-        .collect()
+    std::env::vars_os().map(|(name, value)| (name.to_string_lossy().into_owned(), value)).collect()
 }
 
 impl fmt::Debug for Loader {

@@ -9,6 +9,9 @@ use crate::settings::SETTINGS;
 
 pub(crate) type Variables = BTreeMap<String, OsString>;
 
+/// The variable that names the file of settings.
+const CONFIG: &str = "CATGA_CONFIG";
+
 /// The values of the variables that name a setting, or anything else in `catga` or in one of `sections`.
 pub(crate) fn entries(
     variables: &Variables,
@@ -17,6 +20,20 @@ pub(crate) fn entries(
 ) -> Vec<Entry> {
     let mut entries = Vec::new();
     for (name, value) in variables {
+        let visible = visible(name);
+        if visible != name {
+            // To apply it could move a node that has run without it to other data or another cluster.
+            let is_setting =
+                visible == CONFIG || alias(visible).or_else(|| nested(visible, sections)).is_some();
+            if is_setting && variables.get(visible) != Some(value) {
+                faults.push(format!(
+                    "{visible}: the name of the variable has a byte-order mark or blanks (\"{}\"); remove them, \
+                     and save the file of variables as UTF-8 without a byte-order mark",
+                    name.escape_default()
+                ));
+            }
+            continue;
+        }
         let alias = alias(name);
         let is_alias = alias.is_some();
         let Some(key) = alias.or_else(|| nested(name, sections)) else { continue };
@@ -29,6 +46,30 @@ pub(crate) fn entries(
         }
     }
     entries
+}
+
+/// `name` without the blanks, byte-order marks and other invisible characters around it.
+fn visible(name: &str) -> &str {
+    name.trim_matches(|c: char| !c.is_ascii_graphic() && !c.is_alphanumeric())
+}
+
+/// A warning for each variable that resembles `CATGA_CONFIG`, unless that is set.
+pub(crate) fn misspellings_of_config(variables: &Variables) -> Vec<String> {
+    let is_near = |name: &&String| {
+        let name = visible(name).to_lowercase().replace(['_', '-'], "");
+        let stem = ["file", "path", "toml"].iter().find_map(|end| name.strip_suffix(end));
+        // `CARGO_CONFIG` has a distance of 2.
+        let distance_max = if name.starts_with("catga") { 2 } else { 1 };
+        strsim::osa_distance(stem.unwrap_or(&name), "catgaconfig") <= distance_max
+    };
+    let warning = |name: &String| {
+        let name = name.escape_default();
+        format!("the variable {name} has no effect; to name the file of settings, set {CONFIG}")
+    };
+    match variables.contains_key(CONFIG) {
+        true => Vec::new(),
+        false => variables.keys().filter(is_near).map(warning).collect(),
+    }
 }
 
 /// The setting of a short name, such as `PORT` or `ADMIN_TOKEN_FILE`.

@@ -97,7 +97,8 @@ impl Callers {
         faults: &mut Vec<String>,
     ) -> Self {
         let prefixes: Vec<_> = all.iter().map(|one| one.prefix.as_str()).collect();
-        check_prefixes(&prefixes, faults);
+        check_missing_prefixes(&prefixes, faults);
+        check_given_prefixes(&prefixes, faults);
         let start = |one: Authentication| (one.start)(host).map(|started| (started, one.prefix));
         let started = all.into_iter().map(start);
         let verifiers = started.filter_map(|one| one.map_err(|why| faults.push(why)).ok());
@@ -192,7 +193,7 @@ impl Callers {
 }
 
 /// Callers of different verifiers must have different ids: they would share their data and their keys.
-fn check_prefixes(prefixes: &[&str], faults: &mut Vec<String>) {
+fn check_missing_prefixes(prefixes: &[&str], faults: &mut Vec<String>) {
     if prefixes.iter().filter(|prefix| prefix.is_empty()).count() > 1 {
         faults.push(
             "several `.callers(…)` may give the same id to different callers: give all but one a \
@@ -200,6 +201,9 @@ fn check_prefixes(prefixes: &[&str], faults: &mut Vec<String>) {
                 .to_owned(),
         );
     }
+}
+
+fn check_given_prefixes(prefixes: &[&str], faults: &mut Vec<String>) {
     let given: Vec<_> = prefixes.iter().filter(|prefix| !prefix.is_empty()).collect();
     for (index, prefix) in given.iter().enumerate() {
         if !principal::is_name(prefix) {

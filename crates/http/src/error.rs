@@ -52,6 +52,24 @@ pub enum ServeError {
          in CATGA__HTTP__TOKENS__ISSUER, and add `.config(&Config::load()?)` to the builder of the node; or unset it"
     )]
     CallersNotConfigured(String),
+    /// A variable is meant to set tokens or API keys, and the configuration does not know its name.
+    #[error(
+        "the variable {name} has no effect, so the server would admit all clients: write it with double underscores, \
+         as {meant}, or unset it"
+    )]
+    MisspelledVariable {
+        /// The variable.
+        name: String,
+        /// The name with the separators that the configuration reads.
+        meant: String,
+    },
+    /// This variable is meant to set tokens or API keys, and its name has a byte-order mark or blanks.
+    #[error(
+        "the name of the variable \"{}\" has a byte-order mark or blanks, so the server would admit all clients: \
+         remove them, and save the file of variables as UTF-8 without a byte-order mark",
+        .0.escape_default()
+    )]
+    InvisibleInVariable(String),
     /// This variable is meant to set tokens or API keys and is blank, and the server has none.
     #[error(
         "the variable {0} is blank, so the server would admit all clients: set a value, or unset it"

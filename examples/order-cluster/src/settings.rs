@@ -92,13 +92,12 @@ impl Settings {
 /// other programs.
 fn own_variables(has_parent: bool) -> Vec<(String, OsString)> {
     let is_own = |(name, _): &(String, OsString)| {
-        let name = name.to_ascii_uppercase();
+        let name = name.trim_start_matches('\u{feff}').trim().to_ascii_uppercase();
         let of_servers = ["JOURNAL__", "NATS__", "REDIS__", "POSTGRES__"];
         let is_parent_dir = has_parent && name.replace('_', "").ends_with("NODEDATADIR");
         name != "CLUSTER_ID" && !is_parent_dir && !of_servers.iter().any(|it| name.starts_with(it))
     };
-    let all =
-        std::env::vars_os().filter_map(|(name, value)| Some((name.into_string().ok()?, value)));
+    let all = std::env::vars_os().map(|(name, value)| (name.to_string_lossy().into_owned(), value));
     let mut variables: Vec<_> = all.filter(is_own).collect();
     let process = Environment::of_process();
     // An entrypoint may have read a secret from its file into the variable.

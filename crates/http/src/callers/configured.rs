@@ -4,24 +4,26 @@ use std::error::Error;
 
 use catga_host::Environment;
 
-use super::{ApiKeys, Authentication};
+use super::{ApiKeys, Authentication, check_given_prefixes};
 use crate::settings::with_origins;
 
 /// The variables of the settings `http.tokens`.
 pub(super) mod of_tokens {
     pub(crate) const ISSUER: &str = "CATGA__HTTP__TOKENS__ISSUER";
     pub(crate) const AUDIENCE: &str = "CATGA__HTTP__TOKENS__AUDIENCE";
+    pub(crate) const AUDIENCE_CLAIM: &str = "CATGA__HTTP__TOKENS__AUDIENCE_CLAIM";
     pub(crate) const KEYS_URL: &str = "CATGA__HTTP__TOKENS__KEYS_URL";
     pub(crate) const KEYS_FILE: &str = "CATGA__HTTP__TOKENS__KEYS_FILE";
     pub(crate) const ISSUER_CA: &str = "CATGA__HTTP__TOKENS__ISSUER_CA";
     pub(crate) const TENANT: &str = "CATGA__HTTP__TOKENS__TENANT_CLAIM";
     pub(crate) const GRANTS: &str = "CATGA__HTTP__TOKENS__GRANT_CLAIMS";
     pub(crate) const PREFIX: &str = "CATGA__HTTP__TOKENS__PREFIX";
-    pub(super) const ALL: [&str; 8] =
-        [ISSUER, AUDIENCE, KEYS_URL, KEYS_FILE, ISSUER_CA, TENANT, GRANTS, PREFIX];
-    pub(super) const PATHS: [&str; 8] = [
+    pub(super) const ALL: [&str; 9] =
+        [ISSUER, AUDIENCE, AUDIENCE_CLAIM, KEYS_URL, KEYS_FILE, ISSUER_CA, TENANT, GRANTS, PREFIX];
+    pub(super) const PATHS: [&str; 9] = [
         "http.tokens.issuer",
         "http.tokens.audience",
+        "http.tokens.audience_claim",
         "http.tokens.keys_url",
         "http.tokens.keys_file",
         "http.tokens.issuer_ca",
@@ -50,7 +52,49 @@ pub(crate) fn configure(callers: &mut Vec<Authentication>, variables: &Environme
     ];
     let fault =
         |(result, paths): (Result<_, _>, _)| Some(with_origins(result.err()?, variables, paths));
-    applied.into_iter().filter_map(fault).collect()
+    let mut faults: Vec<_> = applied.into_iter().filter_map(fault).collect();
+    if faults.is_empty() {
+        faults.extend(missing_prefixes(callers, variables));
+        faults.extend(invalid_prefixes(callers, variables));
+    }
+    faults
+}
+
+/// Names the settings that give all callers but one a prefix. None if only the program can add them.
+fn missing_prefixes(callers: &[Authentication], variables: &Environment) -> Option<String> {
+    let sets_keys = variables.contains(KEYS_FILE) || variables.contains(KEYS_PREFIX);
+    let sets_tokens = of_tokens::ALL.iter().any(|name| variables.contains(name));
+    let without: Vec<_> = callers.iter().filter(|caller| caller.prefix.is_empty()).collect();
+    let has = |are_keys: bool| {
+        let mut options = without.iter().filter_map(|caller| caller.options.as_ref());
+        options.any(|options| matches!(options, Options::ApiKeys(_)) == are_keys)
+    };
+    // The callers that only the program has keep their ids.
+    let settings = [
+        (sets_keys && has(true), "`http.api_keys.prefix`, such as to `key:`", &KEYS_PATHS[..]),
+        (
+            sets_tokens && has(false),
+            "`http.tokens.prefix`, such as to `user:`",
+            &of_tokens::PATHS[..],
+        ),
+    ];
+    let advice = settings.iter().filter(|(applies, ..)| *applies);
+    let advice: Vec<_> =
+        advice.map(|(_, text, paths)| with_origins(text, variables, paths)).collect();
+    let needed = advice.get(..without.len().checked_sub(1)?).filter(|it| !it.is_empty())?;
+    let why = "several kinds of credentials may give the same id to different callers";
+    Some(format!("{why}: set {}", needed.join(", and ")))
+}
+
+/// The errors of prefixes with their origins, if a setting has a prefix.
+fn invalid_prefixes(callers: &[Authentication], variables: &Environment) -> Vec<String> {
+    let mut faults = Vec::new();
+    if variables.is_set(KEYS_PREFIX) || variables.is_set(of_tokens::PREFIX) {
+        let prefixes: Vec<_> = callers.iter().map(|caller| caller.prefix.as_str()).collect();
+        check_given_prefixes(&prefixes, &mut faults);
+    }
+    let paths = ["http.tokens.prefix", "http.api_keys.prefix"];
+    faults.iter().map(|fault| with_origins(fault, variables, &paths)).collect()
 }
 
 #[cfg_attr(

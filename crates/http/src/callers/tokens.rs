@@ -74,6 +74,19 @@ impl Tokens {
         self
     }
 
+    /// Reads the audience from this claim in place of `aud`, which is then ignored. Dots lead into objects.
+    ///
+    /// The access tokens of Amazon Cognito name their app client in `client_id`:
+    ///
+    /// ```
+    /// let pool = "https://cognito-idp.eu-west-1.amazonaws.com/eu-west-1_Example";
+    /// let tokens = catga_http::Tokens::of(pool, "app-client-id").audience_claim("client_id");
+    /// ```
+    pub fn audience_claim(mut self, claim: impl Into<String>) -> Self {
+        self.rules.audience_claim = claim.into();
+        self
+    }
+
     /// Takes the tenant from this claim, which each token must then have. Dots lead into objects.
     pub fn tenant(mut self, claim: impl Into<String>) -> Self {
         self.rules.tenant = Some(claim.into());
@@ -99,6 +112,9 @@ impl From<Tokens> for Authentication {
         let start = move |host: &Arc<dyn Host>| {
             if rules.issuer.is_empty() || rules.audience.is_empty() {
                 return Err("`Tokens::of` needs an issuer and an audience".to_owned());
+            }
+            if rules.audience_claim.trim().is_empty() {
+                return Err("`Tokens::audience_claim` needs the name of a claim".to_owned());
             }
             let source = KeySource::new(&rules.issuer, keys, ca.as_deref())
                 .map_err(|why| format!("cannot use the keys of {}: {why}", rules.issuer))?;

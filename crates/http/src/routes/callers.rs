@@ -10,7 +10,18 @@ use super::{Routes, Settings};
 use crate::access::{Access, Audience, NEEDS_CALLERS};
 use crate::callers::{self, Callers};
 use crate::rates::{RateLimiter, RateOptions};
+use crate::settings::with_origins;
 use crate::{Authentication, Rate, ServeError, setting_faults};
+
+const FAILURES_PATHS: [&str; 3] = [
+    "http.failed_authentications.per_second",
+    "http.failed_authentications.per_minute",
+    "http.failed_authentications.burst",
+];
+const FAILURES_WITHOUT_CALLERS: &str = "`http.failed_authentications` has no effect without callers; set \
+                                        `http.tokens` or `http.api_keys`, or remove the setting";
+const CA_WITHOUT_CERTIFICATES: &str = "`http.tls_client_ca` has no effect, since the program has no \
+                                       `.callers(Certificates::new())`; remove the setting";
 
 #[derive(Default)]
 pub(super) struct AccessOptions {
@@ -131,6 +142,12 @@ impl AccessOptions {
         faults: &mut Vec<String>,
     ) -> Arc<Access> {
         let has_callers = self.has_callers();
+        // An error names the setting in place of the method, if a setting has caused it.
+        let of_settings = |text: &str, paths: &[&'static str]| {
+            let variables = node.configured_variables()?;
+            let is_set = paths.iter().any(|path| variables.contains(path));
+            is_set.then(|| with_origins(text, variables, paths))
+        };
         let mut check = |is_wrong: bool, fault: &str| faults.extend(is_wrong.then(|| fault.into()));
         check(
             has_callers && settings.principal.is_some(),
@@ -147,7 +164,8 @@ impl AccessOptions {
         );
         check(
             !has_callers && self.rates.failures.is_some(),
-            &format!("`Routes::failed_authentications` {NEEDS_CALLERS}"),
+            &of_settings(FAILURES_WITHOUT_CALLERS, &FAILURES_PATHS)
+                .unwrap_or_else(|| format!("`Routes::failed_authentications` {NEEDS_CALLERS}")),
         );
         faults.extend(
             [self.rates.all, self.rates.failures].into_iter().flatten().filter_map(Rate::fault),
@@ -155,9 +173,12 @@ impl AccessOptions {
         let callers = has_callers.then(|| Callers::start(self.callers, node.host(), faults));
         let reads_certificates = callers.as_ref().is_some_and(Callers::reads_certificates);
         if reads_certificates != settings.tls.as_ref().is_some_and(|tls| tls.verifies_clients()) {
+            let of_setting = of_settings(CA_WITHOUT_CERTIFICATES, &["http.tls_client_ca"]);
             faults.push(String::from(match reads_certificates {
                 true => "`Certificates` needs the CAs of the clients; add `Server::tls` with `Https::clients`",
-                false => "`Https::clients` has no effect; add `.callers(Certificates::new())` to the routes",
+                false => of_setting.as_deref().unwrap_or(
+                    "`Https::clients` has no effect; add `.callers(Certificates::new())` to the routes",
+                ),
             }));
         }
         Arc::new(Access {

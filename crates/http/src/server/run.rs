@@ -57,6 +57,7 @@ impl Server {
             None => from_env::cors_origins(&variables)?,
         };
         let knows_callers = routes.knows_callers();
+        unread_settings::warn_of_invisible_characters();
         if !knows_callers {
             unread_settings::check(&node)?;
         }
@@ -81,10 +82,14 @@ impl Server {
         let connections_max = connections.max();
         tracing::info!(node = %node.name(), address = %local, api, connections_max, authenticates = knows_callers, "serving");
         if !knows_callers && !local.ip().is_loopback() {
+            let advice = match node.configured_variables() {
+                Some(_) => "set `http.tokens` or `http.api_keys`, or add `Routes::callers`,",
+                None => "add `Routes::callers`",
+            };
             tracing::warn!(
                 address = %local,
                 "the server authenticates no callers: every client that reaches it may send every message \
-                 that has a route; add `Routes::callers` unless a proxy or a layer authenticates them"
+                 that has a route; {advice} unless a proxy or a layer authenticates them"
             );
         }
         connections.report_to(&node);

@@ -8,20 +8,28 @@ use catga_runtime::Node;
 
 use crate::ServeError;
 
-/// The sections of the settings of callers, without separators.
-const OF_CALLERS: [&str; 2] = ["httptokens", "httpapikeys"];
+/// The sections of the settings of callers: without separators, as in a variable, and with a setting as an example.
+const OF_CALLERS: [(&str, &str, &str); 2] =
+    [("httptokens", "TOKENS", "ISSUER"), ("httpapikeys", "API_KEYS", "FILE")];
 
 /// For a server without callers: fails if a variable was meant to set them, and warns of an unread file.
 pub(super) fn check(node: &Node) -> Result<(), ServeError> {
-    let mut names = env::vars_os().filter_map(|(name, _)| name.into_string().ok());
-    if let Some(name) = names.find(|name| sets_callers(name)) {
-        return Err(match Environment::of_process().is_set(&name) {
-            true => ServeError::CallersNotConfigured(name),
-            false => ServeError::BlankVariable(name),
+    let is_configured = node.configured_variables().is_some();
+    let meant = names().find_map(|name| Some((setting_of_callers(visible(&name))?, name)));
+    if let Some((meant, name)) = meant {
+        return Err(if visible(&name) != name {
+            ServeError::InvisibleInVariable(name)
+        } else if !Environment::of_process().is_set(&name) {
+            ServeError::BlankVariable(name)
+        } else if is_configured && meant != name {
+            ServeError::MisspelledVariable { name, meant }
+        } else {
+            ServeError::CallersNotConfigured(name)
         });
     }
-    let has_file = env::var_os("CATGA_CONFIG").is_some() || Path::new("catga.toml").exists();
-    if has_file && node.configured_variables().is_none() {
+    let has_file =
+        names().any(|name| visible(&name) == "CATGA_CONFIG") || Path::new("catga.toml").exists();
+    if has_file && !is_configured {
         tracing::warn!(
             "the server does not apply catga.toml or CATGA_CONFIG, so it ignores their tokens, API keys, HTTPS and \
              rates: add `.config(&Config::load()?)` to the builder of the node"
@@ -30,13 +38,38 @@ pub(super) fn check(node: &Node) -> Result<(), ServeError> {
     Ok(())
 }
 
-/// Ignores the case and the separators of words. A name without `CATGA` must begin with `HTTP__`, since other programs
-/// have variables that begin with `HTTP_`.
-fn sets_callers(name: &str) -> bool {
+/// Warns of variables that are not found under their names, such as `ADMIN_TOKEN` after a byte-order mark.
+pub(super) fn warn_of_invisible_characters() {
+    for name in names().filter(|name| visible(name) != name) {
+        tracing::warn!(
+            "the variable \"{}\" has no effect: remove the byte-order mark or the blanks from its name",
+            name.escape_default()
+        );
+    }
+}
+
+fn names() -> impl Iterator<Item = String> {
+    env::vars_os().map(|(name, _)| name.to_string_lossy().into_owned())
+}
+
+/// `name` without the blanks, byte-order marks and other invisible characters around it.
+fn visible(name: &str) -> &str {
+    name.trim_matches(|c: char| !c.is_ascii_graphic() && !c.is_alphanumeric())
+}
+
+/// The variable of callers that `name` resembles. Ignores the case and the separators of words. A name without `CATGA`
+/// must begin with `HTTP__`, since other programs have variables that begin with `HTTP_`.
+fn setting_of_callers(name: &str) -> Option<String> {
     let (name, mut path) = (name.to_ascii_lowercase(), String::new());
-    (name.starts_with("catga") || name.starts_with("http__"))
-        && name.split(['_', '-']).any(|word| {
-            path.push_str(word);
-            OF_CALLERS.contains(&path.strip_prefix("catga").unwrap_or(&path))
-        })
+    if !name.starts_with("catga") && !name.starts_with("http__") {
+        return None;
+    }
+    let mut words = name.split(['_', '-']).filter(|word| !word.is_empty());
+    let (_, section, example) = words.find_map(|word| {
+        path.push_str(word);
+        let path = path.strip_prefix("catga").unwrap_or(&path);
+        OF_CALLERS.into_iter().find(|(folded, ..)| *folded == path)
+    })?;
+    let setting = words.collect::<Vec<_>>().join("_").to_ascii_uppercase();
+    Some(format!("CATGA__HTTP__{section}__{}", if setting.is_empty() { example } else { &setting }))
 }

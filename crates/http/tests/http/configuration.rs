@@ -6,7 +6,7 @@ use catga_http::{ApiKeys, Principal, Rate, Routes, Server, Tokens, get};
 use serde_json::json;
 
 use crate::callers::issuer::{Issuer, bearer, key_set};
-use crate::store::{Served, WhoAmI, builder};
+use crate::store::{Served, WhoAmI, builder, by_header};
 
 pub(crate) fn configured(toml: &str) -> Builder<impl Backend> {
     let loader = Config::loader().text(toml).variables([("", ""); 0]);
@@ -68,6 +68,7 @@ async fn incomplete_or_ambiguous_settings_stop_the_server() {
         ("rate.burst = 5", routes(), "`http.rate` needs either"),
         ("api_keys.prefix = ''", routes(), "needs `http.api_keys.file`"),
         ("tokens.grant_claims = []", routes(), "set both `http.tokens.issuer` and"),
+        ("failed_authentications.per_minute = 1", routes(), "set `http.tokens` or `http.api_keys`"),
         ("tls_key = 'key.pem'", routes(), "set both `http.tls_cert` and"),
     ] {
         let node = configured(&format!("[http]\n{toml}")).start().await.expect("it starts");
@@ -101,7 +102,15 @@ async fn invalid_settings_name_their_origins_and_do_not_stop_a_node_without_a_se
 
 #[test]
 fn a_blank_setting_of_callers_or_https_is_an_error_in_each_source() {
-    let of_tokens = ["issuer", "audience", "keys_url", "keys_file", "issuer_ca", "tenant_claim"];
+    let of_tokens = [
+        "issuer",
+        "audience",
+        "audience_claim",
+        "keys_url",
+        "keys_file",
+        "issuer_ca",
+        "tenant_claim",
+    ];
     let others = ["api_keys.file", "tls_cert", "tls_key", "tls_client_ca"];
     let paths = of_tokens.map(|name| format!("http.tokens.{name}")).into_iter();
     for path in paths.chain(others.map(|name| format!("http.{name}"))) {
@@ -116,5 +125,56 @@ fn a_blank_setting_of_callers_or_https_is_an_error_in_each_source() {
             let error = loader.load().expect_err(&path).to_string();
             assert!(error.contains(&format!("{origin}: `{path}` is blank")), "{error}");
         }
+    }
+}
+
+#[tokio::test]
+async fn the_audience_is_read_from_another_claim_only_on_request() {
+    let issuer = Issuer::start(Some(vec![1]), None).await;
+    let tokens = || Tokens::of(&issuer.url, "store");
+    for (toml, tokens, expected) in [
+        ("", tokens(), [401, 401, 200]),
+        ("", tokens().audience_claim("client_id"), [200, 401, 401]),
+        ("http.tokens.audience_claim = 'client_id'", tokens(), [200, 401, 401]),
+        ("http.tokens.audience = 'store'", tokens().audience_claim("client_id"), [200, 401, 401]),
+    ] {
+        let served = Served::start_with(configured(toml), routes().callers(tokens), |it| it).await;
+        let claims = [
+            json!({"aud": null, "client_id": "store"}),
+            json!({"aud": null, "client_id": "bank"}),
+            json!({}),
+        ];
+        for (claims, status) in claims.iter().zip(expected) {
+            let token = bearer(&issuer.url, 1, claims);
+            let response = served.get("/me", &[("authorization", &token)]).await;
+            assert_eq!(response.status, status, "{toml}: {claims}");
+        }
+    }
+}
+
+#[test]
+fn errors_of_prefixes_name_the_setting_and_its_line() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let file = dir.path().join("keys.toml");
+    ApiKeys::add(&file, &Principal::new("billing")).expect("it is added");
+    let tokens = "tokens.issuer = 'https://a.invalid'\ntokens.audience = 'store'";
+    let keys = format!("api_keys.file = '{}'", file.display());
+    let with_keys = routes().callers(ApiKeys::in_file(&file).expect("it is valid"));
+    let of_keys = "set `http.api_keys.prefix`, such as to `key:` (catga.toml:4)";
+    let of_tokens = "`http.tokens.prefix`, such as to `user:` (catga.toml:2, catga.toml:3)";
+    for (toml, routes, expected) in [
+        (format!("{tokens}\n{keys}"), routes(), of_keys.to_owned()),
+        (tokens.to_owned(), with_keys, format!("set {of_tokens}")),
+        (
+            format!("{tokens}\n{keys}"),
+            routes().callers(by_header),
+            format!("{of_keys}, and {of_tokens}"),
+        ),
+        (format!("{keys}\napi_keys.prefix = 'a b'"), routes(), "blanks (catga.toml:3)".to_owned()),
+    ] {
+        let loader = Config::loader().text(format!("[http]\n{toml}")).variables([("", ""); 0]);
+        let config = loader.load().expect("the types are right");
+        let error = routes.check_settings(config.variables()).expect_err(&toml).to_string();
+        assert!(error.ends_with(&expected), "{error}");
     }
 }

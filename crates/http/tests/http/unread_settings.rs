@@ -1,14 +1,17 @@
-//! A program without `.config(…)`, in a process of its own, with settings that were meant for it.
+//! A program in a process of its own, with settings that were meant for it and that it does not read.
 
 use std::path::Path;
 use std::process::Command;
 use std::{env, fs};
 
-use catga::Catga;
+use catga::prelude::*;
 use catga_http::{Routes, Server};
 
 /// Makes the test below the program.
 const IS_PROGRAM: &str = "TEST_IS_PROGRAM";
+
+/// Makes the program read the configuration.
+const CONFIGURED: (&str, &str) = ("TEST_IS_CONFIGURED", "1");
 
 const WARNING: &str = "the server does not apply catga.toml or CATGA_CONFIG";
 
@@ -22,7 +25,14 @@ fn run_in(dir: &Path, variables: &[(&str, &str)]) -> String {
 
 async fn program() {
     let _logging = catga::logging::start().expect("it is the only subscriber");
-    let node = Catga::builder().start().await.expect("it starts");
+    let mut builder = Catga::builder();
+    if env::var_os(CONFIGURED.0).is_some() {
+        match Config::load() {
+            Ok(config) => builder = builder.config(&config),
+            Err(error) => return tracing::error!("{error}"),
+        }
+    }
+    let node = builder.start().await.expect("it starts");
     let server = Server::new(node, Routes::new("")).listen(([127, 0, 0, 1], 0).into());
     if let Err(error) = server.grace(std::time::Duration::ZERO).drain_on(async {}).run().await {
         tracing::error!("{error}");
@@ -42,6 +52,7 @@ async fn an_unread_file_is_a_warning() {
     };
     assert!(!warns(&[("HTTP_API_KEYS_URL", "of another program")]));
     assert!(warns(&[("CATGA_CONFIG", "shop.toml")]));
+    assert!(warns(&[("\u{feff}CATGA_CONFIG", "shop.toml")]));
     fs::write(dir.path().join("catga.toml"), "").expect("written");
     assert!(warns(&[]));
 }
@@ -54,5 +65,39 @@ fn an_unread_or_blank_variable_of_callers_stops_the_server() {
             let log = run_in(dir.path(), &[(name, value)]);
             assert!(log.contains(&format!("{name} {why}")) && !log.contains("serving"), "{log}");
         }
+    }
+}
+
+#[test]
+fn a_byte_order_mark_or_blanks_before_a_name_do_not_open_the_server() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let keys = "CATGA__HTTP__API_KEYS__FILE";
+    for (name, mode) in [(keys, &[][..]), (keys, &[CONFIGURED]), ("CATGA_CONFIG", &[CONFIGURED])] {
+        for name in [format!("\u{feff}{name}"), format!("  {name}")] {
+            let log = run_in(dir.path(), &[mode, &[(&*name, "a.toml")]].concat());
+            assert!(log.contains("has a byte-order mark") && !log.contains("serving"), "{log}");
+        }
+    }
+    let log = run_in(dir.path(), &[("\u{feff}ADMIN_TOKEN", "hunter2")]);
+    assert!(log.contains("remove the byte-order mark") && !log.contains("hunter2"), "{log}");
+}
+
+#[test]
+fn a_program_with_a_configuration_names_the_right_spelling() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let log = run_in(dir.path(), &[CONFIGURED, ("CATGA_HTTP_TOKENS_KEYS_URL", "x")]);
+    assert!(log.contains("as CATGA__HTTP__TOKENS__KEYS_URL, or unset it"), "{log}");
+    assert!(!log.contains(".config(") && !log.contains("serving"), "{log}");
+    let log = run_in(dir.path(), &[CONFIGURED, ("CATGA_CONFG", "shop.toml")]);
+    assert!(log.contains("CATGA_CONFG has no effect") && log.contains("serving"), "{log}");
+}
+
+#[test]
+fn similar_variables_of_the_program_do_not_stop_the_server() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let secret = ("CATGA_HTTP_API_KEY_SECRET", "x");
+    for variables in [&[("Http__TokenSecret", "x")][..], &[secret], &[secret, CONFIGURED]] {
+        let log = run_in(dir.path(), variables);
+        assert!(log.contains("serving"), "{variables:?}: {log}");
     }
 }

@@ -13,6 +13,7 @@ const LEEWAY_MS: u64 = 60_000;
 pub(super) struct ClaimRules {
     pub(super) issuer: String,
     pub(super) audience: String,
+    pub(super) audience_claim: String,
     pub(super) tenant: Option<String>,
     pub(super) grants: Vec<String>,
 }
@@ -20,7 +21,8 @@ pub(super) struct ClaimRules {
 impl ClaimRules {
     pub(super) fn new(issuer: &str, audience: &str) -> Self {
         let grants = ["scope", "scp", "roles"].map(str::to_owned).into();
-        Self { issuer: issuer.to_owned(), audience: audience.to_owned(), tenant: None, grants }
+        let (issuer, audience) = (issuer.to_owned(), audience.to_owned());
+        Self { issuer, audience, audience_claim: "aud".to_owned(), tenant: None, grants }
     }
 
     pub(super) fn check_issuer(&self, claims: &Claims) -> Result<(), String> {
@@ -32,9 +34,9 @@ impl ClaimRules {
     }
 
     pub(super) fn check_audience(&self, claims: &Claims) -> Result<(), String> {
-        let audiences = claims.get("aud").map(texts).unwrap_or_default();
+        let audiences = find(claims, &self.audience_claim).map(texts).unwrap_or_default();
         if audiences.is_empty() {
-            return Err(missing("aud"));
+            return Err(missing(&self.audience_claim));
         }
         if !audiences.contains(&self.audience.as_str()) {
             let (given, own) = (audiences.join("`, `"), &self.audience);

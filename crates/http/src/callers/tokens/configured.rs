@@ -4,7 +4,7 @@ use catga_host::Environment;
 
 use super::Tokens;
 use crate::callers::configured::of_tokens::{
-    AUDIENCE, GRANTS, ISSUER, ISSUER_CA, KEYS_FILE, KEYS_URL, TENANT,
+    AUDIENCE, AUDIENCE_CLAIM, GRANTS, ISSUER, ISSUER_CA, KEYS_FILE, KEYS_URL, TENANT,
 };
 
 impl Tokens {
@@ -15,7 +15,11 @@ impl Tokens {
     ) -> Result<Self, Box<dyn Error>> {
         let mut tokens = of_program.unwrap_or_else(|| Self::of("", ""));
         let rules = &mut tokens.rules;
-        for (name, value) in [(ISSUER, &mut rules.issuer), (AUDIENCE, &mut rules.audience)] {
+        for (name, value) in [
+            (ISSUER, &mut rules.issuer),
+            (AUDIENCE, &mut rules.audience),
+            (AUDIENCE_CLAIM, &mut rules.audience_claim),
+        ] {
             if let Some(given) = variables.text(name)? {
                 *value = given;
             }

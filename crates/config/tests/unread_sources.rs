@@ -1,0 +1,59 @@
+//! Sources that seem to set something and do not are errors or warnings.
+
+use catga_config::{Config, Loader};
+
+fn loader(text: &str, variables: &[(&str, &str)]) -> Loader {
+    Config::loader().text(text).variables(variables.iter().copied())
+}
+
+fn faults(loader: &Loader) -> Vec<String> {
+    let error = loader.load().expect_err("it is invalid").to_string();
+    error.lines().filter_map(|line| line.strip_prefix("- ")).map(str::to_owned).collect()
+}
+
+#[test]
+fn a_byte_order_mark_or_blanks_in_the_name_of_a_setting_are_an_error() {
+    for clean in ["CATGA__HTTP__API_KEYS__FILE", "CATGA_CONFIG", "Http__TlsKey", "CLUSTER_SECRET"] {
+        for (before, after) in [("\u{feff}", ""), (" \t", ""), ("\u{200b}", ""), ("", " ")] {
+            let name = format!("{before}{clean}{after}");
+            let faults = faults(&loader("", &[(&name, "hunter2")]));
+            let start =
+                format!("{clean}: the name of the variable has a byte-order mark or blanks");
+            assert!(faults.len() == 1 && faults[0].starts_with(&start), "{faults:?}");
+            assert!(!faults[0].contains("hunter2"), "{faults:?}");
+        }
+    }
+    let harmless = [("\u{feff}EDITOR", "vi"), ("\u{feff}PORT", "1"), ("PORT", "1")];
+    assert!(loader("", &harmless).load().is_ok());
+}
+
+#[test]
+fn a_misspelled_name_of_the_file_variable_is_a_warning() {
+    let warnings = |variables: &[(&str, &str)]| {
+        loader("", variables).load().expect("valid").warnings().to_vec()
+    };
+    for name in ["CATGA_CONFG", "catga_config", "CATGA_CONF", "CAGTA_CONFIG", "CATGA_CONFIG_FILE"] {
+        assert!(warnings(&[(name, "a.toml")])[0].contains(name), "{name}");
+        assert!(warnings(&[(name, "a.toml"), ("CATGA_CONFIG", "a.toml")]).is_empty());
+    }
+    assert!(warnings(&[("CARGO_CONFIG", "a"), ("CATGA_PORT", "1"), ("CONFIG", "a")]).is_empty());
+}
+
+#[test]
+fn an_empty_table_of_callers_is_an_error_unless_another_source_fills_it() {
+    for (name, setting) in [("tokens", "issuer"), ("api_keys", "file")] {
+        let variable = format!("http__{name}__{setting}");
+        let blank = format!("http__{name}__prefix");
+        for text in [
+            format!("\n[http.{name}]\n# {setting} = 'a'"),
+            format!("[http]\n{name} = {{}}"),
+            format!("\nhttp = {{ {name} = {{}} }}"),
+        ] {
+            let faults = faults(&loader(&text, &[(&blank, "")]));
+            let start = format!("catga.toml:2: `http.{name}` is empty");
+            assert!(faults.len() == 1 && faults[0].starts_with(&start), "{faults:?}");
+            assert!(loader(&text, &[(&variable, "a")]).load().is_ok(), "{text}");
+        }
+    }
+    assert!(loader("[http]\n[limits]", &[]).load().is_ok());
+}
