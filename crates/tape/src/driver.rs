@@ -16,8 +16,7 @@ use futures_util::stream::FuturesUnordered;
 use tokio::sync::{mpsc, oneshot};
 
 use self::reading::Reader;
-use self::writing::Drain;
-use crate::WriteError;
+use self::writing::{Drain, Written};
 use crate::apply::{Batch, Work};
 use crate::chain::{Chain, ClaimReason};
 use crate::format::bookmark::Bookmark;
@@ -89,7 +88,7 @@ pub(crate) struct Driver {
     /// What the next message to the apply thread contains.
     batch: Batch,
     pipeline: Pipeline,
-    writes: FuturesUnordered<BoxFuture<'static, (u64, Result<(), WriteError>)>>,
+    writes: FuturesUnordered<BoxFuture<'static, Written>>,
     drain: Option<Drain>,
     claim: Option<Claim>,
     hold: Option<(Duration, Option<oneshot::Sender<u64>>)>,

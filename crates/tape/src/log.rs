@@ -208,7 +208,8 @@ impl Log for TapeLog {
     }
 
     fn degraded(&self) -> Option<String> {
-        if let Some(warning) = cuts::warning(&self.shared) {
+        let refusal = self.shared.view().refusal_warning();
+        if let Some(warning) = refusal.or_else(|| cuts::warning(&self.shared)) {
             return Some(warning);
         }
         let applied = self.shared.applied_bytes.load(Ordering::Relaxed);

@@ -20,7 +20,7 @@ use crate::tasks::on_thread;
 use crate::{Address, CallError, Courier, DataDir, Options, Peers, Store, TapeLog, faults};
 
 /// The least limit of a record or a message that leaves room for a body.
-const LIMIT_BYTES_MIN: usize = 1024;
+pub(crate) const LIMIT_BYTES_MIN: usize = 1024;
 
 const NAME_BYTES_MAX: usize = 512;
 

@@ -122,6 +122,10 @@ impl Pipeline {
         }
     }
 
+    pub(crate) fn set_record_bytes_max(&mut self, bytes: usize) {
+        self.properties.record_bytes_max = bytes;
+    }
+
     pub(crate) fn push_append(&mut self, append: Append) {
         self.queue.push_back(append);
     }
@@ -219,7 +223,7 @@ impl Pipeline {
     }
 
     /// Takes the result of the write `number`. A record that may be stored is repeated unchanged
-    /// until its place is read.
+    /// until its place is read, unless it has become too large for the store.
     pub(crate) fn written(&mut self, number: u64, result: &Result<(), WriteError>, now: Duration) {
         self.writes_in_flight -= 1;
         let is_of_write = |slot: &Slot| slot.state == SlotState::Sent(number);
@@ -232,14 +236,22 @@ impl Pipeline {
         let Err(error) = result else { return };
         self.retry_at = Some(now + RETRY.delay(self.failures, 0));
         self.failures += 1;
-        if let WriteError::Refused(error) = error
-            && !self.slots[first].may_be_stored
-        {
+        let WriteError::Refused(error) = error else { return };
+        let is_too_large = |slot: &Slot| slot.record.bytes.len() > self.properties.record_bytes_max;
+        if !self.slots[first].may_be_stored {
             // The later records follow one that is never stored, so they never count.
             self.abandon(first, false);
             if let StoreError::Full(why) | StoreError::Unusable(why) = error {
                 self.reject_queued(&rejection(error), why);
             }
+        } else if let StoreError::Unusable(why) = error
+            && self.slots.range(first..).any(is_too_large)
+        {
+            // No repetition can succeed. The records may still count, so their entries get no new ones.
+            for append in self.slots.range_mut(first..).filter_map(|slot| slot.append.take()) {
+                Append { may_count: true, ..append }.fail(&rejection(error), why);
+            }
+            self.abandon(first, true);
         }
     }
 

@@ -95,6 +95,8 @@ pub(crate) struct View {
     pub(crate) compared_place: u64,
     /// The last error since a record was read, or the node was seen to be idle.
     pub(crate) error: Option<String>,
+    /// The first place that the store has refused until an operator acts, and the reason.
+    refusal: Option<(u64, String)>,
     /// The first place of the tape, if records before it were removed.
     pub(crate) removed_below: Option<u64>,
     /// The memory of the server at the last check.
@@ -102,6 +104,23 @@ pub(crate) struct View {
     /// True if the node is about to stop, and claims no more.
     pub(crate) is_retired: bool,
     pub(crate) has_stopped: bool,
+}
+
+impl View {
+    /// Notes that the store is full or unusable for the record at `place`.
+    pub(crate) fn note_refusal(&mut self, place: u64, why: &str) {
+        let place = self.open_refusal().map_or(place, |(former, _)| place.min(*former));
+        self.refusal = Some((place, why.to_owned()));
+    }
+
+    /// The warning of a refusal, until any node has written a record at its place.
+    pub(crate) fn refusal_warning(&self) -> Option<String> {
+        self.open_refusal().map(|(_, why)| format!("the store has refused the last write: {why}"))
+    }
+
+    fn open_refusal(&self) -> Option<&(u64, String)> {
+        self.refusal.as_ref().filter(|(place, _)| self.cursor.at.place < *place)
+    }
 }
 
 /// The receivers of a node's channels, until its tasks start.

@@ -147,7 +147,8 @@ impl Server {
         (Arc::new(store::SimulatedStore { server: self.clone(), client: name }), Arc::new(courier))
     }
 
-    /// Changes the properties of all tapes, for the nodes that start later.
+    /// Changes the properties of all tapes, for the nodes that start later. Running nodes follow only the
+    /// size of a record.
     pub fn set_properties(&self, change: impl FnOnce(&mut TapeProperties)) {
         change(&mut self.state().properties);
     }

@@ -8,8 +8,9 @@ use catga_host::BoxFuture;
 use futures_util::StreamExt;
 
 use super::Driver;
-use crate::WriteError;
+use crate::open::LIMIT_BYTES_MIN;
 use crate::pipeline::Write;
+use crate::{StoreError, WriteError};
 
 /// The wait for the end of the tape, after records were abandoned.
 pub(super) enum Drain {
@@ -17,9 +18,23 @@ pub(super) enum Drain {
     Reading(u64),
 }
 
+/// The result of a [`Write`].
+pub(super) struct Written {
+    number: u64,
+    first: u64,
+    result: Result<(), WriteError>,
+}
+
 impl Driver {
     pub(super) fn poll_writes(&mut self, cx: &mut Context<'_>, now: Duration) {
-        while let Poll::Ready(Some((number, result))) = self.writes.poll_next_unpin(cx) {
+        while let Poll::Ready(Some(written)) = self.writes.poll_next_unpin(cx) {
+            let Written { number, first, result } = written;
+            if let Err(WriteError::Refused(StoreError::Full(why) | StoreError::Unusable(why))) =
+                &result
+            {
+                self.shared.view().note_refusal(first, why);
+                self.update_record_limit();
+            }
             self.pipeline.written(number, &result, now);
             let Err(error) = result else { continue };
             tracing::debug!(node = %self.shared.name(), %error, "a write failed");
@@ -48,13 +63,23 @@ impl Driver {
             let _ = reply.send(self.chain.place());
         }
         let may_build = self.leads() && self.hold.is_none() && self.has_room();
+        if !self.pipeline.is_idle() {
+            self.update_record_limit();
+        }
         let before = self.writes.len();
         while let Some(write) = self.pipeline.next_write(self.chain.cursor(), may_build, now) {
             let Write { number, first, records } = write;
             let written = self.shared.tape().write(first, records);
-            self.writes.push(Box::pin(async move { (number, written.await) }));
+            self.writes
+                .push(Box::pin(async move { Written { number, first, result: written.await } }));
         }
         self.writes.len() > before
+    }
+
+    /// Follows the limit of the server, which an operator may change at any time.
+    fn update_record_limit(&mut self) {
+        let limit = self.shared.tape().properties().record_bytes_max;
+        self.pipeline.set_record_bytes_max(limit.max(LIMIT_BYTES_MIN));
     }
 
     /// Builds the record of a claim once the node has read far enough, and ends a claim that has

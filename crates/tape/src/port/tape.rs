@@ -88,7 +88,7 @@ pub struct Space {
 pub struct TapeProperties {
     /// The name of the store, and what an acknowledged record survives.
     pub guarantees: Guarantees,
-    /// The size of the largest record.
+    /// The size of the largest record. It may change while the tape is open.
     pub record_bytes_max: usize,
     /// How many calls of [`Tape::write`] may be in flight.
     pub writes_in_flight_max: usize,

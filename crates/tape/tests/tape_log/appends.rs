@@ -119,8 +119,11 @@ fn full_store_refuses_at_once() {
         let refused = AppendError::Refused(AppendRejection::ServerFull("no room".to_owned()));
         assert_eq!(cluster.log(0).append("a".into()).await, Err(refused));
         assert!(host.now() - start < ms(10));
+        host.sleep(ms(10_000)).await;
+        assert!(cluster.log(0).degraded().is_some_and(|why| why.ends_with("no room")));
         cluster.server.refuse_writes(None);
         cluster.append(0, &["b"]).await;
+        assert_eq!(cluster.log(0).degraded(), None);
         cluster.assert_entries(&["b"]).await;
     });
 }
@@ -179,5 +182,16 @@ fn append_does_not_name_an_error_that_has_passed() {
         cluster.server.edit(|records| records.push(Bytes::from("of another program")));
         let error = cluster.log(0).append(Bytes::from("late")).await.unwrap_err();
         assert!(!format!("{error:?}").contains("it is full"), "{error:?}");
+    });
+}
+
+#[test]
+fn entry_is_split_by_a_limit_that_was_lowered() {
+    run(1, async |_| {
+        let cluster = Cluster::new(1, 1).started().await;
+        let large: &str = "a".repeat(10_000).leak();
+        cluster.server.set_properties(|it| it.record_bytes_max = 2048);
+        cluster.append(0, &[large]).await;
+        cluster.assert_entries(&[large]).await;
     });
 }
