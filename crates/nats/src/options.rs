@@ -29,6 +29,7 @@ pub struct NatsOptions {
     /// The certificate and its key.
     pub(crate) tls_identity: Option<(PathBuf, PathBuf)>,
     pub(crate) replicas: Option<usize>,
+    pub(crate) max_bytes: Option<u64>,
     /// Or why the URLs are invalid.
     pub(crate) monitors: Result<Vec<Endpoint>, String>,
 }
@@ -51,6 +52,7 @@ impl NatsOptions {
             tls_ca: None,
             tls_identity: None,
             replicas: None,
+            max_bytes: None,
             monitors: Ok(Vec::new()),
         }
     }
@@ -69,7 +71,7 @@ impl NatsOptions {
         self
     }
 
-    /// Logs in with a `.creds` file, which has the JWT and the key of a user.
+    /// Logs in with a `.creds` file, which has the JWT and the key of a user. It is read again for each connection.
     #[must_use]
     pub fn credentials_file(mut self, path: impl Into<PathBuf>) -> Self {
         self.login = Some(Login::File(path.into()));
@@ -99,6 +101,18 @@ impl NatsOptions {
     #[must_use]
     pub fn replicas(mut self, replicas: usize) -> Self {
         self.replicas = Some(replicas);
+        self
+    }
+
+    /// Limits the size of a new journal's stream, to at least 1 MiB. Some accounts require a limit. A full stream
+    /// refuses new records and keeps the old ones. Existing streams are not changed.
+    ///
+    /// ```
+    /// let options = catga_nats::NatsOptions::new("localhost").max_bytes(10 << 30);
+    /// ```
+    #[must_use]
+    pub fn max_bytes(mut self, bytes: u64) -> Self {
+        self.max_bytes = Some(bytes);
         self
     }
 
@@ -138,6 +152,11 @@ impl NatsOptions {
                 "a stream cannot have {replicas} replicas: set Nats__Replicas to 1, 3 or 5"
             );
             return Err(StoreError::Unusable(reason));
+        }
+        if let Some(bytes) = self.max_bytes.filter(|bytes| !(1 << 20..1 << 63).contains(bytes)) {
+            return Err(StoreError::Unusable(format!(
+                "a stream cannot have a limit of {bytes} bytes: set Nats__MaxBytes to a number of bytes, from 1048576"
+            )));
         }
         NatsConnection::open(self.clone()).await
     }

@@ -69,6 +69,7 @@ impl Nats {
     /// | `Nats__User`, `Nats__Password`, `Nats__Token`, `Nats__Credentials` | how to log in |
     /// | `Nats__TlsCa`, `Nats__TlsCert`, `Nats__TlsKey` | the files for TLS |
     /// | `Nats__Replicas`, `Nats__Monitor` | see [`replicas`](Self::replicas) and [`monitor`](Self::monitor) |
+    /// | `Nats__MaxBytes` | see [`max_bytes`](Self::max_bytes) |
     /// | `Journal__In` | `jetstream` (the default), `redis` or `postgres` |
     /// | `Redis__Connection` (`localhost:6379`), `Postgres__Connection` | the server that `Journal__In` chooses |
     ///
@@ -164,6 +165,16 @@ impl Nats {
     #[must_use]
     pub fn replicas(self, replicas: usize) -> Self {
         Self { options: self.options.replicas(replicas), ..self }
+    }
+
+    /// Limits the size of a new journal's stream, as some accounts require. Commands fail once it is full.
+    ///
+    /// ```
+    /// let nats = catga::Nats::new("nats://localhost:4222").max_bytes(10 << 30);
+    /// ```
+    #[must_use]
+    pub fn max_bytes(self, bytes: u64) -> Self {
+        Self { options: self.options.max_bytes(bytes), ..self }
     }
 
     /// Sets the URLs of the servers' monitoring ports, such as `http://nats1:8222`. Only they tell whether the servers

@@ -6,8 +6,11 @@ use std::path::Path;
 use std::time::Duration;
 
 use async_nats::rustls::crypto::{CryptoProvider, ring};
-use async_nats::{Client, ConnectError, ConnectErrorKind, ConnectOptions, Event, rustls};
+use async_nats::{
+    Auth, AuthError, Client, ConnectError, ConnectErrorKind, ConnectOptions, Event, rustls,
+};
 use catga_tape::StoreError;
+use nkeys::KeyPair;
 
 use crate::NatsOptions;
 use crate::options::Login;
@@ -31,7 +34,7 @@ pub(super) async fn connect(
     name: &str,
     observe: impl Fn(Event) + Send + Sync + 'static,
 ) -> Result<Client, StoreError> {
-    let client = ConnectOptions::new()
+    let client = with_login(options)?
         .name(name)
         .connection_timeout(CONNECT_TIMEOUT)
         .ping_interval(PING_INTERVAL)
@@ -41,7 +44,7 @@ pub(super) async fn connect(
             observe(event);
             std::future::ready(())
         });
-    let client = with_tls(with_login(client, options)?, options)?;
+    let client = with_tls(client, options)?;
     let urls: Vec<_> = options.endpoints().iter().map(ToString::to_string).collect();
     client.connect(urls).await.map_err(|error| not_connected(&error, options))
 }
@@ -52,19 +55,42 @@ fn reconnect_delay(attempt: usize) -> Duration {
     RECONNECT_DELAY_STEP.saturating_mul(steps).min(RECONNECT_DELAY_MAX)
 }
 
-fn with_login(client: ConnectOptions, options: &NatsOptions) -> Result<ConnectOptions, StoreError> {
+fn with_login(options: &NatsOptions) -> Result<ConnectOptions, StoreError> {
     match options.login().cloned() {
-        None => Ok(client),
-        Some(Login::User { name, password }) => Ok(client.user_and_password(name, password)),
-        Some(Login::Token(token)) => Ok(client.token(token)),
+        None => Ok(ConnectOptions::new()),
+        Some(Login::User { name, password }) => {
+            Ok(ConnectOptions::with_user_and_password(name, password))
+        }
+        Some(Login::Token(token)) => Ok(ConnectOptions::with_token(token)),
         Some(Login::File(path)) => {
-            // The client needs a line end after the last line.
-            let text = read(&path, "Nats__Credentials")? + "\n";
-            client
-                .credentials(&text)
-                .map_err(|error| unreadable(&path, "Nats__Credentials", &error))
+            // The client would report an invalid file as a refusal by the server.
+            sign_in(&path, &[])?;
+            Ok(ConnectOptions::with_auth_callback(move |nonce| {
+                std::future::ready(sign_in(&path, &nonce).map_err(AuthError::new))
+            }))
         }
     }
+}
+
+/// Signs the `nonce` of a server with a `.creds` file. It reads the file each time, so that it can be renewed.
+fn sign_in(path: &Path, nonce: &[u8]) -> Result<Auth, StoreError> {
+    let invalid = |why| unreadable(path, "Nats__Credentials", &io::Error::other(why));
+    let text = read(path, "Nats__Credentials")?;
+    let lines: Vec<_> = text.lines().map(str::trim).collect();
+    let is_marker = |line: &str| line.contains("---") && line.ends_with("---");
+    // The JWT and then the seed, each on one line between two markers.
+    let mut values = lines
+        .windows(3)
+        .filter(|it| is_marker(it[0]) && is_marker(it[2]))
+        .map(|it| it[1])
+        .filter(|value| !value.is_empty() && !value.contains(' '));
+    let jwt = values.next().ok_or_else(|| invalid("it has no JWT of a user"))?;
+    let key = values.next().and_then(|seed| KeyPair::from_seed(seed).ok());
+    let signature = key.and_then(|key| key.sign(nonce).ok());
+    let mut auth = Auth::new();
+    auth.jwt = Some(jwt.to_owned());
+    auth.signature = Some(signature.ok_or_else(|| invalid("it has no valid seed of a key"))?);
+    Ok(auth)
 }
 
 fn with_tls(

@@ -11,6 +11,7 @@ use catga_tape::StoreError;
 use futures_util::{FutureExt, StreamExt};
 use tokio::sync::watch;
 use tokio::task::unconstrained;
+use tokio::time::{sleep, timeout};
 
 use super::connect::connect;
 pub(crate) use super::requests::Pending;
@@ -20,6 +21,10 @@ use crate::NatsOptions;
 
 /// How long a violation of permissions explains requests without a response.
 const DENIAL_KEPT: Duration = Duration::from_secs(10);
+
+/// The first and the longest pause between a denied subscription and the next connection.
+const RESUBSCRIBE_DELAY: Duration = Duration::from_secs(2);
+const RESUBSCRIBE_DELAY_MAX: Duration = Duration::from_secs(30);
 
 /// One client of the library, with its socket.
 pub(crate) struct Link {
@@ -38,6 +43,8 @@ struct LinkState {
     losses: watch::Sender<()>,
     /// The last violation of permissions, which the server reports without naming the request.
     denial: Mutex<Option<(Instant, String)>>,
+    /// Changes whenever the server denies or drops a subscription.
+    denied_subscriptions: watch::Sender<()>,
     /// Why the last attempt to reconnect failed.
     reconnect_error: Mutex<Option<String>>,
 }
@@ -62,9 +69,10 @@ impl Link {
             requests: Arc::default(),
             losses: watch::Sender::new(()),
             denial: Mutex::default(),
+            denied_subscriptions: watch::Sender::new(()),
             reconnect_error: Mutex::default(),
         });
-        let observer = state.clone();
+        let (observer, denied) = (state.clone(), state.denied_subscriptions.subscribe());
         // Boxed, since it is large.
         let client =
             Box::pin(connect(&options, name, move |event| observer.observe(name, event))).await?;
@@ -72,6 +80,7 @@ impl Link {
         let link = Self { client, inbox, state };
         let mut responses =
             link.subscribe(format!("{}.*", link.inbox)).map_err(|error| link.failure(&error))?;
+        tokio::spawn(resubscribe(link.client.clone(), denied));
         let requests = link.state.requests.clone();
         tokio::spawn(async move {
             while let Some(response) = responses.next().await {
@@ -152,6 +161,23 @@ impl Link {
     }
 }
 
+/// Reconnects after each denied subscription. The server does not restore a subscription when its permission returns,
+/// and the client subscribes again only on a new connection.
+async fn resubscribe(client: Client, mut denied: watch::Receiver<()>) {
+    while denied.changed().await.is_ok() {
+        let mut delay = RESUBSCRIBE_DELAY;
+        loop {
+            sleep(delay).await;
+            denied.mark_unchanged();
+            if client.force_reconnect().await.is_err() {
+                return;
+            }
+            let Ok(Ok(())) = timeout(DENIAL_KEPT, denied.changed()).await else { break };
+            delay = (delay * 2).min(RESUBSCRIBE_DELAY_MAX);
+        }
+    }
+}
+
 impl LinkState {
     fn reconnect_error(&self) -> MutexGuard<'_, Option<String>> {
         self.reconnect_error.lock().unwrap_or_else(PoisonError::into_inner)
@@ -172,6 +198,9 @@ impl LinkState {
             Event::ClientError(ClientError::Other(error)) => *self.reconnect_error() = Some(error),
             Event::ServerError(ServerError::Other(error)) => {
                 tracing::warn!(%servers, client, error, "NATS reports an error");
+                if error.starts_with("Permissions Violation for Subscription") {
+                    self.denied_subscriptions.send_replace(());
+                }
                 if error.starts_with("Permissions Violation") {
                     let mut denial = self.denial.lock().unwrap_or_else(PoisonError::into_inner);
                     *denial = Some((Instant::now(), error));

@@ -28,12 +28,15 @@ pub(super) mod code {
     pub(crate) const NO_MESSAGE: u32 = 10037;
     pub(crate) const OFF_FOR_ACCOUNT: u32 = 10039;
     pub(crate) const NO_STORAGE: u32 = 10047;
+    pub(crate) const MESSAGE_TOO_LARGE: u32 = 10054;
     pub(crate) const STREAM_EXISTS: u32 = 10058;
     pub(crate) const NO_STREAM: u32 = 10059;
     pub(crate) const WRONG_LAST_SEQUENCE: u32 = 10071;
     pub(crate) const NOT_CLUSTERED: u32 = 10074;
     pub(crate) const OFF: u32 = 10076;
     pub(crate) const STORE_FAILED: u32 = 10077;
+    pub(crate) const MAX_BYTES_REQUIRED: u32 = 10113;
+    pub(crate) const MAX_BYTES_TOO_LARGE: u32 = 10122;
 }
 
 const OFF: &str =
@@ -167,6 +170,15 @@ impl ApiError {
             code::NOT_AVAILABLE => StoreError::Unavailable(format!("{failed}: {NO_MAJORITY}")),
             code::NO_PEERS => StoreError::Unavailable(format!(
                 "{failed}: start a server for each replica, or set Nats__Replicas"
+            )),
+            code::MAX_BYTES_REQUIRED => StoreError::Unusable(format!(
+                "{failed}: set Nats__MaxBytes to the most bytes that the journal may take"
+            )),
+            code::MAX_BYTES_TOO_LARGE => {
+                StoreError::Unusable(format!("{failed}: lower Nats__MaxBytes"))
+            }
+            code::MESSAGE_TOO_LARGE => StoreError::Unusable(format!(
+                "{failed}: raise the max_msg_size of the stream, or restart the nodes"
             )),
             _ if self.is_full() => StoreError::Full(format!(
                 "{failed}: raise the storage limit of the stream, the account or the server"

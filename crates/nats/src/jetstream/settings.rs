@@ -30,8 +30,8 @@ pub(super) struct Settings {
     sources: Vec<Value>,
 }
 
-/// The settings of a new stream. It has no limits, and its messages are removed only by a purge.
-pub(super) fn for_new_stream(name: &StreamName, replicas: usize) -> Value {
+/// The settings of a new stream. Its messages are removed only by a purge: at `max_bytes` it refuses new ones.
+pub(super) fn for_new_stream(name: &StreamName, replicas: usize, max_bytes: Option<u64>) -> Value {
     json!({
         "name": name.stream,
         "description": "A journal of Catga. Do not change or delete it.",
@@ -40,6 +40,7 @@ pub(super) fn for_new_stream(name: &StreamName, replicas: usize) -> Value {
         "num_replicas": replicas,
         "retention": "limits",
         "discard": "new",
+        "max_bytes": max_bytes.map_or(json!(-1), Value::from),
         "deny_delete": true,
     })
 }

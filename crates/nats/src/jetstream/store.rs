@@ -14,6 +14,9 @@ use crate::NatsConnection;
 use crate::connection::link::RequestError;
 use crate::names::Application;
 
+/// The limit of the pointer's stream, where streams have limits. The server reserves it, and only a restore adds to it.
+const POINTER_BYTES_MAX: u64 = 1 << 20;
+
 /// The streams of one application. The revision of the pointer is the sequence of the last message in its stream.
 #[derive(Debug)]
 pub(crate) struct JetStreamStore {
@@ -80,7 +83,8 @@ impl Store for JetStreamStore {
                 if revision > 0 {
                     return Ok(false);
                 }
-                self.pointer.create().await?;
+                let max_bytes = self.connection().options().max_bytes.map(|_| POINTER_BYTES_MAX);
+                self.pointer.create(max_bytes).await?;
             }
             let swapped = self.append_pointer(sequence, &value).await;
             swapped.map_err(|error| self.pointer.failure("write to", &error))
@@ -89,7 +93,7 @@ impl Store for JetStreamStore {
 
     fn create(&self, incarnation: u64) -> BoxFuture<'_, Result<Arc<dyn Tape>, StoreError>> {
         Box::pin(async move {
-            self.tape(incarnation)?.create().await?;
+            self.tape(incarnation)?.create(self.connection().options().max_bytes).await?;
             self.open(incarnation).await
         })
     }

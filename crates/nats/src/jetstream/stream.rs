@@ -101,21 +101,23 @@ impl Stream {
     }
 
     /// Creates the stream unless it exists.
-    pub(super) async fn create(&self) -> Result<(), StoreError> {
+    pub(super) async fn create(&self, max_bytes: Option<u64>) -> Result<(), StoreError> {
         if self.find().await?.is_some() {
             return Ok(());
         }
         let is_clustered = self.connection.client().server_info().cluster.is_some();
         let created = match self.connection.options().replicas {
-            Some(replicas) => self.create_with(replicas).await,
-            None if is_clustered => match self.create_with(REPLICAS_IN_A_CLUSTER).await {
-                // A leaf node has the name of a cluster even if it is alone.
-                Err(error) if error.code() == Some(code::NOT_CLUSTERED) => {
-                    self.create_with(1).await
+            Some(replicas) => self.create_with(replicas, max_bytes).await,
+            None if is_clustered => {
+                match self.create_with(REPLICAS_IN_A_CLUSTER, max_bytes).await {
+                    // A leaf node has the name of a cluster even if it is alone.
+                    Err(error) if error.code() == Some(code::NOT_CLUSTERED) => {
+                        self.create_with(1, max_bytes).await
+                    }
+                    created => created,
                 }
-                created => created,
-            },
-            None => self.create_with(1).await,
+            }
+            None => self.create_with(1, max_bytes).await,
         };
         match created {
             Err(error) if error.code() != Some(code::STREAM_EXISTS) => {
@@ -125,10 +127,14 @@ impl Stream {
         }
     }
 
-    async fn create_with(&self, replicas: usize) -> Result<IgnoredAny, ApiError> {
+    async fn create_with(
+        &self,
+        replicas: usize,
+        max_bytes: Option<u64>,
+    ) -> Result<IgnoredAny, ApiError> {
         let operation = format!("STREAM.CREATE.{}", self.name.stream);
-        api::request(&self.connection, &operation, &settings::for_new_stream(&self.name, replicas))
-            .await
+        let settings = settings::for_new_stream(&self.name, replicas, max_bytes);
+        api::request(&self.connection, &operation, &settings).await
     }
 
     /// Sends `message`, which the server stores only if its sequence is `sequence`.

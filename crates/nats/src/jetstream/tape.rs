@@ -5,7 +5,7 @@ use catga_host::BoxFuture;
 use catga_journal::Guarantees;
 use catga_tape::{Ends, ReadPace, Records, StoreError, Tape, TapeProperties, WriteError};
 
-use super::api::ApiError;
+use super::api::{ApiError, code};
 use super::durability::Durability;
 use super::reader;
 use super::settings::Settings;
@@ -24,6 +24,7 @@ const WRITES_IN_FLIGHT_MAX: usize = 4;
 #[derive(Debug)]
 pub(super) struct JetStreamTape {
     stream: Arc<Stream>,
+    /// Without the limit of the server, which may differ on each connection.
     properties: TapeProperties,
     pace: ReadPace,
 }
@@ -31,9 +32,7 @@ pub(super) struct JetStreamTape {
 impl JetStreamTape {
     pub(super) fn new(stream: Stream, settings: &Settings, durability: &Durability) -> Self {
         let of_stream = usize::try_from(settings.max_msg_size).ok().filter(|max| *max > 0);
-        let of_server = stream.connection.client().max_payload();
-        let message_bytes_max =
-            of_server.min(of_stream.unwrap_or(usize::MAX)).min(MESSAGE_BYTES_MAX);
+        let message_bytes_max = of_stream.unwrap_or(usize::MAX).min(MESSAGE_BYTES_MAX);
         let properties = TapeProperties {
             guarantees: Guarantees::new("jetstream", durability.survives()),
             record_bytes_max: message_bytes_max.saturating_sub(HEADER_BYTES),
@@ -45,11 +44,13 @@ impl JetStreamTape {
 
     /// Passes all records to the client.
     fn send(&self, first: u64, records: Vec<Bytes>) -> Result<Vec<Pending>, WriteError> {
-        let max = self.properties.record_bytes_max;
+        let max = self.properties().record_bytes_max;
         if let Some(length) = records.iter().map(Bytes::len).find(|length| *length > max) {
             let stream = &self.stream.name.stream;
-            let reason =
-                format!("a record has {length} bytes, and the stream {stream} takes {max}");
+            let reason = format!(
+                "a record has {length} bytes, and the stream {stream} takes {max}: check max_payload of the servers, \
+                 and max_msg_size of the stream"
+            );
             return Err(WriteError::Refused(StoreError::Unusable(reason)));
         }
         if first == 0 || first.checked_add(records.len() as u64).is_none() {
@@ -71,12 +72,14 @@ impl JetStreamTape {
 
 /// Waits for the answers to the records from `first` on.
 async fn outcome(stream: &Stream, first: u64, sent: Vec<Pending>) -> Result<(), WriteError> {
-    let (mut any_stored, mut any_taken, mut full) = (false, false, None);
+    let (mut any_stored, mut any_taken, mut refusal) = (false, false, None);
     for (pending, place) in sent.into_iter().zip(first..) {
         match stream.acknowledged(place, pending).await {
             Ok(true) => any_stored = true,
             Ok(false) => any_taken = true,
-            Err(error) if error.is_full() => full = Some(stream.failure("write to", &error)),
+            Err(error) if error.is_full() || error.code() == Some(code::MESSAGE_TOO_LARGE) => {
+                refusal = Some(stream.failure("write to", &error));
+            }
             Err(error) => {
                 // Only the leader of a stream subscribes to its subject.
                 let is_leaderless =
@@ -86,7 +89,7 @@ async fn outcome(stream: &Stream, first: u64, sent: Vec<Pending>) -> Result<(), 
             }
         }
     }
-    match full {
+    match refusal {
         Some(error) if any_stored => Err(WriteError::Unknown(error.to_string())),
         Some(error) => Err(WriteError::Refused(error)),
         None if any_taken => Err(WriteError::Taken),
@@ -118,6 +121,8 @@ impl Tape for JetStreamTape {
     }
 
     fn properties(&self) -> TapeProperties {
-        self.properties
+        let of_server = self.stream.connection.client().max_payload().saturating_sub(HEADER_BYTES);
+        let record_bytes_max = self.properties.record_bytes_max.min(of_server);
+        TapeProperties { record_bytes_max, ..self.properties }
     }
 }

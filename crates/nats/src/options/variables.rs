@@ -34,6 +34,7 @@ impl NatsOptions {
     /// | `Nats__TlsCa` | [`tls_ca`](Self::tls_ca) |
     /// | `Nats__TlsCert`, `Nats__TlsKey` | [`tls_identity`](Self::tls_identity) |
     /// | `Nats__Replicas` | [`replicas`](Self::replicas) |
+    /// | `Nats__MaxBytes` | [`max_bytes`](Self::max_bytes) |
     /// | `Nats__Monitor` | [`monitor`](Self::monitor) |
     ///
     /// # Errors
@@ -57,6 +58,9 @@ impl NatsOptions {
         }
         let replicas = variables.parse("Nats__Replicas", "it must be a number, such as 1 or 3")?;
         self.replicas = replicas.or(self.replicas);
+        let max_bytes = variables
+            .parse("Nats__MaxBytes", "it must be a number of bytes, such as 10000000000")?;
+        self.max_bytes = max_bytes.or(self.max_bytes);
         if let Some(monitors) = variables.text("Nats__Monitor")? {
             self.monitors = urls::monitors(&monitors);
         }
@@ -118,6 +122,7 @@ mod tests {
             (&[("Nats__Token", "secret"), ("Nats__Credentials", "app.creds")], "Nats__Credentials"),
             (&[("Nats__TlsCert", "node.pem")], "Nats__TlsKey"),
             (&[("Nats__Replicas", "three")], "Nats__Replicas"),
+            (&[("Nats__MaxBytes", "-1")], "Nats__MaxBytes"),
         ] {
             let error = from(variables).expect_err("it is invalid");
             assert!(error.name == name && !error.to_string().contains("secret"), "{error}");

@@ -15,7 +15,7 @@ use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::fixture::{courier, record, store, tape, unusable};
+use crate::fixture::{courier, record, store, tape, unusable, wait_until};
 
 /// The files of an authority, and of a certificate for 127.0.0.1 that it has signed.
 pub(crate) struct Certificates(TempDir);
@@ -115,7 +115,7 @@ async fn a_credentials_file_logs_in_to_an_account() {
         system.public_key(),
         accounts.join(", ")
     );
-    let server = Nats::start(&settings).expect("NATS");
+    let mut server = Nats::start(&settings).expect("NATS");
     let path = server.dir().join("app.creds");
     let options = NatsOptions::new(server.url()).credentials_file(&path);
     assert!(unusable(options.connect().await).ends_with("check Nats__Credentials"));
@@ -134,7 +134,15 @@ async fn a_credentials_file_logs_in_to_an_account() {
     issue(&with);
     assert_eq!(tape(options.clone()).await.write(1, vec![record(1)]).await, Ok(()));
     issue(&without);
-    assert!(unusable(store(options.clone()).await.pointer().await).contains("JetStream is off"));
+    let running = store(options.clone()).await;
+    assert!(unusable(running.pointer().await).contains("JetStream is off"));
+    // The next connection reads the renewed file.
+    issue(&with);
+    server.restart().expect("restarted");
+    wait_until(async || running.open(1).await.ok()).await;
+    fs::write(&path, "-----BEGIN NATS USER JWT-----\na.b.c\n------END NATS USER JWT------")
+        .expect("written");
+    assert!(unusable(options.connect().await).contains("it has no valid seed"));
     let unknown = KeyPair::new_account();
     issue(&unknown);
     assert!(unusable(options.connect().await).starts_with("NATS refuses the credentials in"));

@@ -5,4 +5,5 @@ mod fixture;
 mod log;
 mod login;
 mod outages;
+mod reloads;
 mod settings;

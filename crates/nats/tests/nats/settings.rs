@@ -130,3 +130,21 @@ fn a_caller_needs_no_runtime() {
         thread::park();
     }
 }
+
+#[tokio::test]
+async fn an_account_that_requires_a_limit_gets_streams_that_keep_old_records() {
+    let account = "accounts { A { jetstream { max_bytes_required: true }, users: [{ user: app, password: secret }] } }";
+    let server = Nats::start(account).expect("NATS");
+    let options = NatsOptions::new(server.url()).user("app", "secret");
+    assert!(unusable(store(options.clone()).await.create(1).await).contains("set Nats__MaxBytes"));
+    assert!(unusable(options.clone().max_bytes(10).connect().await).contains("Nats__MaxBytes"));
+
+    let variables = [("Nats__MaxBytes", "1048576")].into_iter().collect();
+    let store = store(options.with_variables(&variables).expect("valid")).await;
+    assert_eq!(store.swap_pointer(0, record(1)).await, Ok(true));
+    let tape = store.create(1).await.expect("it is created");
+    assert_eq!(tape.write(1, vec![vec![7; 600_000].into()]).await, Ok(()));
+    let refused = tape.write(2, vec![vec![7; 600_000].into()]).await;
+    assert!(matches!(refused, Err(WriteError::Refused(StoreError::Full(_)))), "{refused:?}");
+    assert_eq!(tape.ends().await.map(|ends| (ends.first, ends.last)), Ok((1, 1)));
+}
