@@ -1,7 +1,7 @@
 //! One node. This is the only code of a node that knows NATS or PostgreSQL.
 
 use catga::prelude::*;
-use catga::{Nats, Postgres, Redis};
+use catga::{Nats, Postgres, Redis, VariableError};
 
 use crate::service::{Billing, EventLog, Orders, routes};
 
@@ -24,11 +24,36 @@ pub(crate) enum Over {
     Postgres,
 }
 
-/// Serves until a signal comes.
-pub(crate) async fn serve(role: Role, over: Over) -> catga::Result<()> {
-    let _logging = catga::logging::start()?;
+impl Over {
+    /// Fails if `Journal__In` names another store, since that setting would override this choice.
+    pub(crate) fn check(self, config: &Config) -> Result<(), VariableError> {
+        let (stores, expected) = match self {
+            Self::Nats => {
+                (["jetstream", "nats"], "it contradicts --over nats: unset it, or change --over")
+            }
+            Self::Redis => {
+                (["redis", "valkey"], "it contradicts --over redis: unset it, or change --over")
+            }
+            Self::Postgres => (
+                ["postgres", "postgresql"],
+                "it contradicts --over postgres: unset it, or change --over",
+            ),
+        };
+        match config.variables().text("Journal__In")? {
+            Some(value) if !stores.contains(&&*value.to_ascii_lowercase()) => {
+                Err(VariableError { name: "Journal__In", value, expected })
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+/// Serves until a signal comes. Without `over`, the node is on NATS, and `Journal__In` chooses its store.
+pub(crate) async fn serve(role: Role, over: Option<Over>) -> catga::Result<()> {
     let config = Config::load()?; // catga.toml, and over it the environment
     let variables = config.variables();
+    let _telemetry = catga::telemetry::start_from(variables)?;
+    over.map_or(Ok(()), |over| over.check(&config))?;
     let builder =
         Catga::builder().service(|n| Orders { book: n.projection() }).service(|_| EventLog);
     let builder = match role {
@@ -36,7 +61,7 @@ pub(crate) async fn serve(role: Role, over: Over) -> catga::Result<()> {
         Role::Worker => builder.service(|_| Billing),
     };
     let nats = || Nats::from_variables(variables).map(Nats::open_port);
-    let builder = match over {
+    let builder = match over.unwrap_or(Over::Nats) {
         Over::Nats => builder.nats(nats()?),
         Over::Redis => builder.nats(nats()?.journal(Redis::from_variables(variables)?)),
         Over::Postgres => builder.postgres(Postgres::from_variables(variables)?),

@@ -1,6 +1,7 @@
 //! Starts the three nodes on this machine.
 
-use std::net::{Ipv4Addr, TcpListener};
+use std::io::ErrorKind;
+use std::net::{Ipv4Addr, Ipv6Addr, TcpListener};
 use std::path::Path;
 
 use anyhow::{Context, Result};
@@ -14,7 +15,12 @@ const NODES: [(&str, &str); 3] = [("api1", "api"), ("api2", "api"), ("worker", "
 /// Fails if a port of a node is taken. Otherwise the program there would be taken for the node.
 pub(crate) fn check_ports(first: u16) -> Result<()> {
     for port in (first..=u16::MAX).take(NODES.len()) {
-        TcpListener::bind((Ipv4Addr::LOCALHOST, port))
+        // A node also listens on ::1, if the machine has that address.
+        let in_use = TcpListener::bind((Ipv6Addr::LOCALHOST, port))
+            .err()
+            .filter(|error| error.kind() == ErrorKind::AddrInUse);
+        in_use
+            .map_or_else(|| TcpListener::bind((Ipv4Addr::LOCALHOST, port)), Err)
             .with_context(|| format!("cannot listen on port {port}; choose others with --port"))?;
     }
     Ok(())

@@ -20,6 +20,7 @@ const RESTART_DELAY: Duration = Duration::from_secs(5);
 pub(crate) async fn run(over: Over, dir: &Path, port: u16) -> Result<()> {
     check_ports(port)?;
     let config = catga::Config::load()?;
+    over.check(&config)?;
     let is_set = |name: &str| config.variables().is_set(name);
     // The directory of a node belongs to one journal, so each kind of journal has its own directories.
     let (dir, _removed_at_the_end) = match over {
@@ -33,6 +34,8 @@ pub(crate) async fn run(over: Over, dir: &Path, port: u16) -> Result<()> {
     let mut servers = PrivateServers::start(over, &dir, is_set)?;
     servers.all().into_iter().try_for_each(describe_server)?;
     let variables = servers.variables();
+    // Again, since the servers may have taken seconds to start.
+    check_ports(port)?;
     let mut nodes = tokio::select! {
         nodes = start_nodes(over, &dir, port, &variables) => nodes?,
         never = report_slow_start(&dir) => return never,

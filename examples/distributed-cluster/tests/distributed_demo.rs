@@ -1,5 +1,6 @@
 //! Runs the example with real processes and servers.
 
+use std::net::{Ipv4Addr, TcpListener};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
@@ -96,4 +97,73 @@ async fn the_called_node_processes_a_command_and_all_nodes_receive_its_event() {
         wait_until_logged(node, &["received", "order.shipped", id]).await;
     }
     assert!(!api.full_log().contains("processing command=\"order.create\""), "{}", api.full_log());
+}
+
+/// The error of a run that must fail.
+fn error_of(arguments: &[&str], journal: &str) -> String {
+    let output = Command::new(PROGRAM)
+        .args(arguments)
+        .env("Journal__In", journal)
+        .output()
+        .expect("it starts");
+    assert!(!output.status.success());
+    String::from_utf8_lossy(&output.stderr).into_owned()
+}
+
+#[test]
+fn contradicting_store_and_busy_port_name_their_flags() {
+    let error = error_of(&["--over", "postgres", "--role", "api"], "none");
+    assert!(error.contains("Journal__In") && error.contains("--over postgres"), "{error}");
+    let port = catga_fleet::free_port(3).to_string();
+    let error = error_of(&["--over", "postgres", "--port", &port], "redis");
+    assert!(error.contains("Journal__In") && error.contains("--over postgres"), "{error}");
+
+    let busy = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("a port");
+    let port = busy.local_addr().expect("an address").port().to_string();
+    let error = error_of(&["--over", "postgres", "--port", &port], "postgres");
+    assert!(error.contains("--port"), "{error}");
+}
+
+#[tokio::test]
+async fn a_node_follows_a_lowered_max_payload_and_reports_a_full_store() {
+    let mut nats = Nats::start("max_payload: 1MB").expect("NATS");
+    let dir = tempfile::tempdir().expect("a directory");
+    let collector = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("a port");
+    let endpoint = format!("http://{}", collector.local_addr().expect("an address"));
+    let options = ServerOptions::new(PROGRAM, dir.path().join("api")).node("api");
+    let options = options.arguments(["--role", "api"]).variable("Nats__Url", nats.url());
+    let options = options.variable("OTEL_EXPORTER_OTLP_ENDPOINT", endpoint);
+    let node =
+        Server::start(options.variable("Nats__MaxBytes", "1048576")).await.expect("it starts");
+    let order = |bytes: usize| {
+        let item = json!({ "productId": "P", "productName": "n".repeat(bytes), "quantity": 1, "unitPrice": 1.0 });
+        Call::post("/orders", &json!({ "customerId": "C-1", "items": [item] }))
+    };
+    assert_eq!(send(&node, order(1)).await.0, 201);
+
+    // A reload tells the clients nothing: the server closes the connection at the first large message.
+    let file = nats.dir().join("nats.conf");
+    let settings = std::fs::read_to_string(&file).expect("read").replace("1MB", "64KB");
+    std::fs::write(file, settings).expect("written");
+    let signal = format!("kill -HUP {}", nats.pid().expect("it runs"));
+    assert!(Command::new("sh").args(["-c", &signal]).status().expect("a shell").success());
+    while !nats.log_text().expect("a log").contains("Reloaded server") {
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+    let mut statuses = Vec::new();
+    while statuses.last() != Some(&507) && statuses.len() < 15 {
+        statuses.push(send(&node, order(100_000)).await.0);
+    }
+    assert!(statuses.ends_with(&[201, 507]), "{statuses:?} {}", node.full_log());
+    let (_, health) = send(&node, Call::get("/health")).await;
+    assert_eq!(health["status"], "Degraded", "{health}");
+    assert_eq!(send(&node, order(1)).await.0, 201);
+    assert_eq!(send(&node, Call::get("/health")).await.1["status"], "Healthy");
+
+    collector.set_nonblocking(true).expect("set");
+    let since = Instant::now();
+    while collector.accept().is_err() {
+        assert!(since.elapsed() < Duration::from_secs(30), "no traces are exported");
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
 }
