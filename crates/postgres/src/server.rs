@@ -1,3 +1,5 @@
+mod hosts;
+
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -6,6 +8,7 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::time::{Timeout, timeout};
 use tokio_postgres::Config;
 
+use self::hosts::Hosts;
 use crate::error::{not_connected, reason};
 use crate::location::Location;
 use crate::session::Session;
@@ -21,6 +24,7 @@ const SETTINGS: &str = "set timezone = 'UTC'; set client_min_messages = 'error'"
 pub(crate) struct Server {
     pub(crate) location: Arc<Location>,
     tls: Tls,
+    hosts: Arc<Hosts>,
     /// None once this is dropped.
     runtime: Option<Runtime>,
 }
@@ -47,7 +51,12 @@ impl Server {
             .map_err(|error| {
                 TableError::Unavailable(format!("cannot start a thread for PostgreSQL: {error}"))
             })?;
-        Ok(Self { location, tls: Tls(Arc::new(tls)), runtime: Some(runtime) })
+        Ok(Self {
+            location,
+            tls: Tls(Arc::new(tls)),
+            hosts: Arc::default(),
+            runtime: Some(runtime),
+        })
     }
 
     /// Opens a connection, and applies `settings` to it.
@@ -72,32 +81,17 @@ impl Server {
         config: Config,
         settings: Option<String>,
     ) -> impl Future<Output = Result<Session, ConnectError>> + use<> {
-        // For the connection, and as long for the password and the settings.
-        let limit = self.location.connect_timeout() * config.get_hosts().len() as u32 * 2;
-        let tls = self.tls.clone();
-        let connect = async move {
+        // For each host: for the connection, and as long for the password and the settings.
+        let limit = self.location.connect_timeout() * 2;
+        let (tls, hosts) = (self.tls.clone(), self.hosts.clone());
+        let connecting = self.runtime().spawn(async move {
             // Boxed, since it is large.
-            let (client, mut connection) = Box::pin(config.connect(tls)).await?;
-            let end = Arc::new(OnceLock::new());
-            let why = end.clone();
-            tokio::spawn(async move {
-                // The requests that wait fail when the connection is dropped, and then look for the reason.
-                if let Err(error) = (&mut connection).await {
-                    let _ = why.set(reason(&error));
-                }
-            });
-            if let Some(settings) = settings {
-                client.batch_execute(&settings).await?;
-            }
-            Ok(Session::new(client, end))
-        };
-        let connecting = self.runtime().spawn(self.timeout(limit, connect));
+            let attempt = |config| Box::pin(open_session(config, tls.clone(), settings.clone()));
+            hosts.connect(&config, limit, attempt).await
+        });
         async move {
-            match connecting.await {
-                Ok(Ok(connected)) => connected.map_err(ConnectError::Driver),
-                Ok(Err(_)) => Err(ConnectError::NoAnswer(format!("no answer within {limit:?}"))),
-                Err(error) => Err(ConnectError::NoAnswer(format!("cannot connect: {error}"))),
-            }
+            let ended = |error| ConnectError::NoAnswer(format!("cannot connect: {error}"));
+            connecting.await.map_err(ended)?
         }
     }
 
@@ -124,6 +118,26 @@ impl Server {
     pub(crate) fn runtime(&self) -> &Runtime {
         self.runtime.as_ref().expect("it is there until this is dropped")
     }
+}
+
+async fn open_session(
+    config: Config,
+    tls: Tls,
+    settings: Option<String>,
+) -> Result<Session, tokio_postgres::Error> {
+    let (client, mut connection) = config.connect(tls).await?;
+    let end = Arc::new(OnceLock::new());
+    let why = end.clone();
+    tokio::spawn(async move {
+        // The requests that wait fail when the connection is dropped, and then look for the reason.
+        if let Err(error) = (&mut connection).await {
+            let _ = why.set(reason(&error));
+        }
+    });
+    if let Some(settings) = settings {
+        client.batch_execute(&settings).await?;
+    }
+    Ok(Session::new(client, end))
 }
 
 impl Drop for Server {

@@ -1,7 +1,9 @@
 use std::fmt::Debug;
+use std::net::{Ipv4Addr, TcpListener};
 
 use catga_journal::Survives;
 use catga_postgres::Postgres;
+use catga_servers::Port;
 use catga_tape::StoreError;
 
 use super::{record, server, store};
@@ -95,4 +97,30 @@ async fn a_schema_that_cannot_hold_the_journal_is_refused() {
     assert_unusable(store.create(2).await, newer);
     execute(&server, "alter table catga_orders.pointer rename format to colour").await;
     assert_unusable(store.pointer().await, "is not a journal of Catga: set Catga__App");
+}
+
+#[tokio::test]
+async fn a_silent_host_is_skipped_and_not_asked_again() {
+    let server = server(&[]);
+    let silent = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("a port");
+    let first = format!("@{},", silent.local_addr().expect("an address"));
+    let store = store(&format!("{}?connect_timeout=1", server.url().replace('@', &first)));
+    assert_eq!(store.pointer().await, Ok(None));
+    // These calls need further connections.
+    let (one, two, three) = tokio::join!(store.pointer(), store.pointer(), store.pointer());
+    assert_eq!([one, two, three], [Ok(None), Ok(None), Ok(None)]);
+    silent.set_nonblocking(true).expect("set");
+    assert_eq!(silent.incoming().map_while(Result::ok).count(), 1);
+}
+
+#[tokio::test]
+async fn a_host_that_is_down_does_not_hide_a_wrong_password() {
+    let (server, down) = (server(&[]), Port::reserve().expect("a port"));
+    let (url, down) = (server.url_of("catga", "not-secret"), down.number());
+    for url in [
+        url.replace("/postgres", &format!(",127.0.0.1:{down}/postgres")),
+        url.replace('@', &format!("@127.0.0.1:{down},")),
+    ] {
+        assert_unusable(store(&url).pointer().await, "refuses the user \"catga\"");
+    }
 }
