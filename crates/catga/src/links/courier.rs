@@ -244,6 +244,11 @@ async fn connect(
             Err(if is_gone { CallError::Gone } else { CallError::SameName })
         }
         Ok(LinkState::Rejected(why)) => {
+            // The transport gives the advice for a Raft cluster.
+            let why = why.replace(
+                "set CLUSTER_SECRET to the same value on both",
+                "restart both nodes, so that they read the same row of the table link_secret",
+            );
             Err(CallError::NotSent(format!("no connection to {endpoint}: {why}")))
         }
         Ok(_) => Ok(endpoint),

@@ -157,3 +157,14 @@ async fn the_registered_address_is_that_of_the_options() {
         );
     }
 }
+
+#[tokio::test]
+async fn another_secret_is_explained_with_its_table() {
+    let (one, other, port) = (server(), server(), Port::reserve().expect("a port"));
+    let (caller, peer) = (start(&one, &at(0)).await, start(&other, &at(port.number())).await);
+    let (address, endpoint) = (peer.courier.address(), format!("127.0.0.1:{}", port.number()));
+    let registry = Postgres::new(one.url()).registry(APP).expect("valid");
+    registry.register(address, &endpoint, LONG).await.expect("registered");
+    let error = call(&caller, address).await.expect_err("the secrets differ").to_string();
+    assert!(error.contains("link_secret") && !error.contains("CLUSTER_SECRET"), "{error}");
+}
