@@ -60,6 +60,7 @@ mod formats;
 #[cfg(feature = "postgres")]
 mod links;
 mod personal;
+mod private;
 #[cfg(all(doctest, feature = "http", feature = "logging"))]
 mod readme;
 mod saga;
@@ -103,6 +104,7 @@ pub use crate::personal::PersonStream;
 pub use crate::personal::{PersonErased, Personal};
 #[cfg(feature = "personal")]
 pub use crate::personal::{RootKeys, RootKeysError};
+pub use crate::private::Private;
 #[doc(hidden)]
 pub use crate::saga::Journalled;
 pub use crate::saga::Saga;

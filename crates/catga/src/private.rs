@@ -1,0 +1,62 @@
+use std::fmt;
+
+use serde::{Deserialize, Deserializer, Serialize, de};
+
+/// A value that must not appear in logs, spans and errors, such as the number of a card.
+///
+/// `Debug` shows `•••`, there is no `Display`, and the error for a wrong input does not quote it. It is stored and sent
+/// as `T`, so a field can become private without another version of its event. It is not encrypted, and tools that
+/// read the journal show it: [`Personal`](crate::Personal) is for that.
+///
+/// ```
+/// use catga::Private;
+///
+/// let card = Private::new("4111 1111 1111 1111".to_owned());
+/// assert_eq!(format!("{card:?}"), "•••");
+/// assert!(card.expose().ends_with("1111"));
+/// assert_eq!(card.into_inner().len(), 19);
+/// ```
+#[derive(Clone, Copy, Default, PartialEq, Eq, Hash, Serialize)]
+#[serde(transparent)]
+pub struct Private<T>(T);
+
+impl<T> Private<T> {
+    /// Hides `value`.
+    pub const fn new(value: T) -> Self {
+        Self(value)
+    }
+
+    /// Borrows the value.
+    pub const fn expose(&self) -> &T {
+        &self.0
+    }
+
+    /// Returns the value.
+    pub fn into_inner(self) -> T {
+        self.0
+    }
+}
+
+impl<T> From<T> for Private<T> {
+    fn from(value: T) -> Self {
+        Self(value)
+    }
+}
+
+impl<T> fmt::Debug for Private<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("•••")
+    }
+}
+
+impl<'de, T: Deserialize<'de>> Deserialize<'de> for Private<T> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        match T::deserialize(deserializer) {
+            Ok(value) => Ok(Self(value)),
+            // Serde reports a missing field through this call too, and that error has no value.
+            Err(error) if error.to_string().starts_with("missing field") => Err(error),
+            // The errors of serde quote the value.
+            Err(_) => Err(de::Error::custom("invalid private value")),
+        }
+    }
+}
