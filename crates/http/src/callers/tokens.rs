@@ -15,7 +15,7 @@ use std::sync::Arc;
 
 use axum::http::request::Parts;
 use catga_host::{BoxFuture, Host};
-use sha2::{Digest, Sha256};
+use ring::digest::{SHA256, digest};
 use utoipa::openapi::security::{HttpAuthScheme, HttpBuilder, SecurityScheme};
 
 use self::claims::ClaimRules;
@@ -137,7 +137,9 @@ impl TokenVerifier {
         let Some(token) = bearer(&request.headers).filter(is_jwt) else {
             return Ok(Found::Nothing);
         };
-        let hash = Sha256::digest(token).into();
+        // By ring, which is twice as fast as sha2 on processors without SHA instructions.
+        let hash = digest(&SHA256, token.as_bytes());
+        let hash = hash.as_ref().try_into().expect("SHA-256 has 32 bytes");
         if let Some(caller) = self.keys.current().and_then(|keys| keys.remembered(&hash))
             && caller.until.is_some_and(|until| self.host.wall_ms() < until.as_millis())
         {
