@@ -1,4 +1,4 @@
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 
 use catga::prelude::*;
 
@@ -7,7 +7,8 @@ use super::messages::{Order, OrderCreated, OrderId};
 /// All orders, by id and by customer.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct OrderBook {
-    by_id: HashMap<OrderId, Order>,
+    /// In shards: one large map would hold all callers up for tens of milliseconds whenever it doubles.
+    by_id: BTreeMap<u8, HashMap<OrderId, Order>>,
     by_customer: HashMap<String, Vec<OrderId>>,
 }
 
@@ -22,13 +23,13 @@ impl OrderBook {
                 self.by_customer.insert(event.customer_id.clone(), orders);
             }
         }
-        self.by_id.insert(event.order_id, order);
+        self.by_id.entry(event.order_id.shard()).or_default().insert(event.order_id, order);
     }
 }
 
 impl OrderBook {
     pub(super) fn order(&self, id: OrderId) -> Option<&Order> {
-        self.by_id.get(&id)
+        self.by_id.get(&id.shard())?.get(&id)
     }
 
     /// Returns the number of orders of a customer.

@@ -7,6 +7,12 @@ use super::PAYLOAD_BYTES;
 #[schema(value_type = String)]
 pub(crate) struct OrderId(Uuid);
 
+impl OrderId {
+    pub(super) fn shard(self) -> u8 {
+        self.0.as_bytes().iter().fold(0, |shard, byte| shard ^ byte)
+    }
+}
+
 #[derive(Clone, Debug, Command, Serialize, Deserialize, ToSchema)]
 #[command(name = "order.create", reply = Order, error = OrderError)]
 #[serde(rename_all = "camelCase")]
