@@ -1,11 +1,17 @@
+use std::future::ready;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
 
-use axum::extract::{Request, State};
-use axum::middleware::Next;
+use axum::Router;
+use axum::extract::Request;
 use axum::response::Response;
+use axum::routing::Route;
 use catga_core::{Fault, FaultCode};
+use futures_util::future::Either;
 use tokio::sync::Notify;
+use tower::layer::layer_fn;
+use tower::util::MapResponseLayer;
+use tower::{Service, service_fn};
 
 use crate::connections;
 use crate::observer::{Observer, trace_of};
@@ -51,27 +57,41 @@ impl DrainState {
 }
 
 /// Guards the routes of the service.
-#[derive(Clone)]
 pub(crate) struct DrainGate {
     pub(crate) state: DrainState,
     pub(crate) observer: Arc<Observer>,
 }
 
-/// Calls the service, or answers 503 once requests are rejected.
-pub(crate) async fn admit(State(gate): State<DrainGate>, request: Request, next: Next) -> Response {
-    if gate.state.0.phase.load(Ordering::Relaxed) < REJECTING {
-        return next.run(request).await;
+impl DrainGate {
+    /// Lets `router` answer 503 once requests are rejected.
+    ///
+    /// This and [`close_connections`] do without the middleware of axum, which allocates several times for a request.
+    pub(crate) fn guard(self, router: Router) -> Router {
+        let gate = Arc::new(self);
+        router.layer(layer_fn(move |mut route: Route| {
+            let gate = Arc::clone(&gate);
+            // A route is always ready.
+            service_fn(move |request: Request| match gate.rejection(&request) {
+                None => Either::Left(route.call(request)),
+                Some(response) => Either::Right(ready(Ok(response))),
+            })
+        }))
     }
-    let trace = trace_of(&request).unwrap_or_else(|| gate.observer.new_trace());
-    let fault =
-        Fault::new(FaultCode::ShuttingDown, "this node is shutting down: call another node");
-    Problem::fault(&fault, false, trace).into_response()
+
+    fn rejection(&self, request: &Request) -> Option<Response> {
+        if self.state.0.phase.load(Ordering::Relaxed) < REJECTING {
+            return None;
+        }
+        let trace = trace_of(request).unwrap_or_else(|| self.observer.new_trace());
+        let fault =
+            Fault::new(FaultCode::ShuttingDown, "this node is shutting down: call another node");
+        Some(Problem::fault(&fault, false, trace).into_response())
+    }
 }
 
-/// Closes the connection after a response while the server drains.
-pub(crate) async fn close_connection(
-    State(state): State<DrainState>,
-    response: Response,
-) -> Response {
-    if state.is_draining() { connections::close_after(response) } else { response }
+/// Lets `router` close the connection after a response while the server drains.
+pub(crate) fn close_connections(router: Router, state: DrainState) -> Router {
+    router.layer(MapResponseLayer::new(move |response: Response| {
+        if state.is_draining() { connections::close_after(response) } else { response }
+    }))
 }

@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::middleware::{from_fn_with_state, map_response_with_state};
+use axum::middleware::from_fn_with_state;
 use axum::{Extension, Router};
 use catga_host::BoxFuture;
 use catga_runtime::Node;
@@ -167,9 +167,9 @@ impl Assembly {
         // Peers are not observed: their connections last.
         let always = observed(health, outer).merge(peers);
         let regular = regular.merge(always.clone());
-        let close = map_response_with_state(settings.drain.clone(), drain::close_connection);
-        let regular = fallback::reject_methods(regular, outer).layer(close.clone());
-        Apps { regular, spare, plain: plain_router(always).layer(close) }
+        let close = |router| drain::close_connections(router, settings.drain.clone());
+        let regular = close(fallback::reject_methods(regular, outer));
+        Apps { regular, spare, plain: close(plain_router(always)) }
     }
 
     /// All routes but those of probes and peers.
@@ -224,7 +224,7 @@ impl Assembly {
     fn until_draining(&self, router: Router) -> Router {
         let gate =
             DrainGate { state: self.settings.drain.clone(), observer: self.observer.clone() };
-        router.layer(from_fn_with_state(gate, drain::admit))
+        gate.guard(router)
     }
 }
 
