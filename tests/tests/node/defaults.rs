@@ -63,6 +63,7 @@ async fn a_node_runs_16384_commands_and_rejects_the_next_after_a_second() {
     let fault = stall(node).await;
     assert_eq!(fault.code(), FaultCode::Overloaded);
     assert!(fault.message().contains("`limits.in_flight`"), "{fault}");
+    assert!(fault.retry_after().is_some(), "without it, each such command would log a warning");
     assert_eq!((start.elapsed().as_secs(), runs.load(Ordering::Relaxed)), (1, 16_384));
 }
 
