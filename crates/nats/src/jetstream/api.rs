@@ -41,7 +41,8 @@ pub(super) mod code {
 
 const OFF: &str =
     "NATS answers, but JetStream is off: start it with -js, or enable it for this account";
-const NO_MAJORITY: &str = "check that a majority of the servers runs";
+const NO_MAJORITY: &str =
+    "check that a majority of the servers runs, and their logs for a full disk";
 
 /// The reason why JetStream did not do what it was asked.
 #[derive(Clone, Debug)]

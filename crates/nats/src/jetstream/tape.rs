@@ -1,4 +1,5 @@
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
 use catga_host::BoxFuture;
@@ -18,6 +19,9 @@ const MESSAGE_BYTES_MAX: usize = 1 << 20;
 /// Room for the header with the expected sequence, which counts towards the limits of a message.
 const HEADER_BYTES: usize = 128;
 
+/// The smallest limit with which the log splits entries.
+const LEARNED_BYTES_MIN: usize = 1024;
+
 const WRITES_IN_FLIGHT_MAX: usize = 4;
 
 /// A stream whose sequences are the places of the tape.
@@ -26,6 +30,8 @@ pub(super) struct JetStreamTape {
     stream: Arc<Stream>,
     /// Without the limit of the server, which may differ on each connection.
     properties: TapeProperties,
+    /// Half of the smallest record that the stream has refused for its size, after its `max_msg_size` was lowered.
+    learned_bytes_max: Arc<AtomicUsize>,
     pace: ReadPace,
 }
 
@@ -39,11 +45,12 @@ impl JetStreamTape {
             // A server syncs each message by itself. With one write in flight, the next record gathers more effects.
             writes_in_flight_max: if durability.syncs() { 1 } else { WRITES_IN_FLIGHT_MAX },
         };
-        Self { stream: Arc::new(stream), properties, pace: ReadPace::default() }
+        let learned_bytes_max = Arc::new(AtomicUsize::new(usize::MAX));
+        Self { stream: Arc::new(stream), properties, learned_bytes_max, pace: ReadPace::default() }
     }
 
-    /// Passes all records to the client.
-    fn send(&self, first: u64, records: Vec<Bytes>) -> Result<Vec<Pending>, WriteError> {
+    /// Passes all records to the client. Returns the length of each with its pending answer.
+    fn send(&self, first: u64, records: Vec<Bytes>) -> Result<Vec<(usize, Pending)>, WriteError> {
         let max = self.properties().record_bytes_max;
         if let Some(length) = records.iter().map(Bytes::len).find(|length| *length > max) {
             let stream = &self.stream.name.stream;
@@ -56,8 +63,9 @@ impl JetStreamTape {
         if first == 0 || first.checked_add(records.len() as u64).is_none() {
             return Err(WriteError::Taken);
         }
-        let send = |(record, place)| {
-            self.stream.publish(place, record).map_err(|error| {
+        let send = |(record, place): (Bytes, u64)| {
+            let length = record.len();
+            self.stream.publish(place, record).map(|pending| (length, pending)).map_err(|error| {
                 let error = self.stream.failure("write to", &error.into());
                 if place == first {
                     WriteError::Refused(error)
@@ -71,13 +79,22 @@ impl JetStreamTape {
 }
 
 /// Waits for the answers to the records from `first` on.
-async fn outcome(stream: &Stream, first: u64, sent: Vec<Pending>) -> Result<(), WriteError> {
+async fn outcome(
+    stream: &Stream,
+    first: u64,
+    sent: Vec<(usize, Pending)>,
+    learned_bytes_max: &AtomicUsize,
+) -> Result<(), WriteError> {
     let (mut any_stored, mut any_taken, mut refusal) = (false, false, None);
-    for (pending, place) in sent.into_iter().zip(first..) {
+    for ((length, pending), place) in sent.into_iter().zip(first..) {
         match stream.acknowledged(place, pending).await {
             Ok(true) => any_stored = true,
             Ok(false) => any_taken = true,
             Err(error) if error.is_full() || error.code() == Some(code::MESSAGE_TOO_LARGE) => {
+                if !error.is_full() {
+                    learned_bytes_max
+                        .fetch_min((length / 2).max(LEARNED_BYTES_MIN), Ordering::Relaxed);
+                }
                 refusal = Some(stream.failure("write to", &error));
             }
             Err(error) => {
@@ -100,7 +117,8 @@ async fn outcome(stream: &Stream, first: u64, sent: Vec<Pending>) -> Result<(), 
 impl Tape for JetStreamTape {
     fn write(&self, first: u64, records: Vec<Bytes>) -> BoxFuture<'static, Result<(), WriteError>> {
         let (stream, sent) = (self.stream.clone(), self.send(first, records));
-        Box::pin(async move { outcome(&stream, first, sent?).await })
+        let learned = Arc::clone(&self.learned_bytes_max);
+        Box::pin(async move { outcome(&stream, first, sent?, &learned).await })
     }
 
     fn read(&self, after: u64) -> Records {
@@ -122,7 +140,8 @@ impl Tape for JetStreamTape {
 
     fn properties(&self) -> TapeProperties {
         let of_server = self.stream.connection.client().max_payload().saturating_sub(HEADER_BYTES);
-        let record_bytes_max = self.properties.record_bytes_max.min(of_server);
+        let learned = self.learned_bytes_max.load(Ordering::Relaxed);
+        let record_bytes_max = self.properties.record_bytes_max.min(of_server).min(learned);
         TapeProperties { record_bytes_max, ..self.properties }
     }
 }

@@ -63,5 +63,10 @@ async fn a_record_beyond_a_lowered_limit_is_refused_with_the_cause() {
     info["config"]["max_msg_size"] = json!(2000);
     operate(&server.url(), &format!("STREAM.UPDATE.{STREAM}"), info["config"].take()).await;
     assert!(wait_until(async || refusal(10_000).await).await.contains("raise the max_msg_size"));
+    assert_eq!(
+        tape.properties().record_bytes_max,
+        5000,
+        "the log must see that it cannot repeat it"
+    );
     assert_eq!(tape.write(1, vec![record(1)]).await, Ok(()));
 }
