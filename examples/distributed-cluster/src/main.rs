@@ -31,9 +31,9 @@ use crate::node::{Over, Role};
 )]
 #[command(group = ArgGroup::new("test").conflicts_with_all(["port", "dir", "role"]))]
 struct Options {
-    /// The servers that the nodes use [default: nats]
-    #[arg(long, ignore_case = true)]
-    over: Option<Over>,
+    /// The servers that the nodes use
+    #[arg(long, ignore_case = true, default_value = "nats")]
+    over: Over,
     /// The first of three ports
     #[arg(long, default_value_t = 5001, value_parser = value_parser!(u16).range(1..=65_533))]
     port: u16,
@@ -81,9 +81,9 @@ async fn run(options: Options) -> Result<()> {
     if options.with_parent {
         catga_fleet::end_with_parent()?;
     }
-    let (over, clients) = (options.over.unwrap_or(Over::Nats), options.clients);
+    let Options { over, clients, .. } = options;
     if let Some(role) = options.role {
-        Box::pin(node::serve(role, options.over)).await.map_err(|error| anyhow!("{error}"))
+        Box::pin(node::serve(role, over)).await.map_err(|error| anyhow!("{error}"))
     } else if options.demo {
         demo::run(over, clients, Plan::Demo { kills: options.kills.unwrap_or(5) }).await
     } else if options.chaos {

@@ -28,9 +28,8 @@ impl Over {
     /// Fails if `Journal__In` names another store, since that setting would override this choice.
     pub(crate) fn check(self, config: &Config) -> Result<(), VariableError> {
         let (stores, expected) = match self {
-            Self::Nats => {
-                (["jetstream", "nats"], "it contradicts --over nats: unset it, or change --over")
-            }
+            // Nodes that NATS connects may have their journal in any store.
+            Self::Nats => return Ok(()),
             Self::Redis => {
                 (["redis", "valkey"], "it contradicts --over redis: unset it, or change --over")
             }
@@ -48,12 +47,12 @@ impl Over {
     }
 }
 
-/// Serves until a signal comes. Without `over`, the node is on NATS, and `Journal__In` chooses its store.
-pub(crate) async fn serve(role: Role, over: Option<Over>) -> catga::Result<()> {
+/// Serves until a signal comes.
+pub(crate) async fn serve(role: Role, over: Over) -> catga::Result<()> {
     let config = Config::load()?; // catga.toml, and over it the environment
     let variables = config.variables();
     let _telemetry = catga::telemetry::start_from(variables)?;
-    over.map_or(Ok(()), |over| over.check(&config))?;
+    over.check(&config)?;
     let builder =
         Catga::builder().service(|n| Orders { book: n.projection() }).service(|_| EventLog);
     let builder = match role {
@@ -61,7 +60,7 @@ pub(crate) async fn serve(role: Role, over: Option<Over>) -> catga::Result<()> {
         Role::Worker => builder.service(|_| Billing),
     };
     let nats = || Nats::from_variables(variables).map(Nats::open_port);
-    let builder = match over.unwrap_or(Over::Nats) {
+    let builder = match over {
         Over::Nats => builder.nats(nats()?),
         Over::Redis => builder.nats(nats()?.journal(Redis::from_variables(variables)?)),
         Over::Postgres => builder.postgres(Postgres::from_variables(variables)?),
