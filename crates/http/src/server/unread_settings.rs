@@ -27,6 +27,15 @@ pub(super) fn check(node: &Node) -> Result<(), ServeError> {
             ServeError::CallersNotConfigured(name)
         });
     }
+    // Only a warning, since such a variable may belong to the program.
+    for (name, meant) in names().filter_map(|name| {
+        let meant = setting_of_callers(&format!("catga_{}", visible(&name)))?;
+        (meant.ends_with("__ISSUER") || meant.ends_with("__FILE")).then_some((name, meant))
+    }) {
+        tracing::warn!(
+            "the variable {name} has no effect, and the server admits all clients: is it {meant}?"
+        );
+    }
     let has_file =
         names().any(|name| visible(&name) == "CATGA_CONFIG") || Path::new("catga.toml").exists();
     if has_file && !is_configured {
@@ -63,6 +72,12 @@ fn setting_of_callers(name: &str) -> Option<String> {
     let (name, mut path) = (name.to_ascii_lowercase(), String::new());
     if !name.starts_with("catga") && !name.starts_with("http__") {
         return None;
+    }
+    let folded = name.replace(['_', '-'], "");
+    match folded.strip_prefix("catga").unwrap_or(&folded) {
+        "httpapikeysfile" => return Some("CATGA__HTTP__API_KEYS__FILE".to_owned()),
+        "httptokensissuer" => return Some("CATGA__HTTP__TOKENS__ISSUER".to_owned()),
+        _ => {}
     }
     let mut words = name.split(['_', '-']).filter(|word| !word.is_empty());
     let (_, section, example) = words.find_map(|word| {

@@ -60,7 +60,12 @@ async fn an_unread_file_is_a_warning() {
 #[test]
 fn an_unread_or_blank_variable_of_callers_stops_the_server() {
     let dir = tempfile::tempdir().expect("a directory");
-    for name in ["CATGA__HTTP__TOKENS__ISSUER", "catga_http_api_keys_file", "Http__ApiKeys__File"] {
+    for name in [
+        "CATGA__HTTP__TOKENS__ISSUER",
+        "catga_http_api_keys_file",
+        "Http__ApiKeys__File",
+        "Http__ApiKeysFile",
+    ] {
         for (value, why) in [("x", "has no effect"), ("", "is blank"), (" \r\n", "is blank")] {
             let log = run_in(dir.path(), &[(name, value)]);
             assert!(log.contains(&format!("{name} {why}")) && !log.contains("serving"), "{log}");
@@ -88,6 +93,8 @@ fn a_program_with_a_configuration_names_the_right_spelling() {
     let log = run_in(dir.path(), &[CONFIGURED, ("CATGA_HTTP_TOKENS_KEYS_URL", "x")]);
     assert!(log.contains("as CATGA__HTTP__TOKENS__KEYS_URL, or unset it"), "{log}");
     assert!(!log.contains(".config(") && !log.contains("serving"), "{log}");
+    let log = run_in(dir.path(), &[CONFIGURED, ("HTTP_TOKENS_ISSUER", "x")]);
+    assert!(log.contains("is it CATGA__HTTP__TOKENS__ISSUER?") && log.contains("serving"), "{log}");
     let log = run_in(dir.path(), &[CONFIGURED, ("CATGA_CONFG", "shop.toml")]);
     assert!(log.contains("CATGA_CONFG has no effect") && log.contains("serving"), "{log}");
 }
