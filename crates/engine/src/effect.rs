@@ -17,6 +17,9 @@ pub struct Effect {
     pub attempt: AttemptId,
     /// The idempotency key of the command.
     pub key: Option<IdempotencyKey>,
+    /// How long the key is remembered, in milliseconds of journal time; zero for the
+    /// [default](crate::Limits::key_retention_ms). Entries before [`KEYS_IN_STATE`](crate::KEYS_IN_STATE) ignore it.
+    pub key_retention_ms: u64,
     /// The hash of the command's payload, to detect another command with the same id.
     pub payload_hash: u64,
     /// The digest of the command's payload, independent of the order within maps and sequences; zero if there is

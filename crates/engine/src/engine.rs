@@ -8,8 +8,8 @@ use crate::rolling::RollingHash;
 use crate::session::{Recorded, SequenceState};
 use crate::sessions::Sessions;
 use crate::{
-    Applied, Directive, Effect, Entry, IdempotencyKey, InvalidEffect, Limits, Lookup, MemoryState,
-    RecordHead, Remembered, RememberedKeys, SessionInfo, State, Verdict,
+    Applied, Directive, Effect, Entry, IdempotencyKey, InvalidEffect, KeyHead, Limits, Lookup,
+    MemoryState, RecordHead, Remembered, RememberedKeys, SessionInfo, State, Verdict,
 };
 
 /// The newest engine version that this release supports.
@@ -20,7 +20,14 @@ use crate::{
 /// | 2 | [`Directive::CloseSession`] |
 /// | 3 | effects contain the digest of their command ([`Effect::digest`]) |
 /// | 4 | the history keeps the whole [metadata](crate::Metadata) of a command |
-pub const ENGINE_VERSION: u32 = 4;
+/// | 5 | [`KEYS_IN_STATE`], [`FORGETS_EVENTS`] |
+pub const ENGINE_VERSION: u32 = 5;
+
+/// The first engine version whose idempotency keys are in the [`State`], each with a time of its own.
+pub const KEYS_IN_STATE: u32 = 5;
+
+/// The first engine version whose journals leave forgotten events out, and compact their histories.
+pub const FORGETS_EVENTS: u32 = 5;
 
 /// The engine version of a new journal.
 pub const FIRST_ENGINE_VERSION: u32 = 1;
@@ -126,11 +133,12 @@ impl<S: State> Engine<S> {
         self.time_ms = self.time_ms.saturating_add(entry.elapsed_ms);
         self.wall = self.wall.max(entry.wall);
         self.keys.purge(self.time_ms, &self.limits);
+        self.state.expire_keys(self.time_ms);
         self.rolling.begin(raw);
         let before = self.offset;
         for effect in &entry.effects {
             let verdict = match self.decide(effect, entry.engine) {
-                Ok(()) => self.record(effect, &mut out.versions),
+                Ok(()) => self.record(effect, entry.engine, &mut out.versions),
                 Err(verdict) => verdict,
             };
             self.rolling.verdict(verdict);
@@ -155,9 +163,7 @@ impl<S: State> Engine<S> {
         let session = self.sessions.get(id.session);
         match session.map(|session| session.find(id.sequence, self.time_ms, &self.limits)) {
             Some(SequenceState::Recorded(recorded)) => Some(recorded.offset),
-            _ => key
-                .and_then(|key| self.keys.find(key, self.time_ms, &self.limits))
-                .map(|alias| alias.offset),
+            _ => self.key(key?).map(|head| head.offset),
         }
     }
 
@@ -169,11 +175,16 @@ impl<S: State> Engine<S> {
 
     /// The message id of a remembered key.
     pub fn alias(&self, key: &IdempotencyKey) -> Option<MessageId> {
-        let alias = self.keys.find(key, self.time_ms, &self.limits)?;
-        Some(alias.id)
+        self.key(key).map(|head| head.id)
     }
 
-    /// The number of remembered keys, and how many of them expire within `ahead_ms`.
+    /// The journal time at which the key of `effect` expires, if the effect is recorded now.
+    pub fn key_expiry_ms(&self, effect: &Effect) -> u64 {
+        let own = Some(effect.key_retention_ms).filter(|own| *own > 0);
+        self.time_ms.saturating_add(own.unwrap_or(self.limits.key_retention_ms))
+    }
+
+    /// The number of keys from before [`KEYS_IN_STATE`], and how many of them expire within `ahead_ms`.
     ///
     /// A node checks its limit before it proposes a command with a new key. The engine itself has no limit,
     /// since nodes may be configured differently.
@@ -278,7 +289,7 @@ impl<S: State> Engine<S> {
         Ok(())
     }
 
-    fn record(&mut self, effect: &Effect, versions: &mut Vec<u64>) -> Verdict {
+    fn record(&mut self, effect: &Effect, engine: u32, versions: &mut Vec<u64>) -> Verdict {
         let offset = self.offset.next();
         self.offset = offset;
         self.write_events(effect, offset, versions);
@@ -293,9 +304,13 @@ impl<S: State> Engine<S> {
             session.raise(effect.low_water, &effect.kept, self.time_ms, &self.limits);
         }
         if let Some(key) = &effect.key {
-            let (id, since_ms) = (effect.id, self.time_ms);
-            let alias = Alias { id, offset, payload_hash, since_ms };
-            self.keys.record(Arc::new(key.clone()), alias);
+            let (id, key) = (effect.id, Arc::new(key.clone()));
+            if engine >= KEYS_IN_STATE {
+                let expires_ms = self.key_expiry_ms(effect);
+                self.state.put_key(key, KeyHead { id, offset, payload_hash, expires_ms });
+            } else {
+                self.keys.record(key, Alias { id, offset, payload_hash, since_ms: self.time_ms });
+            }
         }
         match &effect.directive {
             Some(Directive::OpenSession { node, nonce }) => {
@@ -344,12 +359,28 @@ impl<S: State> Engine<S> {
     /// Looks the idempotency key up if the id is new or expired.
     fn or_by_key(&self, by_id: Lookup, key: Option<&IdempotencyKey>, payload_hash: u64) -> Lookup {
         if let (Lookup::New | Lookup::Expired, Some(key)) = (by_id, key)
-            && let Some(alias) = self.keys.find(key, self.time_ms, &self.limits)
+            && let Some(head) = self.key(key)
         {
-            let (offset, recorded_hash) = (alias.offset, alias.payload_hash);
-            return recall(Recorded { offset, payload_hash: recorded_hash }, payload_hash);
+            return head.lookup(payload_hash);
         }
         by_id
+    }
+
+    /// The command of a key that has not expired.
+    fn key(&self, key: &IdempotencyKey) -> Option<KeyHead> {
+        self.state.get_key(key).filter(|head| head.is_live(self.time_ms)).or_else(|| {
+            let Alias { id, offset, payload_hash, since_ms } =
+                *self.keys.find(key, self.time_ms, &self.limits)?;
+            let expires_ms = since_ms.saturating_add(self.limits.key_retention_ms);
+            Some(KeyHead { id, offset, payload_hash, expires_ms })
+        })
+    }
+}
+
+impl KeyHead {
+    /// What a command with this key and `payload_hash` is.
+    pub fn lookup(&self, payload_hash: u64) -> Lookup {
+        recall(Recorded { offset: self.offset, payload_hash: self.payload_hash }, payload_hash)
     }
 }
 

@@ -19,7 +19,7 @@ pub(crate) struct Alias {
     pub(crate) since_ms: u64,
 }
 
-/// The remembered idempotency keys.
+/// The idempotency keys of entries before [`KEYS_IN_STATE`](crate::KEYS_IN_STATE). Each checkpoint contains them all.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Keys {
     aliases: Sharded<Arc<IdempotencyKey>, Alias>,

@@ -32,11 +32,13 @@ mod codec;
 
 pub use checkpoint::RestoreError;
 pub use effect::{Directive, Effect, IdempotencyKey, Metadata, RecordWrite, RecordedAnswer};
-pub use engine::{ApplyError, ENGINE_VERSION, Engine, FIRST_ENGINE_VERSION};
+pub use engine::{
+    ApplyError, ENGINE_VERSION, Engine, FIRST_ENGINE_VERSION, FORGETS_EVENTS, KEYS_IN_STATE,
+};
 pub use entry::{DecodeEntryError, Entry, MAX_ENTRY_BYTES, MAX_ENTRY_EFFECTS};
 pub use limits::Limits;
 pub use memory::MemoryState;
 pub use remembered::{Remembered, RememberedKeys};
 pub use sessions::SessionInfo;
-pub use state::{RecordHead, State, StreamHead};
+pub use state::{KeyHead, RecordHead, State, StreamHead};
 pub use verdict::{Applied, InvalidEffect, Lookup, Verdict};

@@ -4,7 +4,7 @@
 /// configurable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// How long an idempotency key is remembered, in milliseconds of journal time.
+    /// How long an idempotency key is remembered unless its effect has a time, in milliseconds of journal time.
     pub key_retention_ms: u64,
     /// How long an id is kept below the low-water mark of its session, in milliseconds of journal time.
     pub kept_retention_ms: u64,

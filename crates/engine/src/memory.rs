@@ -1,8 +1,10 @@
+use std::sync::Arc;
+
 use bytes::Bytes;
 use catga_core::{AttemptId, Offset, StreamName, Tag};
 
 use crate::sharded::Sharded;
-use crate::{RecordHead, State, StreamHead};
+use crate::{IdempotencyKey, KeyHead, RecordHead, State, StreamHead};
 
 /// A [`State`] in memory.
 #[derive(Clone, Debug, Default)]
@@ -10,6 +12,7 @@ pub struct MemoryState {
     pub(crate) streams: Sharded<StreamName, StreamHead>,
     pub(crate) records: Sharded<StreamName, RecordHead>,
     pub(crate) tags: Sharded<Tag, Offset>,
+    pub(crate) keys: Sharded<Arc<IdempotencyKey>, KeyHead>,
 }
 
 impl MemoryState {
@@ -31,6 +34,16 @@ impl MemoryState {
     /// The last offset of every tag, in no particular order.
     pub fn tags(&self) -> impl Iterator<Item = (&Tag, &Offset)> {
         self.tags.iter()
+    }
+
+    /// Every idempotency key, expired or not, in no particular order.
+    pub fn keys(&self) -> impl Iterator<Item = (&Arc<IdempotencyKey>, &KeyHead)> {
+        self.keys.iter()
+    }
+
+    /// Removes an idempotency key that has expired.
+    pub fn remove_key(&mut self, key: &IdempotencyKey) {
+        self.keys.remove(key);
     }
 }
 
@@ -69,5 +82,13 @@ impl State for MemoryState {
 
     fn put_tag(&mut self, tag: &Tag, last: Offset) {
         self.tags.put(tag, last);
+    }
+
+    fn get_key(&self, key: &IdempotencyKey) -> Option<KeyHead> {
+        self.keys.get(key).copied()
+    }
+
+    fn put_key(&mut self, key: Arc<IdempotencyKey>, head: KeyHead) {
+        self.keys.put(&key, head);
     }
 }

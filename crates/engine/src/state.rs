@@ -1,7 +1,11 @@
-use bytes::Bytes;
-use catga_core::{AttemptId, Offset, StreamName, Tag};
+use std::sync::Arc;
 
-/// The heads of streams, records and tags, to which conditions refer.
+use bytes::Bytes;
+use catga_core::{AttemptId, MessageId, Offset, StreamName, Tag};
+
+use crate::IdempotencyKey;
+
+/// The heads of streams, records and tags, to which conditions refer, and those of idempotency keys.
 ///
 /// The engine reads only keys that the entry contains. So a journal can load them from disk before it applies
 /// the entry.
@@ -10,6 +14,7 @@ use catga_core::{AttemptId, Offset, StreamName, Tag};
 /// 1. A `get_` returns the value of the last `put_` for that key.
 /// 2. Keys that were never put, or were removed, are absent.
 /// 3. The state changes only by `put_` and `append`, and is the same on every node.
+/// 4. An idempotency key that has expired may be present or absent.
 pub trait State {
     /// The head of a stream; none if it does not exist.
     fn get_stream(&self, name: &StreamName) -> Option<StreamHead>;
@@ -32,6 +37,36 @@ pub trait State {
     fn get_tag(&self, tag: &Tag) -> Option<Offset>;
     /// Sets the offset of the last event with the tag.
     fn put_tag(&mut self, tag: &Tag, last: Offset);
+
+    /// The command of an idempotency key; none if the key is unknown.
+    fn get_key(&self, key: &IdempotencyKey) -> Option<KeyHead>;
+    /// Sets the command of an idempotency key.
+    fn put_key(&mut self, key: Arc<IdempotencyKey>, head: KeyHead);
+
+    /// Called before each entry with its journal time, so that the state can remove expired keys.
+    fn expire_keys(&mut self, time_ms: u64) {
+        let _ = time_ms;
+    }
+}
+
+/// The command that was recorded under an idempotency key.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct KeyHead {
+    /// The id of the command.
+    pub id: MessageId,
+    /// The offset of its effect.
+    pub offset: Offset,
+    /// The hash of its payload.
+    pub payload_hash: u64,
+    /// The journal time from which the key is unknown again.
+    pub expires_ms: u64,
+}
+
+impl KeyHead {
+    /// True if the key is still remembered at the journal time `time_ms`.
+    pub const fn is_live(&self, time_ms: u64) -> bool {
+        time_ms < self.expires_ms
+    }
 }
 
 /// The head of a stream.

@@ -27,6 +27,7 @@ pub use port::guarantees::{Guarantees, Survives};
 pub use port::journal::{
     CheckpointStatus, EngineVersions, Filter, Journal, PAGE_BYTES, Page, RecordedOutcome,
 };
+pub use port::kept_from::KeptFrom;
 pub use port::log::{
     AppendError, AppendRejection, Applier, Delivered, Leadership, Log, LogIndex, LogSnapshot,
     PendingSnapshot, Role,

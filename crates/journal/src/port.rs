@@ -5,6 +5,7 @@ pub(crate) mod entry_times;
 pub(crate) mod fill_level;
 pub(crate) mod guarantees;
 pub(crate) mod journal;
+pub(crate) mod kept_from;
 pub(crate) mod log;
 pub(crate) mod members;
 pub(crate) mod pending;

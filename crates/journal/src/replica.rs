@@ -7,6 +7,7 @@ mod batcher;
 mod checkpoint;
 mod checkpointer;
 mod clock;
+mod commands;
 mod disk;
 mod effect_waiters;
 mod faults;

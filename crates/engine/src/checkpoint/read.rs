@@ -12,7 +12,8 @@ use crate::rolling::RollingHash;
 use crate::session::{Kept, Recorded, Session};
 use crate::sessions::{STARTS_REMEMBERED, Start};
 use crate::{
-    ENGINE_VERSION, Engine, IdempotencyKey, Limits, MemoryState, RecordHead, State, StreamHead,
+    ENGINE_VERSION, Engine, IdempotencyKey, KeyHead, Limits, MemoryState, RecordHead, State,
+    StreamHead,
 };
 
 type Result<T> = std::result::Result<T, RestoreError>;
@@ -52,6 +53,9 @@ impl Engine<MemoryState> {
         engine.read_sessions(&mut from)?;
         engine.read_keys(&mut from)?;
         engine.read_state(&mut from)?;
+        if !from.0.is_empty() {
+            engine.read_key_heads(&mut from)?;
+        }
         if from.0.is_empty() { Ok(engine) } else { Err(corrupt("end")) }
     }
 
@@ -159,6 +163,22 @@ impl Engine<MemoryState> {
             self.state.put_tag(&Tag::from_stored(tag), last);
         }
         Ok(())
+    }
+
+    fn read_key_heads(&mut self, from: &mut Reader<'_>) -> Result<()> {
+        let mut former = None;
+        for _ in 0..from.count(56, "keys")? {
+            let (scope, key) = (from.text("key")?, from.text("key")?);
+            let (id, offset) = (read_id(from)?, self.read_offset(from)?);
+            let (payload_hash, expires_ms) = (from.number("key")?, from.number("key")?);
+            let head = KeyHead { id, offset, payload_hash, expires_ms };
+            if former.replace((scope, key)) >= Some((scope, key)) || !head.is_live(self.time_ms) {
+                return Err(corrupt("key"));
+            }
+            let key = IdempotencyKey { scope: scope.to_owned(), key: key.to_owned() };
+            self.state.put_key(Arc::new(key), head);
+        }
+        former.map(drop).ok_or(corrupt("end"))
     }
 
     /// Reads the offset of a recorded effect.

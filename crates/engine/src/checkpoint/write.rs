@@ -29,6 +29,7 @@ impl<S: State> Engine<S> {
         self.write_sessions(&mut out);
         self.write_keys(&mut out);
         write_state(state, &mut out);
+        write_key_heads(state, self.time_ms, &mut out);
         let checksum = xxh3_64(&out.0);
         out.number(checksum);
         out.0.into()
@@ -101,6 +102,24 @@ fn write_state(state: &MemoryState, out: &mut Writer) {
     for (tag, last) in tags {
         out.bytes(tag.as_str().as_bytes());
         out.number(last.0);
+    }
+}
+
+/// Writes nothing without keys, so that builds before [`KEYS_IN_STATE`](crate::KEYS_IN_STATE) read the checkpoint.
+fn write_key_heads(state: &MemoryState, time_ms: u64, out: &mut Writer) {
+    let mut keys = state.keys.sorted();
+    keys.retain(|(_, head)| head.is_live(time_ms));
+    if keys.is_empty() {
+        return;
+    }
+    out.count(keys.len());
+    for (key, head) in keys {
+        out.bytes(key.scope.as_bytes());
+        out.bytes(key.key.as_bytes());
+        write_id(head.id, out);
+        out.number(head.offset.0);
+        out.number(head.payload_hash);
+        out.number(head.expires_ms);
     }
 }
 

@@ -84,6 +84,7 @@ impl Decoder<'_> {
                 DIRECTIVE => effect.directive = Some(directive(&field)?),
                 METADATA => effect.metadata = metadata(&field)?,
                 DIGEST => effect.digest = field.fixed()?,
+                KEY_RETENTION_MS => effect.key_retention_ms = field.number()?,
                 _ => {}
             }
         }

@@ -78,6 +78,7 @@ fn effect(effect: &Effect, out: &mut MessageWriter) {
         out.nested(METADATA, |out| metadata(&effect.metadata, out));
     }
     out.fixed(DIGEST, effect.digest);
+    out.number(KEY_RETENTION_MS, effect.key_retention_ms);
 }
 
 fn message_id(id: MessageId, out: &mut MessageWriter) {

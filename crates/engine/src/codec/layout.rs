@@ -28,6 +28,7 @@ pub(super) mod effect {
     pub(crate) const METADATA: u32 = 16;
     /// Fixed width, like the hash.
     pub(crate) const DIGEST: u32 = 17;
+    pub(crate) const KEY_RETENTION_MS: u32 = 18;
 }
 
 pub(super) mod message_id {

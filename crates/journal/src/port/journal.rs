@@ -32,6 +32,8 @@ use crate::{
 /// 6. *Bounds.* `commit` waits a bounded time for queue capacity and then rejects the effect.
 /// 7. *Ranges.* A journal that has a [`time_ms`](Self::time_ms) reads its [`records`](Self::records) in the order of
 ///    their keys, and reports each change to its [watches](Self::watch_records) once the change is readable.
+/// 8. *Forgetting* is the exception to rule 4: no read returns the events of a stream before its
+///    [`KeptFrom`](crate::KeptFrom). The other events keep their versions and positions.
 pub trait Journal: fmt::Debug + Send + Sync + 'static {
     /// The incarnation of the journal; see [`Position::incarnation`].
     fn incarnation(&self) -> u64;
@@ -71,8 +73,8 @@ pub trait Journal: fmt::Debug + Send + Sync + 'static {
         Box::pin(std::future::ready(Ok(None)))
     }
 
-    /// The number of idempotency keys that this node remembers, and whether the next commit would
-    /// evict some.
+    /// The number of idempotency keys that this node holds in memory until they expire, and whether the next commit
+    /// would evict some. Keys in an index on disk do not count.
     fn keys(&self) -> RememberedKeys;
 
     /// Waits until the effect of a command counts on this node, whichever node proposed it.
@@ -110,7 +112,7 @@ pub trait Journal: fmt::Debug + Send + Sync + 'static {
     fn stream<'a>(&'a self, stream: &'a StreamName) -> BoxFuture<'a, Result<StreamSlice, Fault>>;
 
     /// Reads the events of a stream after its version `after`, oldest first. The cost does not grow with the
-    /// events up to there.
+    /// events up to there. The first event has a later version than `after + 1` if the ones before it are forgotten.
     ///
     /// # Errors
     /// When they cannot be read.

@@ -4,7 +4,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use catga_core::{Fault, FaultCode, Offset, panic_message};
-use catga_engine::{Applied, Entry, RecordWrite, Verdict};
+use catga_engine::{Applied, Entry, KEYS_IN_STATE, RecordWrite, Verdict};
 use catga_host::BoxFuture;
 
 use super::effect_waiters::EffectWaiter;
@@ -108,6 +108,7 @@ impl ReplicaApplier {
         }
         let mut versions = &*self.outcome.versions;
         let no_waiters = self.shared.effect_waiters.is_empty();
+        let archives_keys = entry.engine >= KEYS_IN_STATE && state.durable.is_some();
         for (mut effect, verdict) in entry.effects.into_iter().zip(&self.outcome.verdicts) {
             if let Verdict::Counted { offset } = *verdict {
                 if !no_waiters {
@@ -118,7 +119,8 @@ impl ReplicaApplier {
                 let (own, rest) = versions.split_at(effect.events.len());
                 self.changed_records.extend_from_slice(&effect.records);
                 effect.strip_metadata(entry.engine);
-                state.history.push(effect, own);
+                let expires_ms = archives_keys.then(|| state.engine.key_expiry_ms(&effect));
+                state.history.push_with_key(effect, own, expires_ms);
                 versions = rest;
             }
         }

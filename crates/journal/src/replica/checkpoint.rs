@@ -15,7 +15,7 @@ use super::faults;
 use super::shared::{Shared, State};
 use crate::observed;
 use crate::storage::checkpoint::{DurableState, Manifest, storage_fault};
-use crate::storage::heads::{Memtable, stream_head};
+use crate::storage::heads::{Memtable, is_expired_key, stream_head};
 use crate::storage::history::History;
 use crate::storage::record::Record;
 use crate::storage::segment::SegmentError;
@@ -115,7 +115,7 @@ async fn write(shared: &Shared, job: CheckpointJob) -> Result<Bytes, Fault> {
     let (new, manifest) = loop {
         let engine = engine.clone();
         let written =
-            write_layers(&layers, &durable, (job.index, engine), disk, shared.incarnation).await;
+            write_layers(&layers, &durable, (&job, engine), disk, shared.incarnation).await;
         match written {
             Err(error) if error.is_temporary() => {
                 // The log continues without a checkpoint. It rejects commands before it runs out of
@@ -152,7 +152,7 @@ async fn write(shared: &Shared, job: CheckpointJob) -> Result<Bytes, Fault> {
 async fn write_layers(
     layers: &[FrozenLayer],
     durable: &DurableState,
-    (applied, engine): (LogIndex, Bytes),
+    (job, engine): (&CheckpointJob, Bytes),
     disk: &Disk,
     incarnation: u64,
 ) -> Result<(DurableState, Manifest), SegmentError> {
@@ -162,11 +162,12 @@ async fn write_layers(
     });
     let records = records.map(|record| record.map(Record::encode));
     let archive = durable.archive.append(records).await?;
-    let index =
-        durable.index.with_changes(Memtable::merge(layers.iter().map(|(_, memtable)| &**memtable)));
-    let index = index.await?;
+    let changes = Memtable::merge(layers.iter().map(|(_, memtable)| &**memtable));
+    let time_ms = job.engine.time_ms();
+    let is_expired = |key: &[u8], value: &[u8]| is_expired_key(key, value, time_ms);
+    let index = durable.index.with_changes_expiring(changes, &is_expired).await?;
     let new = DurableState { archive, index };
-    let manifest = disk.checkpoints.write(incarnation, applied, engine, &new).await?;
+    let manifest = disk.checkpoints.write(incarnation, job.index, engine, &new).await?;
     Ok((new, manifest))
 }
 

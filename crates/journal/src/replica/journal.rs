@@ -12,7 +12,8 @@ use tokio::sync::oneshot;
 
 use super::batcher::Queued;
 use super::disk::Disk;
-use super::{Replica, backup, faults, reads, stream_pages};
+use super::shared::State;
+use super::{Replica, backup, commands, faults, reads, stream_pages};
 use crate::{
     Backup, BackupError, Backups, CheckpointStatus, Counted, EngineVersions, FillLevel, Filter,
     Guarantees, Journal, Leadership, Log, LogIndex, Page, Pending, RecordPage, RecordWatch,
@@ -33,9 +34,8 @@ impl<L: Log> Journal for Replica<L> {
     }
 
     fn lookup(&self, id: MessageId, key: Option<&IdempotencyKey>, payload_hash: u64) -> Lookup {
-        let known = self.shared.read(|state| state.engine.lookup(id, key, payload_hash));
-        // A stopped replica cannot tell whether an id is new. `Expired` says that.
-        known.unwrap_or(Lookup::Expired)
+        // A stopped replica or an unreadable index cannot tell whether a command is new. `Expired` says that.
+        commands::lookup(&self.shared, id, key, payload_hash).unwrap_or(Lookup::Expired)
     }
 
     fn low_water(&self, session: SessionId) -> Option<u64> {
@@ -47,7 +47,7 @@ impl<L: Log> Journal for Replica<L> {
         id: MessageId,
         key: Option<&IdempotencyKey>,
     ) -> BoxFuture<'_, Result<Option<(Offset, u64)>, Fault>> {
-        let recorded = self.shared.read(|state| state.engine.recorded(id, key));
+        let recorded = commands::recorded(&self.shared, id, key);
         Box::pin(ready(recorded.and_then(|recorded| {
             let Some(offset) = recorded else { return Ok(None) };
             Ok(Some((offset, reads::digest(&self.shared, offset)?)))
@@ -57,7 +57,11 @@ impl<L: Log> Journal for Replica<L> {
     fn keys(&self) -> RememberedKeys {
         let ahead_ms = self.shared.clock.uncounted_ms();
         // A stopped replica reports its failure at the next commit.
-        self.shared.read(|state| state.engine.keys(ahead_ms)).unwrap_or_default()
+        let keys = self.shared.read(|State { engine, .. }| {
+            let then_ms = engine.time_ms().saturating_add(ahead_ms);
+            engine.state().count_keys(then_ms, engine.keys(ahead_ms))
+        });
+        keys.unwrap_or_default()
     }
 
     fn counted(&self, id: MessageId, key: Option<&IdempotencyKey>, payload_hash: u64) -> Counted {

@@ -5,7 +5,7 @@ use catga_engine::RecordHead;
 
 use super::shared::Shared;
 use crate::storage::checkpoint::{DurableState, storage_fault};
-use crate::storage::heads::{RecordLookup, record_head};
+use crate::storage::heads::{MarkLookups, RecordLookup, record_head};
 use crate::storage::history::History;
 use crate::{Filter, Page, RecordPage, RecordedOutcome};
 
@@ -53,12 +53,17 @@ pub(super) fn stream(
     after: u64,
 ) -> Result<StreamSlice, Fault> {
     let mut events = Vec::new();
-    let older = shared.read(|state| {
+    let (older, mark) = shared.read(|state| {
         let has_all = state.history.read_stream_backwards(stream, after, &mut events);
         let older = !has_all && state.durable.is_some();
-        older.then(|| (state.frozen.clone(), state.durable.clone()))
+        let oldest = events.last().map_or(Offset(u64::MAX), |oldest| oldest.meta.position.offset);
+        let mark = state.engine.state().mark(stream, if older { Offset::ZERO } else { oldest });
+        (older.then(|| (state.frozen.clone(), state.durable.clone())), mark)
     })?;
-    if let Some((frozen, durable)) = older {
+    let after = after.max(mark.read().map_err(storage_fault)?.version.saturating_sub(1));
+    while events.pop_if(|oldest| oldest.meta.version <= after).is_some() {}
+    let has_all = events.last().is_some_and(|oldest| oldest.meta.version == after + 1);
+    if let Some((frozen, durable)) = older.filter(|_| !has_all) {
         let mut newest_first = frozen.iter().rev();
         let has_all =
             newest_first.any(|history| history.read_stream_backwards(stream, after, &mut events));
@@ -120,11 +125,18 @@ pub(super) fn page(
             },
         }
     })?;
-    match at {
-        PageSource::Memory(page) => Ok(page),
-        PageSource::Frozen(history) => Ok(history.page(after, filter, limit)),
-        PageSource::Disk(durable) => durable.page(shared.incarnation, after, filter, limit),
-    }
+    let page = match at {
+        PageSource::Memory(page) => page,
+        PageSource::Frozen(history) => history.page(after, filter, limit),
+        PageSource::Disk(durable) => durable.page(shared.incarnation, after, filter, limit)?,
+    };
+    without_forgotten(shared, page)
+}
+
+fn without_forgotten(shared: &Shared, mut page: Page) -> Result<Page, Fault> {
+    let marks = shared.read(|state| MarkLookups::of(state.engine.state(), &page.events))?;
+    marks.remove_forgotten(&mut page.events).map_err(storage_fault)?;
+    Ok(page)
 }
 
 /// See [`Journal::page_before`](crate::Journal::page_before).
@@ -153,11 +165,12 @@ pub(super) fn page_before(
             (None, None) => PageSource::Memory(Page { events: Vec::new(), upto: last.next() }),
         }
     })?;
-    match at {
-        PageSource::Memory(page) => Ok(page),
-        PageSource::Frozen(history, last) => Ok(history.page_back(last, filter, limit)),
+    let page = match at {
+        PageSource::Memory(page) => page,
+        PageSource::Frozen(history, last) => history.page_back(last, filter, limit),
         PageSource::Disk(durable, last) => {
-            durable.page_back(shared.incarnation, last, filter, limit)
+            durable.page_back(shared.incarnation, last, filter, limit)?
         }
-    }
+    };
+    without_forgotten(shared, page)
 }

@@ -12,7 +12,7 @@ use super::effect_waiters::EffectWaiters;
 use super::proposals::Proposals;
 use super::record_watches::RecordWatches;
 use super::stream_landmarks::StreamLandmarks;
-use super::{ReplicaOptions, faults};
+use super::{ReplicaOptions, commands, faults};
 use crate::storage::checkpoint::DurableState;
 use crate::storage::heads::{Heads, Memtable};
 use crate::storage::history::History;
@@ -161,10 +161,7 @@ impl Shared {
             }
         });
         let known = self.effect_waiters.take_known(|waiter| {
-            let known = |state: &State| {
-                state.engine.lookup(waiter.id, waiter.key.as_ref(), waiter.payload_hash)
-            };
-            match self.read(known) {
+            match commands::lookup(self, waiter.id, waiter.key.as_ref(), waiter.payload_hash) {
                 Ok(Lookup::Known { offset }) => Some(offset),
                 _ => None,
             }

@@ -3,9 +3,10 @@
 use catga_core::{Fault, Offset, StreamName};
 
 use super::shared::Shared;
-use crate::Page;
+use crate::storage::checkpoint::storage_fault;
 use crate::storage::history::History;
 use crate::storage::stream_walk::{Keeps, StreamWalk, WalkEnd, WalkFrom};
+use crate::{KeptFrom, Page};
 
 /// See [`Journal::stream_page`](crate::Journal::stream_page).
 pub(super) async fn page(
@@ -14,19 +15,38 @@ pub(super) async fn page(
     after: Offset,
     limit: usize,
 ) -> Result<Page, Fault> {
-    let applied = shared.read(|state| state.history.offset())?;
-    if after >= applied {
-        return Ok(Page { events: Vec::new(), upto: after });
+    loop {
+        let (applied, kept) = applied_and_kept(shared, stream)?;
+        if after >= applied {
+            return Ok(Page { events: Vec::new(), upto: after });
+        }
+        let after = after.max(before_kept(kept));
+        let landmark = shared.stream_landmarks.after(stream, after);
+        let upto = landmark.unwrap_or(applied);
+        let mut walk = StreamWalk::new(stream, (after, upto), Keeps::Oldest, limit);
+        let from = landmark.map_or(WalkFrom::Last, WalkFrom::Effect);
+        if run(shared, &mut walk, from).await? {
+            let (mut events, last) = walk.finish();
+            events.retain(|event| event.meta.version >= kept.version);
+            return Ok(Page { events, upto: last.unwrap_or(upto) });
+        }
+        // With a newer mark, a compaction may have removed the landmark's event.
+        if applied_and_kept(shared, stream)?.1 == kept {
+            return Err(Fault::internal(format!("stream {stream} has no event at offset {upto}")));
+        }
     }
-    let landmark = shared.stream_landmarks.after(stream, after);
-    let upto = landmark.unwrap_or(applied);
-    let mut walk = StreamWalk::new(stream, (after, upto), Keeps::Oldest, limit);
-    let from = landmark.map_or(WalkFrom::Last, WalkFrom::Effect);
-    if !run(shared, &mut walk, from).await? {
-        return Err(Fault::internal(format!("stream {stream} has no event at offset {upto}")));
-    }
-    let (events, last) = walk.finish();
-    Ok(Page { events, upto: last.unwrap_or(upto) })
+}
+
+/// The applied offset, and the mark of the stream as of that offset.
+fn applied_and_kept(shared: &Shared, stream: &StreamName) -> Result<(Offset, KeptFrom), Fault> {
+    let (applied, mark) = shared
+        .read(|state| (state.history.offset(), state.engine.state().mark(stream, Offset::ZERO)))?;
+    Ok((applied, mark.read().map_err(storage_fault)?))
+}
+
+/// The offset up to which all events of the stream are forgotten.
+fn before_kept(kept: KeptFrom) -> Offset {
+    Offset(kept.offset.0.saturating_sub(1))
 }
 
 /// See [`Journal::stream_page_before`](crate::Journal::stream_page_before).
@@ -36,9 +56,12 @@ pub(super) async fn page_before(
     before: Offset,
     limit: usize,
 ) -> Result<Page, Fault> {
-    let applied = shared.read(|state| state.history.offset())?;
+    let (applied, kept) = applied_and_kept(shared, stream)?;
     let last = Offset(before.0.saturating_sub(1)).min(applied);
-    let mut walk = StreamWalk::new(stream, (Offset::ZERO, last), Keeps::Newest, limit);
+    if last < kept.offset {
+        return Ok(Page { events: Vec::new(), upto: Offset(1) });
+    }
+    let mut walk = StreamWalk::new(stream, (before_kept(kept), last), Keeps::Newest, limit);
     // A reader that goes on has read the stream's event at one of these offsets.
     let mut is_found = false;
     for known in [before, last] {
@@ -50,7 +73,8 @@ pub(super) async fn page_before(
         let landmark = shared.stream_landmarks.after(stream, last);
         run(shared, &mut walk, landmark.map_or(WalkFrom::Last, WalkFrom::Effect)).await?;
     }
-    let (events, last) = walk.finish();
+    let (mut events, last) = walk.finish();
+    events.retain(|event| event.meta.version >= kept.version);
     Ok(Page { events, upto: last.unwrap_or(Offset(1)) })
 }
 

@@ -19,8 +19,10 @@ mod fuzz;
 #[cfg(test)]
 mod tests;
 
+use std::sync::Arc;
+
 use catga_core::{Fault, FaultCode, Offset, Position, RecordedEvent, StreamName};
-use catga_engine::{RecordHead, State, StreamHead};
+use catga_engine::{KeyHead, RecordHead, State, StreamHead};
 
 use crate::storage::archive::Archive;
 use crate::storage::heads::{Memtable, stream_head};
@@ -67,7 +69,14 @@ impl DurableState {
 
     /// The answer of the effect at `offset`.
     pub(crate) fn outcome(&self, offset: Offset) -> Result<RecordedOutcome, Fault> {
-        Ok(self.record(offset)?.outcome())
+        let record = self.record(offset)?;
+        if record.removed.answer {
+            let message = format!(
+                "the command was executed at offset {offset}, and a compaction has removed its answer"
+            );
+            return Err(Fault::new(FaultCode::Expired, message));
+        }
+        Ok(record.outcome())
     }
 
     /// The digest of the command whose effect is at `offset`.
@@ -171,6 +180,9 @@ impl DurableState {
         };
         let turn_end = walk.passed + RECORDS_MAX;
         while let Some(offset) = next {
+            if offset <= walk.after {
+                return Ok(WalkEnd::Complete);
+            }
             if walk.passed >= turn_end {
                 return Ok(WalkEnd::Paused(offset));
             }
@@ -178,8 +190,12 @@ impl DurableState {
             let own = record.effect.events.iter().filter(|event| event.stream == *walk.stream);
             let count = own.count();
             if count == 0 {
-                let is_start = from == WalkFrom::Effect(offset);
-                return if is_start { Ok(WalkEnd::NotInStream) } else { Err(unreadable(offset)) };
+                return match from == WalkFrom::Effect(offset) {
+                    true => Ok(WalkEnd::NotInStream),
+                    // The stream was forgotten and compacted during the walk.
+                    false if !record.removed.events.is_empty() => Ok(WalkEnd::Complete),
+                    false => Err(unreadable(offset)),
+                };
             }
             next = record.before(walk.stream);
             if next.is_some_and(|before| before >= offset) {
@@ -220,9 +236,7 @@ impl DurableState {
             let record = Record::decode(bytes).ok_or_else(|| index.foreign("a record"))?;
             memtable.add_record(offset, &record);
             if offset.0.is_multiple_of(BATCH) {
-                index = index
-                    .with_changes(Memtable::merge([&std::mem::take(&mut memtable)].into_iter()))
-                    .await?;
+                index = index.with_changes(Memtable::merge([&memtable.take()].into_iter())).await?;
             }
         }
         index.with_changes(Memtable::merge([&memtable].into_iter())).await
@@ -238,6 +252,12 @@ impl Memtable {
             let head = StreamHead { version: place.version, offset, writer };
             self.state.put_stream(&event.stream, head);
             event.tags.iter().for_each(|tag| self.state.put_tag(tag, offset));
+        }
+        record.removed.tags.iter().for_each(|tag| self.state.put_tag(tag, offset));
+        if let Some(key) = &effect.key {
+            let (id, payload_hash) = (effect.id, effect.payload_hash);
+            let head = KeyHead { id, offset, payload_hash, expires_ms: record.key_expires_ms };
+            self.state.put_key(Arc::new(key.clone()), head);
         }
         for write in &effect.records {
             let head = write.value.clone().map(|value| RecordHead { offset, value });

@@ -1,7 +1,9 @@
-//! The heads of streams, records and tags, by which the engine decides: recent changes in
+//! The heads of streams, records, tags and idempotency keys, by which the engine decides: recent changes in
 //! memtables, all others in the index on disk.
 
 mod format;
+mod key_expiry;
+mod marks;
 mod memtable;
 mod range;
 
@@ -9,13 +11,17 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use catga_core::{AttemptId, Condition, Offset, StreamName, Tag};
-use catga_engine::{Entry, MemoryState, RecordHead, State, StreamHead};
+use catga_engine::{
+    Entry, IdempotencyKey, KeyHead, MemoryState, RecordHead, RememberedKeys, State, StreamHead,
+};
 
-use self::format::tag_last;
+use self::format::{forgotten_upto, tag_last};
+use self::key_expiry::KeyExpiry;
 use crate::storage::index::Index;
 use crate::storage::segment::SegmentError;
 
-pub(crate) use self::format::{record_head, stream_head};
+pub(crate) use self::format::{is_expired_key, key_head, record_head, stream_head};
+pub(crate) use self::marks::MarkLookups;
 pub(crate) use self::memtable::Memtable;
 
 /// The engine's state, as an LSM tree.
@@ -28,6 +34,8 @@ pub(crate) struct Heads {
     pub(crate) memtable: Memtable,
     older: Option<OlderLayers>,
     prefetched: Prefetched,
+    /// Empty if there is an index.
+    key_expiry: KeyExpiry,
 }
 
 /// The layers below the active memtable.
@@ -44,6 +52,8 @@ struct Prefetched {
     streams: BTreeMap<StreamName, Option<StreamHead>>,
     records: BTreeMap<StreamName, Option<RecordHead>>,
     tags: BTreeMap<Tag, Option<Offset>>,
+    /// Only those that the index has.
+    keys: BTreeMap<IdempotencyKey, KeyHead>,
 }
 
 /// The result of a lookup in memory.
@@ -69,13 +79,26 @@ impl Heads {
 
     /// A state in memory.
     pub(crate) fn in_memory(state: MemoryState) -> Self {
-        let record_keys = state.records().map(|(key, _)| key.clone()).collect();
-        Self { memtable: Memtable { state, record_keys }, ..Self::default() }
+        let key_expiry = KeyExpiry::of(&state);
+        Self { memtable: Memtable::of(state), key_expiry, ..Self::default() }
     }
 
     /// A state that `index` holds.
     pub(crate) fn on_disk(index: Index) -> Self {
-        Self { older: Some(OlderLayers { frozen: Vec::new(), index }), ..Self::default() }
+        // The greatest offset is always correct: readers then look up the marks of all streams.
+        let forgotten_upto = forgotten_upto(&index).unwrap_or(Offset(u64::MAX));
+        let memtable = Memtable { forgotten_upto, ..Memtable::default() };
+        Self { memtable, older: Some(OlderLayers { frozen: Vec::new(), index }), ..Self::default() }
+    }
+
+    /// The index, which has the idempotency keys that [`get_key`](State::get_key) does not find between two entries.
+    pub(crate) fn index(&self) -> Option<&Index> {
+        self.older.as_ref().map(|older| &older.index)
+    }
+
+    /// Adds the idempotency keys that stay in memory until they expire to `others`, as of `time_ms`.
+    pub(crate) fn count_keys(&self, time_ms: u64, others: RememberedKeys) -> RememberedKeys {
+        self.key_expiry.count(time_ms, others)
     }
 
     /// Prefetches all heads that the engine may read while it applies `entry`.
@@ -85,7 +108,13 @@ impl Heads {
         prefetched.streams.clear();
         prefetched.records.clear();
         prefetched.tags.clear();
+        prefetched.keys.clear();
         for effect in &entry.effects {
+            if let Some(key) = &effect.key
+                && let Some(head) = key_head(&older.index, key)?
+            {
+                prefetched.keys.insert(key.clone(), head);
+            }
             for event in &effect.events {
                 prefetched.stream(memtable, older, &event.stream)?;
             }
@@ -108,7 +137,7 @@ impl Heads {
 
     /// Freezes the active memtable for a checkpoint, and starts a new one.
     pub(crate) fn freeze(&mut self) -> Arc<Memtable> {
-        let frozen = Arc::new(std::mem::take(&mut self.memtable));
+        let frozen = Arc::new(self.memtable.take());
         if let Some(older) = &mut self.older {
             older.frozen.push(Arc::clone(&frozen));
         }
@@ -229,6 +258,24 @@ impl State for Heads {
 
     fn put_tag(&mut self, tag: &Tag, last: Offset) {
         self.memtable.state.put_tag(tag, last);
+    }
+
+    fn get_key(&self, key: &IdempotencyKey) -> Option<KeyHead> {
+        let mut frozen = self.older.iter().flat_map(OlderLayers::newest_first);
+        let recent = self.memtable.state.get_key(key);
+        let recent = recent.or_else(|| frozen.find_map(|layer| layer.state.get_key(key)));
+        recent.or_else(|| self.prefetched.keys.get(key).copied())
+    }
+
+    fn put_key(&mut self, key: Arc<IdempotencyKey>, head: KeyHead) {
+        if self.older.is_none() {
+            self.key_expiry.add(&self.memtable.state, &key, &head);
+        }
+        self.memtable.state.put_key(key, head);
+    }
+
+    fn expire_keys(&mut self, time_ms: u64) {
+        self.key_expiry.expire(&mut self.memtable.state, time_ms);
     }
 }
 

@@ -14,7 +14,7 @@ use catga_core::{
     AttemptId, EventMeta, MessageId, NewEvent, Offset, Position, RecordedEvent, StreamName, Tag,
     Timestamp,
 };
-use catga_engine::{Effect, Metadata, RecordWrite, RecordedAnswer};
+use catga_engine::{Effect, IdempotencyKey, Metadata, RecordWrite, RecordedAnswer};
 
 use self::chunked_list::ChunkedList;
 use self::interner::Interner;
@@ -53,6 +53,15 @@ struct StoredEffect {
     events_end: usize,
     attempt: AttemptId,
     records: Box<[RecordWrite]>,
+    key: Option<Box<StoredKey>>,
+}
+
+/// The idempotency key of an effect, from which the index can be rebuilt.
+#[derive(Debug)]
+struct StoredKey {
+    key: IdempotencyKey,
+    payload_hash: u64,
+    expires_ms: u64,
 }
 
 /// An event. Data that it shares with its effect is stored there, since a journal has millions of
@@ -111,8 +120,19 @@ impl History {
 
     /// Adds the next counted effect. `versions` are those of its events.
     pub(crate) fn push(&mut self, effect: Effect, versions: &[u64]) {
+        self.push_with_key(effect, versions, None);
+    }
+
+    /// As [`push`](Self::push). The idempotency key of the effect is kept if it has an expiry.
+    pub(crate) fn push_with_key(
+        &mut self,
+        effect: Effect,
+        versions: &[u64],
+        expires_ms: Option<u64>,
+    ) {
         let effect_index = self.effects.len();
-        let Effect { id, at, metadata, attempt, records, .. } = effect;
+        let Effect { id, at, metadata, attempt, records, key, payload_hash, .. } = effect;
+        let key = key.zip(expires_ms);
         for ((event, version), index) in effect.events.into_iter().zip(versions).zip(0..) {
             let tags = (!event.tags.is_empty()).then(|| event.tags.into());
             let (stream, previous) = self.extend(event.stream);
@@ -137,6 +157,7 @@ impl History {
             events_end: self.events.len(),
             attempt,
             records: records.into(),
+            key: key.map(|(key, expires_ms)| Box::new(StoredKey { key, payload_hash, expires_ms })),
         });
     }
 
@@ -242,7 +263,13 @@ impl History {
                 Ok(StreamLink { version: event.version, previous })
             };
             let links = own.iter().map(link).collect::<Result<_, E>>()?;
-            Ok(Record { effect: effect.effect(own.into_iter()), links })
+            let mut record = Record::new(effect.effect(own.into_iter()), links);
+            if let Some(stored) = &effect.key {
+                record.effect.key = Some(stored.key.clone());
+                record.effect.payload_hash = stored.payload_hash;
+                record.key_expires_ms = stored.expires_ms;
+            }
+            Ok(record)
         })
     }
 

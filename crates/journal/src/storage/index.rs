@@ -64,6 +64,10 @@ impl TableFingerprint {
 /// A key and its new value; none to delete it.
 pub(crate) type Change = (Bytes, Option<Bytes>);
 
+/// Says whether a key and its value have expired, so that a merge drops them. That may uncover an older value of the key,
+/// which must have expired too.
+pub(crate) type IsExpired<'a> = &'a (dyn Fn(&[u8], &[u8]) -> bool + Sync);
+
 /// The limits on the work of compactions.
 #[derive(Clone, Copy, Debug)]
 struct Options {
@@ -147,7 +151,16 @@ impl Index {
     /// On an I/O error, such as a full disk, or when a table to be merged is corrupt. This index is
     /// then unchanged, as after a cancellation, and may be changed again.
     pub(crate) async fn with_changes(&self, changes: Vec<Change>) -> Result<Self, SegmentError> {
-        let tables = compaction::add(&self.dir, &self.tables, changes).await;
+        self.with_changes_expiring(changes, &|_, _| false).await
+    }
+
+    /// As [`with_changes`](Self::with_changes); the merges drop what has expired.
+    pub(crate) async fn with_changes_expiring(
+        &self,
+        changes: Vec<Change>,
+        is_expired: IsExpired<'_>,
+    ) -> Result<Self, SegmentError> {
+        let tables = compaction::add(&self.dir, &self.tables, changes, is_expired).await;
         let tables = tables.map_err(|error| self.dir.quarantine(error))?;
         Ok(Self { dir: Arc::clone(&self.dir), tables: Arc::new(tables) })
     }

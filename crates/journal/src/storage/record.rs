@@ -2,7 +2,12 @@
 //!
 //! Layout, numbers little-endian: the number of events; for each event its version and the offset
 //! of the stream's previous event; the effect, encoded as an entry. The attempt and the records of
-//! the effect are included, so the index can be rebuilt from the archive alone.
+//! the effect are included, so the index can be rebuilt from the archive alone. So is an idempotency key that the index
+//! holds; the elapsed time of the entry is then the journal time at which the key expires.
+//!
+//! If a compaction has removed something, the highest bit of the number of events is set, and [`Removed`] follows it.
+
+mod removed;
 
 use bytes::{Buf, BufMut, Bytes};
 use catga_core::{EventMeta, Offset, Position, RecordedEvent, StreamName};
@@ -10,11 +15,19 @@ use catga_engine::{Effect, Entry, Metadata, RecordedAnswer};
 
 use crate::RecordedOutcome;
 
+pub(crate) use self::removed::Removed;
+
+/// The bit that marks a compacted record.
+const IS_COMPACTED: u32 = 1 << 31;
+
 /// An effect, with the positions of its events in their streams.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Record {
     pub(crate) effect: Effect,
     pub(crate) links: Vec<StreamLink>,
+    /// Zero if the effect has no idempotency key.
+    pub(crate) key_expires_ms: u64,
+    pub(crate) removed: Removed,
 }
 
 /// The position of an event in its stream.
@@ -26,19 +39,34 @@ pub(crate) struct StreamLink {
 }
 
 impl Record {
+    pub(crate) fn new(effect: Effect, links: Vec<StreamLink>) -> Self {
+        Self { effect, links, key_expires_ms: 0, removed: Removed::default() }
+    }
+
     pub(crate) fn encode(self) -> Bytes {
         let mut bytes = Vec::with_capacity(4 + 16 * self.links.len());
-        bytes.put_u32_le(u32::try_from(self.links.len()).expect("the events fit into an entry"));
+        let count = u32::try_from(self.links.len()).expect("the events fit into an entry");
+        if self.removed.is_empty() {
+            bytes.put_u32_le(count);
+        } else {
+            bytes.put_u32_le(count | IS_COMPACTED);
+            self.removed.encode(&mut bytes);
+        }
         for place in &self.links {
             bytes.put_u64_le(place.version);
             bytes.put_u64_le(place.previous.0);
         }
-        Entry { effects: vec![self.effect], ..Entry::default() }.encode_after(bytes)
+        let (effects, elapsed_ms) = (vec![self.effect], self.key_expires_ms);
+        Entry { effects, elapsed_ms, ..Entry::default() }.encode_after(bytes)
     }
 
     /// None if the bytes are not a valid record.
     pub(crate) fn decode(mut bytes: Bytes) -> Option<Self> {
-        let count = bytes.try_get_u32_le().ok()? as usize;
+        let head = bytes.try_get_u32_le().ok()?;
+        let count = (head & !IS_COMPACTED) as usize;
+        let is_compacted = head & IS_COMPACTED != 0;
+        let removed =
+            if is_compacted { Removed::decode(&mut bytes, count)? } else { Removed::default() };
         if count > bytes.len() / 16 {
             return None;
         }
@@ -48,9 +76,9 @@ impl Record {
             let previous = Offset(bytes.try_get_u64_le().ok()?);
             links.push(StreamLink { version, previous });
         }
-        let mut effects = Entry::decode(&bytes).ok()?.effects;
+        let Entry { mut effects, elapsed_ms: key_expires_ms, .. } = Entry::decode(&bytes).ok()?;
         let effect = effects.pop().filter(|_| effects.is_empty())?;
-        (effect.events.len() == count).then_some(Self { effect, links })
+        (effect.events.len() == count).then_some(Self { effect, links, key_expires_ms, removed })
     }
 
     /// The recorded answer of the command.
@@ -63,13 +91,12 @@ impl Record {
         self,
         position: Position,
     ) -> impl DoubleEndedIterator<Item = RecordedEvent> {
-        let Self { effect, links } = self;
+        let Self { effect, links, removed, .. } = self;
         let (at, id, metadata) = (effect.at, effect.id, effect.metadata);
         let events = effect.events.into_iter().zip(links).enumerate();
         events.map(move |(index, (event, place))| {
             let mut meta = EventMeta::new(position, event.stream, place.version, at);
-            // The number of events is limited by the size of an entry.
-            meta.index = index as u32;
+            meta.index = removed.original_index(index);
             meta.message_id = id;
             add_metadata(&mut meta, &metadata);
             RecordedEvent {
@@ -124,7 +151,7 @@ mod tests {
             let links: Vec<_> = (1..=effect.events.len() as u64)
                 .map(|version| StreamLink { version, previous: Offset(version - 1) })
                 .collect();
-            let record = Record { effect, links };
+            let record = Record::new(effect, links);
             let bytes = record.clone().encode();
             assert_eq!(Record::decode(bytes.clone()), Some(record));
             for len in 0..bytes.len() {

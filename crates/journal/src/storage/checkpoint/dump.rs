@@ -132,7 +132,7 @@ impl LogReplay {
                     |version: &u64| StreamLink { version: *version, previous: Offset::ZERO };
                 let links = own.map(place).collect();
                 effect.strip_metadata(entry.engine);
-                counted.push((*offset, Record { effect, links }));
+                counted.push((*offset, Record::new(effect, links)));
             }
         }
         Ok(counted)

@@ -2,7 +2,8 @@
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use catga_core::{AttemptId, MessageId, Offset, SessionId, StreamName, Tag};
-use catga_engine::{RecordHead, StreamHead};
+use catga_engine::{IdempotencyKey, KeyHead, RecordHead, StreamHead};
+use sha2::{Digest, Sha256};
 
 use crate::storage::index::Index;
 use crate::storage::segment::SegmentError;
@@ -10,6 +11,10 @@ use crate::storage::segment::SegmentError;
 pub(super) const STREAM: u8 = b's';
 pub(super) const RECORD: u8 = b'r';
 pub(super) const TAG: u8 = b't';
+const IDEMPOTENCY_KEY: u8 = b'k';
+
+/// The key of the greatest offset of all [marks](crate::KeptFrom).
+pub(super) const FORGOTTEN_UPTO: &[u8] = b"f";
 
 pub(super) fn key(kind: u8, name: &str) -> Bytes {
     let mut key = BytesMut::with_capacity(1 + name.len());
@@ -73,4 +78,49 @@ pub(super) fn encode_record(head: &RecordHead) -> Bytes {
     value.put_u64_le(head.offset.0);
     value.put_slice(&head.value);
     value.freeze()
+}
+
+pub(super) fn forgotten_upto(index: &Index) -> Result<Offset, SegmentError> {
+    let Some(mut value) = index.get(FORGOTTEN_UPTO)? else { return Ok(Offset::ZERO) };
+    value.try_get_u64_le().map(Offset).map_err(|_| index.foreign("invalid offset of the marks"))
+}
+
+/// An idempotency key in the index: half of its SHA-256. Callers choose keys, so a weaker hash would let one caller
+/// reach the key of another.
+pub(super) fn hashed_key(key: &IdempotencyKey) -> Bytes {
+    let scope = Sha256::new().chain_update((key.scope.len() as u64).to_le_bytes());
+    let hash = scope.chain_update(&key.scope).chain_update(&key.key).finalize();
+    [&[IDEMPOTENCY_KEY], &hash[..16]].concat().into()
+}
+
+/// Reads the command of an idempotency key from the index. The key may have expired.
+pub(crate) fn key_head(
+    index: &Index,
+    key: &IdempotencyKey,
+) -> Result<Option<KeyHead>, SegmentError> {
+    let value = index.get(&hashed_key(key))?;
+    let invalid = || index.foreign("invalid idempotency key");
+    value.map(|value| decode_key(&value).ok_or_else(invalid)).transpose()
+}
+
+/// True for an idempotency key that has expired at the journal time `time_ms`.
+pub(crate) fn is_expired_key(key: &[u8], value: &[u8], time_ms: u64) -> bool {
+    key.first() == Some(&IDEMPOTENCY_KEY)
+        && decode_key(value).is_some_and(|head| !head.is_live(time_ms))
+}
+
+pub(super) fn encode_key(head: &KeyHead) -> Bytes {
+    let KeyHead { id, offset, payload_hash, expires_ms } = *head;
+    let numbers = [id.session.0, id.sequence, offset.0, payload_hash, expires_ms];
+    Bytes::copy_from_slice(numbers.map(u64::to_le_bytes).as_flattened())
+}
+
+fn decode_key(mut value: &[u8]) -> Option<KeyHead> {
+    let mut numbers = [0; 5];
+    for number in &mut numbers {
+        *number = value.try_get_u64_le().ok()?;
+    }
+    let [session, sequence, offset, payload_hash, expires_ms] = numbers;
+    let id = MessageId::new(SessionId(session), sequence);
+    value.is_empty().then_some(KeyHead { id, offset: Offset(offset), payload_hash, expires_ms })
 }

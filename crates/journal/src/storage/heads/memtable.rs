@@ -1,10 +1,13 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use catga_core::StreamName;
+use catga_core::{Offset, StreamName};
 use catga_engine::{MemoryState, RecordHead, State};
 
-use super::format::{RECORD, STREAM, TAG, encode_record, encode_stream, key};
+use super::format::{
+    FORGOTTEN_UPTO, RECORD, STREAM, TAG, encode_key, encode_record, encode_stream, hashed_key, key,
+};
+use crate::KeptFrom;
 use crate::failpoints::Failpoint;
 use crate::storage::index::Change;
 
@@ -14,9 +17,25 @@ pub(crate) struct Memtable {
     pub(crate) state: MemoryState,
     /// The keys of the changed records, in order. Those that `state` lacks are deleted, and hide older values.
     pub(super) record_keys: BTreeSet<StreamName>,
+    /// The greatest offset of all marks, also of those in older layers. No later effect has a forgotten event.
+    pub(super) forgotten_upto: Offset,
 }
 
 impl Memtable {
+    /// A memtable with all of `state`.
+    pub(super) fn of(state: MemoryState) -> Self {
+        let record_keys = state.records().map(|(key, _)| key.clone()).collect();
+        let marks = state.records().filter_map(|(key, head)| KeptFrom::of_record(key, &head.value));
+        let forgotten_upto = marks.map(|(_, kept)| kept.offset).max().unwrap_or_default();
+        Self { state, record_keys, forgotten_upto }
+    }
+
+    /// Returns this memtable, and leaves the empty one that follows it.
+    pub(crate) fn take(&mut self) -> Self {
+        let next = Self { forgotten_upto: self.forgotten_upto, ..Self::default() };
+        std::mem::replace(self, next)
+    }
+
     /// Looks up a record: not in this memtable, deleted, or its head.
     pub(super) fn record(&self, key: &StreamName) -> Option<Option<RecordHead>> {
         match self.state.get_record(key) {
@@ -27,6 +46,9 @@ impl Memtable {
 
     /// Writes a record, or marks it as deleted.
     pub(crate) fn put_record(&mut self, key: &StreamName, head: Option<RecordHead>) {
+        if let Some((_, kept)) = head.as_ref().and_then(|it| KeptFrom::of_record(key, &it.value)) {
+            self.forgotten_upto = self.forgotten_upto.max(kept.offset);
+        }
         self.record_keys.insert(key.clone());
         self.state.put_record(key, head);
     }
@@ -55,6 +77,11 @@ impl Memtable {
         let tags = self.state.tags().map(|(tag, last)| {
             (key(TAG, tag.as_str()), Some(Bytes::copy_from_slice(&last.0.to_le_bytes())))
         });
-        streams.chain(records).chain(tags)
+        let keys = self.state.keys().map(|(key, head)| (hashed_key(key), Some(encode_key(head))));
+        let forgotten = (self.forgotten_upto > Offset::ZERO).then(|| {
+            let value = Bytes::copy_from_slice(&self.forgotten_upto.0.to_le_bytes());
+            (Bytes::from_static(FORGOTTEN_UPTO), Some(value))
+        });
+        streams.chain(records).chain(tags).chain(keys).chain(forgotten)
     }
 }

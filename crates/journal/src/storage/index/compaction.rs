@@ -13,7 +13,7 @@ use super::builder::TableBuilder;
 use super::merge::Merge;
 use super::table::Table;
 use super::table_dir::TableDir;
-use super::{Change, Options, bloom_filter, tiers};
+use super::{Change, IsExpired, Options, bloom_filter, tiers};
 use crate::storage::segment::SegmentError;
 
 /// The budget of merged bytes for a change of `bytes` bytes.
@@ -27,13 +27,14 @@ pub(super) async fn add(
     dir: &TableDir,
     tables: &[Arc<Table>],
     changes: Vec<Change>,
+    is_expired: IsExpired<'_>,
 ) -> Result<Vec<Arc<Table>>, SegmentError> {
     let mut tables = tables.to_vec();
     let change = table_of(dir, changes, &tables).await?;
     let bytes = change.as_ref().map_or(0, |table| table.bytes);
     tables.splice(0..0, change);
     let mut paused = dir.take_merge();
-    let merged = merge(dir, &mut tables, &mut paused, bytes).await;
+    let merged = merge(dir, &mut tables, &mut paused, bytes, is_expired).await;
     dir.set_merge(paused);
     match merged {
         Err(error) if error.is_temporary() => {
@@ -80,6 +81,7 @@ async fn merge(
     tables: &mut Vec<Arc<Table>>,
     paused: &mut Option<Merge>,
     bytes: u64,
+    is_expired: IsExpired<'_>,
 ) -> Result<(), SegmentError> {
     let mut budget = budget(dir, bytes);
     loop {
@@ -98,7 +100,7 @@ async fn merge(
         }
         if cost <= budget {
             let merge = Merge::start(dir, &tables[group.clone()], is_oldest)?;
-            let progress = run(dir, merge, u64::MAX).await?;
+            let progress = run(dir, merge, u64::MAX, is_expired).await?;
             if let MergeProgress::Done(merged) = progress {
                 tables.splice(group, merged);
             }
@@ -111,7 +113,7 @@ async fn merge(
     }
     let Some(merge) = paused.take() else { return Ok(()) };
     let Some(group) = find_inputs(tables, merge.inputs()) else { return Ok(()) };
-    match run(dir, merge, budget.max(4 * bytes)).await? {
+    match run(dir, merge, budget.max(4 * bytes), is_expired).await? {
         MergeProgress::Done(merged) => _ = tables.splice(group, merged),
         MergeProgress::More(merge) => *paused = Some(*merge),
     }
@@ -124,8 +126,13 @@ enum MergeProgress {
 }
 
 /// Merges about `bytes` bytes. Discards the merge on an error.
-async fn run(dir: &TableDir, mut merge: Merge, bytes: u64) -> Result<MergeProgress, SegmentError> {
-    match merge.advance(bytes).await {
+async fn run(
+    dir: &TableDir,
+    mut merge: Merge,
+    bytes: u64,
+    is_expired: IsExpired<'_>,
+) -> Result<MergeProgress, SegmentError> {
+    match merge.advance(bytes, is_expired).await {
         Ok(true) => Ok(MergeProgress::Done(merge.finish(dir).await?)),
         Ok(false) => Ok(MergeProgress::More(Box::new(merge))),
         Err(error) => {

@@ -2,11 +2,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::TableName;
 use super::block::{self, ChangeRange};
 use super::builder::TableBuilder;
 use super::table::{BLOCK, Table};
 use super::table_dir::TableDir;
+use super::{IsExpired, TableName};
 use crate::storage::segment::{Scan, SegmentError};
 
 /// An incremental merge of several tables into one.
@@ -53,10 +53,14 @@ impl Merge {
     }
 
     /// Merges about `bytes` more bytes; true at the end. The output is durable on return.
-    pub(super) async fn advance(&mut self, bytes: u64) -> Result<bool, SegmentError> {
+    pub(super) async fn advance(
+        &mut self,
+        bytes: u64,
+        is_expired: IsExpired<'_>,
+    ) -> Result<bool, SegmentError> {
         let mut merged = 0;
         loop {
-            let is_done = self.merge(&mut merged, bytes)?;
+            let is_done = self.merge(&mut merged, bytes, is_expired)?;
             self.output.sync().await?;
             if is_done || merged >= bytes {
                 return Ok(is_done);
@@ -65,7 +69,12 @@ impl Merge {
     }
 
     /// Merges until `bytes` are reached or a sync is due; true at the end.
-    fn merge(&mut self, merged: &mut u64, bytes: u64) -> Result<bool, SegmentError> {
+    fn merge(
+        &mut self,
+        merged: &mut u64,
+        bytes: u64,
+        is_expired: IsExpired<'_>,
+    ) -> Result<bool, SegmentError> {
         while *merged < bytes && !self.output.is_sync_due() {
             let heads = self.cursors.iter().enumerate();
             let heads = heads.filter_map(|(place, cursor)| Some((cursor.key()?, place)));
@@ -74,7 +83,7 @@ impl Merge {
             let block = self.cursors[newest].block.clone();
             let Some(change) = self.cursors[newest].next.clone() else { return Ok(true) };
             let (key, value) = (change.key(&block), change.value(&block));
-            if value.is_some() || !self.is_oldest {
+            if value.map_or(!self.is_oldest, |value| !is_expired(key, value)) {
                 self.output.push(key, value)?;
             }
             for cursor in &mut self.cursors {

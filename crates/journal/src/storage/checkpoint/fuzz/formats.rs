@@ -126,7 +126,7 @@ fn record_round_trips_or_is_rejected() {
         let place =
             |_| StreamLink { version: choices.number(), previous: Offset(choices.number()) };
         let links = effect.events.iter().map(place).collect();
-        let record = Record { effect, links };
+        let record = Record::new(effect, links);
         assert_eq!(Record::decode(record.clone().encode()).as_ref(), Some(&record));
         let mut bytes = record.encode().to_vec();
         choices.change(&mut bytes);

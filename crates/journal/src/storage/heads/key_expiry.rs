@@ -1,0 +1,53 @@
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use catga_core::Offset;
+use catga_engine::{IdempotencyKey, KeyHead, MemoryState, RememberedKeys, State};
+
+/// The most expired keys that one entry removes, to bound its cost. An entry adds no more.
+const REMOVED_PER_ENTRY: usize = 256;
+
+/// The idempotency keys of a replica in memory, in the order in which they expire. On disk, merges of the index remove
+/// expired keys.
+#[derive(Debug, Default)]
+pub(super) struct KeyExpiry(BTreeMap<(u64, Offset), Arc<IdempotencyKey>>);
+
+impl KeyExpiry {
+    pub(super) fn of(state: &MemoryState) -> Self {
+        Self(state.keys().map(|(key, head)| (order(head), Arc::clone(key))).collect())
+    }
+
+    /// Adds a key that is about to be put into `state`, in place of an expired one there.
+    pub(super) fn add(&mut self, state: &MemoryState, key: &Arc<IdempotencyKey>, head: &KeyHead) {
+        if let Some(expired) = state.get_key(key) {
+            self.0.remove(&order(&expired));
+        }
+        self.0.insert(order(head), Arc::clone(key));
+    }
+
+    /// Removes some keys from `state` that have expired at `time_ms`.
+    pub(super) fn expire(&mut self, state: &mut MemoryState, time_ms: u64) {
+        for _ in 0..REMOVED_PER_ENTRY {
+            match self.0.first_entry() {
+                Some(first) if first.key().0 <= time_ms => state.remove_key(&first.remove()),
+                _ => break,
+            }
+        }
+    }
+
+    /// Adds these keys, as of `time_ms`, to `others`. Only the expired keys that the next entry removes count as such.
+    pub(super) fn count(&self, time_ms: u64, others: RememberedKeys) -> RememberedKeys {
+        let Some(((next_ms, _), _)) = self.0.first_key_value() else { return others };
+        let expired = self.0.keys().take_while(|(expires_ms, _)| *expires_ms <= time_ms);
+        let others_ms = if others.count > 0 { others.next_over_ms } else { u64::MAX };
+        RememberedKeys {
+            count: others.count + self.0.len(),
+            over: others.over + expired.take(REMOVED_PER_ENTRY).count(),
+            next_over_ms: next_ms.saturating_sub(time_ms).min(others_ms),
+        }
+    }
+}
+
+fn order(head: &KeyHead) -> (u64, Offset) {
+    (head.expires_ms, head.offset)
+}

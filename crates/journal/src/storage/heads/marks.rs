@@ -1,0 +1,75 @@
+//! Looks up from which event on streams are kept.
+
+use std::collections::BTreeMap;
+
+use catga_core::{Offset, RecordedEvent, StreamName};
+
+use super::{Heads, RecordLookup, record_head};
+use crate::KeptFrom;
+use crate::storage::segment::SegmentError;
+
+/// The mark of a stream as of one moment. It is taken under the lock of the heads, and read without it.
+pub(crate) struct MarkLookup(Option<(StreamName, RecordLookup)>);
+
+impl Heads {
+    /// The last offset at which there may be a forgotten event; zero if nothing is forgotten.
+    pub(crate) fn forgotten_upto(&self) -> Offset {
+        self.memtable.forgotten_upto
+    }
+
+    /// Begins to look up the mark of `stream`, for a reader of its events from the offset `from` on.
+    pub(crate) fn mark(&self, stream: &StreamName, from: Offset) -> MarkLookup {
+        MarkLookup((from.max(Offset(1)) <= self.forgotten_upto()).then(|| {
+            let key = KeptFrom::key(stream);
+            let lookup = self.record(&key);
+            (key, lookup)
+        }))
+    }
+}
+
+impl MarkLookup {
+    /// The mark; the default, which keeps all events, if there is none.
+    pub(crate) fn read(self) -> Result<KeptFrom, SegmentError> {
+        let head = match self.0 {
+            None => None,
+            Some((_, RecordLookup::Found(head))) => head,
+            Some((key, RecordLookup::InIndex(index))) => record_head(&index, &key)?,
+        };
+        Ok(head.and_then(|head| KeptFrom::decode(&head.value)).unwrap_or_default())
+    }
+}
+
+/// The marks of the streams of some events.
+pub(crate) struct MarkLookups(BTreeMap<StreamName, MarkLookup>);
+
+impl MarkLookups {
+    /// Begins to look up the marks that may concern `events`.
+    pub(crate) fn of(heads: &Heads, events: &[RecordedEvent]) -> Self {
+        let mut lookups = BTreeMap::new();
+        for meta in events.iter().map(|event| &event.meta) {
+            let offset = meta.position.offset;
+            if offset <= heads.forgotten_upto() && !lookups.contains_key(&meta.stream) {
+                lookups.insert(meta.stream.clone(), heads.mark(&meta.stream, offset));
+            }
+        }
+        Self(lookups)
+    }
+
+    /// Removes the forgotten ones of these events.
+    pub(crate) fn remove_forgotten(
+        self,
+        events: &mut Vec<RecordedEvent>,
+    ) -> Result<(), SegmentError> {
+        let mut marks = BTreeMap::new();
+        for (stream, lookup) in self.0 {
+            let kept = lookup.read()?;
+            if kept.version > 1 {
+                marks.insert(stream, kept.version);
+            }
+        }
+        if !marks.is_empty() {
+            events.retain(|event| marks.get(&event.meta.stream) <= Some(&event.meta.version));
+        }
+        Ok(())
+    }
+}
