@@ -27,6 +27,8 @@ pub struct DataDir {
     checkpoint_interval: Duration,
     log_kept_bytes: usize,
     segment_bytes: u64,
+    archive: Option<PathBuf>,
+    history_segment_bytes: Option<u64>,
     key_retention: Option<Duration>,
     engine_version_max: Option<u32>,
     /// Some if the builder had chosen servers before this directory, which then has only the node's checkpoints.
@@ -64,6 +66,8 @@ impl DataDir {
             checkpoint_interval: pace.interval,
             log_kept_bytes: pace.log_kept_bytes,
             segment_bytes: storage.segment_bytes,
+            archive: None,
+            history_segment_bytes: None,
             key_retention: None,
             engine_version_max: None,
             #[cfg(feature = "servers")]
@@ -101,6 +105,28 @@ impl DataDir {
         self
     }
 
+    /// Copies each segment of the history to the directory `dir` before a compaction removes forgotten events from it. The
+    /// node compacts nothing while that fails. Nodes may share the directory, and no node removes files from it.
+    ///
+    /// [`verify`](crate::tools::verify), [`dump`](crate::tools::dump) and [`check_events`](crate::tools::check_events) read it.
+    ///
+    /// ```no_run
+    /// let data = catga::DataDir::new("data/node1").archive("/mnt/cold/shop");
+    /// ```
+    #[must_use]
+    pub fn archive(mut self, dir: impl Into<PathBuf>) -> Self {
+        self.archive = Some(dir.into());
+        self
+    }
+
+    /// Sets the size of a history segment (64 MiB) on Raft, for simulations. It must be the same on all nodes.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn history_segment_bytes(mut self, bytes: u64) -> Self {
+        self.history_segment_bytes = Some(bytes);
+        self
+    }
+
     /// Makes the node behave like a build that supports no newer engine version than this
     /// ([`ENGINE_VERSION`](crate::ENGINE_VERSION)), so that such a build can open the data.
     ///
@@ -135,6 +161,8 @@ impl DataDir {
         options.pace.interval = self.checkpoint_interval;
         options.pace.log_kept_bytes = self.log_kept_bytes;
         options.storage.segment_bytes = self.segment_bytes;
+        options.history_segment_bytes = self.history_segment_bytes;
+        options.replica.archive = self.archive;
         if let Some(version) = self.engine_version_max {
             options.replica.engine_version_max = version;
         }
@@ -188,6 +216,10 @@ impl Backend for DataDir {
         };
         if self.dir.as_os_str().is_empty() {
             invalid("data_dir", "\"\"".to_owned(), "it must be the path of a directory");
+        }
+        if self.archive.as_ref().is_some_and(|dir| dir.as_os_str().is_empty() || *dir == self.dir) {
+            let why = "it must be the path of a directory other than the data directory";
+            invalid("archive", format!("{:?}", self.archive.clone().unwrap_or_default()), why);
         }
         if self.checkpoint_bytes == 0 {
             invalid("checkpoint_bytes", "0".to_owned(), "every entry would cause a checkpoint");

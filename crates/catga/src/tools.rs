@@ -16,7 +16,7 @@ use std::sync::Arc;
 use catga_cluster::{DataDir, Inspection};
 use catga_core::{Fault, FaultCode};
 use catga_host::{Disk, Files};
-use catga_journal::{Backup, BackupError, Backups, DumpedEffect};
+use catga_journal::{ArchivedSegments, Backup, BackupError, Backups, DumpedEffect};
 
 pub use self::doctor::{check_backups, doctor};
 pub use self::dump::dump;
@@ -31,7 +31,7 @@ pub use self::servers::{back_up_stopped, lost_entries, restore_to, restore_to_on
 pub use catga_cluster::RestoreError;
 pub use catga_journal::{FileReport, ParseWhichError, Which};
 
-/// Verifies all files in `dir`, a data directory or a directory of backups, without changing them. The report of
+/// Verifies all files in `dir`, a data directory, a directory of backups or an [archive](crate::DataDir::archive), without changing them. The report of
 /// each file has a description of its contents, or where it is corrupt. For backups it also has missing and
 /// unused files.
 ///
@@ -46,13 +46,16 @@ pub use catga_journal::{FileReport, ParseWhichError, Which};
 /// ```
 ///
 /// # Errors
-/// When `dir` does not exist, is neither of both, or is in use.
+/// When `dir` does not exist, is none of these, or is in use.
 pub fn verify(dir: impl AsRef<Path>) -> Result<Vec<FileReport>, Fault> {
     let (files, dir): (Arc<dyn Files>, _) = (Arc::new(Disk), dir.as_ref());
     // `inspect` reports a directory that cannot be listed.
     if Backups::are_in(&*files, dir).unwrap_or_default() {
         let reports = Backups::new(dir).verify(&files);
         return reports.map_err(|error| Fault::new(FaultCode::Unreadable, error.to_string()));
+    }
+    if let Some(archived) = archive_in(&files, dir) {
+        return Ok(archived.verify());
     }
     #[cfg(feature = "servers")]
     if let Some(on_servers) = catga_tape::DataDir::inspect(&files, dir)? {
@@ -61,13 +64,16 @@ pub fn verify(dir: impl AsRef<Path>) -> Result<Vec<FileReport>, Fault> {
     Ok(inspect(&files, dir)?.verify())
 }
 
-/// Passes each effect in the data directory `dir` to `each`, in order, until that returns false.
+/// Passes each effect in the data directory or archive `dir` to `each`, in order, until that returns false.
 fn read_effects(
     files: &Arc<dyn Files>,
     dir: &Path,
     which: Option<Which>,
     each: impl FnMut(DumpedEffect) -> bool,
 ) -> Result<(), Fault> {
+    if let Some(archived) = archive_in(files, dir).filter(|_| which.is_none()) {
+        return archived.effects(each);
+    }
     #[cfg(feature = "servers")]
     if let Some(on_servers) = catga_tape::DataDir::inspect(files, dir)? {
         check_no_backup(dir, which)?;
@@ -76,6 +82,11 @@ fn read_effects(
     let inspection = inspect(files, dir)?;
     check_no_backup(dir, which)?;
     inspection.effects(each)
+}
+
+/// The archived segments in `dir`, if it has any.
+fn archive_in(files: &Arc<dyn Files>, dir: &Path) -> Option<ArchivedSegments> {
+    Some(ArchivedSegments::new(Arc::clone(files), dir)).filter(|archived| !archived.is_empty())
 }
 
 /// Opens the data directory of a stopped node that has its own log.

@@ -11,6 +11,8 @@ pub struct Context {
     pub message_id: Option<MessageId>,
     /// The idempotency key (`Idempotency-Key`), scoped by its [owner](Self::owner_of_key) and the command.
     pub key: Option<Arc<str>>,
+    /// How long the key is remembered, by default a day.
+    pub key_retention: Option<Duration>,
     /// The owner of the key, if that is not the principal. It is empty for a key of the program.
     #[doc(hidden)]
     pub key_owner: Option<Arc<str>>,

@@ -68,6 +68,7 @@ pub(crate) type Delivered = Result<(), SubscriberError>;
 pub static NO_CONTEXT: Context = Context {
     message_id: None,
     key: None,
+    key_retention: None,
     key_owner: None,
     correlation: None,
     causation: None,

@@ -21,6 +21,7 @@ pub mod conformance;
 mod tests;
 
 pub use memory_log::{LogLimits, MemoryLog};
+pub use port::compaction::Compaction;
 pub use port::entry_times::EntryTimes;
 pub use port::fill_level::FillLevel;
 pub use port::guarantees::{Guarantees, Survives};
@@ -38,8 +39,10 @@ pub use port::pieces::{
     HistoryPart, HistorySegment, Incoming, Outgoing, PieceOffset, Repairable, SnapshotChunks,
 };
 pub use port::records::{RecordPage, RecordWatch};
+pub use port::search::Search;
 pub use port::watermark::{Reached, Watermark};
 pub use replica::{CheckpointPace, DiskOptions, Replica, ReplicaApplier, ReplicaOptions};
+pub use storage::archived_segments::ArchivedSegments;
 pub use storage::checkpoint::{
     Backup, BackupError, Backups, DumpedEffect, ErasedPeople, FileReport, ParseWhichError, Which,
     WholeBackup, dump_history, verify_history,

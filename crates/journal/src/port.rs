@@ -1,5 +1,6 @@
 //! The traits that separate the runtime from a journal, and a replica from a log.
 
+pub(crate) mod compaction;
 mod default_reads;
 pub(crate) mod entry_times;
 pub(crate) mod fill_level;
@@ -11,4 +12,5 @@ pub(crate) mod members;
 pub(crate) mod pending;
 pub(crate) mod pieces;
 pub(crate) mod records;
+pub(crate) mod search;
 pub(crate) mod watermark;

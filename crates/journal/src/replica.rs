@@ -8,6 +8,8 @@ mod checkpoint;
 mod checkpointer;
 mod clock;
 mod commands;
+mod compaction_plan;
+mod compactor;
 mod disk;
 mod effect_waiters;
 mod faults;
@@ -23,6 +25,8 @@ mod shared;
 mod snapshot;
 mod stream_landmarks;
 mod stream_pages;
+mod summarizer;
+mod upkeep;
 
 use std::fmt;
 use std::future::poll_fn;
@@ -37,6 +41,7 @@ use tokio::sync::{mpsc, oneshot};
 use self::batcher::{Batcher, Queued};
 use self::checkpointer::Checkpointer;
 use self::shared::Shared;
+use self::upkeep::Upkeep;
 use crate::{Leadership, Log, Watermark};
 
 pub use self::applier::ReplicaApplier;
@@ -65,6 +70,7 @@ pub struct Replica<L> {
     /// At 1 once the batcher has stopped.
     ended: Arc<Watermark>,
     checkpointer: Checkpointer,
+    upkeep: Upkeep,
     /// Watches for a stopped log; aborted with the replica.
     watch: Mutex<Task>,
 }
@@ -101,6 +107,7 @@ impl<L: Log> Replica<L> {
         let task = batcher.run(Arc::clone(&ended));
         drop(host.spawn("journal-batcher", Box::pin(task)));
         let checkpointer = Checkpointer::start(&host, &log, &shared);
+        let upkeep = Upkeep::start(&host, &log, &shared);
         // Read before the task starts, so that it sees every later change.
         let leadership = log.leadership();
         let watch = watch(Arc::clone(&log), Arc::clone(&shared), leadership);
@@ -114,6 +121,7 @@ impl<L: Log> Replica<L> {
             stop: Mutex::new(Some(stop)),
             ended,
             checkpointer,
+            upkeep,
             watch,
         }))
     }

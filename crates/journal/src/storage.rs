@@ -2,7 +2,9 @@
 //! checkpoints.
 
 pub(crate) mod archive;
+pub(crate) mod archived_segments;
 pub(crate) mod checkpoint;
+pub(crate) mod compaction;
 pub(crate) mod heads;
 pub(crate) mod history;
 pub(crate) mod index;
@@ -12,3 +14,4 @@ pub(crate) mod record;
 pub(crate) mod rolling_hash;
 pub mod segment;
 pub(crate) mod stream_walk;
+pub(crate) mod summaries;

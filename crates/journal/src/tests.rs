@@ -4,14 +4,19 @@ mod memory_log;
 
 mod backups;
 mod checkpointing;
+mod compaction;
 mod effect_waits;
 mod failure;
+mod forgetting;
 mod in_doubt;
+mod keys;
+mod model;
 mod pages;
 pub(crate) mod replica;
 pub(crate) mod scripted;
 mod snapshot_transfers;
 pub(crate) mod snapshots;
+mod summaries;
 
 pub(crate) mod full_disk;
 pub(crate) mod random_effects;

@@ -16,7 +16,7 @@ use std::time::Duration;
 use catga_core::{
     Event, Fault, Offset, RecordedEvent, Stream, StreamKey, StreamName, Tag, Timestamp,
 };
-use catga_journal::{Journal, PAGE_BYTES, Page};
+use catga_journal::{Journal, PAGE_BYTES, Page, Search};
 
 pub use self::cursor::{HistoryCursor, ParseCursorError};
 pub use self::live::LiveEvents;
@@ -204,8 +204,12 @@ impl Events {
         let mut next = bound.unwrap_or_else(|| self.node.0.position_at(at).into());
         let is_end = |at: Offset| if self.is_back { at <= low.next() } else { at >= high };
         let (mut events, mut bytes, mut read) = (Vec::<RecordedEvent>::new(), 0, limit);
+        let search = self.selection.search();
         while !is_end(at) {
-            let page = self.read(journal, at, read).await?;
+            let page = match self.skip(journal, at, (low, high), &search) {
+                upto if upto != at => Page { events: Vec::new(), upto },
+                _ => self.read(journal, at, read).await?,
+            };
             at = page.upto;
             next = self.node.0.position_at(at).into();
             for event in page.events.into_iter().filter(|event| self.has(event)) {
@@ -260,6 +264,21 @@ impl Events {
             low = time_search::offset_before(journal, (low, high), since).await?;
         }
         Ok((low, high.max(low)))
+    }
+
+    /// Skips effects in `(low, high]` that have no wanted event. A stream is read by its links instead.
+    fn skip(
+        &self,
+        journal: &dyn Journal,
+        at: Offset,
+        (low, high): (Offset, Offset),
+        search: &Search,
+    ) -> Offset {
+        match self.selection.stream {
+            Some(_) => at,
+            None if self.is_back => journal.skip_before(at, search).max(low.next()),
+            None => journal.skip_after(at, search).min(high),
+        }
     }
 
     async fn read(&self, journal: &dyn Journal, at: Offset, limit: usize) -> Result<Page, Fault> {

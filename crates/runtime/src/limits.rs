@@ -36,9 +36,9 @@ pub struct Limits {
     pub start_wait: Duration,
     /// How long a draining node waits for commands and deliveries in flight: 30 s.
     pub drain_wait: Duration,
-    /// The most idempotency keys that are remembered: 1,000,000. Each is remembered for a day, so that is
-    /// eleven new keys a second. Past the limit, commands with new keys are rejected. A key takes about 300
-    /// bytes of memory on every node, and 120 in every checkpoint.
+    /// The most idempotency keys that a node holds in memory until they expire: 1,000,000, of about 300 bytes each. Past
+    /// the limit, commands with new keys are rejected. These are the keys of a node without a data directory, and those that
+    /// were recorded before engine version 5. All others are on disk, and have no limit.
     pub keys: usize,
     /// The most sends that wait or are dead letters: 1,000,000. Past the limit, commands that send others are
     /// rejected.

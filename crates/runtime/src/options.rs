@@ -24,6 +24,23 @@ pub trait CallOptions: Sized {
         self
     }
 
+    /// Sets how long the [`key`](Self::key) is remembered: a day by default, and 30 days at most. The time of the call that
+    /// takes effect counts, and passes only while a node runs.
+    ///
+    /// ```
+    /// # use std::time::Duration;
+    /// # use catga_runtime::{CallOptions, Node};
+    /// # async fn example<Pay: catga_core::Command>(node: Node, pay: Pay) {
+    /// let week = Duration::from_secs(7 * 24 * 60 * 60);
+    /// let answer = node.send(pay).key("invoice-17").remembered(week).await;
+    /// # }
+    /// ```
+    #[must_use]
+    fn remembered(mut self, time: Duration) -> Self {
+        self.context_mut().key_retention = Some(time);
+        self
+    }
+
     /// Sets the authenticated caller.
     #[must_use]
     fn principal(mut self, principal: impl Into<Arc<str>>) -> Self {

@@ -35,8 +35,8 @@ Environment:
                   and `token` find it
   BACKUP_DIR      the directory for backups; without it, backups are disabled
   BACKUP_KEEP     how many of the newest backups are kept [all]
-  KEYS_MAX        the maximum number of idempotency keys, which are remembered for a day and take
-                  300 bytes of memory each; the same on all nodes [1000000]
+  KEYS_MAX        the maximum number of idempotency keys in memory, of 300 bytes each; keys in the
+                  data directory have no limit [1000000]
   HTTP_IDLE_TIMEOUT
                   how long an idle connection is kept open: longer than the idle timeout of load
                   balancers [75s]

@@ -129,6 +129,23 @@ fn an_inbox_waits_when_keys_run_out_and_forgets_an_id_with_its_key() {
 }
 
 #[test]
+fn an_inbox_remembers_ids_for_the_time_that_it_names() {
+    catga_testkit::run(4, async |host| {
+        let queue = MemoryBroker::new().queue("commands");
+        let inbox = |time| Inbox::new(IN, queue.clone()).command::<Book>().remembered(time);
+        let refused = ledger().host(host.clone()).take(inbox(Duration::ZERO)).start().await;
+        assert!(refused.is_err_and(|error| error.to_string().contains("from 1 ms to 30 days")));
+        let builder = ledger().host(host.clone()).take(inbox(Duration::from_secs(60)));
+        let node = builder.start().await.expect("it starts");
+        for (first, second) in [(1, 2), (1, 3), (4, 1)] {
+            [first, second].into_iter().for_each(|number| queue.push(booking(number)));
+            host.sleep(Duration::from_secs(40)).await;
+        }
+        assert_eq!(numbers(&node).await, [1, 2, 3, 4, 1]);
+    });
+}
+
+#[test]
 fn a_topic_goes_on_after_a_restart_and_needs_no_ids_and_keys() {
     catga_testkit::run(5, async |host| {
         let (broker, mut limits) = (MemoryBroker::new(), Limits::default());

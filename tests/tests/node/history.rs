@@ -2,12 +2,15 @@
 
 use std::collections::BTreeSet;
 use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use catga::prelude::*;
 use catga::{
     At, DataDir, Events, HistoryCursor, OnDisk, Past, Position, RecordedEvent, StateError,
 };
+use catga_testkit::disk::{Call, Fault};
 use catga_tests::wait_until;
 
 /// Records a deposit for each amount, in one effect.
@@ -353,4 +356,41 @@ async fn a_live_reader_gets_the_rest_of_an_effect_that_the_node_applies_later() 
     let (read, ()) = tokio::join!(read, deposit(&node, "a", &[2, 3]));
     let event = read.expect("it comes without another effect").expect("more").expect("it is read");
     assert_eq!((event.meta.position.offset, event.meta.index), (next, 1));
+}
+
+#[test]
+fn a_search_reads_only_the_parts_of_a_long_history_that_may_match() {
+    catga_testkit::run(1, async |host| {
+        let data = DataDir::new("/data").checkpoint_bytes(1 << 20);
+        let builder = Catga::builder().host(host.clone()).service(|_| Bank).data_dir(data);
+        let node = builder.start().await.expect("it starts");
+        let mut positions = Vec::new();
+        for number in 0..140 {
+            if number % 45 == 2 {
+                deposit(&node, "rare", &[1, 2]).await;
+                positions.extend([node.position(); 2]);
+            }
+            deposit(&node, "common", &[1; 500]).await;
+        }
+        host.advance(Duration::from_secs(5)).await;
+        assert!(host.disk().paths().iter().any(|path| path.starts_with("/data/journal/summaries")));
+        let count = Arc::new(AtomicUsize::new(0));
+        let counted = Arc::clone(&count);
+        // Matches no call, and sees each.
+        host.disk().fail(Fault::of(Call::Read).every().on(move |_| {
+            counted.fetch_add(1, Ordering::Relaxed);
+            false
+        }));
+        let found = async |events: Events| -> Vec<_> {
+            read(events, 3).await.iter().map(|event| event.meta.position).collect()
+        };
+        let rare = || node.events().correlation("c-2");
+        let mut backwards = found(rare().backwards()).await;
+        assert!(count.load(Ordering::Relaxed) < 70, "{count:?} reads for 140 effects");
+        backwards.reverse();
+        assert_eq!((&found(rare()).await, &backwards), (&positions, &positions));
+        let between = || rare().after(positions[0]).before(positions[4]);
+        assert_eq!(found(between()).await, positions[2..4]);
+        assert_eq!(found(between().backwards()).await, positions[2..4]);
+    });
 }

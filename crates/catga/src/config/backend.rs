@@ -105,6 +105,9 @@ fn with_storage(values: Values<'_>, mut data: DataDir) -> DataDir {
     if let Some(bytes) = values.bytes("storage.segment_bytes") {
         data = data.segment_bytes(bytes as u64);
     }
+    if let Some(dir) = values.text("storage.archive") {
+        data = data.archive(dir);
+    }
     if let Some(version) = values.number("node.engine_version_max") {
         data = data.engine_version_max(version);
     }

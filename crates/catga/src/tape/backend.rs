@@ -114,6 +114,7 @@ impl Servers {
             options.pace = data.pace;
             options.replica.engine_version_max = data.replica.engine_version_max;
             options.replica.limits = data.replica.limits;
+            options.replica.archive = data.replica.archive;
         }
         Ok(options)
     }

@@ -13,6 +13,7 @@ use crate::Error;
 
 /// Writes all effects in the journal of the data directory `dir` to `out`, in order, as one line of JSON each.
 /// Returns their number. The directory of a node whose journal is on servers has those up to its last checkpoint.
+/// Forgotten events are left out, unless `dir` is an [archive](crate::DataDir::archive).
 ///
 /// Payloads are decoded without their types; ids and bytes are hexadecimal. Future versions may add fields.
 ///

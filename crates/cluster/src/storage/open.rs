@@ -25,6 +25,8 @@ pub struct DataOptions {
     pub storage: StorageOptions,
     /// How often checkpoints are written.
     pub pace: CheckpointPace,
+    /// The size of a segment of the history, if it is not the default.
+    pub history_segment_bytes: Option<u64>,
     /// The options of the journal. Incarnation and disk are set from `dir`.
     pub replica: ReplicaOptions,
 }
@@ -36,6 +38,7 @@ impl DataOptions {
             dir: dir.into(),
             storage: StorageOptions::default(),
             pace: CheckpointPace::default(),
+            history_segment_bytes: None,
             replica: ReplicaOptions::new(name),
         }
     }
@@ -76,7 +79,7 @@ pub(crate) async fn open_journal(
     raft: Options,
     cluster: Option<(&str, PeerTransport)>,
 ) -> Result<Arc<Replica<RaftLog>>, Fault> {
-    let DataOptions { dir: _, storage, pace, replica } = options;
+    let DataOptions { dir: _, storage, pace, history_segment_bytes, replica } = options;
     let (id, transport) = cluster.unzip();
     let existed = dir.identity().has_log;
     let log = LogStorage::open_expecting(host, dir.files(), &dir.log(), storage, existed).await;
@@ -97,6 +100,7 @@ pub(crate) async fn open_journal(
         transport,
     });
     let mut disk = DiskOptions::new(dir.files(), dir.journal()).with_pace(pace);
+    disk.segment_bytes = history_segment_bytes.unwrap_or(disk.segment_bytes);
     if context.transport.is_some() {
         disk = disk.with_repair().with_cluster(id.unwrap_or_default());
     }

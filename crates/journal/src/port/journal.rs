@@ -14,8 +14,8 @@ use catga_host::BoxFuture;
 
 use super::default_reads;
 use crate::{
-    Backup, BackupError, Backups, Counted, FillLevel, Guarantees, Leadership, LogIndex, Pending,
-    RecordPage, RecordWatch, Watermark,
+    Backup, BackupError, Backups, Compaction, Counted, FillLevel, Guarantees, Leadership, LogIndex,
+    Pending, RecordPage, RecordWatch, Search, Watermark,
 };
 
 /// The journal as the runtime uses it: effects in, verdicts and events out.
@@ -225,6 +225,32 @@ pub trait Journal: fmt::Debug + Send + Sync + 'static {
         default_reads::stream_page_before(self, stream, before, limit)
     }
 
+    /// Returns an offset from `after` on, such that no event after `after` and up to that offset matches `search`. The work
+    /// of a call is bounded, so another call may skip more.
+    fn skip_after(&self, after: Offset, search: &Search) -> Offset {
+        let _ = search;
+        after
+    }
+
+    /// As [`skip_after`](Self::skip_after), backwards: no event from the returned offset on and before `before` matches.
+    fn skip_before(&self, before: Offset, search: &Search) -> Offset {
+        let _ = search;
+        before
+    }
+
+    /// Examines the sealed segment of the history that follows the offset `after`. None if there is no such segment, or if
+    /// nothing is forgotten after that offset.
+    ///
+    /// The caller commits the records of the result. Each node then rewrites the segment without its forgotten events, and
+    /// without the answers that no retry can ask for.
+    ///
+    /// # Errors
+    /// When the segment cannot be read.
+    fn plan_compaction(&self, after: Offset) -> BoxFuture<'_, Result<Option<Compaction>, Fault>> {
+        let _ = after;
+        Box::pin(std::future::ready(Ok(None)))
+    }
+
     /// The reason why commits are rejected, once that has lasted longer than an election. Reads
     /// still work.
     fn unavailable(&self) -> Option<String> {
@@ -348,6 +374,8 @@ pub struct CheckpointStatus {
     pub taken_over: u64,
     /// The number of history segments repaired from other nodes since the process started.
     pub repaired: u64,
+    /// The number of history segments compacted since the process started.
+    pub compacted: u64,
 }
 
 /// The recorded answer of an effect.

@@ -1,5 +1,5 @@
 use std::collections::VecDeque;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -8,6 +8,7 @@ use catga_engine::{Engine, Limits, MemoryState};
 use catga_host::Host;
 use tokio::sync::Notify;
 
+use super::compactor::CompactorStatus;
 use super::shared::State;
 use super::{DiskOptions, ReplicaOptions};
 use crate::storage::archive::Archive;
@@ -17,7 +18,8 @@ use crate::storage::checkpoint::{
 use crate::storage::heads::Heads;
 use crate::storage::history::History;
 use crate::storage::segment::SegmentError;
-use crate::{CheckpointStatus, Delivered, LogIndex};
+use crate::storage::summaries::Summaries;
+use crate::{ArchivedSegments, CheckpointStatus, Delivered, LogIndex, Watermark};
 
 /// The durable state of a replica, and the progress of its checkpoints.
 #[derive(Debug)]
@@ -42,6 +44,15 @@ pub(super) struct Disk {
     progress: Mutex<Progress>,
     /// Notified when a checkpoint may be due.
     pub(super) due: Notify,
+    /// Counts the checkpoints that were written or installed.
+    pub(super) finished: Watermark,
+    /// Held shared by the background work on the history, which must end before another replica opens the directory.
+    pub(super) upkeep: tokio::sync::RwLock<()>,
+    /// Set when that work shall end.
+    pub(super) is_closing: AtomicBool,
+    pub(super) compactor: CompactorStatus,
+    pub(super) summaries: Summaries,
+    pub(super) archived: Option<ArchivedSegments>,
 }
 
 #[derive(Debug, Default)]
@@ -117,6 +128,12 @@ pub(super) async fn open(
         applied_bytes: AtomicU64::new(0),
         progress: Mutex::default(),
         due: Notify::new(),
+        finished: Watermark::default(),
+        upkeep: tokio::sync::RwLock::default(),
+        is_closing: AtomicBool::new(false),
+        compactor: CompactorStatus::default(),
+        archived: options.archive.as_ref().map(|dir| ArchivedSegments::new(host.files(), dir)),
+        summaries: Summaries::open(disk_options.files.clone(), &disk_options.dir, incarnation),
     };
     Ok(InitialState { state, incarnation, disk: Some(disk) })
 }
@@ -193,6 +210,7 @@ impl Disk {
     pub(super) fn checkpoint_finished(&self, manifest: Manifest, bytes: u64) {
         self.lock().done.push_back((manifest.index, bytes));
         *self.lock_newest() = Some(manifest);
+        self.finished.advance(self.finished.get().next());
     }
 
     /// Notes that a snapshot from another node was installed. The log continues after it, so it
@@ -219,6 +237,7 @@ impl Disk {
             checkpoint: self.newest().map_or(Offset::ZERO, |newest| newest.offset()),
             taken_over: self.taken_over.load(Ordering::Relaxed),
             repaired: self.repaired.load(Ordering::Relaxed),
+            compacted: self.compactor.compacted(),
         }
     }
 
@@ -226,7 +245,7 @@ impl Disk {
     /// length.
     pub(super) fn segment_repaired(&self, archive: &Archive) {
         if let Some(newest) = &mut *self.lock_newest() {
-            newest.archive = archive.segments();
+            newest.archive.update_lengths(&archive.segments());
         }
         self.repaired.fetch_add(1, Ordering::Relaxed);
     }

@@ -13,11 +13,11 @@ use tokio::sync::oneshot;
 use super::batcher::Queued;
 use super::disk::Disk;
 use super::shared::State;
-use super::{Replica, backup, commands, faults, reads, stream_pages};
+use super::{Replica, backup, commands, compaction_plan, faults, reads, stream_pages};
 use crate::{
-    Backup, BackupError, Backups, CheckpointStatus, Counted, EngineVersions, FillLevel, Filter,
-    Guarantees, Journal, Leadership, Log, LogIndex, Page, Pending, RecordPage, RecordWatch,
-    RecordedOutcome, Watermark,
+    Backup, BackupError, Backups, CheckpointStatus, Compaction, Counted, EngineVersions, FillLevel,
+    Filter, Guarantees, Journal, Leadership, Log, LogIndex, Page, Pending, RecordPage, RecordWatch,
+    RecordedOutcome, Search, Watermark,
 };
 
 impl<L: Log> Journal for Replica<L> {
@@ -170,6 +170,18 @@ impl<L: Log> Journal for Replica<L> {
         Box::pin(stream_pages::page_before(&self.shared, stream, before, limit))
     }
 
+    fn skip_after(&self, after: Offset, search: &Search) -> Offset {
+        self.shared.disk.as_ref().map_or(after, |disk| disk.summaries.skip_after(after, search))
+    }
+
+    fn skip_before(&self, before: Offset, search: &Search) -> Offset {
+        self.shared.disk.as_ref().map_or(before, |disk| disk.summaries.skip_before(before, search))
+    }
+
+    fn plan_compaction(&self, after: Offset) -> BoxFuture<'_, Result<Option<Compaction>, Fault>> {
+        Box::pin(compaction_plan::plan(&self.shared, after))
+    }
+
     fn unavailable(&self) -> Option<String> {
         self.log.unavailable()
     }
@@ -178,7 +190,13 @@ impl<L: Log> Journal for Replica<L> {
         match self.shared.failure.get() {
             Some(fault) => Some(format!("the journal has stopped: {fault}")),
             None => self.log.degraded().or_else(|| {
-                let fault = self.shared.disk.as_ref()?.checkpoint_fault()?;
+                let disk = self.shared.disk.as_ref()?;
+                let Some(fault) = disk.checkpoint_fault() else {
+                    return Some(format!(
+                        "cannot compact the history: {}",
+                        disk.compactor.fault()?
+                    ));
+                };
                 Some(format!("no checkpoint can be written, so that the log grows: {fault}"))
             }),
         }
@@ -284,6 +302,7 @@ impl<L: Log> Journal for Replica<L> {
             let _ = stop.send(());
         }
         Box::pin(async {
+            self.upkeep.stop().await;
             self.checkpointer.stop(&*self.log, &self.shared).await;
             self.log.shutdown().await;
             self.ended.reach(Offset(1)).await;

@@ -37,6 +37,9 @@ pub struct ReplicaOptions {
     pub doubtful_max: usize,
     /// Where the state is stored; none for memory.
     pub disk: Option<DiskOptions>,
+    /// The directory to which a replica on disk copies each segment of the history before it compacts it; see
+    /// [`ArchivedSegments`](crate::ArchivedSegments).
+    pub archive: Option<PathBuf>,
 }
 
 /// Where a replica stores its state, and how often.
@@ -145,6 +148,7 @@ impl ReplicaOptions {
             appends_in_flight_max: 4,
             doubtful_max: 4096,
             disk: None,
+            archive: None,
         }
     }
 

@@ -51,7 +51,8 @@ impl Repairable for ReplicaChunks {
 
     fn repair(&self, segment: &HistorySegment, length: u64) -> Result<Box<dyn Incoming>, Fault> {
         let shared = self.shared()?;
-        let repair = ReplacementSegment::begin(&disk(&shared)?.checkpoints, segment, length);
+        let name = durable_state(&shared)?.archive.name_of(segment.first);
+        let repair = ReplacementSegment::begin(&disk(&shared)?.checkpoints, name, segment, length);
         let repair = Some(repair.map_err(storage_fault)?);
         Ok(Box::new(SegmentRepair { shared, segment: *segment, repair }))
     }
@@ -118,7 +119,7 @@ impl Incoming for SegmentRepair {
     }
 }
 
-fn durable_state(shared: &Shared) -> Result<DurableState, Fault> {
+pub(super) fn durable_state(shared: &Shared) -> Result<DurableState, Fault> {
     let durable = shared.read(|state| state.durable.clone())?;
     durable.ok_or_else(|| Fault::internal("this replica has no history on disk"))
 }

@@ -1,4 +1,4 @@
-//! The archive: one record per effect, by offset, kept for ever.
+//! The archive: one record per effect, by offset. A [rewrite] removes forgotten events from the records.
 //!
 //! Records are stored in segment files. A segment is sealed when its records reach a fixed size, so
 //! all nodes have the same segments. A sealed segment ends with the [locations] of its records.
@@ -14,6 +14,7 @@ mod locations;
 mod manifest;
 mod records;
 mod repair;
+mod rewrite;
 mod sealed;
 pub(crate) mod segment_check;
 mod segment_dir;
@@ -41,7 +42,7 @@ pub(crate) use self::corrupt_segments::CorruptSegments;
 pub(crate) use self::manifest::{ArchiveManifest, TailState};
 pub(crate) use self::records::read_segment;
 pub(crate) use self::sealed::SealedSegment;
-pub(crate) use self::segment_dir::segment_path;
+pub(crate) use self::segment_dir::SegmentName;
 
 /// A frame with one record; its position is the record's offset.
 const RECORD: FrameKind = FrameKind::OWNER;
@@ -162,16 +163,23 @@ impl Archive {
     /// Removes the segments that this archive does not have: they were appended but never became
     /// part of a checkpoint.
     pub(crate) fn remove_others(&self) -> io::Result<()> {
-        let is_own = |first: u64| {
-            let sealed = self.sealed.binary_search_by_key(&first, |sealed| sealed.first);
-            sealed.is_ok() || first == self.tail.first && self.tail.end > 0
-        };
-        for first in self.dir.segments()? {
-            if !is_own(first) {
-                self.dir.remove(first)?;
+        for name in self.dir.segments()? {
+            let is_sealed = self.sealed_with(name.first).is_some_and(|own| own.first == name.first);
+            if !is_sealed && (name != self.tail.name() || self.tail.end == 0) {
+                self.dir.remove(name)?;
             }
         }
         Ok(())
+    }
+
+    /// The sealed segment with the record at `offset`.
+    pub(crate) fn sealed_with(&self, offset: u64) -> Option<SealedSegment> {
+        self.sealed_index_of(offset).map(|index| self.sealed[index])
+    }
+
+    /// The size of all segments.
+    pub(crate) fn bytes(&self) -> u64 {
+        self.sealed.iter().map(|sealed| sealed.length).sum::<u64>() + self.tail.end
     }
 
     /// The index of the sealed segment with the record; none if the record is not in one.

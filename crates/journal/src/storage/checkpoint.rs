@@ -36,6 +36,7 @@ use crate::{Filter, PAGE_BYTES, Page, RecordedOutcome};
 pub use self::backups::{
     Backup, BackupError, Backups, ErasedPeople, ParseWhichError, Which, WholeBackup,
 };
+pub(crate) use self::dump::dumped;
 pub use self::dump::{DumpedEffect, dump_history};
 pub(crate) use self::format::Checkpoint;
 pub(crate) use self::install::InstalledPieces;
@@ -63,7 +64,7 @@ impl DurableState {
         self.archive.last()
     }
 
-    fn record(&self, offset: Offset) -> Result<Record, Fault> {
+    pub(crate) fn record(&self, offset: Offset) -> Result<Record, Fault> {
         decode(offset, self.archive.read(offset).map_err(|error| self.fault(error))?)
     }
 
@@ -216,7 +217,7 @@ impl DurableState {
 
     /// The fault of a record that cannot be read.
     #[cold]
-    fn fault(&self, error: SegmentError) -> Fault {
+    pub(crate) fn fault(&self, error: SegmentError) -> Fault {
         if error.is_loss() && self.archive.corrupt_segments().is_some() {
             // The segment was logged. Callers need not know about files.
             let message = "a part of the history is corrupt on this node, which requests it from \
@@ -266,7 +267,7 @@ impl Memtable {
     }
 }
 
-fn decode(offset: Offset, bytes: bytes::Bytes) -> Result<Record, Fault> {
+pub(crate) fn decode(offset: Offset, bytes: bytes::Bytes) -> Result<Record, Fault> {
     Record::decode(bytes).ok_or_else(|| unreadable(offset))
 }
 

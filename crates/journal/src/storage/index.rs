@@ -9,7 +9,7 @@
 //! it is held. The checkpoint that lists its tables decides which one is current.
 
 mod block;
-mod bloom_filter;
+pub(crate) mod bloom_filter;
 mod builder;
 mod compaction;
 mod footer;

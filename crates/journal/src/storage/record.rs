@@ -9,11 +9,14 @@
 
 mod removed;
 
+use std::path::Path;
+
 use bytes::{Buf, BufMut, Bytes};
 use catga_core::{EventMeta, Offset, Position, RecordedEvent, StreamName};
 use catga_engine::{Effect, Entry, Metadata, RecordedAnswer};
 
 use crate::RecordedOutcome;
+use crate::storage::segment::SegmentError;
 
 pub(crate) use self::removed::Removed;
 
@@ -79,6 +82,12 @@ impl Record {
         let Entry { mut effects, elapsed_ms: key_expires_ms, .. } = Entry::decode(&bytes).ok()?;
         let effect = effects.pop().filter(|_| effects.is_empty())?;
         (effect.events.len() == count).then_some(Self { effect, links, key_expires_ms, removed })
+    }
+
+    /// Decodes a record of the file at `path`.
+    pub(crate) fn decode_in(path: &Path, bytes: Bytes) -> Result<Self, SegmentError> {
+        let what = "cannot decode one of its records";
+        Self::decode(bytes).ok_or_else(|| SegmentError::Foreign { path: path.to_owned(), what })
     }
 
     /// The recorded answer of the command.

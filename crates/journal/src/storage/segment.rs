@@ -36,3 +36,4 @@ pub use writer::SegmentWriter;
 /// The bytes per sync of background writes: few enough not to delay the log's own syncs on the same
 /// disk, and enough to keep the number of syncs low.
 pub(crate) const SYNC_BYTES: u64 = 512 << 10;
+pub(crate) use self::single_frame::unfinished;

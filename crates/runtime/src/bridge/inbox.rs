@@ -1,6 +1,7 @@
 use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
+use std::time::Duration;
 
 use catga_broker::{BrokerMessage, Source};
 use catga_core::{Command, Context, EncodedCommand, StreamName, panic_message};
@@ -8,6 +9,7 @@ use catga_core::{Command, Context, EncodedCommand, StreamName, panic_message};
 use super::MapError;
 use super::cloud_event::{context_of, type_of};
 use crate::agenda::catalog::Catalog;
+use crate::commit::check_key_retention;
 use crate::{StartFault, Wiring};
 
 /// The reserved category of the offsets of inboxes, and of the streams of their failed messages.
@@ -34,6 +36,7 @@ pub struct Inbox {
     /// True if ids are idempotency keys.
     pub(super) deduplicates: bool,
     pub(super) allows_missing_ids: bool,
+    key_retention: Option<Duration>,
     principal: Option<Arc<str>>,
 }
 
@@ -60,6 +63,7 @@ impl Inbox {
             mappings: Vec::new(),
             ignores_others: false,
             allows_missing_ids: false,
+            key_retention: None,
             principal: None,
         }
     }
@@ -90,6 +94,12 @@ impl Inbox {
         Self { deduplicates: true, ..self }
     }
 
+    /// Remembers the id of each message for `time`: a day by default, and 30 days at most. Set it to the longest time after
+    /// which the broker or the producer may deliver a message again. It implies [`deduplicate`](Self::deduplicate).
+    pub fn remembered(self, time: Duration) -> Self {
+        Self { key_retention: Some(time), deduplicates: true, ..self }
+    }
+
     /// Runs messages without an id too, so that such a message takes effect again if it is delivered again. By
     /// default they are dead letters wherever ids are idempotency keys.
     pub fn allow_missing_ids(self) -> Self {
@@ -118,6 +128,7 @@ impl Inbox {
     /// Adds the configuration errors to `wiring`.
     pub(crate) fn check(&self, wiring: &mut Wiring, catalog: &Catalog) {
         let mut reasons = Vec::from_iter(self.source.check().err());
+        reasons.extend(self.key_retention.and_then(|time| check_key_retention(time).err()));
         if self.mappings.is_empty() {
             reasons.push("it has no commands: add some with `.command::<C>()`".to_owned());
         }
@@ -167,6 +178,7 @@ impl Inbox {
     pub(crate) fn context_of(&self, message: &BrokerMessage) -> Context {
         let mut context = context_of(message);
         context.principal.clone_from(&self.principal);
+        context.key_retention = self.key_retention;
         context
     }
 

@@ -202,7 +202,9 @@ impl Assembly {
             register(&mut registry, &agenda, &metrics);
         }
         let session = host.spawn("session", Box::pin(committer.clone().keep_session_open()));
-        let mut tasks = vec![deadlines, session];
+        let compaction =
+            host.spawn("compaction", Box::pin(committer.clone().request_compactions()));
+        let mut tasks = vec![deadlines, session, compaction];
         if committer.peers.is_some() {
             let upgrade = EngineUpgrade(committer.clone()).run();
             tasks.push(host.spawn("engine-upgrade", Box::pin(upgrade)));

@@ -36,6 +36,9 @@ impl Committer {
                 ),
             ));
         }
+        if let Some(time) = context.key_retention {
+            self.admit_key_retention(name, time)?;
+        }
         let key = idempotency_key(name, context);
         if let Err(full) = self.check_session() {
             // The retry of a recorded command still gets its answer.

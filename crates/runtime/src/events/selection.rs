@@ -1,7 +1,7 @@
 use std::sync::Arc;
 
 use catga_core::{Event, RecordedEvent, StreamName, Tag, Timestamp};
-use catga_journal::Filter;
+use catga_journal::{Filter, Search};
 
 /// Which events a reader wants.
 #[derive(Clone, Debug, Default)]
@@ -44,6 +44,21 @@ impl Selection {
             [EventKind::Type { names, .. }] => Filter::Names(names),
             _ => Filter::All,
         }
+    }
+
+    /// What the summaries of the history know of.
+    pub(super) fn search(&self) -> Search {
+        let mut search = Search::default();
+        for kind in &self.kinds {
+            match kind {
+                EventKind::Type { names, .. } => {
+                    search.names.extend(names.iter().map(|name| Arc::from(*name)))
+                }
+                EventKind::Name(name) => search.names.push(Arc::clone(name)),
+            }
+        }
+        (search.tags, search.correlation) = (self.tags.clone(), self.correlation.clone());
+        search
     }
 
     pub(super) fn has(&self, event: &RecordedEvent) -> bool {

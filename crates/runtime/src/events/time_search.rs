@@ -19,13 +19,14 @@ pub(super) async fn offset_before(
     while low < high {
         let middle = Offset(low.0 + (high.0 - low.0) / 2);
         // The first event after the middle, if there is one.
-        let mut upto = middle;
+        let (mut upto, mut limit) = (middle, 1);
         let first = loop {
-            let page = journal.page(upto, &Filter::All, 1).await?;
+            let page = journal.page(upto, &Filter::All, limit).await?;
             match page.events.into_iter().next() {
                 Some(event) => break Some(event.meta),
                 None if page.upto >= high || page.upto <= upto => break None,
-                None => upto = page.upto,
+                // Forgotten events count against the limit.
+                None => (upto, limit) = (page.upto, super::PAGE_EVENTS),
             }
         };
         match first {

@@ -13,7 +13,7 @@ use super::request_batcher::{BATCH_BYTES_MAX, BATCH_REQUESTS_MAX};
 use super::wire::{self, Body, Placement, VERSION};
 use crate::agenda::is_of_agenda;
 use crate::balance::Announcement;
-use crate::commit::{PayloadHashes, is_of_person};
+use crate::commit::{PayloadHashes, is_of_person, key_retention_ms};
 use crate::session::{KEPT_MAX, SessionAcks};
 
 /// The most bytes of a request besides its payload: name, context and session acknowledgements.
@@ -98,6 +98,7 @@ pub(crate) fn command_request(
         low_water: acks.low_water,
         kept: acks.kept,
         key: text(&context.key),
+        key_retention_ms: key_retention_ms(context),
         correlation: text(&context.correlation),
         causation: context.causation.map(Into::into),
         principal: match (&context.key, &context.key_owner) {
@@ -245,6 +246,8 @@ impl ForwardedCommand {
         let mut context = Context::default();
         context.message_id = Some(id);
         context.key = text(command.key);
+        context.key_retention =
+            (command.key_retention_ms > 0).then(|| Duration::from_millis(command.key_retention_ms));
         context.correlation = text(command.correlation);
         context.causation = command.causation.map(Into::into);
         (context.principal, context.key_owner) = match command.caller {

@@ -24,6 +24,7 @@ fn context() -> Context {
     let mut context = Context::default();
     context.message_id = Some(ID);
     context.key = Some("key".into());
+    context.key_retention = Some(Duration::from_secs(90));
     context.correlation = Some("correlation".into());
     context.causation = Some(MessageId::new(SessionId(2), 1));
     context.principal = Some("ann".into());

@@ -168,6 +168,9 @@ pub(super) struct Command {
     /// True if an overloaded node may reject the command early. Older releases never set it.
     #[prost(bool, tag = "19")]
     pub(super) is_rejectable: bool,
+    /// Zero for the default. Set only once all members support it.
+    #[prost(uint64, tag = "20")]
+    pub(super) key_retention_ms: u64,
 }
 
 #[derive(Clone, PartialEq, Message)]

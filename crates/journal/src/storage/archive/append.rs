@@ -1,10 +1,13 @@
+use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use catga_core::payload_hash;
+use catga_host::Files;
 
 use super::locations::LOCATIONS_PER_FRAME;
 use super::sealed::SealedSegment;
+use super::segment_dir::SegmentName;
 use super::tail::TailSegment;
 use super::{Archive, LOCATIONS, RECORD};
 use crate::storage::segment::{FileKind, Head, SYNC_BYTES, SegmentError, SegmentWriter};
@@ -31,8 +34,7 @@ struct Appender {
     archive: Archive,
     /// The writer of the tail segment, once a record was appended to it.
     writer: Option<SegmentWriter>,
-    /// The first offsets of the created segments.
-    created: Vec<u64>,
+    created: Vec<SegmentName>,
 }
 
 impl Appender {
@@ -81,36 +83,20 @@ impl Appender {
             }
             return Ok(writer);
         }
-        let path = dir.path(tail.first);
+        let path = dir.path(tail.name());
         // A failed attempt may have left a file.
-        dir.remove(tail.first).map_err(|error| SegmentError::io(&path, error))?;
-        // Derived from the first record, so that the frames of another history do not pass the
-        // checksum.
-        let salt = payload_hash(record);
-        let head = Head { kind: FileKind::History, first: tail.first, salt, note: 0 };
-        // No space is reserved: a checkpoint that finds the disk full is retried as a whole.
-        let writer = SegmentWriter::create(&*dir.files, &path, head, HEADER_BYTES)?;
-        self.created.push(tail.first);
+        dir.remove(tail.name()).map_err(|error| SegmentError::io(&path, error))?;
+        let writer = create(&*dir.files, &path, tail.first, record)?;
+        self.created.push(tail.name());
         tail.reader = Some(writer.reader().clone());
         Ok(writer)
     }
 
     /// Seals the tail segment. The next record goes into a new one.
-    async fn seal(&mut self, mut writer: SegmentWriter) -> Result<(), SegmentError> {
-        writer.write()?;
-        let tail = &self.archive.tail;
-        let mut first = tail.first;
-        for payload in tail.locations.frames(tail.end) {
-            writer.push(LOCATIONS, first, &[&payload]);
-            first += LOCATIONS_PER_FRAME;
-        }
-        writer.seal();
-        writer.write()?;
-        writer.sync().await?;
-        let (first, last, hash) = (tail.first, tail.last(), tail.hash);
-        let sealed = SealedSegment { first, last, length: writer.end(), hash };
+    async fn seal(&mut self, writer: SegmentWriter) -> Result<(), SegmentError> {
+        let sealed = seal(writer, &self.archive.tail).await?;
         Arc::make_mut(&mut self.archive.sealed).push(sealed);
-        self.archive.tail = TailSegment::new(last + 1);
+        self.archive.tail = TailSegment::new(sealed.last + 1);
         Ok(())
     }
 
@@ -118,12 +104,44 @@ impl Appender {
     /// attempt does it.
     fn free_space(self, before: &Archive) {
         let dir = &before.dir;
-        for first in self.created {
-            let _ = dir.remove(first);
+        for name in self.created {
+            let _ = dir.remove(name);
         }
         if let Some(reader) = &before.tail.reader {
             let writer = SegmentWriter::resume(&*dir.files, reader, before.tail.end);
             let _ = writer.and_then(|mut writer| writer.truncate());
         }
     }
+}
+
+/// Creates the file of a segment that begins with `record`, at the offset `first`.
+pub(super) fn create(
+    files: &dyn Files,
+    path: &Path,
+    first: u64,
+    record: &[u8],
+) -> Result<SegmentWriter, SegmentError> {
+    // Derived from the first record, so that the frames of another history do not pass the
+    // checksum.
+    let head = Head { kind: FileKind::History, first, salt: payload_hash(record), note: 0 };
+    // No space is reserved: a write that finds the disk full is retried as a whole.
+    SegmentWriter::create(files, path, head, HEADER_BYTES)
+}
+
+/// Ends the file of `records` with their locations and the seal, and syncs it.
+pub(super) async fn seal(
+    mut writer: SegmentWriter,
+    records: &TailSegment,
+) -> Result<SealedSegment, SegmentError> {
+    writer.write()?;
+    let mut first = records.first;
+    for payload in records.locations.frames(records.end) {
+        writer.push(LOCATIONS, first, &[&payload]);
+        first += LOCATIONS_PER_FRAME;
+    }
+    writer.seal();
+    writer.write()?;
+    writer.sync().await?;
+    let (first, last, hash) = (records.first, records.last(), records.hash);
+    Ok(SealedSegment { first, last, length: writer.end(), hash, generation: 0 })
 }

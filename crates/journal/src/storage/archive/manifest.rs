@@ -1,6 +1,6 @@
 //! The manifest of an archive. All numbers are 64-bit little-endian: the number of sealed segments;
 //! for each its first and last offset, length and hash; the first and last offset of the tail, its
-//! end and its hash.
+//! end and its hash; for each compacted segment its first offset, its generation and two zeros.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
@@ -33,7 +33,9 @@ impl ArchiveManifest {
         let sealed = self.sealed.iter();
         let sealed = sealed.map(|sealed| [sealed.first, sealed.last, sealed.length, sealed.hash]);
         let TailState { first, last, end, hash } = self.tail;
-        let all = sealed.chain([[first, last, end, hash]]);
+        let compacted = self.sealed.iter().filter(|sealed| sealed.generation > 0);
+        let compacted = compacted.map(|sealed| [sealed.first, sealed.generation, 0, 0]);
+        let all = sealed.chain([[first, last, end, hash]]).chain(compacted);
         all.flatten().for_each(|number| bytes.put_u64_le(number));
         bytes.freeze()
     }
@@ -49,13 +51,27 @@ impl ArchiveManifest {
             }
             lines.push(line);
         }
-        let [first, last, end, hash] = lines.pop()?;
+        let (sealed, rest) = lines.split_at_checked(count)?;
+        let (&[first, last, end, hash], compacted) = rest.split_first()?;
         let tail = TailState { first, last, end, hash };
-        let sealed = lines.into_iter();
-        let sealed =
-            sealed.map(|[first, last, length, hash]| SealedSegment { first, last, length, hash });
+        let mut compacted = compacted.iter().peekable();
+        let sealed = sealed.iter().map(|&[first, last, length, hash]| {
+            let own = compacted
+                .next_if(|line| matches!(line, [own, 1..=u64::MAX, 0, 0] if *own == first));
+            SealedSegment { first, last, length, hash, generation: own.map_or(0, |line| line[1]) }
+        });
         let manifest = Self { sealed: sealed.collect(), tail };
-        (manifest.sealed.len() == count && manifest.is_dense()).then_some(manifest)
+        (compacted.next().is_none() && manifest.is_dense()).then_some(manifest)
+    }
+
+    /// Takes the lengths of the files that `other` has too, since a repair may have changed them.
+    pub(crate) fn update_lengths(&mut self, other: &Self) {
+        for (own, other) in self.sealed.iter_mut().zip(&other.sealed) {
+            if own.name() == other.name() {
+                own.length = other.length;
+            }
+        }
+        self.tail = other.tail;
     }
 
     /// True if each segment continues where the one before it ends.

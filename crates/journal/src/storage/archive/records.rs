@@ -27,7 +27,7 @@ impl RecordIter {
         let (reader, at, end, last) = match self.archive.sealed_index_of(self.next) {
             Some(index) => {
                 let sealed = &sealed[index];
-                let reader = dir.sealed(sealed.first)?;
+                let reader = dir.sealed(sealed.name())?;
                 let (at, _) = sealed.locate(dir, &reader, self.next)?;
                 let end = sealed.locations_start(&reader)?;
                 (reader, at, end, sealed.last)

@@ -6,7 +6,7 @@ use bytes::{Bytes, BytesMut};
 use catga_core::Offset;
 use catga_host::Open;
 
-use super::{Archive, CorruptSegments};
+use super::{Archive, CorruptSegments, SegmentName};
 use crate::storage::segment::{SegmentError, frame_bytes};
 use crate::{HistoryPart, HistorySegment};
 
@@ -31,7 +31,7 @@ impl Archive {
             self.records_after(Offset(first - 1)).for_each(drop);
             return Some(first);
         };
-        let read = self.dir.open(sealed.first).and_then(|reader| sealed.read_through(&reader));
+        let read = self.dir.open(sealed.name()).and_then(|reader| sealed.read_through(&reader));
         if let Err(error) = read {
             self.dir.report_if_corrupt(sealed.first, &error);
         }
@@ -59,6 +59,11 @@ impl Archive {
         })
     }
 
+    /// The file of the segment with the first offset `first`.
+    pub(crate) fn name_of(&self, first: u64) -> SegmentName {
+        self.sealed_with(first).map_or(SegmentName::original(first), |sealed| sealed.name())
+    }
+
     /// Reads at most `bytes` bytes, from `offset` on, of a file with the records of `wanted`; none
     /// if this archive does not have them.
     pub(crate) fn read_part(
@@ -68,7 +73,7 @@ impl Archive {
         bytes: usize,
     ) -> Result<Option<HistoryPart>, SegmentError> {
         let Some(length) = self.length_of(wanted)? else { return Ok(None) };
-        let path = self.dir.path(wanted.first);
+        let path = self.dir.path(self.name_of(wanted.first));
         let io = |error| SegmentError::io(&path, error);
         let file = self.dir.files.open(&path, Open::Read).map_err(io)?;
         let rest = usize::try_from(length.saturating_sub(offset)).unwrap_or(usize::MAX);
@@ -88,8 +93,8 @@ impl Archive {
         }
         // The other node's tail segment may have grown here, and may have been sealed since.
         let at = match sealed {
-            Some(sealed) if sealed.last >= last && last >= first => {
-                let reader = self.dir.sealed(first)?;
+            Some(sealed) if sealed.generation == 0 && (first..=sealed.last).contains(&last) => {
+                let reader = self.dir.sealed(sealed.name())?;
                 Some(sealed.locate(&self.dir, &reader, last)?.0)
             }
             None if self.tail.first == first => self.tail.locate(last).map(|(at, _)| at),

@@ -4,7 +4,7 @@ use super::LOCATIONS;
 use super::locations::{
     LOCATIONS_PER_FRAME, all_locations_bytes, location_in, locations_frame_bytes,
 };
-use super::segment_dir::SegmentDir;
+use super::segment_dir::{SegmentDir, SegmentName};
 use super::segment_verifier::{SegmentVerifier, record};
 use crate::storage::segment::{SegmentError, SegmentReader, frame_bytes};
 
@@ -18,10 +18,16 @@ pub(crate) struct SealedSegment {
     pub(crate) length: u64,
     /// The hash over its records, which is the same on all nodes.
     pub(crate) hash: u64,
+    /// See [`SegmentName::generation`].
+    pub(crate) generation: u64,
 }
 
 impl SealedSegment {
-    fn count(&self) -> u64 {
+    pub(crate) fn name(&self) -> SegmentName {
+        SegmentName { first: self.first, generation: self.generation }
+    }
+
+    pub(crate) fn count(&self) -> u64 {
         self.last - self.first + 1
     }
 
@@ -35,7 +41,7 @@ impl SealedSegment {
     /// Checks the header and the length, and returns the segment with its actual length. If that
     /// differs, the whole file is read: it may be another node's copy with the same records.
     pub(super) fn check(&self, dir: &SegmentDir) -> Result<Self, SegmentError> {
-        let reader = dir.open(self.first)?;
+        let reader = dir.open(self.name())?;
         let length = reader.len()?;
         let this = Self { length, ..*self };
         if length != self.length && this.read_through(&reader).is_err() {
@@ -65,7 +71,7 @@ impl SealedSegment {
         let before = index / LOCATIONS_PER_FRAME * LOCATIONS_PER_FRAME;
         let at = self.locations_start(reader)? + all_locations_bytes(before);
         let wrong = || reader.corrupt(at, "the locations of its records are wrong");
-        let payload = dir.locations(self.first + before, || {
+        let payload = dir.locations(self.name(), self.first + before, || {
             let bytes = locations_frame_bytes((self.count() - before).min(LOCATIONS_PER_FRAME));
             let frame = reader.read_within(at, bytes as usize)?;
             let own = frame.kind == LOCATIONS && frame.position == self.first + before;
@@ -76,7 +82,7 @@ impl SealedSegment {
 
     /// Reads the record at `offset`: one small read, and another one if its location is not cached.
     pub(super) fn read(&self, dir: &SegmentDir, offset: u64) -> Result<Bytes, SegmentError> {
-        let reader = dir.sealed(self.first)?;
+        let reader = dir.sealed(self.name())?;
         let (at, end) = self.locate(dir, &reader, offset)?;
         record(&reader, reader.read_within(at, (end - at) as usize)?, offset)
     }

@@ -19,7 +19,7 @@ pub(crate) struct ExpectedSegment {
 
 impl ExpectedSegment {
     pub(crate) fn sealed(sealed: &SealedSegment) -> Self {
-        let SealedSegment { first, last, length, hash } = *sealed;
+        let SealedSegment { first, last, length, hash, .. } = *sealed;
         Self { first, last, hash, length, is_sealed: true, own: None }
     }
 

@@ -21,8 +21,34 @@ const OPEN_MAX: usize = 64;
 /// The number of cached frames of locations, of 2 KiB each: those of half a million records.
 const LOCATION_FRAMES_CACHED: usize = 1024;
 
-pub(crate) fn segment_path(dir: &Path, first: u64) -> PathBuf {
-    dir.join(format!("{first:016x}{EXTENSION}"))
+/// Names the file of a segment.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) struct SegmentName {
+    /// The offset of its first record.
+    pub(crate) first: u64,
+    /// The offset of the effect that asked for its last compaction; zero for the original.
+    pub(crate) generation: u64,
+}
+
+impl SegmentName {
+    /// The segment as it is appended.
+    pub(crate) fn original(first: u64) -> Self {
+        Self { first, generation: 0 }
+    }
+
+    pub(crate) fn path(self, dir: &Path) -> PathBuf {
+        dir.join(match self {
+            Self { first, generation: 0 } => format!("{first:016x}{EXTENSION}"),
+            Self { first, generation } => format!("{first:016x}-{generation:016x}{EXTENSION}"),
+        })
+    }
+
+    fn parse(name: &str) -> Option<Self> {
+        let stem = name.strip_suffix(EXTENSION)?;
+        let (first, generation) = stem.split_once('-').unwrap_or((stem, "0"));
+        let number = |text| u64::from_str_radix(text, 16).ok();
+        Some(Self { first: number(first)?, generation: number(generation)? })
+    }
 }
 
 /// The directory of the segments, which all values of an archive share.
@@ -31,10 +57,10 @@ pub(super) struct SegmentDir {
     pub(super) files: Arc<dyn Files>,
     pub(super) path: PathBuf,
     pub(super) options: ArchiveOptions,
-    /// Recently read sealed segments, by first offset, the latest last. Never locked during I/O.
-    open: Mutex<VecDeque<(u64, SegmentReader)>>,
-    /// Recently used frames of locations, by the offset of their first record.
-    locations: Cache<u64, Bytes, UnitWeighter, Hasher>,
+    /// Recently read sealed segments, the latest last. Never locked during I/O.
+    open: Mutex<VecDeque<(SegmentName, SegmentReader)>>,
+    /// Recently used frames of locations, by their segment and the offset of their first record.
+    locations: Cache<(SegmentName, u64), Bytes, UnitWeighter, Hasher>,
 }
 
 /// Not randomized, since a simulated run is decided by its seed.
@@ -49,14 +75,14 @@ impl SegmentDir {
         Self { files, path: dir, options, open: Mutex::default(), locations }
     }
 
-    pub(super) fn path(&self, first: u64) -> PathBuf {
-        segment_path(&self.path, first)
+    pub(super) fn path(&self, name: SegmentName) -> PathBuf {
+        name.path(&self.path)
     }
 
-    pub(super) fn open(&self, first: u64) -> Result<SegmentReader, SegmentError> {
-        let path = self.path(first);
+    pub(super) fn open(&self, name: SegmentName) -> Result<SegmentReader, SegmentError> {
+        let path = self.path(name);
         let reader = SegmentReader::open(&*self.files, &path, FileKind::History)?;
-        if reader.head().first != first {
+        if reader.head().first != name.first {
             let what = "its first offset differs from that in its name";
             return Err(SegmentError::Foreign { path, what });
         }
@@ -71,16 +97,16 @@ impl SegmentDir {
     }
 
     /// Returns a sealed segment, from the cache if possible.
-    pub(super) fn sealed(&self, first: u64) -> Result<SegmentReader, SegmentError> {
-        if let Some((_, reader)) = self.lock_open().iter().rev().find(|(open, _)| *open == first) {
+    pub(super) fn sealed(&self, name: SegmentName) -> Result<SegmentReader, SegmentError> {
+        if let Some((_, reader)) = self.lock_open().iter().rev().find(|(open, _)| *open == name) {
             return Ok(reader.clone());
         }
-        let reader = self.open(first)?;
+        let reader = self.open(name)?;
         let mut open = self.lock_open();
         if open.len() >= OPEN_MAX {
             open.pop_front();
         }
-        open.push_back((first, reader.clone()));
+        open.push_back((name, reader.clone()));
         Ok(reader)
     }
 
@@ -88,35 +114,35 @@ impl SegmentDir {
     /// possible.
     pub(super) fn locations(
         &self,
+        name: SegmentName,
         first: u64,
         read: impl FnOnce() -> Result<Bytes, SegmentError>,
     ) -> Result<Bytes, SegmentError> {
-        if let Some(known) = self.locations.get(&first) {
+        if let Some(known) = self.locations.get(&(name, first)) {
             return Ok(known);
         }
         let locations = read()?;
-        self.locations.insert(first, locations.clone());
+        self.locations.insert((name, first), locations.clone());
         Ok(locations)
     }
 
-    /// The first offsets of all segments in the directory, in order.
-    pub(super) fn segments(&self) -> io::Result<Vec<u64>> {
+    /// All segments in the directory.
+    pub(super) fn segments(&self) -> io::Result<Vec<SegmentName>> {
         let names = self.files.list(&self.path)?;
-        let first = |name: &String| u64::from_str_radix(name.strip_suffix(EXTENSION)?, 16).ok();
-        Ok(names.iter().filter_map(first).collect())
+        Ok(names.iter().filter_map(|name| SegmentName::parse(name)).collect())
     }
 
-    pub(super) fn remove(&self, first: u64) -> io::Result<()> {
+    pub(super) fn remove(&self, name: SegmentName) -> io::Result<()> {
         // Another file may get the same name.
-        self.lock_open().retain(|(open, _)| *open != first);
+        self.lock_open().retain(|(open, _)| *open != name);
         self.locations.clear();
-        match self.files.remove(&self.path(first)) {
+        match self.files.remove(&self.path(name)) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
             _ => Ok(()),
         }
     }
 
-    fn lock_open(&self) -> MutexGuard<'_, VecDeque<(u64, SegmentReader)>> {
+    fn lock_open(&self) -> MutexGuard<'_, VecDeque<(SegmentName, SegmentReader)>> {
         self.open.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

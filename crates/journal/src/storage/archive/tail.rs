@@ -1,7 +1,7 @@
 use bytes::Bytes;
 
 use super::locations::RecordLocations;
-use super::segment_dir::SegmentDir;
+use super::segment_dir::{SegmentDir, SegmentName};
 use super::segment_verifier::record;
 use super::{TailState, record_bytes};
 use crate::storage::rolling_hash::extend_hash;
@@ -45,6 +45,10 @@ impl TailSegment {
         Self { end, hash, corrupt_last: Some(last), ..Self::new(first) }
     }
 
+    pub(super) fn name(&self) -> SegmentName {
+        SegmentName::original(self.first)
+    }
+
     pub(super) fn is_corrupt(&self) -> bool {
         self.corrupt_last.is_some()
     }
@@ -59,7 +63,7 @@ impl TailSegment {
         if known.end == 0 {
             return Ok(tail);
         }
-        let reader = dir.open(known.first)?;
+        let reader = dir.open(SegmentName::original(known.first))?;
         let mut scan = reader.scan();
         while tail.last() < known.last {
             let Some(frame) = scan.next()? else { return Err(scan.missing()) };
@@ -112,7 +116,7 @@ impl TailSegment {
     pub(super) fn check(&self, dir: &SegmentDir) -> Result<(), SegmentError> {
         let corrupt = || {
             let what = "it is being requested from another node";
-            Err(SegmentError::Damaged { path: dir.path(self.first), at: 0, what })
+            Err(SegmentError::Damaged { path: dir.path(self.name()), at: 0, what })
         };
         if self.is_corrupt() { corrupt() } else { Ok(()) }
     }

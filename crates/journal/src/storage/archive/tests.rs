@@ -8,7 +8,7 @@ use tempfile::TempDir;
 
 use super::manifest::ArchiveManifest;
 use super::verify::ReferencedSegments;
-use super::{Archive, ArchiveOptions};
+use super::{Archive, ArchiveOptions, SegmentName};
 use crate::conformance::Random;
 use crate::storage::segment::SegmentError;
 use crate::tests::full_disk::FullDisk;
@@ -145,7 +145,7 @@ async fn records_without_a_checkpoint_are_removed() {
     let next = append(&again, 7).await;
     check(&next, 107);
     let tail = ArchiveManifest::decode(next.manifest()).expect("a manifest").tail;
-    let path = next.dir.path(tail.first);
+    let path = next.dir.path(SegmentName::original(tail.first));
     let length = Disk.open(&path, Open::Read).expect("a file").len().expect("a length");
     assert_eq!(length, tail.end, "the old frames were truncated");
     check(&rig.open(&manifest).expect("the older one is there"), 100);
@@ -159,8 +159,8 @@ async fn corruption_is_reported_with_file_and_byte() {
     let archive = append(&append(&rig.empty(), 1500).await, 4).await;
     let manifest = ArchiveManifest::decode(archive.manifest()).expect("a manifest");
     let (sealed, tail) = (manifest.sealed[1], manifest.tail);
-    let path = archive.dir.path(sealed.first);
-    let reader = archive.dir.open(sealed.first).expect("a segment");
+    let path = archive.dir.path(sealed.name());
+    let reader = archive.dir.open(sealed.name()).expect("a segment");
     let (start, end) = sealed.locate(&archive.dir, &reader, sealed.first + 5).expect("a place");
     let locations = sealed.locations_start(&reader).expect("places");
     assert!(end > start && locations > end);
@@ -188,7 +188,7 @@ async fn corruption_is_reported_with_file_and_byte() {
     assert!(stream.next().is_none(), "nothing follows an error");
     flip(&path, start + 30);
 
-    let path = archive.dir.path(tail.first);
+    let path = archive.dir.path(SegmentName::original(tail.first));
     flip(&path, tail.end - 16);
     let error = rig.open(&archive.manifest()).expect_err("its tail is corrupt").to_string();
     assert!(error.contains(&format!("{} is corrupt at byte", path.display())), "{error}");
@@ -200,7 +200,7 @@ async fn corruption_is_reported_with_file_and_byte() {
     file.set_len(tail.end - 8).expect("cut");
     let error = rig.open(&archive.manifest()).expect_err("its tail is cut off").to_string();
     assert!(error.contains(&format!("{} is corrupt at byte", path.display())), "{error}");
-    let path = archive.dir.path(sealed.first);
+    let path = archive.dir.path(sealed.name());
     Disk.remove(&path).expect("removed");
     let error = rig.open(&archive.manifest()).expect_err("a segment is missing");
     assert!(error.is_not_found() && error.to_string().contains(&path.display().to_string()));
@@ -215,7 +215,7 @@ async fn verification_detects_flipped_bits() {
         archive = append(&archive, 300).await;
     }
     let sealed = archive.sealed[0];
-    let path = archive.dir.path(sealed.first);
+    let path = archive.dir.path(sealed.name());
     let mut unnoticed = 0;
     // A prime step covers every kind of frame in reasonable time.
     for at in (0..sealed.length).step_by(97) {

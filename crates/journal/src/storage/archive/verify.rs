@@ -7,7 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use catga_host::Files;
 
-use super::segment_dir::SegmentDir;
+use super::segment_dir::{SegmentDir, SegmentName};
 use super::segment_verifier::SegmentVerifier;
 use super::{ArchiveManifest, ArchiveOptions, SealedSegment};
 use crate::storage::plural::counted_noun;
@@ -17,8 +17,7 @@ use crate::storage::segment::SegmentError;
 #[derive(Debug)]
 pub(crate) struct ReferencedSegments {
     dir: SegmentDir,
-    /// By the first offset of the segment.
-    segments: BTreeMap<u64, Vec<SegmentReference>>,
+    segments: BTreeMap<SegmentName, Vec<SegmentReference>>,
 }
 
 /// A segment as one checkpoint knows it.
@@ -42,11 +41,11 @@ impl ReferencedSegments {
         for sealed in sealed {
             let SealedSegment { last, hash, .. } = sealed;
             let reference = SegmentReference { last, hash, is_sealed: true };
-            self.segments.entry(sealed.first).or_default().push(reference);
+            self.segments.entry(sealed.name()).or_default().push(reference);
         }
         if tail.end > 0 {
             let reference = SegmentReference { last: tail.last, hash: tail.hash, is_sealed: false };
-            self.segments.entry(tail.first).or_default().push(reference);
+            self.segments.entry(SegmentName::original(tail.first)).or_default().push(reference);
         }
         Some(tail.last)
     }
@@ -54,22 +53,22 @@ impl ReferencedSegments {
     /// Reads each segment that is in the directory or in a manifest, and describes its contents or
     /// the error.
     pub(crate) fn verify(&self) -> Vec<(PathBuf, Result<String, SegmentError>)> {
-        let mut firsts: Vec<u64> = self.segments.keys().copied().collect();
+        let mut names: Vec<_> = self.segments.keys().copied().collect();
         // If the directory cannot be listed, opening the files reports the error.
-        firsts.extend(self.dir.segments().unwrap_or_default());
-        firsts.sort_unstable();
-        firsts.dedup();
-        let report = |first| (self.dir.path(first), self.segment(first));
-        firsts.into_iter().map(report).collect()
+        names.extend(self.dir.segments().unwrap_or_default());
+        names.sort_unstable();
+        names.dedup();
+        let report = |name| (self.dir.path(name), self.segment(name));
+        names.into_iter().map(report).collect()
     }
 
-    fn segment(&self, first: u64) -> Result<String, SegmentError> {
-        let Some(references) = self.segments.get(&first) else {
+    fn segment(&self, name: SegmentName) -> Result<String, SegmentError> {
+        let Some(references) = self.segments.get(&name) else {
             return Ok("not part of any checkpoint".to_owned());
         };
         let mut references = references.clone();
         references.sort_unstable_by_key(|reference| reference.last);
-        let reader = self.dir.open(first)?;
+        let (reader, first) = (self.dir.open(name)?, name.first);
         let mut scan = reader.scan();
         let mut verifier = SegmentVerifier::new(first);
         for reference in &references {
@@ -82,7 +81,7 @@ impl ReferencedSegments {
         if references.iter().any(|reference| reference.is_sealed) {
             // Not the length in the checkpoint, since the file may be another node's copy.
             verifier.check_end(&reader, scan, reader.len()?)?;
-            found.push_str(", sealed");
+            found.push_str(if name.generation == 0 { ", sealed" } else { ", compacted" });
         } else if reader.len()? > verifier.end() {
             found.push_str(&format!("; not part of any checkpoint after byte {}", verifier.end()));
         }

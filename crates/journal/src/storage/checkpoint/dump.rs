@@ -11,7 +11,7 @@ use super::format::Checkpoint;
 use super::storage_fault;
 use super::store::CheckpointStore;
 use crate::storage::archive::Archive;
-use crate::storage::heads::Heads;
+use crate::storage::heads::{Heads, MarkLookups};
 use crate::storage::record::{Record, StreamLink};
 use crate::storage::segment::SegmentError;
 use crate::{Delivered, LogIndex};
@@ -35,8 +35,8 @@ pub struct DumpedEffect {
 }
 
 /// Calls `each` for every counted effect of the replica in `dir`, in order, until it returns false:
-/// those in the newest readable checkpoint, and those in the `entries` of the log after it. Changes
-/// nothing.
+/// those in the newest readable checkpoint, and those in the `entries` of the log after it. Forgotten
+/// events are left out. Changes nothing.
 ///
 /// # Errors
 /// When a file is corrupt. If no checkpoint can be read, the error is that of the newest.
@@ -50,25 +50,27 @@ pub fn dump_history(
     let checkpoints = CheckpointStore::new(Arc::clone(files), dir.to_owned());
     let newest = newest(&checkpoints).map_err(storage_fault)?;
     let mut decided = LogReplay::after(&checkpoints, newest.as_ref().map(|(read, _)| read))?;
-    let position = |offset| Position { incarnation, partition: 0, offset };
-    for next in newest.iter().flat_map(|(_, archive)| archive.records_after(Offset::ZERO)) {
+    // The log is read first, since its marks forget events of the checkpoint. It is bounded by the checkpoints.
+    let (mut recent, mut entries) = (Vec::new(), entries);
+    let log_end = entries.try_for_each(|delivered| {
+        recent.extend(decided.by(&delivered?)?);
+        Ok(())
+    });
+    let archived = newest.iter().flat_map(|(_, archive)| archive.records_after(Offset::ZERO));
+    let archived = archived.map(|next| {
         let (offset, bytes) = next.map_err(storage_fault)?;
-        let record = Record::decode(bytes).ok_or_else(|| {
-            let what = format!("cannot decode the record at offset {offset} of the history");
-            Fault::new(FaultCode::Unreadable, what)
-        })?;
-        if !each(dumped(record, position(offset))) {
+        Ok::<_, Fault>((offset, super::decode(offset, bytes)?))
+    });
+    for next in archived.chain(recent.into_iter().map(Ok)) {
+        let (offset, record) = next?;
+        let mut effect = dumped(record, Position { incarnation, partition: 0, offset });
+        let marks = MarkLookups::of(decided.engine.state(), &effect.events);
+        marks.remove_forgotten(&mut effect.events).map_err(storage_fault)?;
+        if !each(effect) {
             return Ok(());
         }
     }
-    for delivered in entries {
-        for (offset, record) in decided.by(&delivered?)? {
-            if !each(dumped(record, position(offset))) {
-                return Ok(());
-            }
-        }
-    }
-    Ok(())
+    log_end
 }
 
 fn newest(checkpoints: &CheckpointStore) -> Result<Option<(Checkpoint, Archive)>, SegmentError> {
@@ -139,7 +141,7 @@ impl LogReplay {
     }
 }
 
-pub(super) fn dumped(record: Record, position: Position) -> DumpedEffect {
+pub(crate) fn dumped(record: Record, position: Position) -> DumpedEffect {
     DumpedEffect {
         offset: position.offset,
         message_id: record.effect.id,

@@ -18,7 +18,7 @@ use super::manifest::{Manifest, Piece};
 use super::partial_piece::read_all;
 use super::staging::Staging;
 use super::store::CheckpointStore;
-use crate::storage::archive::{self, Archive, SealedSegment, TailState, segment_path};
+use crate::storage::archive::{self, Archive, SealedSegment, SegmentName, TailState};
 use crate::storage::index::{Index, TableFingerprint, TableName, table_check, table_path};
 use crate::storage::segment::SegmentError;
 
@@ -108,7 +108,7 @@ impl Staging {
                 Some(own) => own,
                 None => {
                     let length =
-                        self.install_segment(&Piece::Sealed(*theirs), theirs.first, installed)?;
+                        self.install_segment(&Piece::Sealed(*theirs), theirs.name(), installed)?;
                     SealedSegment { length, ..*theirs }
                 }
             });
@@ -118,7 +118,8 @@ impl Staging {
             Some(own) => own,
             None if theirs.end == 0 => theirs,
             None => {
-                let end = self.install_segment(&Piece::Tail(theirs), theirs.first, installed)?;
+                let name = SegmentName::original(theirs.first);
+                let end = self.install_segment(&Piece::Tail(theirs), name, installed)?;
                 TailState { end, ..theirs }
             }
         };
@@ -129,7 +130,7 @@ impl Staging {
     fn install_segment(
         &self,
         piece: &Piece,
-        first: u64,
+        name: SegmentName,
         installed: &mut InstalledPieces,
     ) -> Result<u64, SegmentError> {
         if let Some(length) = installed.segments.get(&piece.name()) {
@@ -138,7 +139,7 @@ impl Staging {
         let path = self.staged_path(piece)?;
         let io = |error| SegmentError::io(&path, error);
         let length = self.files().open(&path, Open::Read).map_err(io)?.len().map_err(io)?;
-        let own = segment_path(&self.checkpoints().history_dir(), first);
+        let own = name.path(&self.checkpoints().history_dir());
         self.files().rename(&path, &own).map_err(io)?;
         installed.segments.insert(piece.name(), length);
         Ok(length)

@@ -78,7 +78,11 @@ impl LocalPieces {
         let differs = |own: &SealedSegment| {
             let index = theirs.sealed.binary_search_by_key(&own.first, |sealed| sealed.first);
             let sealed = index.ok().map(|index| theirs.sealed[index]);
-            sealed.map(|sealed| (sealed.last, sealed.hash)) != Some((own.last, own.hash))
+            // Nodes compact a segment at different times.
+            sealed.is_none_or(|sealed| {
+                sealed.last != own.last
+                    || (sealed.generation == own.generation && sealed.hash != own.hash)
+            })
         };
         own_last > Some(manifest.offset().0) || self.sealed.iter().any(differs)
     }

@@ -100,7 +100,8 @@ impl Piece {
     /// its first bytes are unchanged on the sending node.
     pub(crate) fn part_name(&self, source: u64) -> String {
         match self {
-            Self::Sealed(SealedSegment { first, .. }) | Self::Tail(TailState { first, .. }) => {
+            Self::Sealed(SealedSegment { first, generation: 0, .. })
+            | Self::Tail(TailState { first, .. }) => {
                 format!("{first:016x}.history.{source:016x}.part")
             }
             _ => format!("{}.{source:016x}.part", self.name()),
@@ -195,6 +196,7 @@ mod tests {
             last,
             length: 4096 + first,
             hash: last * 7,
+            generation: first - 1,
         });
         let tables = [9, 4, 1].map(|name| TableFingerprint {
             name: TableName(name),

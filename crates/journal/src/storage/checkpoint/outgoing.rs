@@ -9,8 +9,8 @@ use super::local_pieces::LocalPieces;
 use super::manifest::{Manifest, Piece};
 use super::partial_piece::PieceCheck;
 use super::storage_fault;
-use super::store::CheckpointStore;
-use crate::storage::archive::{SealedSegment, TailState, segment_path};
+use super::store::{CheckpointStore, SegmentPin};
+use crate::storage::archive::{SealedSegment, SegmentName, TailState};
 use crate::storage::index::table_path;
 use crate::storage::segment::SegmentError;
 use crate::{LogSnapshot, Outgoing, PieceOffset};
@@ -19,7 +19,7 @@ use crate::{LogSnapshot, Outgoing, PieceOffset};
 ///
 /// The files are kept open, so they stay readable when a compaction or a newer checkpoint removes
 /// them. These are the tables of the index, about twenty for a large one, and three more. Sealed
-/// segments are never removed, so they are opened one at a time.
+/// segments are pinned instead, and opened one at a time.
 #[derive(Debug)]
 pub(crate) struct OutgoingPieces {
     checkpoints: CheckpointStore,
@@ -29,6 +29,7 @@ pub(crate) struct OutgoingPieces {
     open_files: Vec<Option<PieceFile>>,
     /// The open sealed segment, and its piece number.
     sealed: Option<(u32, PieceFile)>,
+    _pin: SegmentPin,
 }
 
 /// An open file, or a part of one.
@@ -43,7 +44,8 @@ struct PieceFile {
 impl OutgoingPieces {
     /// A transfer without pieces, for the state before the first entry.
     pub(crate) fn none(checkpoints: CheckpointStore, snapshot: LogSnapshot) -> Self {
-        Self { checkpoints, snapshot, pieces: Vec::new(), open_files: Vec::new(), sealed: None }
+        let (pieces, open_files, _pin) = (Vec::new(), Vec::new(), SegmentPin::default());
+        Self { checkpoints, snapshot, pieces, open_files, sealed: None, _pin }
     }
 
     /// Opens the pieces of `manifest`, a checkpoint of this replica.
@@ -54,13 +56,13 @@ impl OutgoingPieces {
         checkpoints: CheckpointStore,
         manifest: &Manifest,
     ) -> Result<Self, SegmentError> {
-        let pieces = manifest.pieces();
+        let (_pin, pieces) = (checkpoints.pin_segments(), manifest.pieces());
         let mut open_files = Vec::new();
         for piece in &pieces {
             let opened = match piece {
                 Piece::Sealed(_) => None,
                 Piece::Tail(tail) => {
-                    let path = segment_path(&checkpoints.history_dir(), tail.first);
+                    let path = SegmentName::original(tail.first).path(&checkpoints.history_dir());
                     Some(PieceFile::new(&checkpoints, path, 0)?)
                 }
                 Piece::Table(table) => {
@@ -78,7 +80,7 @@ impl OutgoingPieces {
             open_files.push(opened);
         }
         let snapshot = LogSnapshot { upto: Some(manifest.index), data: manifest.encode() };
-        Ok(Self { checkpoints, snapshot, pieces, open_files, sealed: None })
+        Ok(Self { checkpoints, snapshot, pieces, open_files, sealed: None, _pin })
     }
 
     fn opened(&mut self, number: u32, piece: &Piece) -> Result<PieceFile, SegmentError> {
@@ -90,11 +92,11 @@ impl OutgoingPieces {
         {
             return Ok(opened.clone());
         }
-        let first = match piece {
-            Piece::Sealed(sealed) => sealed.first,
-            _ => 0,
+        let name = match piece {
+            Piece::Sealed(sealed) => sealed.name(),
+            _ => SegmentName::original(0),
         };
-        let path = segment_path(&self.checkpoints.history_dir(), first);
+        let path = name.path(&self.checkpoints.history_dir());
         let opened = PieceFile::new(&self.checkpoints, path, 0)?;
         opened.check(piece.length())?;
         self.sealed = Some((number, opened.clone()));

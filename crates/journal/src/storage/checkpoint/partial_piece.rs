@@ -34,6 +34,10 @@ pub(super) enum PieceCheck {
 impl PieceCheck {
     pub(super) fn new(piece: &Piece, local: &LocalPieces) -> Self {
         match piece {
+            // A compacted segment does not begin with the records of a local tail.
+            Piece::Sealed(sealed) if sealed.generation > 0 => {
+                Self::segment(ExpectedSegment::sealed(sealed), &LocalPieces::default())
+            }
             Piece::Sealed(sealed) => Self::segment(ExpectedSegment::sealed(sealed), local),
             Piece::Tail(tail) => Self::segment(ExpectedSegment::tail(tail), local),
             Piece::Table(table) => Self::Table(Table::new(*table)),

@@ -6,8 +6,8 @@ use catga_host::Files;
 use super::partial_piece::{PartialPiece, PieceCheck};
 use super::store::CheckpointStore;
 use crate::HistorySegment;
+use crate::storage::archive::SegmentName;
 use crate::storage::archive::segment_check::{ExpectedSegment, SegmentCheck};
-use crate::storage::archive::segment_path;
 use crate::storage::segment::SegmentError;
 
 /// The extension of an incomplete replacement.
@@ -27,12 +27,13 @@ impl ReplacementSegment {
     /// Starts to receive a file of `length` bytes.
     pub(crate) fn begin(
         checkpoints: &CheckpointStore,
+        name: SegmentName,
         segment: &HistorySegment,
         length: u64,
     ) -> Result<Self, SegmentError> {
         let HistorySegment { first, last, hash, is_sealed } = *segment;
         let dir = checkpoints.history_dir();
-        let own = segment_path(&dir, first);
+        let own = name.path(&dir);
         let path = own.with_extension(EXTENSION);
         let files = Arc::clone(checkpoints.files());
         if let Err(error) = files.remove(&path)

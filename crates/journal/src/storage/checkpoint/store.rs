@@ -1,6 +1,6 @@
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use bytes::Bytes;
 use catga_host::{Files, Open};
@@ -9,7 +9,7 @@ use super::DurableState;
 use super::format::Checkpoint;
 use super::manifest::Manifest;
 use crate::LogIndex;
-use crate::storage::archive::{Archive, ArchiveOptions};
+use crate::storage::archive::{Archive, ArchiveManifest, ArchiveOptions};
 use crate::storage::index::{Index, TableFingerprint, TableName, table_path};
 use crate::storage::segment::{
     FileKind, SegmentError, SegmentReader, frame_bytes, read_whole, remove_unfinished, write_whole,
@@ -29,11 +29,17 @@ pub(crate) struct CheckpointStore {
     /// Tables that are kept though no checkpoint may list them, because an incoming snapshot
     /// contains them. Locked while tables are removed.
     pinned: Arc<Mutex<Vec<TableFingerprint>>>,
+    /// Shared by the [`SegmentPin`]s that exist.
+    segment_pin: Arc<Mutex<Weak<()>>>,
 }
+
+/// Keeps the former generations of compacted segments from being removed, for a reader of an older checkpoint.
+pub(super) type SegmentPin = Arc<()>;
 
 impl CheckpointStore {
     pub(crate) fn new(files: Arc<dyn Files>, dir: PathBuf) -> Self {
-        Self { files, dir, options: ArchiveOptions::default(), pinned: Arc::default() }
+        let (pinned, segment_pin) = (Arc::default(), Arc::default());
+        Self { files, dir, options: ArchiveOptions::default(), pinned, segment_pin }
     }
 
     pub(crate) fn with_segment_bytes(self, bytes: u64) -> Self {
@@ -68,7 +74,7 @@ impl CheckpointStore {
         self.dir.join("incoming")
     }
 
-    pub(super) fn history_dir(&self) -> PathBuf {
+    pub(crate) fn history_dir(&self) -> PathBuf {
         self.dir.join("history")
     }
 
@@ -85,6 +91,7 @@ impl CheckpointStore {
             made.map_err(|error| SegmentError::io(&dir, error))?;
         }
         remove_unfinished(&*self.files, &self.dir)?;
+        remove_unfinished(&*self.files, &self.history_dir())?;
         for dir in [self.history_dir(), self.index_dir(), self.dir.clone()] {
             let synced = self.files.sync_dir(&dir).await;
             synced.map_err(|error| SegmentError::io(&dir, error))?;
@@ -220,7 +227,34 @@ impl CheckpointStore {
         tables.extend(durable.index.tables());
         let pinned = self.lock_pinned();
         tables.extend(pinned.iter().map(|table| table.name));
-        durable.index.remove_others(&tables)
+        durable.index.remove_others(&tables)?;
+        drop(pinned);
+        self.remove_former_generations(&durable.archive)
+    }
+
+    /// Removes the generations of segments that neither `archive` nor a checkpoint has, unless they are pinned.
+    fn remove_former_generations(&self, archive: &Archive) -> io::Result<()> {
+        let mut former = archive.other_generations()?;
+        if former.is_empty() || self.lock_segment_pin().strong_count() > 0 {
+            return Ok(());
+        }
+        for path in self.newest_first()? {
+            let (_, checkpoint) = self.read_alone(&path)?;
+            let Some(listed) = ArchiveManifest::decode(checkpoint.archive) else { return Ok(()) };
+            former.retain(|name| listed.sealed.iter().all(|sealed| sealed.name() != *name));
+        }
+        former.into_iter().try_for_each(|name| archive.remove_generation(name))
+    }
+
+    pub(super) fn pin_segments(&self) -> SegmentPin {
+        let mut shared = self.lock_segment_pin();
+        let pin = shared.upgrade().unwrap_or_default();
+        *shared = Arc::downgrade(&pin);
+        pin
+    }
+
+    fn lock_segment_pin(&self) -> MutexGuard<'_, Weak<()>> {
+        self.segment_pin.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Pins those of `tables`, and of the pinned ones, that are `wanted` and still exist. Returns

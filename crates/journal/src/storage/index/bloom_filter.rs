@@ -1,4 +1,4 @@
-//! A Bloom filter over the keys of a table (CACM 1970), with double hashing (Kirsch and
+//! A Bloom filter over keys (CACM 1970), with double hashing (Kirsch and
 //! Mitzenmacher, ESA 2006).
 
 use catga_core::payload_hash;
@@ -9,37 +9,37 @@ const KEY_BITS: u64 = 10;
 const HASHES: u64 = 7;
 
 /// The hash of a key. It is part of the file format.
-pub(super) fn hash(key: &[u8]) -> u64 {
+pub(crate) fn hash(key: &[u8]) -> u64 {
     payload_hash(key)
 }
 
 /// A set of keys with false positives.
 #[derive(Clone, PartialEq, Eq)]
-pub(super) struct BloomFilter(Vec<u8>);
+pub(crate) struct BloomFilter(Vec<u8>);
 
 impl BloomFilter {
-    pub(super) fn with_capacity(keys: u64) -> Self {
+    pub(crate) fn with_capacity(keys: u64) -> Self {
         let bytes = (keys * KEY_BITS).div_ceil(8).max(8);
         Self(vec![0; usize::try_from(bytes).expect("the filter fits into memory")])
     }
 
     /// The filter with these bytes; none if there are none.
-    pub(super) fn from_bytes(bytes: Vec<u8>) -> Option<Self> {
+    pub(crate) fn from_bytes(bytes: Vec<u8>) -> Option<Self> {
         (!bytes.is_empty()).then_some(Self(bytes))
     }
 
-    pub(super) fn as_bytes(&self) -> &[u8] {
+    pub(crate) fn as_bytes(&self) -> &[u8] {
         &self.0
     }
 
-    pub(super) fn put(&mut self, hash: u64) {
+    pub(crate) fn put(&mut self, hash: u64) {
         for (byte, bit) in bit_positions(hash, self.0.len()) {
             self.0[byte] |= bit;
         }
     }
 
     /// False if no key with this hash was added.
-    pub(super) fn may_contain(&self, hash: u64) -> bool {
+    pub(crate) fn may_contain(&self, hash: u64) -> bool {
         bit_positions(hash, self.0.len()).all(|(byte, bit)| self.0[byte] & bit != 0)
     }
 }

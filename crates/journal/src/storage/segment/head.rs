@@ -59,6 +59,8 @@ pub enum FileKind {
     Bookmark,
     /// The entries that a node has applied and its server has lost.
     LostEntries,
+    /// The summary of a part of the history.
+    Summary,
 }
 
 impl FileKind {
@@ -67,7 +69,7 @@ impl FileKind {
     #[allow(non_upper_case_globals, reason = "it was a variant")]
     pub const Charter: Self = Self::InitialMembership;
 
-    const ALL: [Self; 14] = [
+    const ALL: [Self; 15] = [
         Self::Log,
         Self::History,
         Self::Index,
@@ -82,6 +84,7 @@ impl FileKind {
         Self::TapeIdentity,
         Self::Bookmark,
         Self::LostEntries,
+        Self::Summary,
     ];
 
     const fn code(self) -> u32 {
@@ -100,6 +103,7 @@ impl FileKind {
             Self::TapeIdentity => 12,
             Self::Bookmark => 13,
             Self::LostEntries => 14,
+            Self::Summary => 15,
         }
     }
 }

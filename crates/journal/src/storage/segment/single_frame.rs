@@ -42,7 +42,7 @@ pub async fn write_whole(
 }
 
 /// The temporary path for a file at `path`. Removes what a failed attempt left there.
-pub(super) fn unfinished(files: &dyn Files, path: &Path) -> io::Result<PathBuf> {
+pub(crate) fn unfinished(files: &dyn Files, path: &Path) -> io::Result<PathBuf> {
     let new = path.with_extension(UNFINISHED);
     match files.remove(&new) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),

@@ -1,24 +1,30 @@
+use std::collections::BTreeMap;
+use std::path::Path;
 use std::sync::Arc;
 
-use catga_core::Position;
+use bytes::Bytes;
+use catga_core::{Offset, Position};
 use catga_host::Files;
+use sha2::{Digest, Sha256};
 
+use super::manifest::BackupManifest;
 use super::store::BackupStore;
 use super::{BackupError, Backups, Which};
-use crate::DumpedEffect;
+use crate::port::kept_from::FORGOTTEN;
 use crate::storage::archive::read_segment;
 use crate::storage::checkpoint::dump::dumped;
 use crate::storage::checkpoint::manifest::Piece;
 use crate::storage::record::Record;
 use crate::storage::segment::{FileKind, SegmentError, SegmentReader};
+use crate::{DumpedEffect, KeptFrom};
 
 impl Backups {
-    /// Passes every effect of one backup to `each`, in order, until that returns false. Reads the history where
-    /// it is, and verifies it meanwhile. Changes nothing.
+    /// Passes every effect of one backup to `each`, in order, until that returns false. Events that were forgotten at the
+    /// time of the backup are left out. Reads the history where it is, and verifies it meanwhile. Changes nothing.
     ///
     /// # Errors
     /// When the backup does not exist, its history is corrupt, or a backup is being made there. The effects
-    /// before the error are correct.
+    /// before the error are correct, but may have events that the corrupt part forgets.
     pub fn effects(
         &self,
         files: &Arc<dyn Files>,
@@ -28,27 +34,59 @@ impl Backups {
         let store = BackupStore::open(files, &self.dir)?;
         let _lock = store.lock_if_any()?;
         let backup = store.read(store.find_number(which)?)?;
-        let incarnation = backup.manifest.incarnation;
-        for (piece, stored) in backup.pieces() {
-            // Segments are listed in the order of their records.
-            let (range, hash) = match piece {
-                Piece::Sealed(sealed) => ((sealed.first, sealed.last), sealed.hash),
-                Piece::Tail(tail) => ((tail.first, tail.last), tail.hash),
-                Piece::Table(_) | Piece::Engine(_) => continue,
-            };
-            let path = store.piece_path(&stored);
-            let reader = SegmentReader::open(&**files, &path, FileKind::History)?;
-            let goes_on = read_segment(&reader, range, hash, |offset, bytes| {
-                let record = Record::decode(bytes).ok_or_else(|| {
-                    let what = "cannot decode one of its records";
-                    SegmentError::Foreign { path: path.clone(), what }
-                })?;
-                Ok(each(dumped(record, Position { incarnation, partition: 0, offset })))
-            })?;
-            if !goes_on {
-                break;
+        let (incarnation, marks) = (backup.manifest.incarnation, marks(&store, &backup));
+        Ok(records(&store, &backup, |path, offset, bytes| {
+            let position = Position { incarnation, partition: 0, offset };
+            let mut effect = dumped(Record::decode_in(path, bytes)?, position);
+            if !marks.is_empty() {
+                effect.events.retain(|event| {
+                    marks.get(&hashed(event.meta.stream.as_str())) <= Some(&event.meta.version)
+                });
+            }
+            Ok(each(effect))
+        })?)
+    }
+}
+
+/// The first kept version of each stream that has a mark, by the hash of its name.
+fn marks(store: &BackupStore, backup: &BackupManifest) -> BTreeMap<u128, u64> {
+    let mut marks = BTreeMap::new();
+    // The pass over the effects reports the same error, after the effects before it.
+    let _ = records(store, backup, |path, _, bytes| {
+        if bytes.windows(FORGOTTEN.len()).any(|part| part == FORGOTTEN.as_bytes()) {
+            for write in Record::decode_in(path, bytes)?.effect.records {
+                let mark = write.value.and_then(|value| KeptFrom::of_record(&write.key, &value));
+                marks.extend(mark.map(|(stream, kept)| (hashed(stream), kept.version)));
             }
         }
-        Ok(())
+        Ok(true)
+    });
+    marks
+}
+
+/// Takes less memory than the name.
+fn hashed(stream: &str) -> u128 {
+    Sha256::digest(stream).iter().take(16).fold(0, |hash, byte| hash << 8 | u128::from(*byte))
+}
+
+/// Passes the records of a backup to `each`, with their files, until that returns false.
+fn records(
+    store: &BackupStore,
+    backup: &BackupManifest,
+    mut each: impl FnMut(&Path, Offset, Bytes) -> Result<bool, SegmentError>,
+) -> Result<(), SegmentError> {
+    for (piece, stored) in backup.pieces() {
+        // Segments are listed in the order of their records.
+        let (range, hash) = match piece {
+            Piece::Sealed(sealed) => ((sealed.first, sealed.last), sealed.hash),
+            Piece::Tail(tail) => ((tail.first, tail.last), tail.hash),
+            Piece::Table(_) | Piece::Engine(_) => continue,
+        };
+        let path = store.piece_path(&stored);
+        let reader = SegmentReader::open(&*store.files, &path, FileKind::History)?;
+        if !read_segment(&reader, range, hash, |offset, bytes| each(&path, offset, bytes))? {
+            break;
+        }
     }
+    Ok(())
 }

@@ -10,7 +10,7 @@ use super::store::BackupStore;
 use super::stored_piece::{READ, StoredPiece};
 use super::verify::{engine, faults};
 use super::{Backup, BackupError, ErasedPeople, Which};
-use crate::storage::archive::{self, Archive, SealedSegment, TailState, segment_path};
+use crate::storage::archive::{self, Archive, SealedSegment, SegmentName, TailState};
 use crate::storage::checkpoint::manifest::Piece;
 use crate::storage::checkpoint::{CheckpointStore, DurableState};
 use crate::storage::index::{self, Index, TableName, table_path};
@@ -80,11 +80,12 @@ impl WholeBackup {
         for (piece, stored) in self.backup_manifest.pieces() {
             match piece {
                 Piece::Sealed(segment) => {
-                    self.copy(&stored, files, &segment_path(&history, segment.first), None).await?;
+                    self.copy(&stored, files, &segment.name().path(&history), None).await?;
                     sealed.push(SealedSegment { length: stored.length, ..segment });
                 }
                 Piece::Tail(segment) => {
-                    self.copy(&stored, files, &segment_path(&history, segment.first), None).await?;
+                    let path = SegmentName::original(segment.first).path(&history);
+                    self.copy(&stored, files, &path, None).await?;
                     tail = TailState { end: stored.length, ..segment };
                 }
                 Piece::Table(_) => {

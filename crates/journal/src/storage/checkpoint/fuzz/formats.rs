@@ -24,6 +24,7 @@ fn archive(choices: &mut Choices<'_>) -> archive::ArchiveManifest {
             last,
             length: choices.number(),
             hash: choices.number(),
+            generation: u64::from(choices.byte() % 3),
         });
         next = last + 1;
     }

@@ -1,0 +1,147 @@
+//! Decides what a compaction removes from a segment. The leader does that for all nodes.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use catga_core::{Condition, Fault, FaultCode, Offset, Timestamp};
+use catga_engine::{FORGETS_EVENTS, RecordWrite, RecordedAnswer};
+
+use super::disk::Disk;
+use super::shared::Shared;
+use super::upkeep::behind;
+use super::{reads, repair};
+use crate::Compaction;
+use crate::storage::archive::SealedSegment;
+use crate::storage::checkpoint::{DurableState, decode, storage_fault};
+use crate::storage::compaction::{Plan, Removal, Request};
+use crate::storage::record::Record;
+use crate::storage::rolling_hash::extend_hash;
+
+/// How long answers are kept at least. No idempotency key is remembered for longer.
+const ANSWERS_KEPT_MS: u64 = 30 * 24 * 60 * 60 * 1000;
+
+/// The records that are read to estimate how much of a segment is forgotten, within about 3 %.
+const SAMPLES: u64 = 256;
+
+/// A segment is compacted once forgetting frees one of so many bytes.
+const FREED_PART: usize = 5;
+
+/// See [`Journal::plan_compaction`](crate::Journal::plan_compaction).
+pub(super) async fn plan(shared: &Arc<Shared>, after: Offset) -> Result<Option<Compaction>, Fault> {
+    let sealed = shared.read(|state| {
+        let engine = &state.engine;
+        let has_marks =
+            engine.version() >= FORGETS_EVENTS && after < engine.state().forgotten_upto();
+        state.durable.as_ref().filter(|_| has_marks)?.archive.sealed_with(after.0 + 1)
+    })?;
+    let Some(sealed) = sealed else { return Ok(None) };
+    behind(shared, "compaction-plan", move |shared, disk| {
+        Box::pin(async move { Planner::new(shared, disk)?.examine(sealed.first) })
+    })
+    .await
+}
+
+struct Planner<'a> {
+    shared: &'a Shared,
+    disk: &'a Disk,
+    durable: DurableState,
+    time_ms: u64,
+    /// The answers of effects before this time are removed, unless their keys are remembered.
+    answers_from: Timestamp,
+}
+
+impl<'a> Planner<'a> {
+    fn new(shared: &'a Shared, disk: &'a Disk) -> Result<Self, Fault> {
+        let (time_ms, wall, former_keys) = shared.read(|state| {
+            (state.engine.time_ms(), state.engine.wall(), state.engine.keys(0).current())
+        })?;
+        // The journal's wall time never goes back, so one wrong clock could have put it years ahead.
+        let now_ms = wall.as_millis().min(disk.host.wall_ms());
+        // Records do not have the keys of former engine versions, so any answer may belong to one.
+        let from_ms = if former_keys > 0 { 0 } else { now_ms.saturating_sub(ANSWERS_KEPT_MS) };
+        let (durable, answers_from) =
+            (repair::durable_state(shared)?, Timestamp::from_millis(from_ms));
+        Ok(Self { shared, disk, durable, time_ms, answers_from })
+    }
+
+    fn examine(&self, first: u64) -> Result<Option<Compaction>, Fault> {
+        let Some(sealed) = self.durable.archive.sealed_with(first) else { return Ok(None) };
+        let (first, last) = (Offset(sealed.first), Offset(sealed.last));
+        let mut compaction = Compaction { first, last, ..Compaction::default() };
+        let key = Request::key(sealed.first);
+        let requested = reads::record(self.shared, &key)?.map(|head| head.offset);
+        // A plan must contain the last one, which this node knows only from a segment that has it.
+        if requested.unwrap_or_default().0 != sealed.generation {
+            return Ok(Some(compaction));
+        }
+        let planned = match self.is_worthwhile(&sealed) {
+            Ok(true) => self.plan(&sealed).map(Some),
+            other => other.map(|_| None),
+        };
+        // A corrupt segment does not hold up those after it.
+        let planned = planned.or_else(|fault| match fault.code() {
+            FaultCode::Unreadable | FaultCode::HistoryDamaged => {
+                tracing::warn!(node = %self.shared.node, %first, %fault, "cannot compact a history segment");
+                Ok(None)
+            }
+            _ => Err(fault),
+        })?;
+        if let Some((plan, hash)) = planned {
+            let request = Request { first: sealed.first, last: sealed.last, hash };
+            compaction.conditions =
+                vec![Condition::RecordAt { key: key.clone(), offset: requested }];
+            compaction.records = vec![
+                RecordWrite { key, value: Some(request.encode()) },
+                RecordWrite { key: Plan::key(sealed.first), value: Some(plan) },
+            ];
+        }
+        Ok(Some(compaction))
+    }
+
+    /// Estimates whether the records with forgotten events would shrink enough. Old answers alone start no compaction.
+    fn is_worthwhile(&self, sealed: &SealedSegment) -> Result<bool, Fault> {
+        let (mut all, mut freed, samples) = (0, 0, SAMPLES.min(sealed.count()));
+        for sample in 0..samples {
+            // A random record of each stretch, since even steps could match a pattern of the records.
+            let [from, to] = [sample, sample + 1].map(|end| end * sealed.count() / samples);
+            let offset = Offset(sealed.first + from + self.disk.host.random() % (to - from));
+            let bytes = self.durable.archive.read(offset).map_err(|e| self.durable.fault(e))?;
+            let (record, length) = (decode(offset, bytes.clone())?, bytes.len());
+            let removal = self.removal(offset, &record)?;
+            all += length;
+            if removal.events.contains(&true) {
+                freed += length.saturating_sub(removal.apply(offset, record, bytes).len());
+            }
+        }
+        Ok(freed * FREED_PART >= all)
+    }
+
+    /// The plan for the segment, and the hash of its records afterwards.
+    fn plan(&self, sealed: &SealedSegment) -> Result<(Bytes, u64), Fault> {
+        let (mut plan, mut hash) = (Plan::default(), 0);
+        for next in self.durable.archive.records_of(sealed) {
+            self.disk.check_open()?;
+            let (offset, bytes) = next.map_err(|error| self.durable.fault(error))?;
+            let record = decode(offset, bytes.clone())?;
+            let removal = self.removal(offset, &record)?;
+            plan.push(&removal);
+            hash = extend_hash(hash, &removal.apply(offset, record, bytes));
+        }
+        Ok((plan.encode(), hash))
+    }
+
+    fn removal(&self, offset: Offset, record: &Record) -> Result<Removal, Fault> {
+        let effect = &record.effect;
+        // Those that are not in the record any more stay removed.
+        let mut events = vec![true; record.original_events()];
+        for (index, (event, link)) in effect.events.iter().zip(&record.links).enumerate() {
+            let mark =
+                self.shared.read(|state| state.engine.state().mark(&event.stream, offset))?;
+            let kept = mark.read().map_err(storage_fault)?;
+            events[record.removed.original_index(index) as usize] = link.version < kept.version;
+        }
+        let has_answer = effect.answer != RecordedAnswer::None || effect.key.is_some();
+        let is_old = effect.at < self.answers_from && record.key_expires_ms <= self.time_ms;
+        Ok(Removal { answer: record.removed.answer || (has_answer && is_old), events })
+    }
+}

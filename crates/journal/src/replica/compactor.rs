@@ -1,0 +1,243 @@
+//! Rewrites the segments of this node for which the journal has a compaction request.
+//!
+//! The requests are records, so a node that was down, or has installed a snapshot, finds them as any other. A rewritten
+//! segment is durable with the next checkpoint. Its former file is removed once no checkpoint lists it.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::time::Duration;
+
+use catga_core::{Fault, FaultCode, Offset};
+use catga_host::timeout;
+
+use super::disk::Disk;
+use super::pieces::disk;
+use super::reads;
+use super::repair::durable_state;
+use super::shared::Shared;
+use super::upkeep::behind;
+use crate::Log;
+use crate::storage::archive::{Archive, SealedSegment};
+use crate::storage::checkpoint::storage_fault;
+use crate::storage::compaction::{Plan, REQUESTS, Request};
+use crate::storage::record::Record;
+use crate::storage::segment::SegmentError;
+
+/// The segments that are rewritten between two checkpoints. Each needs disk space beside its former file.
+const SEGMENTS_PER_ROUND: usize = 2;
+
+/// The pause between two rounds while former files remain, or a request cannot be carried out yet.
+const ROUND_INTERVAL: Duration = Duration::from_secs(10);
+
+/// The pause after a failure.
+const RETRY_INTERVAL: Duration = Duration::from_secs(60);
+
+/// The requests that are read at a time.
+const PAGE: usize = 1000;
+
+#[derive(Debug, Default)]
+pub(super) struct CompactorStatus {
+    compacted: AtomicU64,
+    fault: Mutex<Option<Fault>>,
+}
+
+impl CompactorStatus {
+    /// The number of segments that were rewritten since the process started.
+    pub(super) fn compacted(&self) -> u64 {
+        self.compacted.load(Ordering::Relaxed)
+    }
+
+    /// Why the last round failed.
+    pub(super) fn fault(&self) -> Option<Fault> {
+        self.fault.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    fn set_fault(&self, fault: Option<Fault>) {
+        *self.fault.lock().unwrap_or_else(PoisonError::into_inner) = fault;
+    }
+}
+
+pub(super) async fn run<L: Log>(log: Weak<L>, shared: Arc<Shared>) {
+    let Ok(disk) = disk(&shared) else { return };
+    let requests = shared.record_watches.add(REQUESTS);
+    while shared.check_running().is_ok() {
+        let round = round(&log, &shared, disk).await;
+        disk.compactor.set_fault(round.as_ref().err().cloned());
+        match round {
+            Ok(Round::Done) => requests.changed().await,
+            Ok(Round::Rewrote) => {}
+            Ok(Round::Waits) => _ = timeout(&*disk.host, ROUND_INTERVAL, requests.changed()).await,
+            Err(fault) => {
+                tracing::warn!(node = %shared.node, %fault, "cannot compact the history; retrying");
+                disk.host.sleep(RETRY_INTERVAL).await;
+            }
+        }
+    }
+}
+
+enum Round {
+    /// All segments have the requested generations, and no former file remains.
+    Done,
+    Rewrote,
+    Waits,
+}
+
+async fn round<L: Log>(log: &Weak<L>, shared: &Arc<Shared>, disk: &Disk) -> Result<Round, Fault> {
+    if shared.read(|state| state.engine.state().forgotten_upto())? == Offset::ZERO {
+        return Ok(Round::Done);
+    }
+    let due = due_requests(shared)?;
+    let (mut rewrote, mut failure) = (0, None);
+    for (request, generation) in due.iter().copied() {
+        let rewritten = behind(shared, "compaction", move |shared, disk| {
+            Box::pin(compact(shared, disk, request, generation))
+        });
+        match rewritten.await {
+            Ok(done) => rewrote += usize::from(done),
+            // A corrupt segment does not hold up the others.
+            Err(fault) if fault.code() == FaultCode::Unreadable => failure = Some(fault),
+            Err(fault) => return Err(fault),
+        }
+        if rewrote == SEGMENTS_PER_ROUND {
+            break;
+        }
+    }
+    let has_former_files = || {
+        let former = durable_state(shared)?.archive.other_generations();
+        let dir = disk.checkpoints.history_dir();
+        Ok::<_, Fault>(!former.map_err(|e| storage_fault(SegmentError::io(&dir, e)))?.is_empty())
+    };
+    if due.is_empty() && !has_former_files()? {
+        return Ok(Round::Done);
+    }
+    // A checkpoint seals the segments that are still in memory, records the rewritten ones, and removes former files.
+    if let Some(log) = log.upgrade().filter(|_| failure.is_none() || rewrote > 0) {
+        log.snapshot().await?;
+    }
+    let _guard = disk.write_lock.lock().await;
+    // For the files that were pinned at the last checkpoint.
+    disk.checkpoints.remove_others(&durable_state(shared)?);
+    match failure {
+        _ if rewrote > 0 => Ok(Round::Rewrote),
+        Some(fault) => Err(fault),
+        None => Ok(Round::Waits),
+    }
+}
+
+/// The requests that this node has not carried out, with their generations.
+fn due_requests(shared: &Shared) -> Result<Vec<(Request, u64)>, Fault> {
+    let archive = durable_state(shared)?.archive;
+    let (mut due, mut from) = (Vec::new(), Some(String::new()));
+    while let Some(key) = from {
+        let page = reads::records(shared, REQUESTS, &key, PAGE)?;
+        let requests = page.records.into_iter();
+        let requests =
+            requests.filter_map(|(_, head)| Some((Request::decode(&head.value)?, head.offset.0)));
+        due.extend(
+            requests
+                .filter(|(request, wanted)| archive.name_of(request.first).generation < *wanted),
+        );
+        from = page.next;
+    }
+    Ok(due)
+}
+
+/// Rewrites a segment. False if that is not possible yet, or not needed any more.
+async fn compact(
+    shared: &Shared,
+    disk: &Disk,
+    request: Request,
+    generation: u64,
+) -> Result<bool, Fault> {
+    let archive = durable_state(shared)?.archive;
+    let source = archive.sealed_with(request.first).filter(|own| own.generation < generation);
+    let plan = reads::record(shared, &Plan::key(request.first))?;
+    let (Some(source), Some(plan)) = (source, plan.filter(|plan| plan.offset.0 == generation))
+    else {
+        return Ok(false);
+    };
+    if (source.first, source.last) != (request.first, request.last) {
+        return Err(differs(request, "this node's segments have other offsets than the leader's"));
+    }
+    let wanted = SealedSegment { hash: request.hash, generation, ..source };
+    let path = source.name().path(&disk.checkpoints.history_dir());
+    let is_corrupt = |archive: &Archive| {
+        archive.corrupt_segments().is_some_and(|corrupt| corrupt.segments().contains(&source.first))
+    };
+    if is_corrupt(&archive) {
+        // Other nodes may have only the compacted segment, so the repair asks them for that.
+        return replace(shared, disk, &source, generation, async |now| {
+            Ok(now.with_generation(wanted))
+        })
+        .await;
+    }
+    if let Some(archived) = &disk.archived {
+        let copied = archived.add(shared.incarnation, &source, &path, shared.node.as_str()).await;
+        // If the source is corrupt, that starts its repair.
+        copied.inspect_err(|_| _ = archive.scrub(source.first - 1)).map_err(storage_fault)?;
+    }
+    let mut plan = Plan::decode(&plan.value);
+    let records =
+        archive.records_of(&source).take_while(|_| disk.check_open().is_ok()).map(|next| {
+            let (offset, bytes) = next?;
+            let record = Record::decode_in(&path, bytes.clone())?;
+            Ok(plan.next(&record).apply(offset, record, bytes))
+        });
+    let rewritten = archive.rewrite(wanted.name(), records).await.map_err(storage_fault)?;
+    let replaced = async {
+        disk.check_open()?;
+        if rewritten.sealed.hash != request.hash {
+            return Err(differs(request, "the result differs from the leader's"));
+        }
+        replace(shared, disk, &source, generation, async |now| now.install(&rewritten).await).await
+    };
+    let replaced = replaced.await;
+    if replaced != Ok(true) {
+        archive.discard(&rewritten);
+        return replaced;
+    }
+    disk.compactor.compacted.fetch_add(1, Ordering::Relaxed);
+    let (Request { first, last, .. }, bytes) = (request, rewritten.sealed.length);
+    let former_bytes = source.length;
+    tracing::info!(node = %shared.node, first, last, former_bytes, bytes, "compacted a history segment");
+    Ok(true)
+}
+
+/// Replaces the archive by the result of `change`, if it still has `source`.
+async fn replace(
+    shared: &Shared,
+    disk: &Disk,
+    source: &SealedSegment,
+    generation: u64,
+    change: impl AsyncFnOnce(&Archive) -> Result<Archive, SegmentError>,
+) -> Result<bool, Fault> {
+    // A checkpoint holds the lock while it waits for disk space, and a shutdown must not wait for that.
+    let _guard = loop {
+        disk.check_open()?;
+        if let Ok(guard) =
+            timeout(&*disk.host, super::checkpoint::RETRY_INTERVAL, disk.write_lock.lock()).await
+        {
+            break guard;
+        }
+    };
+    // A checkpoint that began before the request may lack the marks of the removed events.
+    let is_behind =
+        shared.read(|state| state.frozen.iter().any(|it| it.offset().0 < generation))?;
+    let current = durable_state(shared)?.archive;
+    if is_behind || current.name_of(source.first) != source.name() {
+        return Ok(false);
+    }
+    let archive = change(&current).await.map_err(storage_fault)?;
+    if let Some(durable) = &mut shared.write()?.durable {
+        durable.archive = archive;
+    }
+    Ok(true)
+}
+
+#[cold]
+fn differs(Request { first, last, .. }: Request, why: &str) -> Fault {
+    let message = format!(
+        "the segment with the offsets {first} to {last} is left as it is: {why}; verify the data directory"
+    );
+    Fault::new(FaultCode::Unreadable, message)
+}

@@ -1,0 +1,172 @@
+//! The directory to which segments are copied before a compaction rewrites them.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use catga_core::{Fault, Position, payload_hash};
+use catga_host::{Files, Open};
+
+use crate::storage::archive::{SealedSegment, read_segment};
+use crate::storage::checkpoint::{dumped, storage_fault};
+use crate::storage::plural::counted_noun;
+use crate::storage::record::Record;
+use crate::storage::segment::{FileKind, SYNC_BYTES, SegmentError, SegmentReader};
+use crate::{DumpedEffect, FileReport};
+
+const EXTENSION: &str = ".archived";
+
+/// A directory with segments of a history as they were before their compaction. Several nodes may share one.
+///
+/// ```
+/// # fn example(files: std::sync::Arc<dyn catga_host::Files>) -> Result<(), catga_core::Fault> {
+/// let archived = catga_journal::ArchivedSegments::new(files, "archive");
+/// archived.effects(|effect| {
+///     println!("{}: {} events", effect.offset, effect.events.len());
+///     true
+/// })
+/// # }
+/// ```
+#[derive(Clone, Debug)]
+pub struct ArchivedSegments {
+    files: Arc<dyn Files>,
+    dir: PathBuf,
+}
+
+/// The name of a file: these numbers in hexadecimal. It is all that a reader needs to verify the file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct ArchivedName {
+    incarnation: u64,
+    first: u64,
+    last: u64,
+    hash: u64,
+}
+
+impl ArchivedName {
+    fn path(self, dir: &Path) -> PathBuf {
+        let Self { incarnation, first, last, hash } = self;
+        dir.join(format!("{incarnation:016x}-{first:016x}-{last:016x}-{hash:016x}{EXTENSION}"))
+    }
+
+    fn parse(name: &str) -> Option<Self> {
+        let parts = name.strip_suffix(EXTENSION)?.split('-');
+        let numbers = parts.map(|part| u64::from_str_radix(part, 16).ok());
+        let [incarnation, first, last, hash] =
+            numbers.collect::<Option<Vec<_>>>()?.try_into().ok()?;
+        (1..=last).contains(&first).then_some(Self { incarnation, first, last, hash })
+    }
+}
+
+impl ArchivedSegments {
+    /// The segments in `dir`.
+    pub fn new(files: Arc<dyn Files>, dir: impl Into<PathBuf>) -> Self {
+        Self { files, dir: dir.into() }
+    }
+
+    /// True if the directory has no archived segment, or cannot be read.
+    pub fn is_empty(&self) -> bool {
+        self.names().unwrap_or_default().is_empty()
+    }
+
+    /// Passes the effects of all segments to `each`, forgotten events included, until that returns false. They come in the
+    /// order of their offsets, one incarnation after the other. Segments that were never compacted are not there.
+    ///
+    /// # Errors
+    /// When a file cannot be read, or is corrupt. The effects before the error are correct.
+    pub fn effects(&self, mut each: impl FnMut(DumpedEffect) -> bool) -> Result<(), Fault> {
+        let mut names = self.names().map_err(storage_fault)?;
+        // Of two generations of a segment, the larger one has all events of the other.
+        let length = |name: &ArchivedName| self.open(&name.path(&self.dir))?.len();
+        names.sort_by_cached_key(|name| {
+            (name.incarnation, name.first, std::cmp::Reverse(length(name).ok()))
+        });
+        names.dedup_by_key(|name| (name.incarnation, name.first));
+        for name in names {
+            if !self.read(name, &name.path(&self.dir), &mut each).map_err(storage_fault)? {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Reads every record of every segment, and reports each file.
+    pub fn verify(&self) -> Vec<FileReport> {
+        let report = |name: ArchivedName| {
+            let (path, ArchivedName { first, last, .. }) = (name.path(&self.dir), name);
+            let records = counted_noun(last - first + 1, "record");
+            let read = self.read(name, &path, |_| true);
+            FileReport::new(path, read.map(|_| format!("{records}, offsets {first} to {last}")))
+        };
+        match self.names() {
+            Ok(names) => names.into_iter().map(report).collect(),
+            Err(error) => vec![FileReport::new(self.dir.clone(), Err(error))],
+        }
+    }
+
+    /// Copies `sealed`, which is at `from`, unless an intact copy of the same or an earlier generation is there. The copy is
+    /// verified and durable on return.
+    pub(crate) async fn add(
+        &self,
+        incarnation: u64,
+        sealed: &SealedSegment,
+        from: &Path,
+        node: &str,
+    ) -> Result<(), SegmentError> {
+        let in_dir = |error| SegmentError::io(&self.dir, error);
+        self.files.create_dir(&self.dir).await.map_err(in_dir)?;
+        let SealedSegment { first, last, hash, generation, .. } = *sealed;
+        let name = ArchivedName { incarnation, first, last, hash };
+        let is_there = self.names()?.into_iter().any(|other| {
+            let is_same_segment = ArchivedName { hash, ..other } == name;
+            (other == name || (is_same_segment && generation > 0))
+                && self.read(other, &other.path(&self.dir), |_| true).is_ok()
+        });
+        if !is_there {
+            let path = name.path(&self.dir);
+            let part = path.with_extension(format!("{:016x}.part", payload_hash(node.as_bytes())));
+            // It may be left from a crash.
+            let _ = self.files.remove(&part);
+            let copied = self.copy(from, &part).await;
+            let copied = copied.and_then(|()| self.read(name, &part, |_| true));
+            copied.inspect_err(|_| _ = self.files.remove(&part))?;
+            self.files.rename(&part, &path).map_err(|error| SegmentError::io(&path, error))?;
+        }
+        self.files.sync_dir(&self.dir).await.map_err(in_dir)
+    }
+
+    async fn copy(&self, from: &Path, to: &Path) -> Result<(), SegmentError> {
+        let (reading, writing) = (|e| SegmentError::io(from, e), |e| SegmentError::io(to, e));
+        let source = self.files.open(from, Open::Read).map_err(reading)?;
+        let file = self.files.open(to, Open::Create).map_err(writing)?;
+        let length = source.len().map_err(reading)?;
+        for at in (0..length).step_by(SYNC_BYTES as usize) {
+            let mut part = vec![0; SYNC_BYTES.min(length - at) as usize];
+            source.read_at(&mut part, at).map_err(reading)?;
+            file.write_at(&part, at).map_err(writing)?;
+            file.sync().await.map_err(writing)?;
+        }
+        Ok(())
+    }
+
+    fn read(
+        &self,
+        name: ArchivedName,
+        path: &Path,
+        mut each: impl FnMut(DumpedEffect) -> bool,
+    ) -> Result<bool, SegmentError> {
+        let ArchivedName { incarnation, first, last, hash } = name;
+        read_segment(&self.open(path)?, (first, last), hash, |offset, bytes| {
+            let position = Position { incarnation, partition: 0, offset };
+            Ok(each(dumped(Record::decode_in(path, bytes)?, position)))
+        })
+    }
+
+    fn open(&self, path: &Path) -> Result<SegmentReader, SegmentError> {
+        SegmentReader::open(&*self.files, path, FileKind::History)
+    }
+
+    fn names(&self) -> Result<Vec<ArchivedName>, SegmentError> {
+        let names =
+            self.files.list(&self.dir).map_err(|error| SegmentError::io(&self.dir, error))?;
+        Ok(names.iter().filter_map(|name| ArchivedName::parse(name)).collect())
+    }
+}

@@ -1,0 +1,275 @@
+//! Compaction of the history: what it removes, and that all nodes agree.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use catga_core::{Condition, FaultCode, Offset, RecordedEvent};
+use catga_engine::{Effect, IdempotencyKey, Verdict};
+use catga_host::Host;
+use catga_testkit::VirtualHost;
+use catga_testkit::disk::{Call, CrashStates, Fault};
+
+use super::model::{DAY_MS, Model, Scripted, machine, on_disk, open, remove_all};
+use crate::conformance::effects::open_session;
+use crate::conformance::read_all;
+use crate::{ArchivedSegments, Backups, Journal, ReplicaOptions, Which, verify_history};
+
+const MINUTE: Duration = Duration::from_secs(60);
+
+/// A leader whose first 100 effects are forgotten but for the last event of each stream, and those events.
+async fn forgetful(
+    host: &Arc<VirtualHost>,
+    options: ReplicaOptions,
+) -> (Model, Vec<RecordedEvent>) {
+    let mut model = Model::new(open(host, options).await, 1).await;
+    model.append(100).await;
+    let all = model.events.clone();
+    model.forget_all().await;
+    model.checkpoint().await;
+    (model, all)
+}
+
+/// Compacts, and makes the two checkpoints after which the former files go.
+async fn compact(host: &VirtualHost, model: &mut Model) -> u64 {
+    let requested = model.request_compactions().await;
+    host.advance(MINUTE).await;
+    model.append(1).await;
+    host.advance(MINUTE).await;
+    requested
+}
+
+fn history(host: &VirtualHost) -> Vec<String> {
+    host.files().list("/data/history".as_ref()).expect("the history")
+}
+
+fn history_has(host: &VirtualHost, text: &[u8]) -> bool {
+    history(host).iter().any(|name| {
+        let bytes = host.disk().contents(format!("/data/history/{name}")).expect("a file");
+        bytes.windows(text.len()).any(|part| part == text)
+    })
+}
+
+fn assert_verifies(host: &VirtualHost) {
+    let reports = verify_history(&host.files(), "/data".as_ref());
+    assert!(reports.iter().all(|report| report.found.is_ok()), "{reports:?}");
+}
+
+/// Sends the leader's newest checkpoint.
+async fn ship(leader: &Scripted, follower: &Scripted) {
+    let snapshot = leader.log().checkpoint().await.expect("a checkpoint");
+    let mut outgoing = leader.log().pieces().open(&snapshot).expect("its pieces");
+    let snapshot = outgoing.snapshot().clone();
+    let mut incoming =
+        follower.log().pieces().receive(snapshot.clone(), 1).await.expect("accepted");
+    while let Some(at) = incoming.wanted() {
+        incoming.take(at, &outgoing.read(at, 1000).expect("a part")).await.expect("taken");
+    }
+    follower.log().install_snapshot(snapshot).await.expect("installed");
+}
+
+/// Applies the entries of the leader that the follower lacks.
+fn catch_up(leader: &Scripted, follower: &Scripted) {
+    let mut entries = leader.log().delivered();
+    entries.retain(|entry| Some(entry.index) > follower.log().applied());
+    follower.log().apply(&entries).expect("applied");
+}
+
+#[test]
+fn forgotten_events_leave_the_disk_and_their_tags_still_decide() {
+    catga_testkit::run(1, async |host: Arc<VirtualHost>| {
+        let (mut model, all) = forgetful(&host, on_disk(&host)).await;
+        let tagged = all.iter().find(|event| !event.tags.is_empty()).expect("a tag");
+        assert!(history_has(&host, &tagged.payload));
+        let requested = compact(&host, &mut model).await;
+        assert!(requested >= 4 && model.journal.checkpoint().compacted == requested, "{requested}");
+        assert!(!history_has(&host, &tagged.payload), "{:?}", history(&host));
+        assert_eq!(model.request_compactions().await, 0, "nothing more is forgotten");
+        assert_verifies(&host);
+        model.journal.shutdown().await;
+        remove_all(&host, "/data/index");
+        model.journal = open(&host, on_disk(&host)).await;
+        model.check(&*model.journal).await;
+        let conditions =
+            vec![Condition::TagQuiet { tag: tagged.tags[0].clone(), after: Offset::ZERO }];
+        let effect = Effect { conditions, ..model.effect() };
+        let at = tagged.meta.position.offset;
+        assert_eq!(model.verdict(effect).await, Verdict::Conflict { condition: 0, at });
+    });
+}
+
+#[test]
+fn old_answers_go_unless_their_keys_are_remembered() {
+    catga_testkit::run(1, async |host: Arc<VirtualHost>| {
+        let mut model = Model::new(open(&host, on_disk(&host)).await, 1).await;
+        let mut offsets = Vec::new();
+        for (name, days, is_old) in
+            [("expired", 1, true), ("remembered", 30, true), ("young", 1, false)]
+        {
+            let key = Some(IdempotencyKey { scope: "s".to_owned(), key: name.to_owned() });
+            let mut effect = Effect { key, key_retention_ms: days * DAY_MS, ..model.effect() };
+            let age_ms = if is_old { 31 * DAY_MS } else { 29 * DAY_MS };
+            effect.at = catga_core::Timestamp::from_millis(host.wall_ms() - age_ms);
+            offsets.push(model.commit(effect).await);
+        }
+        model.append(100).await;
+        model.forget_all().await;
+        model.pass(2 * DAY_MS);
+        model.checkpoint().await;
+        compact(&host, &mut model).await;
+        let mut codes = Vec::new();
+        for offset in offsets {
+            codes.push(model.journal.outcome(offset).await.err().map(|fault| fault.code()));
+        }
+        assert_eq!(codes, [Some(FaultCode::Expired), None, None]);
+    });
+}
+
+#[test]
+fn a_node_that_skips_a_generation_gets_the_same_segments() {
+    catga_testkit::run(1, async |host: Arc<VirtualHost>| {
+        let mut model = Model::new(open(&host, on_disk(&host)).await, 2).await;
+        model.append(150).await;
+        model.checkpoint().await;
+        let mut requested = 0;
+        for _ in 0..12 {
+            model.forget_some().await;
+            requested += compact(&host, &mut model).await;
+        }
+        model.forget_all().await;
+        requested += compact(&host, &mut model).await;
+        let other = machine(2);
+        let follower = open(&other, on_disk(&other)).await;
+        catch_up(&model.journal, &follower);
+        host.advance(MINUTE).await;
+        let compacted = follower.checkpoint().compacted;
+        assert!((1..requested).contains(&compacted), "{compacted} of {requested}");
+        // A node compares its result with the leader's hash.
+        assert_eq!(follower.degraded(), None);
+        let compacted = |host| -> BTreeSet<_> {
+            history(host).into_iter().filter(|it| it.contains('-')).collect()
+        };
+        assert_eq!(compacted(&other), compacted(&host));
+        model.check(&*follower).await;
+    });
+}
+
+#[test]
+fn a_snapshot_brings_compacted_segments_to_a_node_with_the_originals() {
+    catga_testkit::run(1, async |host: Arc<VirtualHost>| {
+        let other = machine(2);
+        let follower = open(&other, on_disk(&other)).await;
+        let mut model = Model::new(open(&host, on_disk(&host)).await, 1).await;
+        model.append(50).await;
+        catch_up(&model.journal, &follower);
+        follower.log().checkpoint().await.expect("a sealed segment and a tail");
+        model.append(50).await;
+        model.forget_all().await;
+        model.checkpoint().await;
+        compact(&host, &mut model).await;
+        ship(&model.journal, &follower).await;
+        model.check(&*follower).await;
+        assert_verifies(&other);
+        model.append(1).await;
+        catch_up(&model.journal, &follower);
+        model.checkpoint().await;
+        follower.log().checkpoint().await.expect("a checkpoint");
+        assert_eq!(history(&other), history(&host));
+    });
+}
+
+#[test]
+fn a_transfer_keeps_its_segments_while_they_are_compacted() {
+    catga_testkit::run(1, async |host: Arc<VirtualHost>| {
+        let (mut model, all) = forgetful(&host, on_disk(&host)).await;
+        let snapshot = model.journal.log().checkpoint().await.expect("a checkpoint");
+        let mut outgoing = model.journal.log().pieces().open(&snapshot).expect("its pieces");
+        compact(&host, &mut model).await;
+        outgoing.read(crate::PieceOffset { piece: 1, offset: 0 }, 100).expect("the original");
+        drop(outgoing);
+        host.advance(MINUTE).await;
+        assert!(!history_has(&host, &all[0].payload));
+    });
+}
+
+#[test]
+fn a_backup_of_compacted_segments_is_restored() {
+    catga_testkit::run(1, async |host: Arc<VirtualHost>| {
+        let (mut model, _) = forgetful(&host, on_disk(&host)).await;
+        compact(&host, &mut model).await;
+        let backups = Backups::new("/backups");
+        model
+            .journal
+            .backup(backups.clone(), model.journal.applied().get())
+            .await
+            .expect("a backup");
+        let other = machine(2);
+        let whole = backups.whole(&host.files(), Which::default()).expect("it is whole");
+        whole.restore(&other.files(), "/data".as_ref(), 7).await.expect("restored");
+        let restored = open(&other, on_disk(&other)).await;
+        model.check(&*restored).await;
+    });
+}
+
+#[test]
+fn nothing_is_compacted_before_it_is_archived() {
+    catga_testkit::run(1, async |host: Arc<VirtualHost>| {
+        let options = ReplicaOptions { archive: Some("/cold".into()), ..on_disk(&host) };
+        let (mut model, all) = forgetful(&host, options).await;
+        host.disk().fail(Fault::of(Call::Write).every().on(|path| path.starts_with("/cold")));
+        compact(&host, &mut model).await;
+        let reason = model.journal.degraded().expect("the archive cannot be written");
+        assert!(
+            reason.starts_with("cannot compact the history") && reason.contains("/cold"),
+            "{reason}"
+        );
+        assert_eq!(model.journal.checkpoint().compacted, 0);
+        host.disk().heal();
+        host.advance(2 * MINUTE).await;
+        assert_eq!(model.journal.degraded(), None);
+        let (archived, mut events) = (ArchivedSegments::new(host.files(), "/cold"), Vec::new());
+        let read = archived.effects(|effect| {
+            events.extend(effect.events);
+            true
+        });
+        assert!(read.is_ok() && events.len() > 100 && all.starts_with(&events), "{read:?}");
+        let path = archived.verify().remove(0).path;
+        host.disk().flip_bit(&path, 2000).expect("there");
+        let corrupt: Vec<_> =
+            archived.verify().into_iter().filter(|it| it.found.is_err()).collect();
+        assert!(corrupt.len() == 1 && corrupt[0].path == path, "{corrupt:?}");
+    });
+}
+
+#[test]
+fn a_power_failure_during_a_compaction_leaves_a_history_that_is_compacted_later() {
+    let (recording, entries, events, forgotten) =
+        catga_testkit::run(1, async |host: Arc<VirtualHost>| {
+            let (mut model, all) = forgetful(&host, on_disk(&host)).await;
+            host.disk().record();
+            compact(&host, &mut model).await;
+            let recording = host.disk().recording().expect("it records");
+            model.append(1).await;
+            (recording, model.journal.log().delivered(), model.events, all[0].payload.clone())
+        });
+    for state in CrashStates::new(recording, 1).random(1) {
+        catga_testkit::run(1, async |clock: Arc<VirtualHost>| {
+            let host = VirtualHost::with_disk(1, state.disk);
+            host.disk().set_sync_time(Duration::ZERO..=Duration::ZERO);
+            let journal = open(&host, on_disk(&host)).await;
+            // An entry at a time, since a former file goes with the second checkpoint.
+            for entry in entries.iter().filter(|entry| Some(entry.index) > journal.log().applied())
+            {
+                journal.log().apply(std::slice::from_ref(entry)).expect("applied");
+                clock.advance(Duration::from_secs(11)).await;
+            }
+            open_session(&*journal, 2).await.expect("a session");
+            clock.advance(MINUTE).await;
+            let after = (state.after, state.lost);
+            assert_eq!(read_all(&*journal, 100).await.as_ref(), Ok(&events), "{after:?}");
+            assert!(!history_has(&host, &forgotten), "{after:?}: {:?}", history(&host));
+            assert_verifies(&host);
+            host.crash().await;
+        });
+    }
+}

@@ -1,0 +1,41 @@
+//! How long a caller may have its idempotency key remembered.
+
+use std::time::Duration;
+
+use catga_core::{Context, Fault, FaultCode};
+use catga_engine::KEYS_IN_STATE;
+
+use super::Committer;
+
+/// A compaction removes answers after this time, unless their keys are remembered.
+const RETENTION_MAX: Duration = Duration::from_secs(30 * 24 * 60 * 60);
+
+/// Says why a key cannot be remembered for `time`.
+pub(crate) fn check_key_retention(time: Duration) -> Result<(), String> {
+    if (Duration::from_millis(1)..=RETENTION_MAX).contains(&time) {
+        return Ok(());
+    }
+    Err(format!("`remembered` is {time:?}, and must be from 1 ms to 30 days"))
+}
+
+/// The retention of the key of a call, as effects and requests have it: zero for the default.
+pub(crate) fn key_retention_ms(context: &Context) -> u64 {
+    context.key_retention.map_or(0, |time| u64::try_from(time.as_millis()).unwrap_or(u64::MAX))
+}
+
+impl Committer {
+    /// Rejects the command `name` if its key would not be remembered for `time`.
+    #[cold]
+    pub(super) fn admit_key_retention(&self, name: &str, time: Duration) -> Result<(), Fault> {
+        check_key_retention(time).map_err(|why| Fault::invalid(format!("`{name}`: {why}")))?;
+        let active = self.journal.engine().active;
+        if active >= KEYS_IN_STATE {
+            return Ok(());
+        }
+        let message = format!(
+            "`{name}`: `remembered` needs engine version {KEYS_IN_STATE}, and version {active} is active; a cluster \
+             activates it once all members support it, a single node a day after its upgrade"
+        );
+        Err(Fault::new(FaultCode::UpgradePending, message))
+    }
+}
