@@ -17,7 +17,7 @@ use super::repair::durable_state;
 use super::shared::Shared;
 use super::upkeep::behind;
 use crate::Log;
-use crate::storage::archive::{Archive, SealedSegment};
+use crate::storage::archive::{RewrittenSegment, SealedSegment, SegmentName};
 use crate::storage::checkpoint::storage_fault;
 use crate::storage::compaction::{Plan, REQUESTS, Request};
 use crate::storage::record::Record;
@@ -88,7 +88,9 @@ async fn round<L: Log>(log: &Weak<L>, shared: &Arc<Shared>, disk: &Disk) -> Resu
     }
     let due = due_requests(shared)?;
     let (mut rewrote, mut failure) = (0, None);
-    for (request, generation) in due.iter().copied() {
+    // On Raft, a checkpoint needs a new entry. Until then no more space is taken.
+    let may_rewrite = is_checkpointed(shared, disk)?;
+    for (request, generation) in due.iter().copied().filter(|_| may_rewrite) {
         let rewritten = behind(shared, "compaction", move |shared, disk| {
             Box::pin(compact(shared, disk, request, generation))
         });
@@ -111,7 +113,10 @@ async fn round<L: Log>(log: &Weak<L>, shared: &Arc<Shared>, disk: &Disk) -> Resu
         return Ok(Round::Done);
     }
     // A checkpoint seals the segments that are still in memory, records the rewritten ones, and removes former files.
-    if let Some(log) = log.upgrade().filter(|_| failure.is_none() || rewrote > 0) {
+    let has_new_effects = shared.applied.get() > disk.status().checkpoint && failure.is_none();
+    if (has_new_effects || !is_checkpointed(shared, disk)?)
+        && let Some(log) = log.upgrade()
+    {
         log.snapshot().await?;
     }
     let _guard = disk.write_lock.lock().await;
@@ -122,6 +127,13 @@ async fn round<L: Log>(log: &Weak<L>, shared: &Arc<Shared>, disk: &Disk) -> Resu
         Some(fault) => Err(fault),
         None => Ok(Round::Waits),
     }
+}
+
+/// True if the newest checkpoint has the present generation of each segment.
+fn is_checkpointed(shared: &Shared, disk: &Disk) -> Result<bool, Fault> {
+    let archive = durable_state(shared)?.archive;
+    let listed = disk.newest().map(|newest| newest.archive.sealed).unwrap_or_default();
+    Ok(listed.iter().all(|sealed| archive.name_of(sealed.first) == sealed.name()))
 }
 
 /// The requests that this node has not carried out, with their generations.
@@ -159,18 +171,8 @@ async fn compact(
     if (source.first, source.last) != (request.first, request.last) {
         return Err(differs(request, "this node's segments have other offsets than the leader's"));
     }
-    let wanted = SealedSegment { hash: request.hash, generation, ..source };
+    let name = SegmentName { first: source.first, generation };
     let path = source.name().path(&disk.checkpoints.history_dir());
-    let is_corrupt = |archive: &Archive| {
-        archive.corrupt_segments().is_some_and(|corrupt| corrupt.segments().contains(&source.first))
-    };
-    if is_corrupt(&archive) {
-        // Other nodes may have only the compacted segment, so the repair asks them for that.
-        return replace(shared, disk, &source, generation, async |now| {
-            Ok(now.with_generation(wanted))
-        })
-        .await;
-    }
     if let Some(archived) = &disk.archived {
         let copied = archived.add(shared.incarnation, &source, &path, shared.node.as_str()).await;
         // If the source is corrupt, that starts its repair.
@@ -183,13 +185,13 @@ async fn compact(
             let record = Record::decode_in(&path, bytes.clone())?;
             Ok(plan.next(&record).apply(offset, record, bytes))
         });
-    let rewritten = archive.rewrite(wanted.name(), records).await.map_err(storage_fault)?;
+    let rewritten = archive.rewrite(name, records).await.map_err(storage_fault)?;
     let replaced = async {
         disk.check_open()?;
         if rewritten.sealed.hash != request.hash {
             return Err(differs(request, "the result differs from the leader's"));
         }
-        replace(shared, disk, &source, generation, async |now| now.install(&rewritten).await).await
+        replace(shared, disk, &source, &rewritten).await
     };
     let replaced = replaced.await;
     if replaced != Ok(true) {
@@ -203,13 +205,12 @@ async fn compact(
     Ok(true)
 }
 
-/// Replaces the archive by the result of `change`, if it still has `source`.
+/// Replaces `source` by `rewritten`, if the archive still has it.
 async fn replace(
     shared: &Shared,
     disk: &Disk,
     source: &SealedSegment,
-    generation: u64,
-    change: impl AsyncFnOnce(&Archive) -> Result<Archive, SegmentError>,
+    rewritten: &RewrittenSegment,
 ) -> Result<bool, Fault> {
     // A checkpoint holds the lock while it waits for disk space, and a shutdown must not wait for that.
     let _guard = loop {
@@ -220,18 +221,30 @@ async fn replace(
             break guard;
         }
     };
-    // A checkpoint that began before the request may lack the marks of the removed events.
-    let is_behind =
-        shared.read(|state| state.frozen.iter().any(|it| it.offset().0 < generation))?;
     let current = durable_state(shared)?.archive;
-    if is_behind || current.name_of(source.first) != source.name() {
+    if !may_replace(shared, rewritten.sealed.generation)?
+        || current.name_of(source.first) != source.name()
+    {
         return Ok(false);
     }
-    let archive = change(&current).await.map_err(storage_fault)?;
+    let archive = current.install(rewritten).await.map_err(storage_fault)?;
     if let Some(durable) = &mut shared.write()?.durable {
         durable.archive = archive;
     }
     Ok(true)
+}
+
+/// False while a checkpoint from before the request of `generation` is pending: it may lack the marks of the removed events.
+pub(super) fn may_replace(shared: &Shared, generation: u64) -> Result<bool, Fault> {
+    shared.read(|state| state.frozen.iter().all(|history| history.offset().0 >= generation))
+}
+
+/// The later generation that is requested for a sealed segment, with the length of the present one.
+pub(super) fn requested(shared: &Shared, own: &SealedSegment) -> Option<SealedSegment> {
+    let head = reads::record(shared, &Request::key(own.first)).ok()??;
+    let (request, generation) = (Request::decode(&head.value)?, head.offset.0);
+    let is_later = generation > own.generation && request.last == own.last;
+    is_later.then_some(SealedSegment { hash: request.hash, generation, ..*own })
 }
 
 #[cold]

@@ -5,8 +5,10 @@ use std::sync::Arc;
 use catga_core::Fault;
 use catga_host::BoxFuture;
 
+use super::compactor;
 use super::pieces::{ReplicaChunks, disk};
 use super::shared::Shared;
+use crate::storage::archive::{Archive, SealedSegment};
 use crate::storage::checkpoint::{DurableState, ReplacementSegment, storage_fault};
 use crate::{HistoryPart, HistorySegment, Incoming, PieceOffset, Repairable};
 
@@ -26,11 +28,17 @@ impl Repairable for ReplicaChunks {
     }
 
     fn damaged(&self) -> Vec<HistorySegment> {
-        let durable = self.shared().and_then(|shared| durable_state(&shared));
-        let Ok(durable) = durable else { return Vec::new() };
-        let corrupt_segments = durable.archive.corrupt_segments().map(|corrupt| corrupt.segments());
+        let Ok(shared) = self.shared() else { return Vec::new() };
+        let Ok(DurableState { archive, .. }) = durable_state(&shared) else { return Vec::new() };
+        let corrupt_segments = archive.corrupt_segments().map(|corrupt| corrupt.segments());
         let segments = corrupt_segments.unwrap_or_default().into_iter();
-        segments.filter_map(|first| durable.archive.segment(first)).collect()
+        // Other nodes have the same generation, or they have compacted it.
+        let generations = segments.flat_map(|first| {
+            let compacted =
+                requested(&shared, &archive, first).map(|it| archive.with_generation(it));
+            [archive.segment(first), compacted.and_then(|archive| archive.segment(first))]
+        });
+        generations.flatten().collect()
     }
 
     fn part(
@@ -51,10 +59,13 @@ impl Repairable for ReplicaChunks {
 
     fn repair(&self, segment: &HistorySegment, length: u64) -> Result<Box<dyn Incoming>, Fault> {
         let shared = self.shared()?;
-        let name = durable_state(&shared)?.archive.name_of(segment.first);
+        let archive = durable_state(&shared)?.archive;
+        let compacted =
+            requested(&shared, &archive, segment.first).filter(|it| it.hash == segment.hash);
+        let name = compacted.map_or(archive.name_of(segment.first), |compacted| compacted.name());
         let repair = ReplacementSegment::begin(&disk(&shared)?.checkpoints, name, segment, length);
         let repair = Some(repair.map_err(storage_fault)?);
-        Ok(Box::new(SegmentRepair { shared, segment: *segment, repair }))
+        Ok(Box::new(SegmentRepair { shared, segment: *segment, compacted, repair }))
     }
 }
 
@@ -62,6 +73,8 @@ impl Repairable for ReplicaChunks {
 struct SegmentRepair {
     shared: Arc<Shared>,
     segment: HistorySegment,
+    /// Some if the copy is a later generation of the corrupt segment.
+    compacted: Option<SealedSegment>,
     /// None once the segment was replaced.
     repair: Option<ReplacementSegment>,
 }
@@ -72,12 +85,19 @@ impl SegmentRepair {
         // No checkpoint appends to the archive meanwhile.
         let _guard = disk.write_lock.lock().await;
         let current = durable_state(&self.shared)?;
-        if current.archive.segment(self.segment.first) != Some(self.segment) {
-            // A snapshot replaced the segment.
+        let mut archive = current.archive;
+        if let Some(compacted) = self.compacted
+            && archive.name_of(compacted.first).generation < compacted.generation
+            && compactor::may_replace(&self.shared, compacted.generation)?
+        {
+            archive = archive.with_generation(compacted);
+        }
+        if archive.segment(self.segment.first) != Some(self.segment) {
+            // A snapshot or a compaction replaced the segment.
             return repair.discard().map_err(storage_fault);
         }
         repair.replace().await.map_err(storage_fault)?;
-        let archive = current.archive.reopen_repaired(self.segment.first).map_err(storage_fault)?;
+        let archive = archive.reopen_repaired(self.segment.first).map_err(storage_fault)?;
         disk.segment_repaired(&archive);
         self.shared.write()?.durable = Some(DurableState { archive, index: current.index });
         let HistorySegment { first, last, .. } = self.segment;
@@ -117,6 +137,11 @@ impl Incoming for SegmentRepair {
             }
         })
     }
+}
+
+/// The later generation that is requested for the sealed segment with the first offset `first`.
+fn requested(shared: &Shared, archive: &Archive, first: u64) -> Option<SealedSegment> {
+    compactor::requested(shared, &archive.sealed_with(first)?)
 }
 
 pub(super) fn durable_state(shared: &Shared) -> Result<DurableState, Fault> {

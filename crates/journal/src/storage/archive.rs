@@ -41,6 +41,7 @@ use crate::storage::segment::{FrameKind, SegmentError, frame_bytes};
 pub(crate) use self::corrupt_segments::CorruptSegments;
 pub(crate) use self::manifest::{ArchiveManifest, TailState};
 pub(crate) use self::records::read_segment;
+pub(crate) use self::rewrite::RewrittenSegment;
 pub(crate) use self::sealed::SealedSegment;
 pub(crate) use self::segment_dir::SegmentName;
 

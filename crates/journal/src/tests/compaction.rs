@@ -13,7 +13,10 @@ use catga_testkit::disk::{Call, CrashStates, Fault};
 use super::model::{DAY_MS, Model, Scripted, machine, on_disk, open, remove_all};
 use crate::conformance::effects::open_session;
 use crate::conformance::read_all;
-use crate::{ArchivedSegments, Backups, Journal, ReplicaOptions, Which, verify_history};
+use crate::{
+    ArchivedSegments, Backups, DiskOptions, Journal, LogSnapshot, PieceOffset, ReplicaOptions,
+    Which, verify_history,
+};
 
 const MINUTE: Duration = Duration::from_secs(60);
 
@@ -56,7 +59,7 @@ fn assert_verifies(host: &VirtualHost) {
 }
 
 /// Sends the leader's newest checkpoint.
-async fn ship(leader: &Scripted, follower: &Scripted) {
+async fn transfer(leader: &Scripted, follower: &Scripted) -> LogSnapshot {
     let snapshot = leader.log().checkpoint().await.expect("a checkpoint");
     let mut outgoing = leader.log().pieces().open(&snapshot).expect("its pieces");
     let snapshot = outgoing.snapshot().clone();
@@ -65,7 +68,7 @@ async fn ship(leader: &Scripted, follower: &Scripted) {
     while let Some(at) = incoming.wanted() {
         incoming.take(at, &outgoing.read(at, 1000).expect("a part")).await.expect("taken");
     }
-    follower.log().install_snapshot(snapshot).await.expect("installed");
+    snapshot
 }
 
 /// Applies the entries of the leader that the follower lacks.
@@ -167,7 +170,8 @@ fn a_snapshot_brings_compacted_segments_to_a_node_with_the_originals() {
         model.forget_all().await;
         model.checkpoint().await;
         compact(&host, &mut model).await;
-        ship(&model.journal, &follower).await;
+        let snapshot = transfer(&model.journal, &follower).await;
+        follower.log().install_snapshot(snapshot).await.expect("installed");
         model.check(&*follower).await;
         assert_verifies(&other);
         model.append(1).await;
@@ -179,13 +183,72 @@ fn a_snapshot_brings_compacted_segments_to_a_node_with_the_originals() {
 }
 
 #[test]
+fn a_node_that_compacts_during_a_transfer_installs_the_snapshot() {
+    catga_testkit::run(1, async |host: Arc<VirtualHost>| {
+        // The leader cannot compact, since it cannot archive.
+        host.disk().fail(Fault::of(Call::Write).every().on(|path| path.starts_with("/cold")));
+        let options = ReplicaOptions { archive: Some("/cold".into()), ..on_disk(&host) };
+        let (mut model, _) = forgetful(&host, options).await;
+        let other = machine(2);
+        let follower = open(&other, on_disk(&other)).await;
+        catch_up(&model.journal, &follower);
+        follower.log().checkpoint().await.expect("a checkpoint");
+        model.request_compactions().await;
+        catch_up(&model.journal, &follower);
+        model.append(5).await;
+        let snapshot = transfer(&model.journal, &follower).await;
+        host.advance(MINUTE).await;
+        assert!(follower.checkpoint().compacted > 0);
+        follower.log().install_snapshot(snapshot).await.expect("installed");
+        model.check(&*follower).await;
+    });
+}
+
+#[test]
+fn a_corrupt_segment_stays_until_a_peer_has_sent_its_next_generation() {
+    catga_testkit::run(1, async |host: Arc<VirtualHost>| {
+        let with_peers = |host| {
+            let mut options = on_disk(host);
+            options.disk = options.disk.map(DiskOptions::with_repair);
+            options
+        };
+        let (mut model, _) = forgetful(&host, with_peers(&host)).await;
+        let other = machine(2);
+        let follower = open(&other, with_peers(&other)).await;
+        catch_up(&model.journal, &follower);
+        follower.log().checkpoint().await.expect("a checkpoint");
+        let corrupt = history(&other).remove(0);
+        other.disk().flip_bit(format!("/data/history/{corrupt}"), 3000).expect("there");
+        for _ in 0..3 {
+            compact(&host, &mut model).await;
+            catch_up(&model.journal, &follower);
+        }
+        assert!(history(&other).contains(&corrupt) && follower.degraded().is_some());
+        let (own, peer) = (follower.log().repairable(), model.journal.log().repairable());
+        for segment in own.damaged() {
+            if let Some(part) = peer.part(&segment, 0, 1 << 20).expect("an answer") {
+                let mut incoming = own.repair(&segment, part.length).expect("accepted");
+                incoming.take(PieceOffset::default(), &part.bytes).await.expect("taken");
+            }
+        }
+        assert_eq!(own.damaged(), []);
+        for _ in 0..2 {
+            compact(&host, &mut model).await;
+            catch_up(&model.journal, &follower);
+        }
+        model.check(&*follower).await;
+        assert!(!history(&other).contains(&corrupt) && follower.degraded().is_none());
+    });
+}
+
+#[test]
 fn a_transfer_keeps_its_segments_while_they_are_compacted() {
     catga_testkit::run(1, async |host: Arc<VirtualHost>| {
         let (mut model, all) = forgetful(&host, on_disk(&host)).await;
         let snapshot = model.journal.log().checkpoint().await.expect("a checkpoint");
         let mut outgoing = model.journal.log().pieces().open(&snapshot).expect("its pieces");
         compact(&host, &mut model).await;
-        outgoing.read(crate::PieceOffset { piece: 1, offset: 0 }, 100).expect("the original");
+        outgoing.read(PieceOffset { piece: 1, offset: 0 }, 100).expect("the original");
         drop(outgoing);
         host.advance(MINUTE).await;
         assert!(!history_has(&host, &all[0].payload));

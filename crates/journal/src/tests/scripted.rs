@@ -122,6 +122,10 @@ impl ScriptedLog {
         self.inner.lock().unwrap().applier().pieces().expect("a replica on disk")
     }
 
+    pub(crate) fn repairable(&self) -> Arc<dyn crate::Repairable> {
+        self.inner.lock().unwrap().applier().repairable().expect("a replica with peers")
+    }
+
     pub(crate) fn install(&self, snapshot: LogSnapshot) -> Result<(), Fault> {
         let mut inner = self.inner.lock().unwrap();
         inner.applier().install(snapshot).now_or_never().unwrap()

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{Context, Fault, Offset, Timestamp};
-use catga_engine::Verdict;
+use catga_core::{Condition, Context, Fault, Offset, Timestamp};
+use catga_engine::{RecordWrite, Verdict};
 use catga_journal::Compaction;
 
 use super::{Committer, InternalEffect};
@@ -19,21 +19,28 @@ const PASS_INTERVAL: Duration = Duration::from_secs(60 * 60);
 const SAMPLE_PAUSE: Duration = Duration::from_millis(100);
 const REQUEST_PAUSE: Duration = Duration::from_secs(1);
 
+/// The pause before each of the two empty effects after a pass with requests.
+const CHECKPOINT_PAUSE: Duration = Duration::from_secs(30);
+
 impl Committer {
     /// Passes over the history while this node leads. Runs until dropped.
     pub(crate) async fn request_compactions(self: Arc<Self>) {
         // Where the pass goes on, so that a leader with short terms reaches all segments.
-        let mut after = Offset::ZERO;
+        let (mut after, mut has_requested) = (Offset::ZERO, false);
         loop {
             self.host.sleep(FIRST_PASS).await;
             while self.leads() {
                 let pause = match self.journal.plan_compaction(after).await {
                     Ok(Some(compaction)) => {
                         after = compaction.last;
+                        has_requested |= !compaction.records.is_empty();
                         self.request_compaction(compaction).await
                     }
                     Ok(None) => {
                         after = Offset::ZERO;
+                        if std::mem::take(&mut has_requested) {
+                            self.allow_checkpoints().await;
+                        }
                         PASS_INTERVAL
                     }
                     Err(fault) => {
@@ -52,10 +59,7 @@ impl Committer {
         if records.is_empty() {
             return SAMPLE_PAUSE;
         }
-        let at = Timestamp::from_millis(self.host.wall_ms());
-        let (context, events) = (&Context::default(), Vec::new());
-        let effect = InternalEffect { at, context, events, records, conditions, directive: None };
-        match self.commit_internal(effect).await.1 {
+        match self.commit_records(records, conditions).await {
             Ok(Verdict::Counted { .. }) => {
                 tracing::info!(%first, %last, "requested the compaction of a history segment");
             }
@@ -64,6 +68,26 @@ impl Committer {
             Err(fault) => warn(first, &fault),
         }
         REQUEST_PAUSE
+    }
+
+    /// Lets the nodes of an idle journal remove their former files. That takes two checkpoints, each at a new offset.
+    async fn allow_checkpoints(&self) {
+        for _ in 0..2 {
+            self.host.sleep(CHECKPOINT_PAUSE).await;
+            // After a failure, any later effect has the same result.
+            let _ = self.commit_records(Vec::new(), Vec::new()).await;
+        }
+    }
+
+    async fn commit_records(
+        &self,
+        records: Vec<RecordWrite>,
+        conditions: Vec<Condition>,
+    ) -> Result<Verdict, Fault> {
+        let at = Timestamp::from_millis(self.host.wall_ms());
+        let (context, events) = (&Context::default(), Vec::new());
+        let effect = InternalEffect { at, context, events, records, conditions, directive: None };
+        self.commit_internal(effect).await.1
     }
 }
 

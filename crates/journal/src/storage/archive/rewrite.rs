@@ -80,6 +80,8 @@ impl Archive {
         renamed.map_err(|error| SegmentError::io(path, error))?;
         let synced = dir.files.sync_dir(&dir.path).await;
         synced.map_err(|error| SegmentError::io(&dir.path, error))?;
+        // A report of corruption concerned the former file.
+        self.corrupt_segments().inspect(|corrupt| corrupt.mark_repaired(sealed.first));
         Ok(self.with_generation(*sealed))
     }
 

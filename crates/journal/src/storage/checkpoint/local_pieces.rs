@@ -47,11 +47,13 @@ impl LocalPieces {
         }
     }
 
-    /// The local segment with the same records.
+    /// The local segment with the same records, or a later generation of them. This node is behind the sender, so the
+    /// snapshot has the marks of the events that such a generation lacks.
     pub(super) fn sealed(&self, wanted: &SealedSegment) -> Option<SealedSegment> {
         let index = self.sealed.binary_search_by_key(&wanted.first, |own| own.first).ok()?;
         let own = self.sealed[index];
-        ((own.last, own.hash) == (wanted.last, wanted.hash)).then_some(own)
+        let is_as_good = own.hash == wanted.hash || own.generation > wanted.generation;
+        (own.last == wanted.last && is_as_good).then_some(own)
     }
 
     pub(super) fn tail(&self, wanted: &TailState) -> Option<TailState> {

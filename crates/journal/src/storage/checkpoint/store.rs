@@ -9,7 +9,7 @@ use super::DurableState;
 use super::format::Checkpoint;
 use super::manifest::Manifest;
 use crate::LogIndex;
-use crate::storage::archive::{Archive, ArchiveManifest, ArchiveOptions};
+use crate::storage::archive::{Archive, ArchiveManifest, ArchiveOptions, SegmentName};
 use crate::storage::index::{Index, TableFingerprint, TableName, table_path};
 use crate::storage::segment::{
     FileKind, SegmentError, SegmentReader, frame_bytes, read_whole, remove_unfinished, write_whole,
@@ -242,6 +242,9 @@ impl CheckpointStore {
             let (_, checkpoint) = self.read_alone(&path)?;
             let Some(listed) = ArchiveManifest::decode(checkpoint.archive) else { return Ok(()) };
             former.retain(|name| listed.sealed.iter().all(|sealed| sealed.name() != *name));
+            former.retain(|name| {
+                *name != SegmentName::original(listed.tail.first) || listed.tail.end == 0
+            });
         }
         former.into_iter().try_for_each(|name| archive.remove_generation(name))
     }
