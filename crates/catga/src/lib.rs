@@ -131,8 +131,8 @@ pub use uuid::Uuid;
 
 pub use catga_core::saga::Step;
 pub use catga_core::{
-    Aggregate, Answer, Call, Command, Condition, Context, DomainError, Event, EventMeta, Failure,
-    Fault, FaultCode, FaultKind, FieldFault, FieldFaults, Grants, Layer, Loaded, Message,
+    Aggregate, Answer, Boundary, Call, Command, Condition, Context, DomainError, Event, EventMeta,
+    Failure, Fault, FaultCode, FaultKind, FieldFault, FieldFaults, Grants, Layer, Loaded, Message,
     MessageId, NoError, NodeName, Offset, Opened, Outcome, Past, Person, Position, Projection,
     Query, ReadLevel, RecordedEvent, Request, Rows, SendOptions, Service, Settled, SqlValue, Table,
     Tag, Timestamp, ToSqlValue, TraceContext, Tx, View, rows,
@@ -169,8 +169,8 @@ pub use catga_core::{
     Checkpointed, Class, CommandKind, Contract, ContractList, DecodeError, Delivery, Durable, Each,
     EncodeError, EventVisitor, FoldError, Folds, Format, Handle, Identity, Kind, MadeOf, Offers,
     OnFailure, ParsePositionError, PersonCipher, Plain, Quarantined, QueryKind, ReadPast,
-    RefusalKind, Registrar, Replied, Report, Scope, SessionId, SqlParams, Stack, StartFrom,
-    Statement, Stream, StreamEvent, StreamKey, StreamName, StreamPlace, Subscriber,
+    RefusalKind, Registrar, Replied, Report, Scope, SessionId, SnapshotCodec, SqlParams, Stack,
+    StartFrom, Statement, Stream, StreamEvent, StreamKey, StreamName, StreamPlace, Subscriber,
     SubscriberError, TableBackend, TableError, TablePlace, TableProjection, TableStore, Wire,
 };
 #[doc(hidden)]

@@ -18,6 +18,7 @@ pages! {
     Bridges: "docs/bridges.md",
     Http: "docs/http.md",
     History: "docs/history.md",
+    Retention: "docs/retention.md",
     PersonalData: "docs/personal-data.md",
     Configuration: "docs/configuration.md",
     Modules: "docs/modules.md",

@@ -136,4 +136,5 @@ pub(crate) const SETTINGS: &[Setting] = &[
     row("limits.sagas_running", "CATGA__LIMITS__SAGAS_RUNNING", POSITIVE, "4096"),
     row("limits.attempt_timeout", "CATGA__LIMITS__ATTEMPT_TIMEOUT", Time, "5m"),
     row("limits.retry_period", "CATGA__LIMITS__RETRY_PERIOD", Time, "24h"),
+    row("limits.ended_sagas", "CATGA__LIMITS__ENDED_SAGAS", Time, "720h"),
 ];

@@ -1,6 +1,7 @@
 use std::fmt;
+use std::time::Duration;
 
-use crate::{DecodeError, Event, EventMeta, EventVisitor, RecordedEvent, Stream};
+use crate::{DecodeError, Event, EventMeta, EventVisitor, RecordedEvent, SnapshotCodec, Stream};
 
 /// The state of one stream, folded from its events.
 ///
@@ -15,7 +16,15 @@ pub trait Aggregate: Stream + Clone + Send + Sync + 'static {
     /// another one leaves before it is applied, since the position of its events is unknown.
     const USES_META: bool = true;
 
-    /// Returns the state after `event`.
+    /// How long after a stream [ends](crate::Loaded::end) or [begins again](crate::Loaded::begin_again) its earlier
+    /// events are forgotten: `#[aggregate(…, ended = "30d")]`. None keeps them for ever.
+    const FORGET_AFTER: Option<Duration> = None;
+
+    /// Some if nodes store the states of long streams, so that a load reads only newer events:
+    /// `#[aggregate(…, snapshots)]`.
+    const SNAPSHOTS: Option<SnapshotCodec> = None;
+
+    /// Returns the state after `event`. To fold a whole stream, use [`RecordedEvent::fold_into`].
     ///
     /// # Errors
     /// When the event is unknown or unreadable, or cannot be the first of its stream.

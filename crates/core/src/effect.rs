@@ -23,7 +23,7 @@ pub enum Condition {
     StreamAt {
         /// The stream.
         stream: StreamName,
-        /// The number of its events.
+        /// The version of its last event.
         version: u64,
     },
     /// The stream does not exist.

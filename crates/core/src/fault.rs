@@ -117,6 +117,10 @@ codes! {
     PositionNotReached = "position-not-reached", Unavailable, NotExecuted;
     /// The handler emits to an existing stream without loading it.
     StreamExists = "stream-exists", Mismatch, NotExecuted;
+    /// The stream has ended, so it is neither loaded nor appended to.
+    StreamEnded = "stream-ended", Mismatch, NotExecuted;
+    /// The events that the answer needs are forgotten.
+    Forgotten = "forgotten", Invalid, NotExecuted;
     /// The person was erased, so no more data of the person is recorded.
     PersonErased = "person-erased", Mismatch, NotExecuted;
     /// The command conflicted with other commands too often.

@@ -26,6 +26,7 @@ mod check;
 mod fault;
 
 mod aggregate;
+mod boundary;
 mod due;
 mod effect;
 mod event;
@@ -34,6 +35,7 @@ mod event_visitor;
 mod personal;
 mod projection;
 pub mod saga;
+mod snapshot;
 mod table;
 mod tx;
 
@@ -56,6 +58,7 @@ mod slot;
 
 pub use aggregate::{Aggregate, FoldError, Folds};
 pub use answer::{Answer, DomainError, Failure, NoError, RefusalKind};
+pub use boundary::Boundary;
 pub use call_site::{AtSite, CallSite};
 pub use check::{FieldFault, FieldFaults};
 pub use context::{Context, Envelope, TraceContext};
@@ -97,6 +100,7 @@ pub use service::{Registrar, Service};
 #[doc(hidden)]
 pub use side_effects::{count_call, count_side_effects};
 pub use slot::{IN_PLACE_BYTES, Slot};
+pub use snapshot::SnapshotCodec;
 pub use stream::{Stream, StreamKey, StreamName, Tag};
 pub use subscriber::{Delivery, Each, OnFailure, StartFrom, Subscriber, SubscriberError};
 #[cfg(feature = "conformance")]
@@ -107,7 +111,7 @@ pub use table::{
     ToSqlValue, checked_statement,
 };
 pub use tx::{
-    AggregateSlice, AggregateState, Loaded, Opened, SendOptions, Source, Staged, StagedPerson,
-    StagedSend, StreamSlice, Tx, new_event,
+    AggregateSlice, AggregateState, AggregateType, Loaded, Opened, SendOptions, Source, Staged,
+    StagedBoundary, StagedPerson, StagedSend, StreamSlice, Tx, new_event,
 };
 pub use value_hash::has_unordered_data;

@@ -1,3 +1,4 @@
+mod ending;
 mod loaded;
 mod opened;
 mod person;
@@ -11,12 +12,13 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use uuid::Uuid;
 
+pub use self::ending::StagedBoundary;
 pub use self::loaded::Loaded;
 pub use self::opened::Opened;
 pub use self::person::StagedPerson;
 pub use self::send::{SendOptions, StagedSend};
 use self::source::Recorded;
-pub use self::source::{AggregateSlice, AggregateState, Source, StreamSlice};
+pub use self::source::{AggregateSlice, AggregateState, AggregateType, Source, StreamSlice};
 use crate::id::delivery_id;
 use crate::{
     Aggregate, Condition, Context, Event, EventMeta, Fault, FaultCode, FoldError, Folds, MessageId,
@@ -59,6 +61,8 @@ pub struct Staged {
     pub people: Vec<StagedPerson>,
     /// The sends that it adds and removes, in order.
     pub sends: Vec<StagedSend>,
+    /// The streams that it ends or begins again.
+    pub boundaries: Vec<StagedBoundary>,
     open: Vec<OpenStream>,
     /// The first error of a method that returns none.
     error: Option<Fault>,
@@ -150,7 +154,7 @@ impl Tx {
         Loaded::begin(self.shared.clone(), stream, event)
     }
 
-    /// Records `event` at the end of its stream, at any version.
+    /// Records `event` at the end of its stream, at any version. The command fails if the stream has ended.
     pub fn append<E: StreamEvent>(&mut self, event: E) {
         self.shared.stage(&event, ExpectedStream::Any);
     }
@@ -176,7 +180,7 @@ impl Tx {
     /// stream does not exist yet.
     ///
     /// # Errors
-    /// When the stream cannot be read or folded.
+    /// When the stream has [ended](Loaded::end), or cannot be read or folded.
     ///
     /// # Cancel safety
     /// Dropping the future leaves the transaction unchanged.
@@ -193,7 +197,7 @@ impl Tx {
     /// before.
     ///
     /// # Errors
-    /// When the stream cannot be read or folded.
+    /// When the stream has [ended](Loaded::end), or cannot be read or folded.
     ///
     /// # Cancel safety
     /// Dropping the future leaves the transaction unchanged.
@@ -204,6 +208,7 @@ impl Tx {
         let stream = StreamName::of::<A>(key);
         let recorded = Recorded::<A>::read(&*self.shared.source, &stream).await?;
         let mut staged = self.shared.staged();
+        staged.check_not_ended(&stream)?;
         // If the stream has changed since it was opened before, both conditions together never hold.
         let condition = recorded.condition(&stream);
         if !staged.conditions.contains(&condition) {
@@ -215,7 +220,7 @@ impl Tx {
             version += 1;
             bytes += event.payload.len();
             let event = self.shared.as_recorded(event, version);
-            let folded = A::fold(state.map(Arc::unwrap_or_clone), &event).map_err(unreadable)?;
+            let folded = event.fold_into(state.map(Arc::unwrap_or_clone)).map_err(unreadable)?;
             state = Some(Arc::new(folded));
         }
         if !staged.open.iter().any(|open| open.name == stream) {
@@ -284,9 +289,8 @@ impl Shared {
     fn stage<E: StreamEvent>(&self, event: &E, expected: ExpectedStream) {
         let encoded = new_event(event);
         let mut staged = self.staged();
-        match encoded {
-            Ok((event, _)) => staged.push(event, expected),
-            Err(fault) => staged.fail(fault),
+        if let Err(fault) = encoded.and_then(|(event, _)| staged.push(event, expected)) {
+            staged.fail(fault);
         }
     }
 
@@ -316,7 +320,8 @@ impl Shared {
 }
 
 impl Staged {
-    fn push(&mut self, event: NewEvent, expected: ExpectedStream) {
+    fn push(&mut self, event: NewEvent, expected: ExpectedStream) -> Result<(), Fault> {
+        self.check_not_ended(&event.stream)?;
         if matches!(expected, ExpectedStream::Absent)
             && !self.conditions.iter().any(|condition| condition.is_on(&event.stream))
         {
@@ -327,6 +332,7 @@ impl Staged {
             open.version += 1;
         }
         push(&mut self.events, event);
+        Ok(())
     }
 
     fn set_state(&mut self, stream: &StreamName, state: AggregateState) {

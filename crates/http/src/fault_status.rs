@@ -25,10 +25,11 @@ pub(crate) fn of_code(code: FaultCode) -> StatusCode {
         FaultCode::CommandTooLarge => StatusCode::PAYLOAD_TOO_LARGE,
         FaultCode::KeysExhausted => StatusCode::TOO_MANY_REQUESTS,
         FaultCode::StreamExists
+        | FaultCode::StreamEnded
         | FaultCode::SagaCancelled
         | FaultCode::SagaFailed
         | FaultCode::WrongState => StatusCode::CONFLICT,
-        FaultCode::NotFound => StatusCode::NOT_FOUND,
+        FaultCode::NotFound | FaultCode::Forgotten => StatusCode::NOT_FOUND,
         // Only at the route of the saga. A handler that passes the fault on has not finished, which is 504.
         FaultCode::SagaRunning => StatusCode::ACCEPTED,
         FaultCode::PersonErased => StatusCode::GONE,

@@ -8,7 +8,7 @@ use syn::{LitStr, Type};
 use crate::block;
 use crate::errors::Errors;
 use crate::fold::{Fold, Step, assertion, steps, visits};
-use crate::options::{Options, stored_name};
+use crate::options::{Options, seconds, stored_name};
 
 const FOLD: Fold = Fold { attribute: "aggregate", can_construct: true, returns_rows: false };
 
@@ -19,9 +19,14 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> TokenStream {
     };
     let mut errors = Errors::default();
     let mut name: Option<LitStr> = None;
-    let mut attribute = Options::new(FOLD.attribute, &["name"]);
+    let (mut ended, mut snapshots) = (None, None);
+    let mut attribute = Options::new(FOLD.attribute, &["name", "ended", "snapshots"]);
     attribute.read(options, &mut errors, |option, input| {
-        name = Some(stored_name(option, input, "name = \"order\"")?);
+        match option.to_string().as_str() {
+            "name" => name = Some(stored_name(option, input, "name = \"order\"")?),
+            "ended" => ended = Some(seconds(option, input)?),
+            _ => snapshots = Some(option.span()),
+        }
         Ok(())
     });
     if !attribute.has("name") {
@@ -78,6 +83,20 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> TokenStream {
     let visits = visits(&root, &steps);
     let assertion = assertion(&root, &steps);
     let uses_meta = steps.iter().any(|step| step.meta.is_some());
+    let forget_after = ended.map(|seconds| {
+        quote! {
+            const FORGET_AFTER: ::core::option::Option<::core::time::Duration> =
+                ::core::option::Option::Some(::core::time::Duration::from_secs(#seconds));
+        }
+    });
+    let snapshots = snapshots.map(|span| {
+        // The span makes missing derives of serde point at the option.
+        let codec = quote_spanned!(span=> of::<Self, #root::MessagePack>());
+        quote! {
+            const SNAPSHOTS: ::core::option::Option<#root::SnapshotCodec> =
+                ::core::option::Option::Some(#root::SnapshotCodec::#codec);
+        }
+    });
     quote! {
         #block
         #errors
@@ -88,6 +107,8 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> TokenStream {
         #(#folds)*
         impl #root::Aggregate for #state {
             const USES_META: bool = #uses_meta;
+            #forget_after
+            #snapshots
 
             fn fold(
                 #state_argument: ::core::option::Option<Self>,
@@ -242,6 +263,20 @@ mod tests {
         assert!(written.contains("visit :: < OrderCreated > (:: catga :: StreamPlace :: First)"));
         assert!(written.contains("visit :: < OrderCancelled > (:: catga :: StreamPlace :: Later)"));
         assert!(!written.contains("unwrap_or_default") && !written.contains("compile_error"));
+    }
+
+    #[test]
+    fn the_time_of_ended_is_a_whole_number_with_a_unit() {
+        let with = |time: &str| expand(quote!(name = "cart", ended = #time), quote!(impl Cart {}));
+        for (time, seconds) in [("0s", 0), ("90m", 5_400), ("2h", 7_200), ("30d", 2_592_000)] {
+            assert!(
+                with(time).to_string().contains(&format!("from_secs ({seconds}u64)")),
+                "{time}"
+            );
+        }
+        for time in ["", "30", "d", "1.5h", "-1d", "+1d", "1y", "30 d", "36501d", "1ö"] {
+            assert!(messages(&with(time))[0].contains("ended = "), "{time}");
+        }
     }
 
     #[test]

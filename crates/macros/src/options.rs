@@ -179,6 +179,25 @@ pub(crate) fn version(name: &Ident, input: ParseStream) -> syn::Result<LitInt> {
     }
 }
 
+/// Parses `= "30d"`, a time of at most 100 years, into seconds.
+pub(crate) fn seconds(name: &Ident, input: ParseStream) -> syn::Result<u64> {
+    const DAY: u64 = 86_400;
+    let like = format!("{name} = \"30d\"");
+    let time: LitStr = value(name, input, &like)?;
+    let text = time.value();
+    let of_unit = |(unit, seconds): (char, u64)| {
+        let digits = text.strip_suffix(unit).filter(|it| it.bytes().all(|b| b.is_ascii_digit()))?;
+        digits.parse::<u64>().ok()?.checked_mul(seconds)
+    };
+    let seconds = [('s', 1), ('m', 60), ('h', 3_600), ('d', DAY)].into_iter().find_map(of_unit);
+    seconds.filter(|seconds| *seconds <= 36_500 * DAY).ok_or_else(|| {
+        let message = format!(
+            "a time is a whole number with `s`, `m`, `h` or `d`, at most 36500 days: `{like}`"
+        );
+        syn::Error::new(time.span(), message)
+    })
+}
+
 /// Parses `= Word`, one of `words`.
 pub(crate) fn word(name: &Ident, input: ParseStream, words: &[&str]) -> syn::Result<Ident> {
     let like = format!("{name} = {}", words.join("` or `"));

@@ -76,6 +76,8 @@ pub(crate) struct Warnings {
     /// The schedules that are due and not sent yet, with the wall time of the occurrence.
     pub(crate) due_schedules: BTreeMap<String, u64>,
     pub(crate) rehearsal: Option<String>,
+    /// What keeps the leader from forgetting events.
+    pub(crate) retention: Option<String>,
 }
 
 impl Agenda {
@@ -139,7 +141,8 @@ impl Agenda {
                 Timestamp::from_millis(*due_ms)
             )
         });
-        warnings.census.iter().chain(&warnings.rehearsal).cloned().chain(overdue).collect()
+        let others = warnings.rehearsal.iter().chain(&warnings.retention);
+        warnings.census.iter().chain(others).cloned().chain(overdue).collect()
     }
 
     pub(crate) fn warnings(&self) -> MutexGuard<'_, Warnings> {

@@ -2,6 +2,7 @@ mod admission;
 mod admitted_command;
 mod append;
 mod backlog;
+mod boundaries;
 mod call_context;
 mod clock_check;
 mod compaction;
@@ -22,8 +23,8 @@ mod single_node_upgrade;
 mod streams;
 mod writes;
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use catga_core::{
     AttemptId, Condition, Context, Fault, FaultCode, MessageId, NewEvent, NodeName, Offset,
@@ -38,6 +39,7 @@ use tokio::sync::{Semaphore, SetOnce};
 use self::admitted_command::SessionGuard;
 pub(crate) use self::admitted_command::{AdmittedCommand, Forwarded};
 use self::backlog::Backlog;
+pub(crate) use self::boundaries::not_ended;
 use self::call_context::metadata;
 use self::clock_check::ClockCheck;
 pub(crate) use self::engine_upgrade::EngineUpgrade;
@@ -61,6 +63,7 @@ use crate::forward::{ForwardContext, LeaderCall, RequestBatcher, catch_up, open_
 use crate::in_flight::InFlightCommands;
 use crate::sends::SendCount;
 use crate::session::{Session, SessionAcks};
+use crate::snapshots::Snapshots;
 use crate::stream_queues::StreamQueues;
 use crate::telemetry::Stage;
 use crate::{Limits, PeerCalls};
@@ -92,6 +95,8 @@ pub(crate) struct Committer {
     /// The streams on which commands of this node decide.
     pub(crate) streams: Arc<StreamQueues>,
     aggregates: AggregateCache,
+    /// Set before the node serves, if it has a disk and knows its build.
+    pub(crate) snapshots: OnceLock<Arc<Snapshots>>,
     pub(crate) sends: SendCount,
     clock_check: ClockCheck,
     /// None if the program has no root keys.
@@ -153,6 +158,7 @@ impl Committer {
             attempts: AtomicU64::new(0),
             streams: Arc::default(),
             aggregates: AggregateCache::new(),
+            snapshots: OnceLock::new(),
             sends: SendCount::default(),
             clock_check: ClockCheck::default(),
             person_cipher,

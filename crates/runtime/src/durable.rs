@@ -269,13 +269,16 @@ impl<S, E, H> DurableDispatch<S, E, H> {
                     self.metrics.reruns.inc();
                     break;
                 }
-                // The same conflict again: the handler does not load the stream.
+                // The same conflict again: the handler does not load the stream, which exists or has ended.
                 Err(conflict)
                     if last_conflict
                         .is_some_and(|last| !last.ran_ahead && last.at == conflict.at) =>
                 {
                     if let Some(stream) = &conflict.stream {
                         committer.forget_state(stream);
+                        if let Err(fault) = Box::pin(committer.check_not_ended(stream)).await {
+                            return Execution::Failed(fault);
+                        }
                     }
                     return Execution::Failed(emitted_without_load::<M>(conflict.at));
                 }

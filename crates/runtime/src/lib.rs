@@ -36,11 +36,13 @@ mod durable;
 mod forward;
 mod in_flight;
 mod session;
+mod snapshots;
 mod stream_queues;
 mod views;
 
 mod agenda;
 mod race;
+mod retention;
 mod saga;
 mod schedule;
 mod sends;

@@ -54,6 +54,9 @@ pub struct Limits {
     /// How long a failing send or step is retried: a day. The send is then a dead letter, and the saga is paused or
     /// stuck.
     pub retry_period: Duration,
+    /// How long the input and the steps of an ended saga are kept: 30 days. Its answer stays. [`Duration::MAX`] keeps
+    /// everything.
+    pub ended_sagas: Duration,
 }
 
 impl Default for Limits {
@@ -78,6 +81,7 @@ impl Default for Limits {
             sagas_running: 4096,
             attempt_timeout: Duration::from_mins(5),
             retry_period: Duration::from_hours(24),
+            ended_sagas: Duration::from_hours(30 * 24),
         }
     }
 }

@@ -58,6 +58,11 @@ impl NamedFiles {
         Self { files, dir: dir.into(), extension }
     }
 
+    /// The files with `extension` in the subdirectory `dir`.
+    pub(crate) fn within(&self, dir: &str, extension: &'static str) -> Self {
+        Self::new(Arc::clone(&self.files), self.dir.join(dir), extension)
+    }
+
     pub(crate) fn path(&self, name: &str) -> PathBuf {
         self.dir.join(file_name(name, self.extension))
     }

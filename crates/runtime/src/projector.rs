@@ -1,5 +1,6 @@
 mod checkpoint_schedule;
 mod checkpointer;
+mod durable_offset;
 
 use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};

@@ -7,6 +7,7 @@ mod dead_letters;
 mod delivery;
 mod delivery_span;
 mod delivery_target;
+mod durable_offset;
 mod node_cursor;
 mod node_cursors;
 mod node_subscriber;
@@ -25,6 +26,7 @@ mod fuzz;
 
 pub use self::cursor_store::CursorStore;
 pub use self::dead_letters::DeadLetter;
+pub(crate) use self::durable_offset::streams_with_dead_letters;
 
 use std::fmt;
 use std::pin::pin;
@@ -138,7 +140,11 @@ impl Subscription {
         status
     }
 
-    fn is_cluster_wide(&self) -> bool {
+    pub(crate) fn name(&self) -> &'static str {
+        self.name
+    }
+
+    pub(crate) fn is_cluster_wide(&self) -> bool {
         self.each == Each::Cluster
     }
 
@@ -183,6 +189,10 @@ impl Subscription {
 impl Subscriptions {
     pub(crate) fn push(&mut self, subscription: Subscription) {
         self.all.push(Arc::new(subscription));
+    }
+
+    pub(crate) fn all(&self) -> &[Arc<Subscription>] {
+        &self.all
     }
 
     /// Reads the cursors of node subscribers from `store`, which also gets the new ones. Called before

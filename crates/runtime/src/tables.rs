@@ -20,10 +20,11 @@ use catga_core::{
     Rows, TableFuture, TableProjection, TableQuery,
 };
 use catga_host::{Host, timeout};
-use catga_journal::{Journal, Watermark};
+use catga_journal::{Filter, Journal, Watermark};
 
 use self::queries::Queries;
 use crate::ProjectionStatus;
+use crate::retention::read_upto;
 
 pub(crate) use self::folder::TableFolder;
 pub(crate) use self::opening::open;
@@ -89,6 +90,22 @@ impl TableState {
 
     fn stored(&self) -> Offset {
         Offset(self.stored.load(Ordering::Acquire))
+    }
+
+    /// The offset up to which the database has the rows of all events, or at least `needed`.
+    pub(crate) async fn stored_upto(
+        &self,
+        needed: Offset,
+        journal: &dyn Journal,
+    ) -> Result<Offset, Fault> {
+        let TableDefinition { events, fold, .. } = self.definition;
+        // The position is stored rarely while events have no rows. It goes back if the database loses transactions.
+        let folded = self.folded.get();
+        let has_no_rows = |event: &RecordedEvent| {
+            event.meta.position.offset <= folded
+                && fold(event).is_ok_and(|rows| rows.statements().is_empty())
+        };
+        read_upto(journal, (self.stored(), needed), &Filter::Names(events), has_no_rows).await
     }
 
     fn set_stored(&self, offset: Offset) {

@@ -69,6 +69,11 @@ impl ViewStore {
         self.0.others(projections)
     }
 
+    /// The directory for the snapshots of aggregates, within that of the checkpoints.
+    pub(crate) fn snapshot_files(&self) -> NamedFiles {
+        self.0.within("snapshots", ".snapshot")
+    }
+
     pub(crate) fn path(&self, projection: &str) -> PathBuf {
         self.0.path(projection)
     }

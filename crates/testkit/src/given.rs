@@ -6,7 +6,9 @@ mod running;
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{Context, MessageId, NewEvent, SessionId, StreamEvent, Timestamp, derive_uuid};
+use catga_core::{
+    Boundary, Context, MessageId, NewEvent, SessionId, StreamEvent, Timestamp, derive_uuid,
+};
 use uuid::Uuid;
 
 use crate::clock::START;
@@ -62,6 +64,50 @@ impl Given {
         for written in events.into_events().0 {
             self.record(written);
         }
+        self
+    }
+
+    /// Adds an event that ends its stream, as [`Loaded::end`](catga_core::Loaded::end) does.
+    ///
+    /// ```
+    /// # use catga::prelude::*;
+    /// # #[derive(Event, Serialize, Deserialize)]
+    /// # #[event(name = "cart.expired", stream = Cart, key = cart)]
+    /// # struct Expired { cart: u64 }
+    /// # #[derive(Clone, Default)]
+    /// # struct Cart;
+    /// # #[aggregate(name = "cart")]
+    /// # impl Cart { fn expired(&mut self, _event: &Expired) {} }
+    /// catga_testkit::given()
+    ///     .end(Expired { cart: 7 })
+    ///     .when_calling(async |tx| Answer::<bool>::Ok(tx.load::<Cart>(&7).await?.is_some()))
+    ///     .then_fault(catga::FaultCode::StreamEnded);
+    /// ```
+    ///
+    /// # Panics
+    /// If the event cannot be encoded.
+    #[must_use]
+    #[track_caller]
+    pub fn end<E: StreamEvent>(self, event: E) -> Self {
+        self.boundary(Boundary::End, event)
+    }
+
+    /// Adds an event with which its stream begins again, as [`Loaded::begin_again`](catga_core::Loaded::begin_again)
+    /// does.
+    ///
+    /// # Panics
+    /// If the event cannot be encoded.
+    #[must_use]
+    #[track_caller]
+    pub fn begin_again<E: StreamEvent>(self, event: E) -> Self {
+        self.boundary(Boundary::BeginAgain, event)
+    }
+
+    #[track_caller]
+    fn boundary<E: StreamEvent>(mut self, boundary: Boundary, event: E) -> Self {
+        let mut written = EncodedEvent::of(event);
+        written.event.tags.push(boundary.tag());
+        self.record(written);
         self
     }
 
@@ -142,7 +188,10 @@ impl Given {
         self.past
     }
 
+    #[track_caller]
     fn record(&mut self, written: EncodedEvent) {
+        let NewEvent { name, stream, .. } = &written.event;
+        assert!(self.past.end_of(stream).is_none(), "`{name}` follows the end of stream {stream}");
         self.readers.add(&written);
         self.past.record(written.event, self.now);
     }

@@ -2,8 +2,8 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use catga_core::{
-    Condition, EventMeta, Fault, MessageId, NewEvent, Offset, Position, RecordedEvent, SessionId,
-    Source, StagedPerson, StreamName, StreamSlice, Timestamp,
+    Boundary, Condition, EventMeta, Fault, MessageId, NewEvent, Offset, Position, RecordedEvent,
+    SessionId, Source, StagedPerson, StreamName, StreamSlice, Timestamp,
 };
 
 use crate::personal::test_person;
@@ -20,7 +20,7 @@ impl Past {
     pub(crate) fn record(&mut self, event: NewEvent, at: Timestamp) {
         let offset = self.offset().next();
         let position = Position { incarnation: INCARNATION, partition: 0, offset };
-        let version = self.of_stream(&event.stream).count() as u64 + 1;
+        let version = self.of_stream(&event.stream).last().map_or(0, |last| last.meta.version) + 1;
         let mut meta = EventMeta::new(position, event.stream, version, at);
         meta.message_id = MessageId::new(SessionId(1), offset.0);
         self.0.push(RecordedEvent {
@@ -38,6 +38,11 @@ impl Past {
 
     pub(crate) fn of_stream(&self, stream: &StreamName) -> impl Iterator<Item = &RecordedEvent> {
         self.0.iter().filter(move |event| event.meta.stream == *stream)
+    }
+
+    /// The event that has ended `stream`.
+    pub(crate) fn end_of(&self, stream: &StreamName) -> Option<&RecordedEvent> {
+        self.of_stream(stream).last().filter(|last| last.boundary() == Some(Boundary::End))
     }
 
     /// The number of effects.

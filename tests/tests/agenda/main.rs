@@ -1,14 +1,18 @@
-//! Sends, schedules and sagas on simulated machines.
+//! Sends, schedules, sagas and the retention of events on simulated machines.
 
 mod children;
 mod cluster;
 mod compensation;
+mod ended_streams;
 mod events;
 mod fixture;
+mod forgetting;
+mod ledger;
 mod past_schemas;
 mod random_functions;
 mod releases;
 mod rules;
 mod schedules;
 mod sends;
+mod snapshots;
 mod steps;

@@ -59,7 +59,7 @@ impl<A: Aggregate> Loaded<A> {
     }
 
     /// Offers the state to the next transaction on the stream.
-    fn stage_state(&self) {
+    pub(super) fn stage_state(&self) {
         if !A::USES_META {
             let Self { version, bytes, .. } = *self;
             let state =
@@ -68,7 +68,7 @@ impl<A: Aggregate> Loaded<A> {
         }
     }
 
-    /// The number of events in the stream, including those of this transaction.
+    /// The version of the last event of the stream, including those of this transaction.
     pub fn version(&self) -> u64 {
         self.version
     }
@@ -83,7 +83,7 @@ impl<A: Aggregate> Loaded<A> {
 impl Shared {
     /// Records `event` as version `version` of `stream`, which has a condition already or is absent. Returns the
     /// state after it, and the length of its payload.
-    fn append_to<A, E>(
+    pub(super) fn append_to<A, E>(
         &self,
         stream: &StreamName,
         state: Option<A>,
@@ -105,7 +105,7 @@ impl Shared {
         let bytes = recorded.payload.len();
         let meta = self.meta(stream.clone(), version);
         let state = A::fold_event(state, &event, &meta).map_err(unreadable)?;
-        self.staged().push(recorded, ExpectedStream::Absent);
+        self.staged().push(recorded, ExpectedStream::Absent)?;
         Ok((state, bytes))
     }
 }

@@ -4,7 +4,10 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use super::StagedPerson;
-use crate::{Aggregate, AttemptId, Condition, Fault, RecordedEvent, StreamName};
+use crate::{
+    Aggregate, AttemptId, Boundary, Condition, Fault, FaultCode, Offset, RecordedEvent,
+    SnapshotCodec, StreamName,
+};
 
 /// Reads streams for a transaction.
 pub trait Source: Send + Sync + 'static {
@@ -14,18 +17,36 @@ pub trait Source: Send + Sync + 'static {
         stream: &'a StreamName,
     ) -> Pin<Box<dyn Future<Output = Result<StreamSlice, Fault>> + Send + 'a>>;
 
-    /// Returns a state of the aggregate `aggregate` in this stream, if one is known, and the events after it.
+    /// Returns a state of the aggregate `aggregate` in this stream, if one is known, and the first events after it.
     ///
     /// May wait for other transactions on the stream.
     fn read_aggregate<'a>(
         &'a self,
         stream: &'a StreamName,
-        aggregate: TypeId,
+        aggregate: AggregateType,
     ) -> Pin<Box<dyn Future<Output = Result<AggregateSlice, Fault>> + Send + 'a>> {
         let _ = aggregate;
         Box::pin(async move {
-            Ok(AggregateSlice { state: None, later: self.read_stream(stream).await? })
+            Ok(AggregateSlice { state: None, later: self.read_stream(stream).await?, next: None })
         })
+    }
+
+    /// Returns the events that follow a slice whose [`next`](AggregateSlice::next) is `after`.
+    fn read_next<'a>(
+        &'a self,
+        stream: &'a StreamName,
+        after: Offset,
+    ) -> Pin<Box<dyn Future<Output = Result<AggregateSlice, Fault>> + Send + 'a>> {
+        Box::pin(async move {
+            let mut later = self.read_stream(stream).await?;
+            later.events.retain(|event| event.meta.position.offset > after);
+            Ok(AggregateSlice { state: None, later, next: None })
+        })
+    }
+
+    /// Offers a state that was folded from recorded events for a snapshot. Called at each load.
+    fn offer_snapshot(&self, stream: &StreamName, state: AggregateState, codec: SnapshotCodec) {
+        let (_, _, _) = (stream, state, codec);
     }
 
     /// Keeps a state that was folded from recorded events, for [`read_aggregate`](Self::read_aggregate).
@@ -55,8 +76,20 @@ pub struct StreamSlice {
 pub struct AggregateSlice {
     /// The state; none if no event is folded yet.
     pub state: Option<AggregateState>,
-    /// The events after it.
+    /// The events after it. Events that the state has already are skipped.
     pub later: StreamSlice,
+    /// The offset after which [`Source::read_next`] goes on; none at the end of the stream.
+    pub next: Option<Offset>,
+}
+
+/// An [`Aggregate`] without its type.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct AggregateType {
+    /// The type of its state.
+    pub id: TypeId,
+    /// See [`Aggregate::SNAPSHOTS`].
+    pub snapshots: Option<&'static SnapshotCodec>,
 }
 
 /// The state of an aggregate at a version of its stream.
@@ -64,9 +97,9 @@ pub struct AggregateSlice {
 pub struct AggregateState {
     /// The state, of the aggregate's type.
     pub state: Arc<dyn Any + Send + Sync>,
-    /// The number of events from which it is folded.
+    /// The version of the last event in it.
     pub version: u64,
-    /// The length of their payloads, as an estimate of the size of the state.
+    /// The length of the payloads from which it is folded, as an estimate of the size of the state.
     pub bytes: usize,
     /// The attempt that emitted the last event, if that is not applied yet.
     pub undecided: Option<AttemptId>,
@@ -98,8 +131,10 @@ pub(super) struct Recorded<A> {
 
 impl<A: Aggregate> Recorded<A> {
     pub(super) async fn read(source: &dyn Source, stream: &StreamName) -> Result<Self, Fault> {
-        let AggregateSlice { state, later } =
-            source.read_aggregate(stream, TypeId::of::<A>()).await?;
+        let aggregate =
+            AggregateType { id: TypeId::of::<A>(), snapshots: const { A::SNAPSHOTS.as_ref() } };
+        let AggregateSlice { state, mut later, mut next } =
+            source.read_aggregate(stream, aggregate).await?;
         let mut recorded = match state {
             None => Self { state: None, version: 0, bytes: 0, undecided: None },
             Some(AggregateState { state, version, bytes, undecided }) => {
@@ -109,20 +144,53 @@ impl<A: Aggregate> Recorded<A> {
                 Self { state: Some(state), version, bytes, undecided }
             }
         };
-        if later.events.is_empty() {
-            return Ok(recorded);
+        let known = recorded.version;
+        loop {
+            recorded.fold(stream, &later.events)?;
+            let Some(after) = next else { break };
+            AggregateSlice { later, next, .. } = source.read_next(stream, after).await?;
         }
-        let mut state = recorded.state.take().map(Arc::unwrap_or_clone);
-        for event in &later.events {
-            state = Some(A::fold(state, event).map_err(super::unreadable)?);
-            recorded.bytes += event.payload.len();
-        }
-        recorded.version += later.events.len() as u64;
-        recorded.state = state.map(Arc::new);
-        if let Some(state) = recorded.erased() {
+        if recorded.version > known
+            && let Some(state) = recorded.erased()
+        {
             source.cache_state(stream, state);
         }
+        if let Some(codec) = A::SNAPSHOTS
+            && let Some(state) = recorded.erased().filter(|state| state.undecided.is_none())
+        {
+            source.offer_snapshot(stream, state, codec);
+        }
         Ok(recorded)
+    }
+
+    fn fold(&mut self, stream: &StreamName, events: &[RecordedEvent]) -> Result<(), Fault> {
+        let Some(last) = events.last() else { return Ok(()) };
+        // Before any fold: the events before an end may be forgotten.
+        if last.boundary() == Some(Boundary::End) {
+            return Err(Fault::stream_ended(stream));
+        }
+        if last.meta.version <= self.version {
+            return Ok(());
+        }
+        let mut state = self.state.take().map(Arc::unwrap_or_clone);
+        let known = self.version;
+        for event in events.iter().skip_while(|event| event.meta.version <= known) {
+            if event.boundary() == Some(Boundary::BeginAgain) {
+                (state, self.bytes) = (None, 0);
+            } else if event.meta.version > self.version + 1 {
+                let message = format!(
+                    "cannot fold stream {stream}: it lacks the versions {} to {}",
+                    self.version + 1,
+                    event.meta.version - 1
+                );
+                return Err(Fault::new(FaultCode::Unreadable, message));
+            }
+            state = Some(A::fold(state, event).map_err(super::unreadable)?);
+            self.bytes += event.payload.len();
+            self.version = event.meta.version;
+        }
+        self.state = state.map(Arc::new);
+        Ok(())
     }
 
     /// None if the stream does not exist.

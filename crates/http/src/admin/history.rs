@@ -266,6 +266,7 @@ async fn difference(
         let stream = existing_stream(&state.node, &category, &key).await?;
         let at = async |at| aggregate.at(&state.node, stream.clone(), at).await;
         let to = at(to.map_or(At::Latest, |Point(at)| at)).await?;
+        let is_chosen = from.is_some();
         let from = match from {
             Some(Point(from)) => from,
             None => At::Version(to.version - 1),
@@ -273,6 +274,7 @@ async fn difference(
         // Before the first event there is nothing, which is worth a comparison.
         let from = match at(from).await {
             Err(StateError::NoVersion { version: 0, .. }) => None,
+            Err(StateError::Forgotten { .. }) if !is_chosen => None,
             past => Some(past?),
         };
         let before = from.as_ref().map(|from| &from.state);

@@ -90,7 +90,10 @@ async fn every_fault_has_its_status_and_outcome() {
             "invalid-message" => 400,
             "denied" => 403,
             "not-found" => 404,
-            "stream-exists" | "saga-cancelled" | "saga-failed" | "wrong-state" => 409,
+            "forgotten" => 404,
+            "stream-exists" | "stream-ended" | "saga-cancelled" | "saga-failed" | "wrong-state" => {
+                409
+            }
             "person-erased" => 410,
             "command-too-large" => 413,
             "payload-mismatch" | "position-unknown" => 422,

@@ -43,6 +43,7 @@ fn records_and_events_of_the_agenda_round_trip_or_are_rejected() {
             decoded::<SagaRecord>(bytes);
             decoded::<ScheduleRecord>(bytes);
             if let Some(event) = decoded::<SagaEvent>(bytes) {
+                History::default().apply_remaining(event.clone());
                 history.apply(event);
             }
         }

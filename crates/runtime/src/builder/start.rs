@@ -12,7 +12,9 @@ use super::{Builder, DEFAULT_NAME, Options, balancing};
 use crate::commit::Committer;
 use crate::people::{check_root_keys, erase_again};
 use crate::projector::resume;
+use crate::retention::{Readers, Retention};
 use crate::saga::{rehearse, rehearse_at_start};
+use crate::snapshots::Snapshots;
 use crate::tables::open as open_tables;
 use crate::{Backend, Limits, Node, Parts, Rehearsal, StartError, StartFault};
 
@@ -185,6 +187,11 @@ fn start_on(opened: Opened) -> BoxFuture<'static, Result<Node, StartError>> {
         if let Some(views) = views {
             let projectors = &assembly.wiring.projectors;
             resume(projectors, &host, &views, journal.incarnation()).await;
+            if let Some(build) = host.build_id() {
+                let snapshots =
+                    Snapshots::new(views.snapshot_files(), build, journal.incarnation());
+                let _ = committer.snapshots.set(Arc::new(snapshots));
+            }
         }
         let now = journal.applied().get();
         if let Some(cursors) = cursors {
@@ -203,7 +210,14 @@ fn start_on(opened: Opened) -> BoxFuture<'static, Result<Node, StartError>> {
         let rehearsals = rehearse_at_start(&node.0.agenda).await;
         node.0.subscriptions.start_inboxes(&node.0.agenda);
         let agenda = node.0.host.spawn("agenda", Box::pin(node.0.agenda.clone().run()));
-        let tasks = rehearsals.into_iter().chain([agenda]);
+        let readers = Readers {
+            projectors: node.0.projections.0.clone(),
+            tables: node.0.tables.0.clone(),
+            subscriptions: node.0.subscriptions.all().to_vec(),
+        };
+        let retention = Retention { agenda: node.0.agenda.clone(), readers };
+        let retention = node.0.host.spawn("retention", Box::pin(retention.run()));
+        let tasks = rehearsals.into_iter().chain([agenda, retention]);
         node.0.tasks.lock().unwrap_or_else(PoisonError::into_inner).extend(tasks);
         Ok(node)
     })

@@ -1,11 +1,13 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_core::{Context, Event, Fault, NewEvent, Offset, new_event};
+use catga_core::{Condition, Context, Event, Fault, FaultCode, NewEvent, Offset, new_event};
 use catga_engine::{Effect, RecordWrite, Verdict};
 use catga_journal::RecordedOutcome;
 
-use super::{AdmittedCommand, Committer, PayloadHashes, Writes, changed_meanwhile, rejected};
+use super::{
+    AdmittedCommand, Committer, PayloadHashes, Writes, changed_meanwhile, not_ended, rejected,
+};
 use crate::forward::{
     EncodedAnswer, ForwardResponse, Target, effect_request, is_retried_at_leader,
     journal_fault_response,
@@ -15,7 +17,15 @@ impl Committer {
     /// Appends an event from outside a handler to its stream, at any version.
     pub(crate) async fn append<E: Event>(&self, event: &E) -> Result<(), Fault> {
         let (event, _) = new_event(event)?;
-        self.append_event(event).await
+        let stream = event.stream.clone();
+        // A leader without the agenda rejects any condition, and no stream has ended before it is upgraded.
+        let conditions = Vec::from_iter(self.all_have_agenda().then(|| not_ended(&stream)));
+        match self.append_on(event, Vec::new(), conditions).await {
+            Err(fault) if fault.code() == FaultCode::Contention => {
+                Err(Fault::stream_ended(&stream))
+            }
+            appended => appended,
+        }
     }
 
     pub(crate) async fn append_event(&self, event: NewEvent) -> Result<(), Fault> {
@@ -28,10 +38,19 @@ impl Committer {
         event: NewEvent,
         records: Vec<RecordWrite>,
     ) -> Result<(), Fault> {
+        self.append_on(event, records, Vec::new()).await
+    }
+
+    async fn append_on(
+        &self,
+        event: NewEvent,
+        records: Vec<RecordWrite>,
+        conditions: Vec<Condition>,
+    ) -> Result<(), Fault> {
         let context = Context::current();
         let hashes = PayloadHashes::of_bytes(&event.payload);
         let mut call = self.admit(&event.name, &event.payload, hashes, &context).await?;
-        let writes = Writes { events: vec![event], records, conditions: Vec::new() };
+        let writes = Writes { events: vec![event], records, conditions };
         self.append_writes(&mut call, writes, &context).await
     }
 

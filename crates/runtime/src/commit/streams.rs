@@ -1,16 +1,22 @@
-use std::any::TypeId;
 use std::sync::Arc;
 use std::time::Duration;
 
 use catga_core::{
-    AggregateSlice, AggregateState, Fault, FaultCode, ReadLevel, Source, StagedPerson, StreamName,
-    StreamSlice,
+    AggregateSlice, AggregateState, AggregateType, Boundary, Fault, FaultCode, Offset, ReadLevel,
+    SnapshotCodec, Source, StagedPerson, StreamName, StreamSlice,
 };
 use catga_engine::Lookup;
 use catga_host::BoxFuture;
 
 use super::{AdmittedCommand, Committer, too_late};
+use crate::race::yield_now;
 use crate::stream_queues::{StreamPermit, UndecidedEffect};
+
+/// The events that a load reads at once.
+const PAGE: usize = 1000;
+
+/// The most events after a snapshot that are read at once. With more, the whole stream is read in pages.
+const AFTER_SNAPSHOT_MAX: u64 = 16 * PAGE as u64;
 
 impl Committer {
     /// Waits for the permit of `stream`, and for the decision on the last effect on it, until the deadline.
@@ -52,6 +58,16 @@ impl Committer {
         self.aggregates.remove(stream);
     }
 
+    /// Drops the cached state and the snapshot of `stream`, unless they have at least `version`.
+    pub(crate) fn forget_states_before(&self, stream: &StreamName, version: u64) {
+        if self.aggregates.get(stream).is_some_and(|state| state.version < version) {
+            self.aggregates.remove(stream);
+        }
+        if let Some(snapshots) = self.snapshots.get() {
+            snapshots.remove_before(stream, version);
+        }
+    }
+
     /// Waits until a quorum confirms the leader, and until this node has applied everything that was committed
     /// before.
     ///
@@ -67,6 +83,43 @@ impl Committer {
     }
 }
 
+impl Committer {
+    /// Reads the events of `stream` after the offset `after`, a page of them.
+    async fn read_page(&self, stream: &StreamName, after: Offset) -> Result<AggregateSlice, Fault> {
+        let applied = self.journal.applied().get();
+        let page = self.journal.stream_page(stream, after, PAGE).await?;
+        let next = (page.upto < applied && page.upto > after).then_some(page.upto);
+        Ok(AggregateSlice { state: None, later: StreamSlice { events: page.events }, next })
+    }
+
+    /// Reads the snapshot of `stream`, and the first events after it.
+    async fn read_from_snapshot(
+        &self,
+        stream: &StreamName,
+        codec: &SnapshotCodec,
+    ) -> Result<Option<AggregateSlice>, Fault> {
+        let Some(snapshots) = self.snapshots.get() else { return Ok(None) };
+        let newest = self.journal.stream_page_before(stream, Offset(u64::MAX), 1).await?;
+        let Some(newest) = newest.events.first() else {
+            return Ok(Some(AggregateSlice::default()));
+        };
+        if newest.boundary() == Some(Boundary::End) {
+            return Err(Fault::stream_ended(stream));
+        }
+        let Some(state) = snapshots.read(stream, newest.meta.version, codec) else {
+            return Ok(None);
+        };
+        self.aggregates.insert(stream, state.clone());
+        let slice = if newest.meta.version - state.version > AFTER_SNAPSHOT_MAX {
+            self.read_page(stream, Offset::ZERO).await?
+        } else {
+            let later = self.journal.stream_after(stream, state.version).await?;
+            AggregateSlice { later, ..AggregateSlice::default() }
+        };
+        Ok(Some(AggregateSlice { state: Some(state), ..slice }))
+    }
+}
+
 impl Source for Committer {
     fn read_stream<'a>(
         &'a self,
@@ -78,14 +131,42 @@ impl Source for Committer {
     fn read_aggregate<'a>(
         &'a self,
         stream: &'a StreamName,
-        aggregate: TypeId,
+        aggregate: AggregateType,
     ) -> BoxFuture<'a, Result<AggregateSlice, Fault>> {
         Box::pin(async move {
-            let cached = self.aggregates.get(stream).filter(|state| state.is(aggregate));
-            let after = cached.as_ref().map_or(0, |state| state.version);
-            let later = self.journal.stream_after(stream, after).await?;
-            Ok(AggregateSlice { state: cached, later })
+            if let Some(state) = self.aggregates.get(stream).filter(|it| it.is(aggregate.id)) {
+                let later = self.journal.stream_after(stream, state.version).await?;
+                return Ok(AggregateSlice { state: Some(state), later, next: None });
+            }
+            if let Some(codec) = aggregate.snapshots
+                && let Some(slice) = Box::pin(self.read_from_snapshot(stream, codec)).await?
+            {
+                return Ok(slice);
+            }
+            let slice = self.read_page(stream, Offset::ZERO).await?;
+            if slice.next.is_some() {
+                // No state of an ended stream is cached, so each load would fold all of it.
+                self.check_not_ended(stream).await?;
+            }
+            Ok(slice)
         })
+    }
+
+    fn read_next<'a>(
+        &'a self,
+        stream: &'a StreamName,
+        after: Offset,
+    ) -> BoxFuture<'a, Result<AggregateSlice, Fault>> {
+        Box::pin(async move {
+            yield_now().await;
+            self.read_page(stream, after).await
+        })
+    }
+
+    fn offer_snapshot(&self, stream: &StreamName, state: AggregateState, codec: SnapshotCodec) {
+        if let Some(snapshots) = self.snapshots.get() {
+            snapshots.offer(&*self.host, stream, state, codec);
+        }
     }
 
     fn cache_state(&self, stream: &StreamName, state: AggregateState) {

@@ -16,7 +16,7 @@ use super::{AdmittedCommand, Committer, InternalEffect, PayloadHashes, rejected}
 const HAS_AGENDA: u32 = 4;
 
 /// How long a command waits for that version. A new cluster activates it within a second.
-const ACTIVATION_WAIT: Duration = Duration::from_secs(3);
+pub(super) const ACTIVATION_WAIT: Duration = Duration::from_secs(3);
 
 /// The events, records and conditions of an effect.
 #[derive(Clone, Debug, Default)]

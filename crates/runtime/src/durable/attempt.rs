@@ -13,8 +13,8 @@ use super::encoding::recorded;
 use super::stream_reader::StreamReader;
 use super::{DurableDispatch, Execution};
 use crate::commit::{
-    AdmittedCommand, HasUnorderedData, Proposal, changed_meanwhile, people_added, rejected,
-    too_late,
+    AdmittedCommand, HasUnorderedData, Proposal, changed_meanwhile, not_ended, people_added,
+    rejected, too_late,
 };
 use crate::sends::Sender;
 use crate::stream_queues::EffectDecision;
@@ -73,6 +73,10 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         if !committer.all_have_agenda() && tx.has_sends() {
             call.enter(Stage::Queue);
             Box::pin(committer.wait_for_agenda(call.until)).await;
+        }
+        if answer.is_ok() && tx.has_boundaries() && !committer.forgets_events() {
+            call.enter(Stage::Queue);
+            Box::pin(committer.wait_for_forgetting(call.until)).await;
         }
         // Not async, so that the large effect is no part of this future.
         let proposed = match self.propose::<M>(&answer, tx, context, call, &reader) {
@@ -148,6 +152,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
             // A rejection records no events and sends, but its conditions must hold.
             staged.events.clear();
             staged.sends.clear();
+            staged.boundaries.clear();
         }
         let limit = committer.limits.answer_bytes;
         let events = staged.events.iter().map(|event| event.payload.len());
@@ -167,13 +172,18 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         }
         let changed = reader.changed(&staged.events);
         let conditions = staged.conditions.iter().map(|condition| condition.stream().cloned());
-        let conditions = conditions.collect();
+        let appended = staged.appended_streams();
+        let conditions = conditions.chain(appended.iter().cloned().map(Some)).collect();
+        staged.conditions.extend(appended.iter().map(not_ended));
         // Also with a rejection, which may have data of the person.
         let (added, records) = people_added(&staged.people);
         staged.events.extend(added);
         let mut effect =
             committer.effect(call, context, recorded, staged.events, staged.conditions);
         effect.records = records;
+        if !staged.boundaries.is_empty() {
+            committer.boundary_writes(&staged.boundaries)?.join(&mut effect);
+        }
         if !staged.sends.is_empty() {
             let origin = match call.joined {
                 Some(job) => job.origin.to_owned(),

@@ -1,11 +1,10 @@
-use std::any::TypeId;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use catga_core::{
-    AggregateSlice, AggregateState, AttemptId, Fault, NewEvent, Source, StagedPerson, StreamName,
-    StreamSlice,
+    AggregateSlice, AggregateState, AggregateType, AttemptId, Fault, NewEvent, Offset,
+    SnapshotCodec, Source, StagedPerson, StreamName, StreamSlice,
 };
 
 use catga_journal::failpoints::Failpoint;
@@ -146,17 +145,17 @@ impl Source for StreamReader {
     fn read_aggregate<'a>(
         &'a self,
         stream: &'a StreamName,
-        aggregate: TypeId,
+        aggregate: AggregateType,
     ) -> Pin<Box<dyn Future<Output = Result<AggregateSlice, Fault>> + Send + 'a>> {
         Box::pin(async move {
             if let Some(effect) = self.enter(stream).await {
                 match &effect.state {
-                    Some(state) if self.may_run_ahead && state.is(aggregate) => {
+                    Some(state) if self.may_run_ahead && state.is(aggregate.id) => {
                         let state = state.clone();
                         self.used().started_from.push(effect);
                         return Ok(AggregateSlice {
                             state: Some(state),
-                            later: StreamSlice::default(),
+                            ..AggregateSlice::default()
                         });
                     }
                     _ => self.committer.wait_for_decision(&effect, stream, self.until).await,
@@ -164,6 +163,18 @@ impl Source for StreamReader {
             }
             self.committer.read_aggregate(stream, aggregate).await
         })
+    }
+
+    fn read_next<'a>(
+        &'a self,
+        stream: &'a StreamName,
+        after: Offset,
+    ) -> Pin<Box<dyn Future<Output = Result<AggregateSlice, Fault>> + Send + 'a>> {
+        self.committer.read_next(stream, after)
+    }
+
+    fn offer_snapshot(&self, stream: &StreamName, state: AggregateState, codec: SnapshotCodec) {
+        self.committer.offer_snapshot(stream, state, codec);
     }
 
     fn cache_state(&self, stream: &StreamName, state: AggregateState) {

@@ -3,8 +3,8 @@ use std::marker::PhantomData;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use catga_core::{
-    Aggregate, Fault, FaultCode, Offset, Position, RecordedEvent, StreamKey, StreamName, Timestamp,
-    panic_message,
+    Aggregate, Boundary, Fault, FaultCode, Offset, Position, RecordedEvent, StreamKey, StreamName,
+    Timestamp, panic_message,
 };
 
 use crate::Node;
@@ -111,6 +111,14 @@ pub enum StateError {
         /// The time of its first event.
         at: Timestamp,
     },
+    /// The events up to the point are forgotten. A stream that has ended has no state left then.
+    #[error("the events of stream `{stream}` before version {kept} are forgotten")]
+    Forgotten {
+        /// The stream of the aggregate.
+        stream: StreamName,
+        /// The version of the first event that is left.
+        kept: u64,
+    },
     /// The history cannot be read or folded.
     #[error(transparent)]
     Fault(#[from] Fault),
@@ -120,7 +128,7 @@ impl<A: Aggregate> StateHistory<A> {
     /// Folds the events up to a point.
     ///
     /// # Errors
-    /// When the aggregate does not exist, or not at this point; when an event cannot be read or folded; and
+    /// When the aggregate does not exist, or not at this point; when its events are forgotten; when an event cannot be read or folded; and
     /// when the position belongs to another incarnation, or this node has not applied it yet.
     pub async fn at(&self, at: At) -> Result<PastState<A>, StateError> {
         let (stream, journal) = (&self.stream, &*self.node.0.journal);
@@ -157,6 +165,14 @@ impl<A: Aggregate> StateHistory<A> {
                     At::Time(time) => meta.at <= time,
                     At::Latest => true,
                 };
+                let follows = folded.as_ref().map_or(0, |folded| folded.version) + 1;
+                let begins_again = is_included && event.boundary() == Some(Boundary::BeginAgain);
+                if meta.version > follows && !begins_again {
+                    return Err(StateError::Forgotten {
+                        stream: stream.clone(),
+                        kept: meta.version,
+                    });
+                }
                 if !is_included {
                     if folded.is_none() {
                         let (position, at) = (meta.position, meta.at);
@@ -182,7 +198,7 @@ impl<A: Aggregate> StateHistory<A> {
 
 /// Folds one event. The method of the program may panic.
 fn fold<A: Aggregate>(state: Option<A>, event: &RecordedEvent) -> Result<A, Fault> {
-    match catch_unwind(AssertUnwindSafe(|| A::fold(state, event))) {
+    match catch_unwind(AssertUnwindSafe(|| event.fold_into(state))) {
         Ok(folded) => folded.map_err(|error| Fault::new(FaultCode::Unreadable, error.to_string())),
         Err(panic) => {
             let message = format!(

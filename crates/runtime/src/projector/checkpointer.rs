@@ -118,6 +118,23 @@ impl Checkpointer {
         let _ = is_encoded.await;
     }
 
+    /// False if the projection has no checkpoints.
+    pub(super) fn is_supported(&self) -> bool {
+        let has_none = || matches!(self.cell.empty().save(), Ok(None));
+        self.checkpointed().is_some() || !catch_unwind(AssertUnwindSafe(has_none)).unwrap_or(false)
+    }
+
+    /// Writes a checkpoint from a copy of the last one, while the projection goes on folding.
+    pub(super) async fn save_now(
+        self: &Arc<Self>,
+        host: &Arc<dyn Host>,
+        journal: &Arc<dyn Journal>,
+    ) {
+        let lock = Arc::clone(&self.write_lock).lock_owned().await;
+        let task = Arc::clone(self).save_copy(lock, Arc::clone(journal));
+        host.spawn_behind("checkpoint", Box::pin(task)).await;
+    }
+
     /// Writes a last checkpoint, if it is useful, once the projection has stopped.
     pub(super) fn finish(self: &Arc<Self>, host: &Arc<dyn Host>) -> Option<Task> {
         if self.unsupported.load(Ordering::Relaxed) || self.cell.quarantined().is_some() {

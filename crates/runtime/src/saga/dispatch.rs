@@ -290,6 +290,13 @@ impl<'a> Caller<'a> {
             return Ok(Progress::Absent);
         };
         if saga.history.began.digest != digest {
+            if saga.history.is_forgotten {
+                let message = format!(
+                    "saga {id} has begun with another payload or another version of its command, and has \
+                     ended; read its answer by its status, or use a new key for a new saga"
+                );
+                return Err(Fault::new(FaultCode::PayloadMismatch, message));
+            }
             let first = saga.first_input(journal).await.map_err(unknown)?;
             // `payload-mismatch` advises a new key, which would begin the saga twice if this call is a retry.
             let is_same = self.schemas.is_same(&first, digest).map_err(|why| {

@@ -23,6 +23,24 @@ pub(crate) struct SagaEvent {
     pub(crate) step: u32,
     #[prost(oneof = "Change", tags = "3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18")]
     pub(crate) change: Option<Change>,
+    /// Some in the last event, unless a build has written it that forgets no sagas.
+    #[prost(message, optional, boxed, tag = "19")]
+    pub(crate) summary: Option<Box<RunSummary>>,
+}
+
+/// The name of the event with the answer. It is the first one that stays when the saga is forgotten.
+pub(crate) const ANSWERED: &str = "catga.saga.answered";
+
+/// What is left of the begin of the last run when the saga is forgotten.
+#[derive(Clone, Copy, PartialEq, Message)]
+pub(crate) struct RunSummary {
+    /// See [`Began::digest`].
+    #[prost(fixed64, tag = "1")]
+    pub(super) digest: u64,
+    #[prost(uint64, tag = "2")]
+    pub(super) began_ms: u64,
+    #[prost(uint64, tag = "3")]
+    pub(super) run: u64,
 }
 
 #[derive(Clone, PartialEq, Oneof)]
@@ -292,7 +310,7 @@ impl From<StepResult> for StoredResult {
 
 impl SagaEvent {
     pub(super) fn new(at: Timestamp, step: u32, change: Change) -> Self {
-        Self { at_ms: at.as_millis(), step, change: Some(change) }
+        Self { at_ms: at.as_millis(), step, change: Some(change), summary: None }
     }
 
     pub(super) fn to_event(&self, stream: &StreamName) -> NewEvent {
@@ -303,7 +321,7 @@ impl SagaEvent {
             Change::Deferred(_) => "catga.saga.result-deferred",
             Change::Abandoned(()) => "catga.saga.step-abandoned",
             Change::ChildEnded(_) => "catga.saga.child-ended",
-            Change::Answered(_) => "catga.saga.answered",
+            Change::Answered(_) => ANSWERED,
             Change::Continued(_) => "catga.saga.continued",
             Change::Compensated(()) => "catga.saga.step-compensated",
             Change::Ended(_) => "catga.saga.ended",

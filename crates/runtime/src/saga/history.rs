@@ -25,6 +25,8 @@ pub(crate) struct History {
     pub(super) deadline: Option<Time>,
     /// The size of the events.
     pub(super) bytes: usize,
+    /// True if the input and the steps are forgotten.
+    pub(super) is_forgotten: bool,
     results: u32,
 }
 
@@ -104,6 +106,19 @@ impl History {
             self.children.clear();
         }
         Some(())
+    }
+
+    /// Folds an event that is left of a forgotten saga: the answer, the end, or one between them.
+    pub(crate) fn apply_remaining(&mut self, event: SagaEvent) -> Option<()> {
+        self.is_forgotten = true;
+        if let Some(summary) = &event.summary {
+            (self.began.digest, self.began.run) = (summary.digest, summary.run);
+            self.began_at = Timestamp::from_millis(summary.began_ms);
+        }
+        match event.change {
+            Some(Change::Answered(_) | Change::Ended(_)) => self.apply(event),
+            _ => Some(()),
+        }
     }
 
     fn plan(&mut self, number: u32, plan: Plan, at: Timestamp) -> Option<()> {

@@ -2,7 +2,7 @@ use bytes::Bytes;
 use catga_core::{Condition, Fault, Offset, StreamName, Timestamp};
 use catga_journal::Journal;
 
-use super::event::{Began, Change, SagaEvent};
+use super::event::{Began, Change, RunSummary, SagaEvent};
 use super::history::History;
 use super::{SagaId, SagaRecord};
 use crate::agenda::pointer::JobKind;
@@ -90,10 +90,13 @@ impl Instance {
             (saga.record.run_start, saga.record.version) = (run_start, last.meta.version);
         }
         let events = journal.stream_after(stream, saga.record.run_start).await?.events;
+        let is_forgotten =
+            events.first().is_some_and(|it| it.meta.version > saga.record.run_start + 1);
+        let apply = if is_forgotten { History::apply_remaining } else { History::apply };
         for event in events.iter().take_while(|event| event.meta.version <= saga.record.version) {
             let unknown =
                 || unreadable(stream, format!("unknown event `{}`; upgrade this node", event.name));
-            saga.history.apply(decode(stream, &event.payload)?).ok_or_else(unknown)?;
+            apply(&mut saga.history, decode(stream, &event.payload)?).ok_or_else(unknown)?;
             saga.loaded_upto = event.meta.position.offset;
             saga.history.began.events_from.get_or_insert(saga.loaded_upto.0);
         }
@@ -139,7 +142,15 @@ impl Instance {
             (record.run_start, record.digest, record.began_ms) =
                 (record.version, began.digest, at.as_millis());
         }
-        let event = SagaEvent::new(at, step, change);
+        let summary = matches!(change, Change::Ended(_)).then(|| {
+            let History { began, began_at, .. } = &self.history;
+            Box::new(RunSummary {
+                digest: began.digest,
+                began_ms: began_at.as_millis(),
+                run: began.run,
+            })
+        });
+        let event = SagaEvent { summary, ..SagaEvent::new(at, step, change) };
         self.append(&event);
         let history = &mut self.history;
         history.apply(event).expect("a new event is about a planned step");

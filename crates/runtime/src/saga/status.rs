@@ -102,6 +102,9 @@ pub struct SagaStatus {
     pub answer: Option<SagaAnswer>,
     /// When it ended.
     pub ended: Option<Timestamp>,
+    /// True if its input and its steps are forgotten: they are null and empty then.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub forgotten: bool,
     #[serde(skip)]
     encoded_answer: Option<StoredResult>,
     #[serde(skip)]
@@ -215,7 +218,11 @@ impl SagaStatus {
                 ..SagaSummary::of(&saga.id, &saga.record, is_held)
             },
             run: history.began.run,
-            input: payload_json(&history.began.input.payload),
+            input: match history.is_forgotten {
+                true => Value::Null,
+                false => payload_json(&history.began.input.payload),
+            },
+            forgotten: history.is_forgotten,
             steps: history
                 .steps
                 .iter()
@@ -232,8 +239,13 @@ impl SagaStatus {
     /// The input of the run as the command `C`.
     ///
     /// # Errors
-    /// `unreadable` if it is another command.
+    /// `unreadable` if it is another command, and `forgotten` if it is not kept any more.
     pub fn input_of<C: Request>(&self) -> Result<C, Fault> {
+        if self.forgotten {
+            let message =
+                format!("the input of saga `{}` is forgotten (`limits.ended_sagas`)", C::NAME);
+            return Err(Fault::new(FaultCode::Forgotten, message));
+        }
         let message = |error| format!("cannot decode the input of saga `{}`: {error}", C::NAME);
         let (input, version) = &self.encoded_input;
         C::past_command(*version)

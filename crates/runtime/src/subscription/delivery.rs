@@ -7,7 +7,7 @@ use super::owner::StopReason;
 use super::ownership_epoch::OwnershipEpoch;
 use super::progress::Progress;
 use crate::SubscriberState;
-use crate::commit::{InternalEffect, people_added};
+use crate::commit::{InternalEffect, not_ended, people_added};
 use crate::sends::Sender;
 
 /// The result of all attempts to deliver an event.
@@ -101,7 +101,7 @@ impl OwnershipEpoch<'_> {
             if let Err(error) = delivered {
                 return Ok(Err(error));
             }
-            let staged = match tx.finish() {
+            let mut staged = match tx.finish() {
                 Ok(staged) => staged,
                 Err(fault) => return Ok(Err(failed(fault))),
             };
@@ -119,6 +119,22 @@ impl OwnershipEpoch<'_> {
                     Err(fault) => return Ok(Err(failed(fault))),
                 }
             }
+            if !staged.boundaries.is_empty() {
+                self.unless_stopped(committer.forgetting_activated()).await?;
+                match committer.boundary_writes(&staged.boundaries) {
+                    Ok(writes) => records.extend(writes.records),
+                    Err(fault) => return Ok(Err(failed(fault))),
+                }
+            }
+            if last_conflict.is_some() {
+                for event in &staged.events {
+                    if let Err(fault) = committer.check_not_ended(&event.stream).await {
+                        return Ok(Err(failed(fault)));
+                    }
+                }
+            }
+            let appended = staged.appended_streams();
+            staged.conditions.extend(appended.iter().map(not_ended));
             if staged.events.is_empty() && records.is_empty() {
                 // There is nothing that the conditions protect.
                 self.advance(next.clone());

@@ -87,6 +87,11 @@ impl NodeCursor {
         current.cursor.ok_or_else(|| current.error.clone().unwrap_or_default())
     }
 
+    /// The cursor with which the next start begins; none if it is not on disk.
+    pub(super) async fn synced(&self) -> Option<Cursor> {
+        self.file.lock().await.synced
+    }
+
     /// Moves the cursor past a processed event.
     pub(super) fn advance(&self, cursor: Cursor) {
         let mut current = self.lock();

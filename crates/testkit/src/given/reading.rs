@@ -34,7 +34,7 @@ impl Given {
     pub fn state<A: Aggregate>(&self, key: &(impl StreamKey + ?Sized)) -> Option<A> {
         let mut state = None;
         for event in self.past.of_stream(&StreamName::of::<A>(key)) {
-            match A::fold(state, event) {
+            match event.fold_into(state) {
                 Ok(next) => state = Some(next),
                 Err(error) => panic!("{error}"),
             }

@@ -165,6 +165,10 @@ impl Given {
             // A rejection records no events and no sends, but its conditions must still hold.
             staged.events.clear();
             staged.sends.clear();
+            staged.boundaries.clear();
+        }
+        if let Some(end) = staged.events.iter().find_map(|event| self.past.end_of(&event.stream)) {
+            return (Err(Fault::stream_ended(&end.meta.stream).into()), Staged::default());
         }
         // Loaded and required state cannot have changed, so only an `emit` without `load` can conflict.
         let conflict = staged.conditions.iter().find_map(|on| self.past.conflict(on));

@@ -1,6 +1,6 @@
 use std::fmt;
 
-use catga_core::{DomainError, NewEvent, StreamEvent};
+use catga_core::{Boundary, DomainError, NewEvent, Stream, StreamEvent, StreamKey, StreamName};
 
 use super::Then;
 use crate::difference::differences;
@@ -31,6 +31,36 @@ impl<R: fmt::Debug, E: DomainError> Then<R, E> {
     #[track_caller]
     pub fn then_nothing(self) -> Self {
         self.expect_events("then_nothing", &Events::new());
+        self
+    }
+
+    /// Checks that the stream `key` of the aggregate `A` was [ended](catga_core::Loaded::end).
+    ///
+    /// # Panics
+    /// If it was not.
+    #[track_caller]
+    pub fn then_ended<A: Stream>(self, key: &(impl StreamKey + ?Sized)) -> Self {
+        self.expect_boundary("then_ended", Boundary::End, &StreamName::of::<A>(key))
+    }
+
+    /// Checks that the stream `key` of the aggregate `A` was [begun again](catga_core::Loaded::begin_again).
+    ///
+    /// # Panics
+    /// If it was not.
+    #[track_caller]
+    pub fn then_begun_again<A: Stream>(self, key: &(impl StreamKey + ?Sized)) -> Self {
+        self.expect_boundary("then_begun_again", Boundary::BeginAgain, &StreamName::of::<A>(key))
+    }
+
+    #[track_caller]
+    fn expect_boundary(self, step: &str, boundary: Boundary, stream: &StreamName) -> Self {
+        let mut events = self.staged.events.iter();
+        assert!(
+            events.any(|event| event.stream == *stream && event.boundary() == Some(boundary)),
+            "{step}, after {}:\n  expected such an event in {stream}\n{}",
+            self.name,
+            self.recorded()
+        );
         self
     }
 
@@ -85,6 +115,10 @@ impl<R: fmt::Debug, E: DomainError> Then<R, E> {
 
     /// One line for each difference between two events.
     fn different(&self, expected: &NewEvent, recorded: &NewEvent) -> Vec<String> {
+        // `then_ended` and `then_begun_again` check the reserved tags.
+        let mut recorded = recorded.clone();
+        recorded.tags.retain(|tag| Boundary::of_tag(tag).is_none());
+        let recorded = &recorded;
         if expected == recorded {
             return Vec::new();
         }

@@ -42,6 +42,9 @@ impl From<StateError> for Rejection {
     fn from(error: StateError) -> Self {
         match error {
             StateError::Fault(fault) => Self::Fault(fault),
+            forgotten @ StateError::Forgotten { .. } => {
+                Self::Fault(Fault::new(FaultCode::Forgotten, forgotten.to_string()))
+            }
             missing => Self::Missing(missing.to_string()),
         }
     }

@@ -9,6 +9,7 @@ use catga_journal::failpoints::Failpoint;
 use super::Machine;
 use crate::agenda::catalog::Handler;
 use crate::agenda::failures::shortened;
+use crate::retention::Queue;
 use crate::saga::SagaId;
 use crate::saga::event::{Began, Change, StepKind};
 use crate::saga::history::RunOutcome;
@@ -91,6 +92,15 @@ impl Machine<'_> {
             self.saga.pending.delete(self.saga.id.cancel_key());
         }
         self.push(0, Change::Ended(self.saga.record.run_start));
+        if self.agenda.committer.limits.ended_sagas != Duration::MAX {
+            let saga = &mut self.saga;
+            Queue::Sagas.push(
+                self.now.journal_ms,
+                saga.id.stream(),
+                saga.record.version,
+                &mut saga.pending,
+            );
+        }
         Ok(true)
     }
 

@@ -1,0 +1,59 @@
+use std::any::{Any, type_name};
+use std::fmt;
+use std::sync::Arc;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::{Checkpointed, DecodeError, EncodeError, Format};
+
+type AnyState = dyn Any + Send + Sync;
+
+/// Encodes and decodes the snapshots of an [aggregate](crate::Aggregate::SNAPSHOTS).
+#[derive(Clone, Copy)]
+pub struct SnapshotCodec {
+    type_name: fn() -> &'static str,
+    encode: fn(&AnyState) -> Result<Vec<u8>, EncodeError>,
+    decode: fn(&[u8]) -> Result<Arc<AnyState>, DecodeError>,
+}
+
+impl SnapshotCodec {
+    /// The codec of the state `A` in the format `F`.
+    pub const fn of<A: Serialize + DeserializeOwned + Send + Sync + 'static, F: Format>() -> Self {
+        Self {
+            type_name: type_name::<A>,
+            encode: |state| match state.downcast_ref::<A>() {
+                Some(state) => state.save_as::<F>(),
+                None => Err(EncodeError::new("the state has another type")),
+            },
+            decode: |bytes| Ok(Arc::new(A::restore_as::<F>(bytes)?)),
+        }
+    }
+
+    /// Distinguishes the types of states within one build.
+    pub fn type_name(&self) -> &'static str {
+        (self.type_name)()
+    }
+
+    /// Encodes a state. Panics of the program are not caught.
+    ///
+    /// # Errors
+    /// When it cannot be encoded, or would be decoded as another value.
+    pub fn encode(&self, state: &AnyState) -> Result<Vec<u8>, EncodeError> {
+        (self.encode)(state)
+    }
+
+    /// Decodes a state. Panics of the program are not caught.
+    ///
+    /// # Errors
+    /// When the bytes cannot be decoded.
+    pub fn decode(&self, bytes: &[u8]) -> Result<Arc<AnyState>, DecodeError> {
+        (self.decode)(bytes)
+    }
+}
+
+impl fmt::Debug for SnapshotCodec {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("SnapshotCodec").field(&self.type_name()).finish()
+    }
+}

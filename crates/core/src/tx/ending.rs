@@ -1,0 +1,167 @@
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::{Loaded, Staged, Tx};
+use crate::{Aggregate, Boundary, Fault, Folds, StreamEvent, StreamName};
+
+/// An event of a transaction that ends its stream or begins it again.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct StagedBoundary {
+    /// The stream.
+    pub stream: StreamName,
+    /// What the event does.
+    pub boundary: Boundary,
+    /// The version of the event.
+    pub version: u64,
+    /// See [`Aggregate::FORGET_AFTER`].
+    pub forget_after: Option<Duration>,
+}
+
+impl<A: Aggregate> Loaded<A> {
+    /// Records `event` as the last one of this stream, and folds it into the state.
+    ///
+    /// Commands that load the stream or record an event in it then fail with
+    /// [`StreamEnded`](crate::FaultCode::StreamEnded). With `#[aggregate(…, ended = "30d")]`, the events before this
+    /// one are forgotten after that time.
+    ///
+    /// ```
+    /// # use catga::prelude::*;
+    /// # #[derive(Event, Serialize, Deserialize)]
+    /// # #[event(name = "cart.expired", stream = Cart, key = cart)]
+    /// # struct Expired { cart: u64 }
+    /// # #[derive(Clone, Default)]
+    /// # struct Cart;
+    /// #[aggregate(name = "cart", ended = "30d")]
+    /// impl Cart {
+    ///     fn expired(&mut self, _event: &Expired) {}
+    /// }
+    ///
+    /// async fn expire(cart: u64, tx: &mut Tx) -> Answer<()> {
+    ///     if let Some(mut loaded) = tx.load::<Cart>(&cart).await? {
+    ///         loaded.end(Expired { cart });
+    ///     }
+    ///     Ok(())
+    /// }
+    /// ```
+    pub fn end<E: StreamEvent<Stream = A>>(&mut self, event: E)
+    where
+        A: Folds<E>,
+    {
+        let state = Some(A::clone(&self.state));
+        if let Err(fault) = self.push_boundary(Boundary::End, state, &event) {
+            self.shared.staged().fail(fault);
+        }
+    }
+
+    /// Records `event`, which carries the whole state over. From now on the state is folded from this event on.
+    ///
+    /// The command fails unless the event, folded alone, gives the current state. With
+    /// `#[aggregate(…, ended = "30d")]`, the events before it are forgotten after that time. Versions go on.
+    ///
+    /// ```
+    /// # use catga::prelude::*;
+    /// # #[derive(Event, Serialize, Deserialize)]
+    /// # #[event(name = "account.carried", stream = Account, key = account)]
+    /// # struct Carried { account: u64, balance: i64 }
+    /// #[derive(Clone, PartialEq)]
+    /// struct Account { balance: i64 }
+    ///
+    /// #[aggregate(name = "account", ended = "3650d")]
+    /// impl Account {
+    ///     fn carried(event: &Carried) -> Self {
+    ///         Self { balance: event.balance }
+    ///     }
+    /// }
+    ///
+    /// async fn close_books(account: u64, tx: &mut Tx) -> Answer<()> {
+    ///     if let Some(mut loaded) = tx.load::<Account>(&account).await? {
+    ///         loaded.begin_again(Carried { account, balance: loaded.balance });
+    ///     }
+    ///     Ok(())
+    /// }
+    /// ```
+    pub fn begin_again<E: StreamEvent<Stream = A>>(&mut self, event: E)
+    where
+        A: Folds<E> + PartialEq,
+    {
+        let (before, stream) = (Arc::clone(&self.state), self.stream.clone());
+        let refused = |why: &str| {
+            Fault::internal(format!(
+                "event `{}` cannot begin stream {stream} again: {why}",
+                E::NAME
+            ))
+        };
+        let fault = if !self.shared.staged().is_at(&self.stream, self.version) {
+            refused("the transaction has recorded events that this aggregate lacks; load it again")
+        } else {
+            match self.push_boundary(Boundary::BeginAgain, None, &event) {
+                Ok(()) if self.state == before => return self.stage_state(),
+                Ok(()) => refused("folded alone, it gives another state; carry every field over"),
+                Err(fault) => fault,
+            }
+        };
+        self.shared.staged().fail(fault);
+    }
+
+    fn push_boundary<E: StreamEvent<Stream = A>>(
+        &mut self,
+        boundary: Boundary,
+        state: Option<A>,
+        event: &E,
+    ) -> Result<(), Fault>
+    where
+        A: Folds<E>,
+    {
+        // Also counts the events that the transaction has recorded without this aggregate.
+        let version = self.shared.staged().version_of(&self.stream) + 1;
+        let (state, bytes) = self.shared.append_to(&self.stream, state, version, event)?;
+        (self.state, self.version, self.bytes) = (Arc::new(state), version, bytes);
+        let mut staged = self.shared.staged();
+        if let Some(event) = staged.events.iter_mut().rfind(|event| event.stream == self.stream) {
+            event.tags.push(boundary.tag());
+        }
+        let (stream, forget_after) = (self.stream.clone(), A::FORGET_AFTER);
+        staged.boundaries.push(StagedBoundary { stream, boundary, version, forget_after });
+        Ok(())
+    }
+}
+
+impl Tx {
+    /// True if the transaction ends a stream or begins one again; called by the runtime.
+    #[doc(hidden)]
+    pub fn has_boundaries(&self) -> bool {
+        !self.shared.staged().boundaries.is_empty()
+    }
+}
+
+impl Staged {
+    /// The streams that get events without a condition on their version, each once. They must not have ended.
+    pub fn appended_streams(&self) -> Vec<StreamName> {
+        let streams = self.events.iter().map(|event| &event.stream);
+        let is_unconditional =
+            |stream: &&StreamName| !self.conditions.iter().any(|it| it.is_on(stream));
+        let mut streams: Vec<_> = streams.filter(is_unconditional).cloned().collect();
+        streams.sort_unstable();
+        streams.dedup();
+        streams
+    }
+
+    /// Fails if this transaction has ended `stream`.
+    pub(super) fn check_not_ended(&self, stream: &StreamName) -> Result<(), Fault> {
+        let is_end = |it: &StagedBoundary| it.boundary == Boundary::End && it.stream == *stream;
+        if self.boundaries.iter().any(is_end) { Err(Fault::stream_ended(stream)) } else { Ok(()) }
+    }
+
+    /// The version of a stream that the transaction has opened or created, with its events.
+    fn version_of(&self, stream: &StreamName) -> u64 {
+        match self.open.iter().find(|open| open.name == *stream) {
+            Some(open) => open.version,
+            None => self.events.iter().filter(|event| event.stream == *stream).count() as u64,
+        }
+    }
+
+    fn is_at(&self, stream: &StreamName, version: u64) -> bool {
+        self.version_of(stream) == version
+    }
+}

@@ -1,0 +1,120 @@
+//! Forgets the events before the end of a stream, or before the event with which it begins again.
+//!
+//! The effect with that event adds an entry to a [queue] in the journal. Once entries are due, each member finds
+//! out how far its [readers] are, and the others [report](progress) that to the leader. The leader
+//! [forgets](forgetting) what no reader needs. Nothing is kept in memory, and nothing is written while nothing is due.
+
+mod forgetting;
+#[cfg(test)]
+mod fuzz;
+mod progress;
+mod queue;
+mod readers;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use catga_core::{Fault, Offset};
+
+use self::progress::REPORTS;
+pub(crate) use self::queue::Queue;
+use self::queue::{DueEntries, QUEUES};
+pub(crate) use self::readers::{Readers, read_upto};
+use crate::agenda::Agenda;
+use crate::race::unless;
+
+/// The pause after a look at the queues that found nothing due. Each saga that ends changes them.
+const LOOK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The longest sleep before the journal time is read again.
+const SLEEP_MAX: Duration = Duration::from_hours(1);
+
+/// The least pause after a round, so that a round forgets many streams at once.
+const ROUND_INTERVAL: Duration = Duration::from_secs(60);
+
+/// The pause for each entry that is held up, so that reading them again takes a percent of a core at most.
+const PAUSE_PER_ENTRY: Duration = Duration::from_millis(1);
+
+/// The task that forgets events. It runs on every node.
+pub(crate) struct Retention {
+    pub(crate) agenda: Arc<Agenda>,
+    pub(crate) readers: Readers,
+}
+
+/// What the due entries require of each member.
+#[derive(Clone, Copy, Debug, Default)]
+struct Demand {
+    /// The journal time at which they were read.
+    at_ms: u64,
+    entries: u32,
+    /// The highest offset of their events.
+    offset: Offset,
+    /// The journal time at which the last one was due.
+    due_ms: u64,
+}
+
+impl Retention {
+    /// Runs until the node drains.
+    pub(crate) async fn run(self) {
+        let agenda = &self.agenda;
+        if agenda.committer.journal.time_ms().is_some() {
+            unless(agenda.draining(), agenda.retrying(("retention", ""), || self.run_rounds()))
+                .await;
+        }
+    }
+
+    /// Runs until the journal fails.
+    async fn run_rounds(&self) -> Result<(), Fault> {
+        let committer = &*self.agenda.committer;
+        let (host, journal) = (&committer.host, &committer.journal);
+        let (queues, reports) = (journal.watch_records(QUEUES), journal.watch_records(REPORTS));
+        loop {
+            let wait = Queue::next_due(committer).await?;
+            if wait != Some(Duration::ZERO) {
+                self.agenda.warnings().retention = None;
+                match wait {
+                    Some(wait) => {
+                        _ = unless(queues.changed(), host.sleep(wait.min(SLEEP_MAX))).await
+                    }
+                    None => _ = queues.changed().await,
+                }
+                host.sleep(LOOK_INTERVAL).await;
+                continue;
+            }
+            let demand = self.demand().await?;
+            let progress = self.readers.progress(committer, demand).await?;
+            let held = if committer.runs_here() {
+                let mut held = self.forget(&progress).await?;
+                // The other members begin their rounds at the same time.
+                let (mut patience, until) =
+                    (committer.peers.is_some(), host.now() + ROUND_INTERVAL);
+                while patience && held > 0 {
+                    patience = committer.deadlines.by(until, reports.changed()).await.is_ok();
+                    held = self.forget(&progress).await?;
+                }
+                held
+            } else {
+                self.agenda.warnings().retention = None;
+                progress.report(committer, demand).await?;
+                demand.entries
+            };
+            host.sleep(ROUND_INTERVAL.max(PAUSE_PER_ENTRY * held)).await;
+        }
+    }
+
+    /// Reads the due entries, and drops the states that this node has of their streams.
+    async fn demand(&self) -> Result<Demand, Fault> {
+        let committer = &*self.agenda.committer;
+        let mut demand = Demand { at_ms: committer.journal_time_ms(), ..Demand::default() };
+        let mut entries = DueEntries::new(committer, demand.at_ms);
+        while let Some(entry) = entries.next().await? {
+            demand.entries = demand.entries.saturating_add(1);
+            demand.offset = demand.offset.max(entry.offset);
+            demand.due_ms = demand.due_ms.max(entry.due_ms);
+            if entry.queue == Queue::Streams {
+                committer.forget_states_before(&entry.stream, entry.version);
+            }
+        }
+        Ok(demand)
+    }
+}

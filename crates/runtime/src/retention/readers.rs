@@ -1,0 +1,78 @@
+use std::sync::Arc;
+
+use catga_core::{Fault, Offset, RecordedEvent};
+use catga_journal::{Filter, Journal};
+
+use super::Demand;
+use super::progress::Progress;
+use crate::commit::Committer;
+use crate::projector::Projector;
+use crate::race::yield_now;
+use crate::subscription::Subscription;
+use crate::tables::TableState;
+
+/// The events that are read at once to find the first one that a reader needs.
+const PAGE: usize = 16;
+
+/// Everything on this node that follows the journal.
+pub(crate) struct Readers {
+    pub(crate) projectors: Vec<Projector>,
+    pub(crate) tables: Vec<Arc<TableState>>,
+    pub(crate) subscriptions: Vec<Arc<Subscription>>,
+}
+
+impl Readers {
+    /// Checks how much of `demand` they have read durably. Views write checkpoints for that.
+    pub(super) async fn progress(
+        &self,
+        committer: &Committer,
+        demand: Demand,
+    ) -> Result<Progress, Fault> {
+        let (journal, needed) = (&committer.journal, demand.offset);
+        let mut progress = Progress { at_ms: demand.at_ms, upto: needed.0, ..Progress::default() };
+        let mut note = |kind: &str, name: &str, upto: Offset| {
+            if upto.0 < progress.upto {
+                (progress.upto, progress.slowest) = (upto.0, format!("{kind} `{name}`"));
+            }
+        };
+        for projector in &self.projectors {
+            let upto = projector.checkpoint_upto(needed, &committer.host, journal).await?;
+            note("projection", projector.name(), upto);
+        }
+        for table in &self.tables {
+            note("table", table.definition.name, table.stored_upto(needed, &**journal).await?);
+        }
+        for subscription in &self.subscriptions {
+            let upto = subscription.delivered_upto(needed, &**journal).await?;
+            note("subscriber", subscription.name(), upto);
+        }
+        let cluster_wide = self.subscriptions.iter().filter(|it| it.is_cluster_wide());
+        progress.subscribers = cluster_wide.map(|it| it.name().to_owned()).collect();
+        Ok(progress)
+    }
+}
+
+/// The offset up to which a reader that is at `stored` needs no event, or at least `needed`.
+///
+/// Readers store their position rarely while no event matches their `filter`. `is_read` is true for the events after
+/// `stored` that the reader has processed.
+pub(crate) async fn read_upto(
+    journal: &dyn Journal,
+    (stored, needed): (Offset, Offset),
+    filter: &Filter,
+    is_read: impl Fn(&RecordedEvent) -> bool,
+) -> Result<Offset, Fault> {
+    let mut upto = stored;
+    while upto < needed {
+        let page = journal.page(upto, filter, PAGE).await?;
+        if let Some(event) = page.events.iter().find(|event| !is_read(event)) {
+            return Ok(Offset(event.meta.position.offset.0 - 1));
+        }
+        if page.upto <= upto {
+            break;
+        }
+        upto = page.upto;
+        yield_now().await;
+    }
+    Ok(upto)
+}

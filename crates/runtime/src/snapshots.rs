@@ -1,0 +1,182 @@
+//! Snapshots of aggregates: the states of long streams in files, so that the first load after a start is short.
+//!
+//! A snapshot belongs to the build that wrote it, so no changed fold meets an old state. Each stream has one of a fixed
+//! number of files, by its hash, and replaces what another stream has left there. Any file may be deleted at any time.
+
+mod file;
+#[cfg(test)]
+mod fuzz;
+
+use std::fmt;
+use std::hash::{BuildHasherDefault, DefaultHasher};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use catga_core::{AggregateState, SnapshotCodec, StreamName, panic_message, payload_hash};
+use catga_host::Host;
+use catga_journal::segment::{FileKind, write_whole};
+use quick_cache::UnitWeighter;
+use quick_cache::sync::{Cache, DefaultLifecycle};
+use tokio::sync::Semaphore;
+
+use self::file::SnapshotFile;
+use crate::named_files::NamedFiles;
+
+/// The events from one snapshot of a stream to the next.
+const INTERVAL: u64 = 1000;
+
+/// The most files.
+const FILES: u64 = 4096;
+
+/// The most bytes of a state.
+const STATE_BYTES_MAX: usize = 1 << 20;
+
+/// The most streams whose last snapshot is remembered.
+const REMEMBERED: u64 = 4 * FILES;
+
+/// The snapshots of one node.
+pub(crate) struct Snapshots {
+    files: NamedFiles,
+    build: u64,
+    incarnation: u64,
+    /// The version of the last snapshot of each stream that was read, written or found unfit for one.
+    versions: Cache<StreamName, u64, UnitWeighter, BuildHasherDefault<DefaultHasher>>,
+    /// One snapshot is written at a time. A later load offers the others again.
+    writer: Arc<Semaphore>,
+}
+
+impl Snapshots {
+    pub(crate) fn new(files: NamedFiles, build: u64, incarnation: u64) -> Self {
+        let (hasher, lifecycle) = (BuildHasherDefault::default(), DefaultLifecycle::default());
+        let versions = Cache::with(FILES as usize, REMEMBERED, UnitWeighter, hasher, lifecycle);
+        Self { files, build, incarnation, versions, writer: Arc::new(Semaphore::new(1)) }
+    }
+
+    /// Reads the snapshot of a stream whose last version is `last`; none unless it is usable. Blocks.
+    pub(crate) fn read(
+        &self,
+        stream: &StreamName,
+        last: u64,
+        codec: &SnapshotCodec,
+    ) -> Option<AggregateState> {
+        if last < INTERVAL {
+            return None;
+        }
+        let state = self.usable(stream, last, codec).unwrap_or_else(|why| {
+            tracing::debug!(%stream, why, "folding all events: the snapshot is not used");
+            None
+        });
+        self.versions.insert(stream.clone(), state.as_ref().map_or(0, |state| state.version));
+        state
+    }
+
+    fn usable(
+        &self,
+        stream: &StreamName,
+        last: u64,
+        codec: &SnapshotCodec,
+    ) -> Result<Option<AggregateState>, String> {
+        let file = SnapshotFile::read(&*self.files.files, &self.path(stream))?;
+        let Some((version, file)) = file.filter(|(_, file)| file.stream == stream.as_str()) else {
+            return Ok(None);
+        };
+        if (file.build, file.incarnation, &*file.type_name)
+            != (self.build, self.incarnation, codec.type_name())
+        {
+            return Err("it belongs to another build, journal or aggregate".to_owned());
+        }
+        if version > last {
+            return Err(format!("it has version {version}, and the stream has {last}"));
+        }
+        let state = caught(|| codec.decode(&file.state))?;
+        Ok(Some(AggregateState { state, version, bytes: file.state.len(), undecided: None }))
+    }
+
+    /// Writes `state` in the background, if the last snapshot of the stream is old enough.
+    pub(crate) fn offer(
+        self: &Arc<Self>,
+        host: &dyn Host,
+        stream: &StreamName,
+        state: AggregateState,
+        codec: SnapshotCodec,
+    ) {
+        if state.version < INTERVAL
+            || state.version < self.versions.get(stream).unwrap_or(0) + INTERVAL
+        {
+            return;
+        }
+        let Ok(permit) = Arc::clone(&self.writer).try_acquire_owned() else { return };
+        self.versions.insert(stream.clone(), state.version);
+        let (this, stream) = (Arc::clone(self), stream.clone());
+        let write = async move {
+            if let Err(why) = this.write(&stream, &state, &codec).await {
+                tracing::warn!(%stream, why, "cannot write a snapshot; the next start folds more events");
+            }
+            drop(permit);
+        };
+        drop(host.spawn_behind("snapshot", Box::pin(write)));
+    }
+
+    /// Blocks.
+    async fn write(
+        &self,
+        stream: &StreamName,
+        state: &AggregateState,
+        codec: &SnapshotCodec,
+    ) -> Result<(), String> {
+        let encoded = caught(|| codec.encode(&*state.state))?;
+        if encoded.len() > STATE_BYTES_MAX {
+            return Err(format!(
+                "the state has {} bytes, and the limit is {STATE_BYTES_MAX}",
+                encoded.len()
+            ));
+        }
+        let file = SnapshotFile {
+            build: self.build,
+            incarnation: self.incarnation,
+            stream: stream.to_string(),
+            type_name: codec.type_name().to_owned(),
+            state: encoded.into(),
+        };
+        self.files.create_dir().await.map_err(|error| error.to_string())?;
+        let (path, content) = (self.path(stream), file.content());
+        let written =
+            write_whole(&*self.files.files, &path, FileKind::View, state.version, &content);
+        written.await.map_err(|error| error.to_string())
+    }
+
+    /// Removes the snapshot of `stream`, of any build, unless it has at least `version`. Blocks.
+    pub(crate) fn remove_before(&self, stream: &StreamName, version: u64) {
+        if version <= INTERVAL {
+            return;
+        }
+        let (files, path) = (&*self.files.files, self.path(stream));
+        let stays =
+            |(at, file): (u64, SnapshotFile)| at >= version || file.stream != stream.as_str();
+        if !SnapshotFile::read(files, &path).is_ok_and(|file| file.is_none_or(stays)) {
+            self.versions.remove(stream);
+            if let Err(error) = files.remove(&path) {
+                tracing::warn!(%stream, path = %path.display(), %error, "cannot remove a snapshot; delete the file");
+            }
+        }
+    }
+
+    fn path(&self, stream: &StreamName) -> PathBuf {
+        self.files.path(&format!("{:03x}", payload_hash(stream.as_str().as_bytes()) % FILES))
+    }
+}
+
+/// Runs code of the program, which may panic.
+fn caught<T, E: fmt::Display>(run: impl FnOnce() -> Result<T, E>) -> Result<T, String> {
+    match catch_unwind(AssertUnwindSafe(run)) {
+        Ok(result) => result.map_err(|error| error.to_string()),
+        Err(panic) => Err(format!("serde panicked: {}", panic_message(&*panic))),
+    }
+}
+
+impl fmt::Debug for Snapshots {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Snapshots").field("files", &self.files).finish_non_exhaustive()
+    }
+}
