@@ -21,8 +21,8 @@ use catga_journal::{ArchivedSegments, Backup, BackupError, Backups, DumpedEffect
 pub use self::doctor::{check_backups, doctor};
 pub use self::dump::dump;
 pub use self::events::{
-    CheckedEvents, EventCheck, EventReaders, SampledEvent, UnreadableEvent, check_events,
-    sample_events,
+    CheckedEvents, EventCheck, EventReaders, Rebuild, RebuiltView, SampledEvent, UnreadableEvent,
+    check_events, check_without_ended, sample_events,
 };
 pub use self::restore::{Restored, restore, restore_on};
 pub use self::sagas::check_sagas;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
 
-use catga::tools::{self, EventCheck, EventReaders, UnreadableEvent, Which};
+use catga::tools::{self, EventCheck, EventReaders, Rebuild, RebuiltView, UnreadableEvent, Which};
 use clap::Subcommand;
 use serde_json::{Value, json};
 
@@ -25,6 +25,10 @@ pub enum EventsCommand {
         /// Which backup: `latest`, the default, or a number that `backups` shows.
         #[arg(long)]
         which: Option<Which>,
+        /// Instead, name each projection and table that would differ if it were folded without the earlier events
+        /// of the streams that have ended or begun again. The exit code is 1 unless all are the same.
+        #[arg(long)]
+        without_ended: bool,
         /// The format of the result.
         #[command(flatten)]
         output: Output,
@@ -51,7 +55,7 @@ pub enum EventsCommand {
 
 pub(crate) fn run(program: &Program, command: EventsCommand) -> Done {
     match command {
-        EventsCommand::Check { dir, which, output } => {
+        EventsCommand::Check { dir, which, without_ended, output } => {
             let readers = program.readers.as_ref().ok_or_else(|| {
                 format!(
                     "`{}` does not know the types of your events: run `events check` of your own program, which \
@@ -59,6 +63,7 @@ pub(crate) fn run(program: &Program, command: EventsCommand) -> Done {
                     program.name
                 )
             })?;
+            let check = if without_ended { compare_rebuilds } else { check };
             check(&data_dir(dir)?, which, readers, output)
         }
         EventsCommand::Sample { dir, into, which, output } => {
@@ -101,6 +106,39 @@ fn check(dir: &Path, which: Option<Which>, readers: &EventReaders, output: Outpu
         Err(error) if !is_broken_pipe(Some(&error)) => Err(error.into()),
         _ => Ok(check.total().unreadable == 0),
     }
+}
+
+fn compare_rebuilds(
+    dir: &Path,
+    which: Option<Which>,
+    readers: &EventReaders,
+    output: Output,
+) -> Done {
+    let views = tools::check_without_ended(dir, which, readers)?;
+    let verdict = |view: &RebuiltView| match &view.rebuild {
+        Rebuild::Same => ("same", None),
+        Rebuild::Fails(why) => ("fails", Some(why.clone())),
+        Rebuild::Unknown(why) => ("unknown", Some(why.clone())),
+        _ => ("differs", None),
+    };
+    let json = views.iter().map(|view| {
+        let (rebuild, reason) = verdict(view);
+        json!({ "kind": view.kind, "name": view.name, "rebuild": rebuild, "reason": reason })
+    });
+    let same = views.iter().filter(|view| view.rebuild == Rebuild::Same).count();
+    let written = output.write(&json.collect(), || {
+        let line = |view: &RebuiltView| {
+            let (rebuild, reason) = verdict(view);
+            let reason = reason.map(|reason| format!(": {reason}")).unwrap_or_default();
+            format!("{rebuild:<7}  {} `{}`{reason}\n", view.kind, view.name)
+        };
+        let lines: String = views.iter().map(line).collect();
+        format!(
+            "{lines}{same} of {} would be the same without the events of ended streams",
+            views.len()
+        )
+    })?;
+    Ok(written && same == views.len())
 }
 
 fn is_broken_pipe(error: Option<&io::Error>) -> bool {

@@ -78,6 +78,14 @@ pub struct InterestPaid {
     pub cents: i64,
 }
 
+/// The account was closed. This event ends its stream, and is the only one that is kept for ever.
+#[derive(Event, Clone, Debug, Serialize, Deserialize)]
+#[event(name = "account.closed", stream = Account, key = account)]
+pub struct Closed {
+    /// The number of the account.
+    pub account: u32,
+}
+
 /// The state of an account.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
@@ -95,7 +103,8 @@ pub struct Account {
     pub interest_months: BTreeSet<String>,
 }
 
-#[aggregate(name = "account")]
+// A closed account is forgotten after ten years.
+#[aggregate(name = "account", ended = "3653d", snapshots)]
 impl Account {
     fn opened(event: &Opened) -> Self {
         Self {
@@ -123,4 +132,6 @@ impl Account {
         self.cents += event.cents;
         self.interest_months.insert(event.month.clone());
     }
+
+    fn closed(&mut self, _event: &Closed) {}
 }

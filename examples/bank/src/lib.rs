@@ -5,10 +5,10 @@ mod messages;
 mod service;
 mod statements;
 
-pub use account::{Account, Deposited, InterestPaid, Opened, Received, Sent};
+pub use account::{Account, Closed, Deposited, InterestPaid, Opened, Received, Sent};
 pub use messages::{
-    Balance, CloseMonth, Deposit, GetAccounts, GetStatement, Line, OpenAccount, PayInterest,
-    Rejection, Transfer,
+    Balance, CloseAccount, CloseMonth, Deposit, GetAccounts, GetStatement, Line, OpenAccount,
+    PayInterest, Rejection, Transfer,
 };
 pub use service::{Bank, monthly_interest, readers};
 pub use statements::Statements;

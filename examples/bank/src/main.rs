@@ -1,8 +1,8 @@
 //! Starts the bank as a single node: `cargo run -p bank`.
 
 use bank::{
-    Account, Bank, CloseMonth, Deposit, GetAccounts, GetStatement, OpenAccount, Transfer,
-    monthly_interest, readers,
+    Account, Bank, CloseAccount, CloseMonth, Deposit, GetAccounts, GetStatement, OpenAccount,
+    Transfer, monthly_interest, readers,
 };
 use catga::http::{Routes, get, post};
 use catga::prelude::*;
@@ -24,6 +24,7 @@ async fn main() -> catga::Result<()> {
         .await?;
     let routes = Routes::new("Bank")
         .route("/accounts", post::<OpenAccount>())
+        .route("/accounts/{account}/close", post::<CloseAccount>())
         .route("/accounts/{account}/deposits", post::<Deposit>())
         .route("/accounts/{account}/statement", get::<GetStatement>())
         .route("/customers/{customer}/accounts", get::<GetAccounts>())

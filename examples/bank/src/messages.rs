@@ -67,6 +67,14 @@ fn check_cents(cents: i64, faults: &mut FieldFaults) {
     faults.require((1..=CENTS_MAX).contains(&cents), "cents", "must be from 1 to 100000000000");
 }
 
+/// Closes an account without money. Its number is never used again.
+#[derive(Command, Debug, Serialize, Deserialize, ToSchema)]
+#[command(name = "account.close", reply = Account, error = Rejection)]
+pub struct CloseAccount {
+    /// The number of the account.
+    pub account: u32,
+}
+
 /// Pays the interest of a month, once.
 #[derive(Command, Debug, Serialize, Deserialize)]
 #[command(name = "account.pay-interest", reply = Account, error = Rejection)]
@@ -153,4 +161,12 @@ pub enum Rejection {
     #[error("only {0} cents are left")]
     #[refusal(code = "account.not-covered")]
     NotCovered(i64),
+    /// The account cannot be closed yet.
+    #[error("{0} cents are left: transfer them first")]
+    #[refusal(code = "account.not-empty")]
+    NotEmpty(i64),
+    /// The account was closed.
+    #[error("account {0} is closed")]
+    #[refusal(code = "account.closed")]
+    Closed(u32),
 }

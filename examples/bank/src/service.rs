@@ -2,11 +2,12 @@
 
 use catga::prelude::*;
 use catga::tools::EventReaders;
-use catga::{Loaded, Missed, Schedule};
+use catga::{FaultCode, Loaded, Missed, Schedule};
 
 use crate::{
-    Account, Balance, CloseMonth, Deposit, Deposited, GetAccounts, GetStatement, InterestPaid,
-    Line, OpenAccount, Opened, PayInterest, Received, Rejection, Sent, Statements, Transfer,
+    Account, Balance, CloseAccount, CloseMonth, Closed, Deposit, Deposited, GetAccounts,
+    GetStatement, InterestPaid, Line, OpenAccount, Opened, PayInterest, Received, Rejection, Sent,
+    Statements, Transfer,
 };
 
 /// The yearly interest in percent.
@@ -68,6 +69,15 @@ impl Bank {
         Ok(payer.into_state())
     }
 
+    async fn close(&self, cmd: CloseAccount, tx: &mut Tx) -> Answer<Account, Rejection> {
+        let mut account = load(tx, cmd.account).await?;
+        if account.cents != 0 {
+            return Err(Rejection::NotEmpty(account.cents).into());
+        }
+        account.end(Closed { account: cmd.account });
+        Ok(account.into_state())
+    }
+
     async fn pay_interest(&self, cmd: PayInterest, tx: &mut Tx) -> Answer<Account, Rejection> {
         let mut account = load(tx, cmd.account).await?;
         if !account.interest_months.contains(&cmd.month) {
@@ -107,5 +117,11 @@ impl Bank {
 }
 
 async fn load(tx: &mut Tx, account: u32) -> Answer<Loaded<Account>, Rejection> {
-    Ok(tx.load(&account).await?.ok_or(Rejection::NoAccount(account))?)
+    match tx.load(&account).await {
+        // After a fault, the interest that is on its way to a closed account would be retried for a day.
+        Err(fault) if fault.code() == FaultCode::StreamEnded => {
+            Err(Rejection::Closed(account).into())
+        }
+        loaded => Ok(loaded?.ok_or(Rejection::NoAccount(account))?),
+    }
 }

@@ -2,7 +2,7 @@
 
 use catga::prelude::*;
 
-use crate::{Deposited, InterestPaid, Opened, Received, Sent};
+use crate::{Closed, Deposited, InterestPaid, Opened, Received, Sent};
 
 /// The table of the statements.
 #[derive(Debug)]
@@ -29,6 +29,12 @@ impl Statements {
 
     fn interest_paid(event: &InterestPaid, meta: &EventMeta) -> Rows {
         line(event.account, meta, event.cents, format!("interest of {}", event.month))
+    }
+
+    /// Leaves the same rows as a rebuild does, which sees only this event of a forgotten account.
+    fn closed(event: &Closed) -> Rows {
+        rows!("delete from accounts where account = $1", event.account)
+            .and(rows!("delete from lines where account = $1", event.account))
     }
 }
 

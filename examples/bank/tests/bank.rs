@@ -5,13 +5,13 @@ use std::path::Path;
 use std::time::Duration;
 
 use bank::{
-    Account, Balance, Bank, CloseMonth, Deposit, Deposited, GetAccounts, GetStatement,
-    InterestPaid, OpenAccount, Opened, PayInterest, Received, Rejection, Sent, Statements,
-    Transfer, monthly_interest,
+    Account, Balance, Bank, CloseAccount, CloseMonth, Closed, Deposit, Deposited, GetAccounts,
+    GetStatement, InterestPaid, OpenAccount, Opened, PayInterest, Received, Rejection, Sent,
+    Statements, Transfer, monthly_interest, readers,
 };
 use catga::prelude::*;
-use catga::tools::{Which, restore};
-use catga::{At, RootKeys};
+use catga::tools::{Rebuild, Which, check_without_ended, restore};
+use catga::{At, FaultCode, RootKeys};
 use catga_testkit::{Golden, encrypted, run, time};
 
 const KEY: &str = "000102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f";
@@ -24,6 +24,7 @@ fn recorded_events_stay_readable() {
         .sample(Sent { account: 1, to: 2, cents: 2_500 })
         .sample(Received { account: 2, from: 1, cents: 2_500 })
         .sample(InterestPaid { account: 1, month: "2026-11".into(), cents: 12 })
+        .sample(Closed { account: 1 })
         .aggregate::<Account>()
         .table::<Statements>()
         .check();
@@ -112,4 +113,60 @@ fn each_account_gets_the_interest_of_each_month_once() -> Result<(), Box<dyn Err
         assert_eq!(Vec::from_iter(months), ["2026-10", "2026-11", "2026-12", "2027-01"]);
         Ok(())
     })
+}
+
+/// Counts what closed accounts have done too.
+#[derive(Default, Serialize, Deserialize)]
+struct Turnover(i64);
+
+#[projection(name = "turnover")]
+impl Turnover {
+    fn deposited(&mut self, event: &Deposited) {
+        self.0 += event.cents;
+    }
+}
+
+/// Keeps the transfers of closed accounts.
+struct Payments;
+
+impl catga::TableProjection for Payments {
+    const NAME: &str = "payments";
+    const VERSION: u32 = 1;
+    const SCHEMA: &str = "create table payments (account integer, cents integer);";
+    const EVENTS: &[&str] = &["account.sent"];
+
+    fn fold(event: &catga::RecordedEvent) -> Result<Rows, catga::FoldError> {
+        let Sent { account, cents, .. } = event.decode()?;
+        Ok(rows!("insert into payments values ($1, $2)", account, cents))
+    }
+}
+
+#[tokio::test]
+async fn a_closed_account_takes_no_money_and_a_rebuild_does_not_miss_it()
+-> Result<(), Box<dyn Error>> {
+    let data = tempfile::tempdir()?;
+    let node = start(data.path()).await?;
+    let open = |account| node.send(OpenAccount { account, customer: 17, name: "Ann".into() });
+    open(1).await?;
+    open(2).await?;
+    node.send(Deposit { account: 1, cents: 500 }).await?;
+    assert_eq!(node.send(CloseAccount { account: 1 }).await, Err(Rejection::NotEmpty(500).into()));
+    node.send(Transfer { from: 1, to: 2, cents: 500 }).await?;
+    node.send(CloseAccount { account: 1 }).await?;
+    let back = node.send(Transfer { from: 2, to: 1, cents: 1 }).await;
+    assert_eq!(back, Err(Rejection::Closed(1).into()));
+    let again = open(1).await.expect_err("the number is not used again");
+    assert_eq!(again.fault().map(Fault::code), Some(FaultCode::StreamEnded));
+    assert_eq!(accounts(&node, 17).await?.len(), 1);
+    node.shutdown().await;
+
+    let readers = readers().projection::<Turnover>().table::<Payments>();
+    let views = check_without_ended(data.path(), None, &readers)?;
+    let views: Vec<_> = views.into_iter().map(|view| (view.name, view.rebuild)).collect();
+    let differs = Rebuild::Differs;
+    assert_eq!(
+        views,
+        [("statements", Rebuild::Same), ("turnover", differs.clone()), ("payments", differs)]
+    );
+    Ok(())
 }

@@ -3,6 +3,10 @@
 mod check;
 mod readers;
 mod sample;
+#[cfg(feature = "sqlite")]
+mod table_fold;
+mod view_fold;
+mod without_ended;
 
 use std::path::Path;
 use std::sync::Arc;
@@ -14,6 +18,7 @@ use catga_journal::{Backups, Which};
 pub use self::check::{CheckedEvents, EventCheck, UnreadableEvent, check_events};
 pub use self::readers::EventReaders;
 pub use self::sample::{SampledEvent, sample_events};
+pub use self::without_ended::{Rebuild, RebuiltView, check_without_ended};
 
 /// The maximum number of different events in a history, by name and version.
 const KINDS_MAX: usize = 10_000;

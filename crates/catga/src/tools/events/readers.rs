@@ -5,10 +5,12 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use catga_core::{
-    Aggregate, Durable, Event, EventVisitor, FoldError, Handle, Plain, Projection, RecordedEvent,
-    Registrar, Request, Service, StreamEvent, StreamName, StreamPlace, Subscriber, TableProjection,
-    panic_message,
+    Aggregate, Boundary, Durable, Event, EventVisitor, FoldError, Handle, Plain, Projection,
+    RecordedEvent, Registrar, Request, Service, StreamEvent, StreamName, StreamPlace, Subscriber,
+    TableProjection, panic_message,
 };
+
+use super::view_fold::ViewType;
 
 /// The types with which a program reads its recorded events, for [`check_events`](super::check_events).
 ///
@@ -48,6 +50,7 @@ pub struct EventReaders {
     aggregates: BTreeMap<String, Vec<Vec<(usize, StreamPlace)>>>,
     /// Those that do not say which events they fold.
     silent: Vec<String>,
+    views: Vec<ViewType>,
 }
 
 /// A type of events, without its generic parameter.
@@ -94,6 +97,7 @@ impl EventReaders {
         if events.found.is_empty() {
             self.silent.push(format!("the projection `{}`", P::NAME));
         }
+        self.views.push(ViewType::projection::<P>());
         self
     }
 
@@ -105,6 +109,7 @@ impl EventReaders {
         if events.found.is_empty() {
             self.silent.push(format!("the table `{}`", T::NAME));
         }
+        self.views.push(ViewType::table::<T>());
         self
     }
 
@@ -118,6 +123,11 @@ impl EventReaders {
     /// The aggregates and projections that do not say which events they fold.
     pub(super) fn silent(&self) -> &[String] {
         &self.silent
+    }
+
+    /// The projections and the tables.
+    pub(super) fn views(&self) -> &[ViewType] {
+        &self.views
     }
 
     /// True if the streams of `category` have an aggregate.
@@ -155,7 +165,8 @@ impl EventReaders {
         event: &RecordedEvent,
     ) -> Result<(), String> {
         let (name, meta) = (&event.name, &event.meta);
-        let (mut has_state, mut is_folded) = (meta.version > 1, false);
+        let begins_again = event.boundary() == Some(Boundary::BeginAgain);
+        let (mut has_state, mut is_folded) = (meta.version > 1 && !begins_again, false);
         for (index, place) in steps {
             if !(self.types[*index].is)(event) {
                 continue;

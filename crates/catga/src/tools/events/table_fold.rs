@@ -1,0 +1,97 @@
+//! Folds a table into SQLite, in memory.
+
+use std::sync::Arc;
+use std::task::{Context, Poll, Waker};
+
+use catga_core::{
+    Cancelled, FoldError, Offset, RecordedEvent, RowSet, Rows, SqlValue, Statement, TableBackend,
+    TableError, TableFuture, TablePlace, TableProjection, TableQuery, TableStore, payload_hash,
+};
+
+use super::view_fold::ViewFold;
+
+/// The statements of one transaction.
+const BATCH: usize = 10_000;
+
+const TABLES: &str = "select name from sqlite_master where type = 'table' \
+                      and name <> 'catga_progress' and substr(name, 1, 7) <> 'sqlite_'";
+
+struct TableFold {
+    store: Arc<dyn TableStore>,
+    fold: fn(&RecordedEvent) -> Result<Rows, FoldError>,
+    /// Counts the transactions.
+    position: Offset,
+    statements: Vec<Statement>,
+}
+
+pub(super) fn begin<T: TableProjection>() -> Result<Box<dyn ViewFold>, String> {
+    let opened = now(catga_sqlite::Sqlite.open(TablePlace::new(T::NAME, T::VERSION, 0, T::SCHEMA)));
+    let store = opened.map_err(|error| format!("SQLite cannot open it: {error}"))?;
+    Ok(Box::new(TableFold { store, fold: T::fold, position: Offset::ZERO, statements: Vec::new() }))
+}
+
+impl ViewFold for TableFold {
+    fn fold(&mut self, event: &RecordedEvent) -> Result<(), String> {
+        let rows = (self.fold)(event).map_err(|error| error.to_string())?;
+        self.statements.extend(rows.into_statements());
+        if self.statements.len() >= BATCH {
+            self.commit().map_err(|error| error.to_string())?;
+        }
+        Ok(())
+    }
+
+    fn digest(&mut self) -> Result<u64, String> {
+        self.commit().and_then(|()| self.digest_of_rows()).map_err(|error| error.to_string())
+    }
+}
+
+impl TableFold {
+    fn commit(&mut self) -> Result<(), TableError> {
+        now(self.store.begin(self.position, self.position.next()))?;
+        now(self.store.run(&std::mem::take(&mut self.statements)))?;
+        self.position = self.position.next();
+        now(self.store.commit())
+    }
+
+    fn digest_of_rows(&self) -> Result<u64, TableError> {
+        let quoted = |name: &str| format!("\"{}\"", name.replace('"', "\"\""));
+        let mut digest = 0_u64;
+        for table in self.texts(TABLES, Vec::new())? {
+            let name = || vec![SqlValue::Text(table.clone())];
+            let columns = self.texts("select name from pragma_table_info($1)", name())?;
+            let values: String =
+                columns.iter().map(|it| format!(" || ',' || quote({})", quoted(it))).collect();
+            let (mut read, mut limit) = (0, RowSet::ROWS_MAX);
+            loop {
+                let sql = format!(
+                    "select $1{values} from {} limit {limit} offset {read}",
+                    quoted(&table)
+                );
+                match self.texts(&sql, name()) {
+                    Err(TableError::TooLarge(_)) if limit > 1 => limit /= 2,
+                    Err(error) => return Err(error),
+                    Ok(rows) if rows.is_empty() => break,
+                    Ok(rows) => {
+                        read += rows.len();
+                        let hashes = rows.iter().map(|row| payload_hash(row.as_bytes()));
+                        digest = hashes.fold(digest, u64::wrapping_add);
+                    }
+                }
+            }
+        }
+        Ok(digest)
+    }
+
+    fn texts(&self, sql: &str, params: Vec<SqlValue>) -> Result<Vec<String>, TableError> {
+        let rows = now(self.store.query(&TableQuery::new(sql, params), &Cancelled::default()))?;
+        rows.read().map_err(|error| TableError::Damaged(error.to_string()))
+    }
+}
+
+/// The result of a call of SQLite, which blocks and never waits.
+fn now<T>(mut call: TableFuture<'_, Result<T, TableError>>) -> Result<T, TableError> {
+    match call.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
+        Poll::Ready(result) => result,
+        Poll::Pending => Err(TableError::Unavailable("SQLite has not answered".to_owned())),
+    }
+}

@@ -1,0 +1,114 @@
+use std::collections::HashMap;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::Path;
+
+use catga_core::{RecordedEvent, panic_message};
+use catga_journal::Which;
+
+use super::view_fold::{ViewFold, ViewType};
+use super::{EventReaders, read_events};
+use crate::Error;
+
+/// A projection or a table in the result of [`check_without_ended`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct RebuiltView {
+    /// `projection` or `table`.
+    pub kind: &'static str,
+    /// Its name.
+    pub name: &'static str,
+    /// What a rebuild would give.
+    pub rebuild: Rebuild,
+}
+
+/// What a projection or a table is when it is folded from the events that are left.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Rebuild {
+    /// The same as from all events.
+    Same,
+    /// Something else.
+    Differs,
+    /// It would stop, for this reason.
+    Fails(String),
+    /// It cannot be compared, for this reason.
+    Unknown(String),
+}
+
+/// A fold, until it has failed.
+struct Folding(Result<Box<dyn ViewFold>, String>);
+
+/// Folds each projection and table of `readers` twice: from all events in `dir`, and from those that are left once all
+/// streams are forgotten that have ended or begun again. `dir` and `which` are those of
+/// [`check_events`](super::check_events).
+///
+/// Both states of all of them are in memory at once, and so are the names of those streams. The order of the items in
+/// a list is not compared.
+///
+/// ```no_run
+/// # fn readers() -> catga::tools::EventReaders { catga::tools::EventReaders::new() }
+/// for view in catga::tools::check_without_ended("/backups/shop", None, &readers())? {
+///     assert_eq!(view.rebuild, catga::tools::Rebuild::Same, "{}", view.name);
+/// }
+/// # Ok::<_, catga::Error>(())
+/// ```
+///
+/// # Errors
+/// When `dir` is no data directory and no directory of backups, is in use or is corrupt.
+pub fn check_without_ended(
+    dir: impl AsRef<Path>,
+    which: Option<Which>,
+    readers: &EventReaders,
+) -> Result<Vec<RebuiltView>, Error> {
+    let mut kept_from = HashMap::new();
+    read_events(dir.as_ref(), which, |event| {
+        if event.boundary().is_some() {
+            kept_from.insert(event.meta.stream, event.meta.version);
+        }
+        true
+    })?;
+    let begin = |view: &'_ ViewType| (*view, [(); 2].map(|()| Folding(caught(view.begin))));
+    let mut views: Vec<_> = readers.views().iter().map(begin).collect();
+    read_events(dir.as_ref(), which, |event| {
+        let is_left =
+            kept_from.get(&event.meta.stream).is_none_or(|kept| event.meta.version >= *kept);
+        for (_, [all, left]) in
+            views.iter_mut().filter(|(view, _)| view.events.contains(&&*event.name))
+        {
+            all.fold(&event);
+            if is_left {
+                left.fold(&event);
+            }
+        }
+        true
+    })?;
+    let compared = views.into_iter().map(|(ViewType { kind, name, .. }, folds)| {
+        let rebuild = match folds.map(Folding::digest) {
+            [Err(why), _] => Rebuild::Unknown(why),
+            [_, Err(why)] => Rebuild::Fails(why),
+            [Ok(all), Ok(left)] if all == left => Rebuild::Same,
+            _ => Rebuild::Differs,
+        };
+        RebuiltView { kind, name, rebuild }
+    });
+    Ok(compared.collect())
+}
+
+impl Folding {
+    fn fold(&mut self, event: &RecordedEvent) {
+        if let Ok(state) = &mut self.0
+            && let Err(why) = caught(|| state.fold(event))
+        {
+            self.0 = Err(why);
+        }
+    }
+
+    fn digest(self) -> Result<u64, String> {
+        self.0.and_then(|mut state| caught(|| state.digest()))
+    }
+}
+
+fn caught<T>(run: impl FnOnce() -> Result<T, String>) -> Result<T, String> {
+    let panicked = |panic: Box<_>| Err(format!("it panics: {}", panic_message(&*panic)));
+    catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(panicked)
+}
