@@ -183,6 +183,13 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
         self
     }
 
+    /// Declares that the handlers of this node load the aggregate `A`; see [`Wiring::aggregate`].
+    #[must_use]
+    pub fn aggregate<A: catga_core::Aggregate>(mut self) -> Self {
+        self.steps.push(Box::new(|assembly| assembly.wiring.aggregate::<A>()));
+        self
+    }
+
     /// Requires a handler for each message of the contract `C`.
     #[must_use]
     pub fn requires<C: Contract>(mut self) -> Self {

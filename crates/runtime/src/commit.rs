@@ -61,6 +61,7 @@ use crate::aggregate_cache::AggregateCache;
 use crate::balance::{Announcement, Balance, Reservations};
 use crate::forward::{ForwardContext, LeaderCall, RequestBatcher, catch_up, open_session};
 use crate::in_flight::InFlightCommands;
+use crate::releases::{Release, Releases};
 use crate::sends::SendCount;
 use crate::session::{Session, SessionAcks};
 use crate::snapshots::Snapshots;
@@ -83,6 +84,7 @@ pub(crate) struct Committer {
     requests: Option<Arc<RequestBatcher>>,
     /// Some if this node runs handlers while another leads.
     pub(crate) balance: Option<Balance>,
+    pub(crate) releases: Arc<Releases>,
     reservations: Reservations,
     session: Session,
     /// Set once another process has taken the name of this node.
@@ -111,7 +113,7 @@ impl Committer {
     pub(crate) async fn open(
         host: Arc<dyn Host>,
         journal: Arc<dyn Journal>,
-        (peers, balanced): (Option<Arc<dyn PeerCalls>>, Option<Announcement>),
+        (peers, balanced, release): (Option<Arc<dyn PeerCalls>>, Option<Announcement>, Release),
         deadlines: Arc<Deadlines>,
         limits: Limits,
         node: NodeName,
@@ -138,10 +140,14 @@ impl Committer {
         };
         let backlog = Backlog::new(limits.free_backlog);
         let permits = Arc::new(Semaphore::new(limits.in_flight));
+        let releases = Arc::new(Releases::new(release, &*journal, peers.is_some()));
+        // An error is met again by the first reader.
+        let _ = releases.read_marks(&*journal).await;
         let balance = peers.as_ref().zip(balanced);
         let committer = Arc::new(Self {
             tracer: NodeTracer::current(&host, &node).inspect(|_| journal.time_entries()),
             balance: balance.map(|(peers, own)| Balance::new(&host, peers, own)),
+            releases,
             reservations: Reservations::default(),
             deadlines,
             node,

@@ -244,6 +244,9 @@ impl<S, E, H> DurableDispatch<S, E, H> {
             if let Err(fault) = self.catch_up(call, context, conflict).await {
                 return Execution::Failed(fault);
             }
+            if let Err(fault) = committer.check_release() {
+                return Execution::Failed(fault);
+            }
             if message.is_none() {
                 match M::Format::decode(payload) {
                     Ok(again) => *message = Some(again),

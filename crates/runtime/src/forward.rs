@@ -7,6 +7,7 @@
 mod leader_call;
 mod open_session;
 mod order;
+mod release;
 mod request;
 mod request_batcher;
 mod request_handler;
@@ -24,6 +25,7 @@ pub(crate) use leader_call::{
 };
 pub(crate) use open_session::{catch_up, open_session};
 pub(crate) use order::Order;
+pub(crate) use release::{ReleaseAnswer, release_of};
 pub(crate) use request::{
     ForwardedCommand, announce_request, command_request, effect_request, head_request,
 };

@@ -27,6 +27,8 @@ impl Node {
         health
             .not_ready
             .extend(self.0.committer.superseded.get().map(|it| it.message().to_owned()));
+        let releases = &self.0.committer.releases;
+        health.not_ready.extend(releases.outdated().map(|it| it.message().to_owned()));
         health.ready = health.not_ready.is_empty();
         health.degraded.extend(self.module_warnings());
         health.degraded.extend(self.0.journal.degraded());
@@ -38,6 +40,7 @@ impl Node {
         health.degraded.extend(self.0.subscriptions.warnings());
         health.degraded.extend(self.0.agenda.health_warnings());
         health.degraded.extend(self.0.committer.clock_warning());
+        health.degraded.extend(releases.warnings(self.0.journal.term()));
         health.degraded.extend(self.balance_warnings());
         let certificate = CertificateStatus::of(self);
         health.degraded.extend(certificate.iter().flat_map(CertificateStatus::warnings));

@@ -35,6 +35,7 @@ mod disk_space;
 mod durable;
 mod forward;
 mod in_flight;
+mod releases;
 mod session;
 mod snapshots;
 mod stream_queues;

@@ -15,6 +15,7 @@ use catga_host::{Host, Task, timeout};
 use catga_journal::{Filter, Journal, Watermark};
 
 use self::checkpointer::Checkpointer;
+use crate::releases::Releases;
 use crate::{ProjectionStatus, ViewStore};
 
 /// The most events of one read from the journal.
@@ -142,7 +143,12 @@ impl Projector {
     }
 
     /// Folds all events until the projection is quarantined or the journal closes.
-    pub(crate) async fn run(self, host: Arc<dyn Host>, journal: Arc<dyn Journal>) {
+    pub(crate) async fn run(
+        self,
+        host: Arc<dyn Host>,
+        journal: Arc<dyn Journal>,
+        releases: Arc<Releases>,
+    ) {
         let filter = self.cell.filter();
         loop {
             // A restored projection may be ahead of the journal, and waits until that has caught up.
@@ -150,7 +156,7 @@ impl Projector {
             if !self.wait_for(folded.next(), &host, &journal).await {
                 return;
             }
-            match journal.page(folded, &filter, PAGE).await {
+            match releases.page(&*journal, folded, &filter, PAGE).await {
                 Ok(page) => {
                     if let Some(checkpointer) = self.checkpointer.get() {
                         checkpointer.folded(&page.events, page.upto.0 - folded.0);

@@ -5,14 +5,15 @@ use std::marker::PhantomData;
 use std::sync::{Arc, OnceLock, Weak};
 
 use catga_core::{
-    Contract, ContractList, Message, Projection, Table, TableBackend, TableProjection, TypeMap,
-    View, ViewCell,
+    Aggregate, Contract, ContractList, Message, Projection, Table, TableBackend, TableProjection,
+    TypeMap, View, ViewCell,
 };
 use catga_journal::Watermark;
 
 use crate::node::Inner;
 use crate::outside::Dependencies;
 use crate::projector::Projector;
+use crate::releases::Schemas;
 use crate::tables::{TableDefinition, TableState};
 use crate::views::Views;
 use crate::{Client, NodeHandle, People, StartFault};
@@ -28,6 +29,8 @@ pub struct Wiring {
     /// Stores the tables; none if the program has chosen no database.
     pub(crate) table_backend: Option<Arc<dyn TableBackend>>,
     pub(crate) dependencies: Dependencies,
+    /// The event types that the node reads.
+    pub(crate) schemas: Schemas,
     /// The Rust type of each message name.
     names: BTreeMap<&'static str, (TypeId, &'static str)>,
     /// The contracts of all clients.
@@ -46,6 +49,7 @@ impl Wiring {
             tables: Vec::new(),
             table_backend: None,
             dependencies: Dependencies::default(),
+            schemas: Schemas::default(),
             names: BTreeMap::new(),
             contracts: Vec::new(),
             views: Vec::new(),
@@ -69,6 +73,7 @@ impl Wiring {
         if self.has_projection(P::NAME) {
             self.faults.push(StartFault::TwoProjections { name: P::NAME });
         }
+        P::visit_events(&mut self.schemas);
         let cell = Arc::new(ViewCell::new(P::default()));
         let projector = Projector::new(cell.clone());
         let folded = projector.folded.clone();
@@ -99,6 +104,7 @@ impl Wiring {
                         ),
                     });
                 }
+                T::visit_events(&mut self.schemas);
                 let table = Arc::new(TableState::new(TableDefinition::of::<T>()));
                 self.tables.push(table.clone());
                 self.cells.insert::<TableOf<T>, _>(table.clone());
@@ -109,6 +115,29 @@ impl Wiring {
             self.views.push(table.folded.clone());
         }
         Table::over(table)
+    }
+
+    /// Declares that handlers load the aggregate `A`, so that its events can change in a rolling upgrade.
+    ///
+    /// A node does not record an event while a member with an older release cannot read it. It knows the events of
+    /// its projections, tables and subscribers by itself, and those of an aggregate only by this call.
+    ///
+    /// ```
+    /// # use catga::prelude::*;
+    /// # #[derive(Event, Serialize, Deserialize)]
+    /// # #[event(name = "order.placed", stream = Order, key = id)]
+    /// # struct Placed { id: u64 }
+    /// # #[derive(Clone, Default)]
+    /// # struct Order;
+    /// # #[aggregate(name = "order")]
+    /// # impl Order { fn placed(&mut self, _event: &Placed) {} }
+    /// # fn example(wiring: &mut catga::Wiring) {
+    /// wiring.aggregate::<Order>();
+    /// # }
+    /// let builder = Catga::builder().aggregate::<Order>(); // the same
+    /// ```
+    pub fn aggregate<A: Aggregate>(&mut self) {
+        A::visit_events(&mut self.schemas);
     }
 
     fn has_projection(&self, name: &str) -> bool {

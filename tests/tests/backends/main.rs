@@ -10,5 +10,6 @@ mod link_tls;
 mod on_tape;
 mod random_faults;
 mod real_servers;
+mod releases;
 mod remote;
 mod starts;

@@ -69,6 +69,12 @@ impl Tx {
         !self.shared.staged().sends.is_empty()
     }
 
+    /// Maps the events that the transaction records; called by the runtime.
+    #[doc(hidden)]
+    pub fn filter_map_events<T>(&self, map: impl FnMut(&crate::NewEvent) -> Option<T>) -> Vec<T> {
+        self.shared.staged().events.iter().filter_map(map).collect()
+    }
+
     fn stage_send(&mut self, send: Result<StagedSend, Fault>) {
         let mut staged = self.shared.staged();
         match send {

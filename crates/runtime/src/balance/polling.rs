@@ -56,11 +56,18 @@ impl Committer {
     /// Offers the handlers of this node to its peers, and takes its duties.
     pub(crate) async fn announce(&self) {
         let Some(balance) = &self.balance else { return };
-        balance.directory.set_announced(true);
+        balance.directory.set_announced(self.releases.outdated().is_none());
         balance.directory.update_ownership(&self.node, &*self.journal);
         // A silent member has delayed the start once already.
         let until = self.host.now() + INTERVAL;
         let _ = self.deadlines.by(until, self.exchange_announcements()).await;
+    }
+
+    /// Takes back the offer of [`announce`](Self::announce), and gives up the duties of this node.
+    pub(crate) fn withdraw(&self) {
+        let Some(balance) = &self.balance else { return };
+        balance.directory.set_announced(false);
+        balance.directory.update_ownership(&self.node, &*self.journal);
     }
 
     /// Runs until the journal closes. The node announces nothing afterwards, or once this is dropped.

@@ -21,6 +21,7 @@ use crate::metrics::Metrics;
 use crate::modules::ModuleParts;
 use crate::node::Inner;
 use crate::projector::Projections;
+use crate::releases::Release;
 use crate::saga::SagaDispatch;
 use crate::schedule::CheckedSchedule;
 use crate::subscription::{Subscription, Subscriptions};
@@ -123,6 +124,7 @@ impl Assembly {
             );
         }
         self.wiring.name::<T::Event>();
+        self.wiring.schemas.add::<T::Event>();
         if !self.subscribers.insert(T::NAME) {
             self.wiring.faults.push(StartFault::TwoSubscribers { name: T::NAME });
         }
@@ -171,6 +173,11 @@ impl Assembly {
         own
     }
 
+    /// The event types of the node.
+    pub(super) fn release(&self) -> Release {
+        self.wiring.schemas.release(self.announcement().durable)
+    }
+
     /// Starts the node, once the journal is open at `now`.
     pub(super) fn launch(
         self,
@@ -208,6 +215,7 @@ impl Assembly {
         if committer.peers.is_some() {
             let upgrade = EngineUpgrade(committer.clone()).run();
             tasks.push(host.spawn("engine-upgrade", Box::pin(upgrade)));
+            tasks.push(host.spawn("releases", Box::pin(committer.clone().compare_releases())));
         }
         if committer.balance.is_some() {
             tasks.push(host.spawn("directory", Box::pin(committer.clone().keep_directory())));
@@ -216,12 +224,13 @@ impl Assembly {
             tasks.push(host.spawn("engine-upgrade", Box::pin(upgrade.run())));
         }
         for projector in self.wiring.projectors.clone() {
-            tasks.push(
-                host.spawn("projection", Box::pin(projector.run(host.clone(), journal.clone()))),
-            );
+            tasks.push(host.spawn(
+                "projection",
+                Box::pin(projector.run(host.clone(), journal.clone(), committer.releases.clone())),
+            ));
         }
         for folder in self.table_folders {
-            let run = folder.run(host.clone(), journal.clone());
+            let run = folder.run(host.clone(), journal.clone(), committer.releases.clone());
             tasks.push(host.spawn_thread("table", Box::pin(run)));
         }
         tasks.extend(self.subscriptions.start(&committer, now));

@@ -158,7 +158,7 @@ fn start_on(opened: Opened) -> BoxFuture<'static, Result<Node, StartError>> {
         let opened = Committer::open(
             host.clone(),
             journal.clone(),
-            (peers, is_balanced.then(|| assembly.announcement())),
+            (peers, is_balanced.then(|| assembly.announcement()), assembly.release()),
             deadlines,
             limits.clone(),
             name.clone(),

@@ -17,6 +17,7 @@ impl Committer {
     /// Appends an event from outside a handler to its stream, at any version.
     pub(crate) async fn append<E: Event>(&self, event: &E) -> Result<(), Fault> {
         let (event, _) = new_event(event)?;
+        self.admit_published(&event).await?;
         let stream = event.stream.clone();
         // A leader without the agenda rejects any condition, and no stream has ended before it is upgraded.
         let conditions = Vec::from_iter(self.all_have_agenda().then(|| not_ended(&stream)));

@@ -78,6 +78,14 @@ impl<S, E, H> DurableDispatch<S, E, H> {
             call.enter(Stage::Queue);
             Box::pin(committer.wait_for_forgetting(call.until)).await;
         }
+        if committer.releases.has_unmarked() && answer.is_ok() {
+            let schemas = tx.filter_map_events(|event| committer.releases.unmarked(event));
+            if !schemas.is_empty()
+                && let Err(fault) = committer.admit_schemas(call, schemas).await
+            {
+                return Ok(Execution::Failed(fault));
+            }
+        }
         // Not async, so that the large effect is no part of this future.
         let proposed = match self.propose::<M>(&answer, tx, context, call, &reader) {
             Ok(Some(proposed)) => proposed,

@@ -133,6 +133,12 @@ impl<S, E, H> DurableDispatch<S, E, H> {
                     };
                     pass_to = orderer.queue_at.map(|to| (to, placement));
                 }
+                Some(orderer)
+                    if fault.code() == FaultCode::UpgradePending
+                        && let Some(older) = committer.older_handler(M::NAME, &orderer) =>
+                {
+                    pass_to = Some(older);
+                }
                 // This node lags, and the leader does not.
                 Some(orderer)
                     if orderer.head.has_handler
@@ -172,7 +178,8 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         leader: &NodeName,
         route: &mut Route,
     ) -> Option<(NodeName, Placement)> {
-        let Some(balance) = &self.committer.balance else {
+        let is_current = self.committer.releases.outdated().is_none();
+        let Some(balance) = self.committer.balance.as_ref().filter(|_| is_current) else {
             return Some((leader.clone(), Placement::Leader));
         };
         match pass_to? {

@@ -158,7 +158,7 @@ fn try_request(bytes: &Bytes) {
             }
             assert_eq!(Request::decode(encoded(&request), PAYLOAD_MAX), Ok(request));
         }
-        Ok(Incoming::WallClock) => {}
+        Ok(Incoming::WallClock | Incoming::Release) => {}
         Ok(Incoming::Batch(parts)) => {
             assert!(parts.len() <= BATCH_REQUESTS_MAX);
             let whole = Request::decode(bytes.clone(), PAYLOAD_MAX);

@@ -14,6 +14,7 @@ use super::wire::{self, Body, Placement, VERSION};
 use crate::agenda::is_of_agenda;
 use crate::balance::Announcement;
 use crate::commit::{PayloadHashes, is_of_person, key_retention_ms};
+use crate::releases::is_mark;
 use crate::session::{KEPT_MAX, SessionAcks};
 
 /// The most bytes of a request besides its payload: name, context and session acknowledgements.
@@ -47,6 +48,7 @@ pub(super) enum Incoming {
     /// Independent requests, not decoded yet.
     Batch(Vec<Bytes>),
     WallClock,
+    Release,
 }
 
 /// A command that was called on a peer.
@@ -188,6 +190,7 @@ impl Incoming {
             Some(Body::Effect(entry)) => RequestBody::Effect(Box::new(read_effect(&entry)?)),
             Some(Body::Head(command)) => RequestBody::Head(command),
             Some(Body::WallClock(())) => return Ok(Self::WallClock),
+            Some(Body::Release(())) => return Ok(Self::Release),
             None => return Err(malformed("its kind is unknown to this node")),
         };
         Ok(Self::Single(Request { body, remaining }))
@@ -200,6 +203,7 @@ impl Request {
         match Incoming::decode(bytes, payload_max)? {
             Incoming::Single(request) => Ok(request),
             Incoming::WallClock => Err(malformed("it asks for the clock within a batch")),
+            Incoming::Release => Err(malformed("it asks for the release within a batch")),
             Incoming::Batch(_) => Err(malformed("it is a batch within a batch")),
         }
     }
@@ -228,7 +232,9 @@ fn read_effect(entry: &Bytes) -> Result<Effect, ReadRequestError> {
         _ => false,
     };
     let decided = !effect.conditions.iter().all(is_internal)
-        || !effect.records.iter().all(|record| is_of_person(record) || is_of_agenda(&record.key));
+        || !effect.records.iter().all(|record| {
+            is_of_person(record) || is_of_agenda(&record.key) || is_mark(&record.key)
+        });
     if decided || (opens && !effect.events.is_empty()) {
         return Err(malformed("its effect needs a handler"));
     }

@@ -10,6 +10,7 @@ use catga_journal::Journal;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 
+use super::release::release_response;
 use super::request::{Incoming, ReadRequestError, Request, RequestBody};
 use super::response::batch_response;
 use super::wall_clock::wall_clock_response;
@@ -42,6 +43,7 @@ impl PeerRequests for PeerRequestHandler {
             match Incoming::decode(request, node.limits.command_bytes) {
                 Ok(Incoming::Single(request)) => node.handle_request(&from, request).await.encode(),
                 Ok(Incoming::WallClock) => wall_clock_response(node.host.wall_ms()),
+                Ok(Incoming::Release) => node.announce_release(),
                 Ok(Incoming::Batch(requests)) => node.handle_batch(from, requests).await,
                 Err(error) => ForwardResponse::failed(unreadable(&from, &error)).encode(),
             }
@@ -50,6 +52,14 @@ impl PeerRequests for PeerRequestHandler {
 }
 
 impl Inner {
+    /// A node that is about to stop holds no schema back.
+    fn announce_release(&self) -> Bytes {
+        match self.lifecycle.is_running() && self.journal.failure().is_none() {
+            true => release_response(&self.committer.releases.own),
+            false => ForwardResponse::retry(shutting_down()).encode(),
+        }
+    }
+
     /// Handles the requests at the same time. A command that takes longer than [`BATCH_RESPONSE_WAIT`]
     /// continues in a task of its own, and the sender asks for its answer again.
     async fn handle_batch(self: Arc<Self>, from: NodeName, requests: Vec<Bytes>) -> Bytes {

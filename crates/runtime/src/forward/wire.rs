@@ -5,6 +5,7 @@ use bytes::Bytes;
 use prost::{Enumeration, Message, Oneof};
 
 use crate::balance::{Announcement, LeaderHead};
+use crate::releases::Release;
 
 /// The version that a reader must support at least.
 pub(super) const VERSION: u32 = 1;
@@ -16,7 +17,7 @@ pub(super) struct Request {
     /// The time until the deadline.
     #[prost(uint64, tag = "2")]
     pub(super) remaining_us: u64,
-    #[prost(oneof = "Body", tags = "3, 4, 5, 6, 7, 8, 9")]
+    #[prost(oneof = "Body", tags = "3, 4, 5, 6, 7, 8, 9, 12")]
     pub(super) body: Option<Body>,
 }
 
@@ -45,6 +46,9 @@ pub(super) enum Body {
     /// Asks any member for its announcement.
     #[prost(message, tag = "9")]
     Announce(Announced),
+    /// Asks any member for its event schemas.
+    #[prost(message, tag = "12")]
+    Release(()),
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -292,6 +296,13 @@ pub(super) struct NotLeader {
     pub(super) term: u64,
     #[prost(string, optional, tag = "2")]
     pub(super) leader: Option<String>,
+}
+
+/// The response to [`Body::Release`]. Its tag is none of a [`Response`], which a former build sends.
+#[derive(Clone, PartialEq, Message)]
+pub(super) struct ReleaseResponse {
+    #[prost(message, optional, tag = "15")]
+    pub(super) release: Option<Release>,
 }
 
 /// The response to [`Body::WallClock`]. Its tag is none of a [`Response`], which a node that has stopped sends.

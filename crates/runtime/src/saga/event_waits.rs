@@ -80,7 +80,7 @@ impl EventWaits {
             false => *self.first_watched.wait().await,
         };
         while journal.applied().reach(cursor.next()).await {
-            let page = journal.page(cursor, &Filter::All, BATCH).await?;
+            let page = committer.releases.page(journal, cursor, &Filter::All, BATCH).await?;
             let mut writes = self.wake_ups(committer, &page.events).await?;
             cursor = page.upto;
             if !writes.records.is_empty() || cursor.0 > recorded + SKIPPED_MAX {

@@ -46,7 +46,7 @@ impl Subscription {
             if !self.unless_draining(journal.applied().reach(cursor.upto.next())).await? {
                 return Err(Stopped);
             }
-            match journal.page(cursor.upto, &filter, PAGE).await {
+            match committer.releases.page(journal, cursor.upto, &filter, PAGE).await {
                 Ok(page) => {
                     for event in &page.events {
                         let position = EventPosition::of(event);

@@ -178,7 +178,7 @@ impl<'s> OwnershipEpoch<'s> {
             return self.wait_for_events().await;
         }
         let filter = Filter::Names(self.subscription.events);
-        let page = match journal.page(upto, &filter, limit).await {
+        let page = match self.committer.releases.page(&**journal, upto, &filter, limit).await {
             Ok(page) => page,
             Err(fault) if is_retried_read(&fault) => {
                 return self.unless_stopped(self.committer.host.sleep(HISTORY_RETRY_WAIT)).await;

@@ -69,6 +69,7 @@ impl OwnershipEpoch<'_> {
         mut effect: InternalEffect<'_>,
         next: Progress,
     ) -> Result<Option<Offset>, StopReason> {
+        self.committer.admit_delivered(&effect.events).await.map_err(StopReason::Failed)?;
         effect.records.extend(next.writes(&self.keys));
         let key = self.keys.cursor.clone();
         let fence = Condition::RecordAt { key, offset: self.fence };

@@ -10,6 +10,7 @@ use catga_journal::{Filter, Journal};
 use super::TableState;
 use super::batch::Batch;
 use crate::projector::{HISTORY_RETRY_WAIT, is_retried_read};
+use crate::releases::Releases;
 
 /// The most events of one read from the journal.
 const PAGE: usize = 1024;
@@ -66,7 +67,12 @@ impl TableFolder {
     }
 
     /// Folds all events until the table stops or the journal closes. Blocks.
-    pub(crate) async fn run(mut self, host: Arc<dyn Host>, journal: Arc<dyn Journal>) {
+    pub(crate) async fn run(
+        mut self,
+        host: Arc<dyn Host>,
+        journal: Arc<dyn Journal>,
+        releases: Arc<Releases>,
+    ) {
         let mut folded = self.table.folded.get();
         loop {
             // A table may be ahead of the journal, and waits until that has caught up.
@@ -84,7 +90,7 @@ impl TableFolder {
                     continue;
                 }
             }
-            match self.next_batch(folded, &*journal).await {
+            match self.next_batch(folded, &*journal, &releases).await {
                 Ok(batch) => match self.write(batch, &host, &*journal).await {
                     Some(upto) => folded = upto,
                     None => return,
@@ -97,13 +103,18 @@ impl TableFolder {
     }
 
     /// Folds what comes after `folded`: at once what there is, and a full batch if there is more.
-    async fn next_batch(&self, folded: Offset, journal: &dyn Journal) -> Result<Batch, Fault> {
+    async fn next_batch(
+        &self,
+        folded: Offset,
+        journal: &dyn Journal,
+        releases: &Releases,
+    ) -> Result<Batch, Fault> {
         let definition = &self.table.definition;
         let filter = Filter::Names(definition.events);
         let after = Position { incarnation: journal.incarnation(), partition: 0, offset: folded };
         let mut batch = Batch::new(definition.name, after);
         loop {
-            match journal.page(batch.upto, &filter, PAGE).await {
+            match releases.page(journal, batch.upto, &filter, PAGE).await {
                 Ok(page) => batch.fold(definition, &page.events, page.upto),
                 // What was read is written first.
                 Err(_) if batch.upto > folded => return Ok(batch),

@@ -67,7 +67,7 @@ impl MeasuredNode<'_> {
         match name {
             "apply" | "checkpointer" | "deadlines" | "startup-listener" | "journal-batcher"
             | "journal-watch" | "link deadlines" | "log-flush" | "history-repair"
-            | "membership" | "raft" | "session" | "engine-upgrade" | "agenda" => 1,
+            | "membership" | "raft" | "session" | "engine-upgrade" | "releases" | "agenda" => 1,
             // One subscriber of the cluster, and those of the node.
             "subscriber" => 1 + NODE_SUBSCRIBERS,
             "cursors" => 1,

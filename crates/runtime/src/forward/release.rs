@@ -1,0 +1,49 @@
+//! Asks a member which event schemas its release has.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use catga_core::NodeName;
+use prost::Message;
+
+use super::request::encode;
+use super::wire::{Body, ReleaseResponse};
+use super::{ForwardResponse, head_request};
+use crate::PeerCalls;
+use crate::releases::Release;
+
+const WAIT: Duration = Duration::from_secs(1);
+
+#[derive(Debug)]
+pub(crate) enum ReleaseAnswer {
+    Announced(Release),
+    /// The member does not know the request.
+    FormerBuild,
+    Stopping,
+    Silent,
+}
+
+pub(crate) async fn release_of(peers: &dyn PeerCalls, member: &NodeName) -> ReleaseAnswer {
+    let Ok(response) = peers.call(member, encode(Body::Release(()), WAIT), WAIT).await else {
+        return ReleaseAnswer::Silent;
+    };
+    if let Ok(ReleaseResponse { release: Some(release) }) = Message::decode(response.clone()) {
+        return ReleaseAnswer::Announced(release);
+    }
+    let is_stopping = |response| {
+        matches!(ForwardResponse::decode(response), Ok(ForwardResponse::Failed { retry: true, .. }))
+    };
+    if is_stopping(response) {
+        return ReleaseAnswer::Stopping;
+    }
+    // A former build says that it drains only in the response to a request that it knows.
+    match peers.call(member, head_request("", WAIT), WAIT).await.map(is_stopping) {
+        Ok(true) => ReleaseAnswer::Stopping,
+        Ok(false) => ReleaseAnswer::FormerBuild,
+        Err(_) => ReleaseAnswer::Silent,
+    }
+}
+
+pub(super) fn release_response(release: &Release) -> Bytes {
+    ReleaseResponse { release: Some(release.clone()) }.encode_to_vec().into()
+}

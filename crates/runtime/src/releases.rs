@@ -1,0 +1,108 @@
+//! Keeps a newer release from writing events that an older one, which still runs, cannot read.
+//!
+//! `docs/internals/releases.md` describes the rules.
+
+mod gate;
+mod marks;
+mod schema;
+mod survey;
+mod verdict;
+
+#[cfg(test)]
+mod fuzz;
+
+pub(crate) use self::marks::is_mark;
+pub(crate) use self::schema::{Release, Schemas};
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+
+use catga_core::{Fault, Offset};
+use catga_journal::{Filter, Journal, Page, Watermark};
+use tokio::sync::Notify;
+
+use self::marks::Marks;
+use self::schema::Schema;
+use self::verdict::Verdict;
+
+/// What a node knows about its own event schemas and those of its peers.
+#[derive(Debug)]
+pub(crate) struct Releases {
+    pub(crate) own: Release,
+    /// None without peers.
+    marks: Option<Marks>,
+    /// True while a changed schema of this node has no mark.
+    has_unmarked: AtomicBool,
+    /// Why this node cannot read the journal any further.
+    outdated: OnceLock<Fault>,
+    state: Mutex<State>,
+    /// Counts the changes of the verdict and of the marks.
+    changes: Watermark,
+    /// Asks for a new verdict before it is due.
+    wants_verdict: Notify,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    /// The schemas that may be in the journal.
+    marked: Vec<Schema>,
+    /// With the term in which the members were asked.
+    verdict: Option<(u64, Arc<Verdict>)>,
+}
+
+impl Releases {
+    pub(crate) fn new(own: Release, journal: &dyn Journal, has_peers: bool) -> Self {
+        // A journal without a time reads no ranges of records.
+        let marks = (has_peers && journal.time_ms().is_some()).then(|| Marks::new(journal));
+        let has_unmarked = marks.is_some() && own.schemas.iter().any(Schema::is_changed);
+        Self {
+            own,
+            marks,
+            has_unmarked: has_unmarked.into(),
+            outdated: OnceLock::new(),
+            state: Mutex::default(),
+            changes: Watermark::default(),
+            wants_verdict: Notify::new(),
+        }
+    }
+
+    /// Some once the journal has a schema that this release cannot read.
+    pub(crate) fn outdated(&self) -> Option<&Fault> {
+        self.outdated.get()
+    }
+
+    pub(crate) fn has_unmarked(&self) -> bool {
+        self.has_unmarked.load(Ordering::Acquire)
+    }
+
+    /// As [`Journal::page`], for readers that store their position. Fails if this node is
+    /// [outdated](Self::outdated), since `filter` would skip renamed events.
+    pub(crate) async fn page(
+        &self,
+        journal: &dyn Journal,
+        after: Offset,
+        filter: &Filter,
+        limit: usize,
+    ) -> Result<Page, Fault> {
+        let page = journal.page(after, filter, limit).await?;
+        // A mark is in an earlier entry than its events, so its watch has been notified.
+        self.read_marks(journal).await?;
+        self.outdated().map_or(Ok(page), |fault| Err(fault.clone()))
+    }
+
+    /// None unless the members were asked in `term`.
+    fn verdict(&self, term: u64) -> Option<Arc<Verdict>> {
+        let state = self.lock();
+        state.verdict.as_ref().filter(|(of, _)| *of == term).map(|(_, verdict)| verdict.clone())
+    }
+
+    fn change(&self, change: impl FnOnce(&mut State)) {
+        let mut state = self.lock();
+        change(&mut state);
+        self.changes.advance(self.changes.get().next());
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

@@ -1,0 +1,212 @@
+//! Lets the events of a changed schema pass once no older node holds it back.
+
+use std::fmt;
+use std::time::Duration;
+
+use catga_core::{Fault, FaultCode, NewEvent, NodeName, Outcome};
+use catga_host::BoxFuture;
+
+use super::Releases;
+use super::schema::Schema;
+use super::verdict::Held;
+use crate::commit::{AdmittedCommand, Committer, Orderer};
+use crate::forward::Placement;
+use crate::race::unless;
+
+/// A changed schema of this node that has no mark yet.
+#[derive(Debug)]
+pub(crate) struct Unmarked<'a>(&'a Schema);
+
+/// Who wants to record the events, which decides what happens while their schema is held back.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Writer {
+    /// A command that the leader can run.
+    Command,
+    /// A caller that no other node can serve for certain.
+    Caller,
+    /// A send, a saga or a subscriber, which can wait.
+    Job,
+}
+
+impl Releases {
+    pub(crate) fn unmarked(&self, event: &NewEvent) -> Option<Unmarked<'_>> {
+        let schema = self.own.schemas.iter().find(|it| it.is(&event.name, event.schema))?;
+        (schema.is_changed() && !self.is_marked(schema)).then_some(Unmarked(schema))
+    }
+
+    /// Says that this node holds a schema back.
+    pub(crate) fn warnings(&self, term: u64) -> Vec<String> {
+        let verdict =
+            self.verdict(term).filter(|_| self.has_unmarked() && self.outdated().is_none());
+        let held = verdict.iter().flat_map(|verdict| &verdict.held);
+        held.filter(|held| held.is_certain && !self.is_marked(&held.schema))
+            .map(|held| {
+                format!("{held}: this node records no such event until the upgrade is finished")
+            })
+            .collect()
+    }
+}
+
+impl Committer {
+    /// Ready once the handler of `call` may record events of these schemas.
+    ///
+    /// # Errors
+    /// `NotLeader` if the command runs again at the next leader, `UpgradePending` if it must run on an
+    /// [older node](Self::older_handler). It is not executed.
+    pub(crate) fn admit_schemas<'a>(
+        &'a self,
+        call: &AdmittedCommand<'_>,
+        schemas: Vec<Unmarked<'a>>,
+    ) -> BoxFuture<'a, Result<(), Fault>> {
+        let writer = match &call.orderer {
+            _ if call.joined.is_some() => Writer::Job,
+            Some(orderer) if !orderer.head.has_handler => Writer::Caller,
+            _ => Writer::Command,
+        };
+        let (as_leader, until) = (call.orderer.is_none(), call.until);
+        Box::pin(async move { self.pass(&schemas, writer, as_leader, until).await })
+    }
+
+    /// Ready once a subscriber may record `events`.
+    pub(crate) async fn admit_delivered(&self, events: &[NewEvent]) -> Result<(), Fault> {
+        if !self.releases.has_unmarked() {
+            return Ok(());
+        }
+        let schemas: Vec<_> = events.iter().filter_map(|it| self.releases.unmarked(it)).collect();
+        let until = self.host.now().saturating_add(self.limits.deadline);
+        Box::pin(self.pass(&schemas, Writer::Job, self.leads(), until)).await
+    }
+
+    /// Ready once `event` may be published.
+    pub(crate) async fn admit_published(&self, event: &NewEvent) -> Result<(), Fault> {
+        if !self.releases.has_unmarked() {
+            return Ok(());
+        }
+        let schemas = Vec::from_iter(self.releases.unmarked(event));
+        let until = self.host.now().saturating_add(self.limits.deadline);
+        loop {
+            match Box::pin(self.pass(&schemas, Writer::Caller, false, until)).await {
+                Err(fault) if fault.code() == FaultCode::NotLeader && self.host.now() < until => {
+                    self.host.sleep(Duration::from_millis(10)).await;
+                }
+                passed => return passed,
+            }
+        }
+    }
+
+    async fn pass(
+        &self,
+        schemas: &[Unmarked<'_>],
+        writer: Writer,
+        as_leader: bool,
+        until: Duration,
+    ) -> Result<(), Fault> {
+        let releases = &self.releases;
+        let leadership_changes = self.journal.leadership_changes();
+        let (term, leadership) = (self.journal.term(), leadership_changes.get());
+        let since = self.host.now();
+        let may_mark = loop {
+            let seen = releases.changes.get();
+            if schemas.iter().all(|it| releases.is_marked(it.0)) {
+                return Ok(());
+            }
+            if as_leader && !self.leads() {
+                return Err(not_leader("this node no longer leads"));
+            }
+            if let Some(why) = self.journal.unavailable() {
+                return Err(Fault::new(FaultCode::LogUnavailable, why));
+            }
+            let verdict = releases.verdict(term);
+            let held = verdict.as_ref().and_then(|verdict| {
+                let unmarked = schemas.iter().filter(|it| !releases.is_marked(it.0));
+                unmarked.filter_map(|it| verdict.held(it.0)).max_by_key(|held| held.is_certain)
+            });
+            match (&verdict, held) {
+                (None, _) => {}
+                (Some(verdict), None) if verdict.has_former_leader => break false,
+                (Some(verdict), None) if verdict.asked_at >= since => break true,
+                // An older node may have started since, and a mark cannot be taken back.
+                (Some(_), None) => releases.wants_verdict.notify_one(),
+                // The leadership is being transferred.
+                (_, Some(_)) if as_leader => {}
+                // A build that announces nothing may have been reading such events for long.
+                (_, Some(held)) if !held.is_certain && writer != Writer::Command => break false,
+                (_, Some(_)) if writer == Writer::Job => {}
+                (_, Some(held)) => return Err(held_back(held)),
+            }
+            let changed = releases.changes.reach(seen.next());
+            let changed = unless(leadership_changes.reach(leadership.next()), changed);
+            match (self.deadlines.by(until, changed).await, held) {
+                (Ok(Some(_)), _) => {}
+                (Ok(None), _) => return Err(not_leader("the leadership has changed")),
+                (Err(_), Some(held)) => return Err(held_back(held)),
+                (Err(_), None) => return Err(undecided()),
+            }
+        };
+        if !may_mark {
+            return Ok(());
+        }
+        for schema in schemas {
+            // Whatever has become of the mark, the events are not recorded.
+            match self.deadlines.by(until, self.mark(schema.0)).await {
+                Ok(Ok(())) => {}
+                Ok(Err(fault)) if fault.code() == FaultCode::InDoubt => {
+                    return Err(not_leader(fault.message()));
+                }
+                Ok(Err(fault)) => return Err(fault.with_outcome(Outcome::NotExecuted)),
+                Err(_) => return Err(undecided()),
+            }
+        }
+        Ok(())
+    }
+
+    /// The node that runs `command` while this balanced node holds its events back.
+    pub(crate) fn older_handler(
+        &self,
+        command: &str,
+        orderer: &Orderer,
+    ) -> Option<(NodeName, Placement)> {
+        let verdict = self.releases.verdict(orderer.head.term).filter(|it| !it.held.is_empty())?;
+        if orderer.head.has_handler {
+            return Some((orderer.leader.clone(), Placement::Leader));
+        }
+        let peer = verdict.stand_ins.iter().find(|peer| {
+            peer.release.as_ref().is_some_and(|it| it.commands.iter().any(|it| it == command))
+        })?;
+        Some((peer.name.clone(), Placement::Any))
+    }
+
+    /// Rejects a command on an outdated node, which would decide from incomplete state.
+    pub(crate) fn check_release(&self) -> Result<(), Fault> {
+        let Some(fault) = self.releases.outdated() else { return Ok(()) };
+        let verdict = self.releases.verdict(self.journal.term());
+        match self.leads() && verdict.is_some_and(|verdict| verdict.stand_ins.is_empty()) {
+            true => Err(fault.clone()),
+            false => Err(not_leader(fault.message())),
+        }
+    }
+}
+
+impl fmt::Display for Held {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { schema, by, is_certain } = self;
+        match is_certain {
+            true => write!(f, "{by} runs an older release, which cannot read {schema}"),
+            false => write!(f, "{by} runs an older build, which may be unable to read {schema}"),
+        }
+    }
+}
+
+fn not_leader(why: &str) -> Fault {
+    Fault::new(FaultCode::NotLeader, why.to_owned())
+}
+
+fn held_back(held: &Held) -> Fault {
+    let message = format!("the event was not recorded: {held}; finish the upgrade of all nodes");
+    Fault::new(FaultCode::UpgradePending, message)
+}
+
+fn undecided() -> Fault {
+    let message = "the deadline passed before it was known that the members can read a changed event; try again";
+    Fault::new(FaultCode::DeadlineBeforeStart, message)
+}

@@ -1,0 +1,112 @@
+//! Marks: records that say which changed schemas may be in the journal. Each precedes the first event of its schema.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use catga_core::{Fault, FaultCode, NO_CONTEXT, Position, StreamName};
+use catga_journal::{Journal, RecordWatch};
+use prost::Message;
+
+use super::Releases;
+use super::schema::Schema;
+use crate::commit::{Committer, PayloadHashes, Writes};
+
+const PREFIX: &str = "catga.schema/";
+
+const PAGE: usize = 256;
+
+pub(crate) fn is_mark(key: &StreamName) -> bool {
+    key.as_str().starts_with(PREFIX)
+}
+
+#[derive(Debug)]
+pub(super) struct Marks {
+    pub(super) watch: Arc<RecordWatch>,
+    /// True if the marks must be read. Locked while they are, so that no reader goes on with the former ones.
+    is_stale: tokio::sync::Mutex<bool>,
+    /// One task writes a mark for all that wait.
+    turn: tokio::sync::Mutex<()>,
+}
+
+impl Marks {
+    pub(super) fn new(journal: &dyn Journal) -> Self {
+        Self { watch: journal.watch_records(PREFIX), is_stale: true.into(), turn: ().into() }
+    }
+}
+
+impl Releases {
+    /// Reads the marks if they have changed.
+    pub(crate) async fn read_marks(&self, journal: &dyn Journal) -> Result<(), Fault> {
+        let Some(marks) = &self.marks else { return Ok(()) };
+        let mut is_stale = marks.is_stale.lock().await;
+        *is_stale |= marks.watch.take_lowest().is_some();
+        if *is_stale {
+            Box::pin(self.read_all_marks(journal)).await?;
+            *is_stale = false;
+        }
+        Ok(())
+    }
+
+    async fn read_all_marks(&self, journal: &dyn Journal) -> Result<(), Fault> {
+        let (mut marked, mut next) = (Vec::new(), Some(PREFIX.to_owned()));
+        while let Some(from) = next {
+            let page = journal.records(PREFIX, &from, PAGE).await?;
+            for (key, record) in page.records {
+                let schema = Schema::decode(record.value).map_err(|error| {
+                    Fault::internal(format!("cannot decode the record {key}: {error}"))
+                })?;
+                if let Some(own) = self.own.misses(&schema) {
+                    let (incarnation, offset) = (journal.incarnation(), record.offset);
+                    let at = Position { incarnation, partition: 0, offset };
+                    self.outdated.get_or_init(|| outdated(own, &schema, at));
+                }
+                marked.push(schema);
+            }
+            next = page.next;
+        }
+        let has_unmarked =
+            self.own.schemas.iter().any(|it| it.is_changed() && !it.is_among(&marked));
+        self.change(|state| state.marked = marked);
+        self.has_unmarked.store(has_unmarked, Ordering::Release);
+        Ok(())
+    }
+
+    pub(super) fn is_marked(&self, schema: &Schema) -> bool {
+        schema.is_among(&self.lock().marked)
+    }
+}
+
+fn outdated(own: &Schema, newer: &Schema, at: Position) -> Fault {
+    let message = format!(
+        "the journal has {newer} from position {at} on, and this release reads only up to {own}: start the newer \
+         release"
+    );
+    tracing::error!("{message}");
+    Fault::new(FaultCode::UpgradePending, message)
+}
+
+impl Committer {
+    /// Records the mark of `schema`, unless it is there.
+    pub(super) async fn mark(&self, schema: &Schema) -> Result<(), Fault> {
+        let releases = &self.releases;
+        let Some(marks) = &releases.marks else { return Ok(()) };
+        let _turn = marks.turn.lock().await;
+        releases.read_marks(&*self.journal).await?;
+        if releases.is_marked(schema) {
+            return Ok(());
+        }
+        let mut writes = Writes::default();
+        let key = format!("{PREFIX}{}/{}", schema.name, schema.version);
+        writes.put(StreamName::from_stored(key), schema.encode_to_vec().into());
+        if self.leads() || self.balance.is_some() {
+            self.commit_writes(writes, &NO_CONTEXT).await?;
+        } else {
+            let mut call = self.admit("a mark", &[], PayloadHashes::default(), &NO_CONTEXT).await?;
+            self.append_writes(&mut call, writes, &NO_CONTEXT).await?;
+        }
+        // The watch may be notified after the verdict.
+        marks.watch.written(PREFIX);
+        tracing::info!(%schema, "recording the first event of a changed schema");
+        Ok(())
+    }
+}

@@ -1,0 +1,89 @@
+//! Decides from the answers of the members which schemas a node holds back, and who leads in its place.
+
+use std::time::Duration;
+
+use catga_core::NodeName;
+
+use super::schema::{Release, Schema};
+
+/// A member that has answered.
+#[derive(Debug)]
+pub(super) struct Peer {
+    pub(super) name: NodeName,
+    /// True for a voter that has not failed to take the leadership.
+    pub(super) can_lead: bool,
+    /// None for a build that announces no schemas.
+    pub(super) release: Option<Release>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Verdict {
+    /// The schemas that this node must not write.
+    pub(super) held: Vec<Held>,
+    /// The nodes that lead and run commands in place of this one; empty if it need not give way.
+    pub(super) stand_ins: Vec<Peer>,
+    /// True if the leader is of a build that announces no schemas. It accepts no marks.
+    pub(super) has_former_leader: bool,
+    /// When the members were asked.
+    pub(super) asked_at: Duration,
+}
+
+#[derive(Debug)]
+pub(super) struct Held {
+    pub(super) schema: Schema,
+    /// A member that cannot read it.
+    pub(super) by: NodeName,
+    /// False if only members that announce nothing hold it back, which may be able to read it.
+    pub(super) is_certain: bool,
+}
+
+impl Verdict {
+    /// The verdict for the node with the release `own`.
+    pub(super) fn of(
+        own: &Release,
+        marked: &[Schema],
+        mut peers: Vec<Peer>,
+        leader: &NodeName,
+    ) -> Self {
+        let has_former_leader = peers.iter().any(|it| it.name == *leader && it.release.is_none());
+        let is_outdated = |release: &Release| marked.iter().any(|it| release.misses(it).is_some());
+        peers.retain(|peer| peer.release.as_ref().map_or(marked.is_empty(), |it| !is_outdated(it)));
+        let held_of = |release: &Release| -> Vec<Held> {
+            let unmarked =
+                release.schemas.iter().filter(|it| it.is_changed() && !it.is_among(marked));
+            unmarked.filter_map(|schema| Held::of(schema, &peers)).collect()
+        };
+        let is_ahead = |release: &Release| {
+            let is_missed_here = |it: &Schema| !it.is_among(marked) && own.misses(it).is_some();
+            !held_of(release).is_empty() || release.schemas.iter().any(is_missed_here)
+        };
+        let mut held = held_of(own);
+        let stands_in = |peer: &Peer| match &peer.release {
+            _ if is_outdated(own) => true,
+            _ if held.is_empty() => false,
+            Some(release) => release.stands_in_for(own) && !is_ahead(release),
+            None => true,
+        };
+        let chosen: Vec<_> = peers.iter().map(|peer| peer.can_lead && stands_in(peer)).collect();
+        let stand_ins: Vec<_> =
+            peers.into_iter().zip(chosen).filter_map(|(peer, is)| is.then_some(peer)).collect();
+        if stand_ins.is_empty() {
+            held.clear();
+        }
+        Self { held, stand_ins, has_former_leader, asked_at: Duration::ZERO }
+    }
+
+    pub(super) fn held(&self, schema: &Schema) -> Option<&Held> {
+        self.held.iter().find(|held| held.schema == *schema)
+    }
+}
+
+impl Held {
+    fn of(schema: &Schema, peers: &[Peer]) -> Option<Self> {
+        let misses =
+            |peer: &&Peer| peer.release.as_ref().is_some_and(|it| it.misses(schema).is_some());
+        let by =
+            peers.iter().find(misses).or_else(|| peers.iter().find(|it| it.release.is_none()))?;
+        Some(Self { schema: schema.clone(), by: by.name.clone(), is_certain: by.release.is_some() })
+    }
+}
