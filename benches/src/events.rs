@@ -1,153 +1,81 @@
-//! Aggregates with many commands and with many events.
+//! The journal as an event store: appends, hot and long streams, the history, keys of callers and of people.
 
 mod accounts;
+pub(crate) mod appends;
+mod deposits;
+mod history;
+pub(crate) mod keys;
 mod long_stream;
+mod people;
+mod read_back;
 
-use std::time::{Duration, Instant};
+use std::ops::Range;
 
-use anyhow::{Context, Result, bail};
+use anyhow::Result;
 use catga::Node;
 use tempfile::TempDir;
+use tokio::task::JoinSet;
 
-use self::accounts::Deposit;
-use crate::harness::{Bar, Figures, Lane, Options, Report, Row, Shared, folder, take_turns};
-use crate::journal::load::runtime;
+use crate::harness::{Bar, Figures, Options, Report, Row, folder};
 
 const CLIENTS: [usize; 4] = [1, 16, 64, 256];
 
-const ONE_STREAM: &str = "one-stream";
-const MANY_STREAMS: &str = "many-streams";
+/// The clients that fill a journal.
+const FILLERS: usize = 256;
 
-/// Where the journal is, with the name of the case.
-#[derive(Clone, Copy, PartialEq)]
-enum Storage {
-    Memory,
-    Disk,
-}
-
-impl Storage {
-    fn case(self) -> &'static str {
-        match self {
-            Self::Memory => "deposit/memory",
-            Self::Disk => "deposit/disk",
-        }
-    }
+/// What some cases add to the report.
+#[derive(Default)]
+struct Results {
+    rows: Vec<Row>,
+    bars: Vec<Bar>,
+    notes: Vec<String>,
 }
 
 /// Runs the benchmark.
 pub(crate) fn run(options: &Options) -> Result<()> {
-    let (rounds, time) = options.pick((3, 500), (5, 2000));
-    let time = Duration::from_millis(time);
-    let mut lanes = Vec::new();
-    for storage in [Storage::Memory, Storage::Disk] {
-        for clients in CLIENTS {
-            for subject in [ONE_STREAM, MANY_STREAMS] {
-                lanes.push(Lane {
-                    case: storage.case().to_owned(),
-                    subject,
-                    settings: "",
-                    clients: Some(clients),
-                    round: Box::new(move || deposits(storage, subject, clients, time)),
-                });
-            }
-        }
+    let Results { rows, bars, notes } = Results::default();
+    let mut report = Report { bench: "events", payload_bytes: None, bars, rows, notes };
+    for measure in [
+        appends::measure,
+        deposits::measure,
+        long_stream::measure,
+        read_back::measure,
+        history::measure,
+        keys::measure,
+        people::measure,
+    ] {
+        let Results { rows, bars, notes } = measure(options)?;
+        report.notes.extend(notes.into_iter().filter(|_| !rows.is_empty()));
+        report.rows.extend(rows);
+        report.bars.extend(bars);
     }
-    let mut rows = take_turns(options, rounds, lanes)?;
-    let mut bars = shares(&rows);
-    if options.wants_case(long_stream::CASE, Some(1)) {
-        let (long, bar) = long_stream::measure(options)?;
-        rows.extend(long);
-        bars.extend(bar);
-    }
-    let report = Report {
-        bench: "events",
-        payload_bytes: None,
-        bars,
-        rows,
-        notes: vec![
-            "Each command loads an account and deposits a cent: on the same account for all clients, or on one \
-             of its own for each."
-                .to_owned(),
-            "A command that fails ends the benchmark.".to_owned(),
-        ],
-    };
+    report.notes.push("A command that fails ends the benchmark.".to_owned());
     report.publish()
 }
 
-/// All clients on one stream must get half of what they get on streams of their own.
-fn shares(rows: &[Row]) -> Vec<Bar> {
-    let bar = |storage: Storage, clients: usize| {
-        let ops = |subject| {
-            let row = rows.iter().find(|row| {
-                row.case == storage.case() && row.subject == subject && row.clients == Some(clients)
-            });
-            row.and_then(|row| row.figures.ops_per_s)
-        };
-        let ratio = ops(ONE_STREAM)? / ops(MANY_STREAMS)?;
-        let bar = Bar::at_least(storage.case(), ONE_STREAM, "of many streams", ratio, 0.5);
-        Some(bar.clients(clients))
-    };
-    let all = [Storage::Memory, Storage::Disk].into_iter();
-    all.flat_map(|storage| [64, 256].into_iter().filter_map(move |clients| bar(storage, clients)))
-        .collect()
+/// The row of a case that is measured once.
+fn single_row(case: &str, subject: &'static str, clients: usize, figures: Figures) -> Row {
+    let (case, clients) = (case.to_owned(), Some(clients));
+    Row { case, subject, clients, figures, rounds: 1, spread: 0.0, settings: "" }
 }
 
-fn deposits(storage: Storage, subject: &str, clients: usize, time: Duration) -> Result<Figures> {
-    let runtime = runtime(2)?;
-    let dir = fresh_dir()?;
-    let start = async {
-        match storage {
-            Storage::Memory => accounts::start().await,
-            Storage::Disk => accounts::start_on(dir.path()).await,
-        }
-    };
-    let node = runtime.block_on(start).context("the node does not start")?;
-    let account = |client: usize| match subject {
-        ONE_STREAM => 0,
-        _ => client as u64,
-    };
-    let latency = Shared::new();
-    let run = |time: Duration| -> Result<()> {
-        runtime.block_on(async {
-            let until = Instant::now() + time;
-            let clients = (0..clients).map(|client| {
-                let recorder = latency.recorder();
-                tokio::spawn(client_until(node.clone(), account(client), until, recorder))
-            });
-            for client in clients.collect::<Vec<_>>() {
-                client.await??;
+/// Has [`FILLERS`] clients `send` a command for each of the `numbers`.
+async fn for_each<F: Future<Output = Result<()>> + Send>(
+    node: &Node,
+    numbers: Range<u64>,
+    send: impl Fn(Node, u64) -> F + Copy + Send + 'static,
+) -> Result<()> {
+    let mut clients = JoinSet::new();
+    for client in 0..FILLERS {
+        let (node, numbers) = (node.clone(), numbers.clone());
+        clients.spawn(async move {
+            for number in numbers.skip(client).step_by(FILLERS) {
+                send(node.clone(), number).await?;
             }
             Ok(())
-        })
-    };
-    run(time / 5)?;
-    latency.take();
-    let start = Instant::now();
-    run(time)?;
-    let (took, latency) = (start.elapsed(), latency.take());
-    runtime.block_on(node.shutdown());
-    Ok(Figures::of(latency.len(), took.as_secs_f64(), &latency))
-}
-
-async fn client_until(
-    node: Node,
-    account: u64,
-    until: Instant,
-    mut latency: crate::harness::Recorder,
-) -> Result<()> {
-    let mut last = 0;
-    let mut start = Instant::now();
-    while start < until {
-        let balance = node.send(Deposit { account, cents: 1 }).await?;
-        if balance <= last {
-            bail!("the balance went from {last} to {balance} by a deposit");
-        }
-        last = balance;
-        let end = Instant::now();
-        latency.record(end - start);
-        start = end;
+        });
     }
-    Ok(())
+    clients.join_all().await.into_iter().collect()
 }
 
 /// On the disk of the results.

@@ -44,7 +44,7 @@ enum Bench {
     Journal(Options),
     /// The order service over HTTP, compared with plain axum handlers
     Edge(Options),
-    /// Many commands on one stream, and commands on a long one
+    /// Appends compared with UmaDB and PostgreSQL; hot and long streams, the history, keys
     Events(Options),
     /// A journal on disk that grows to millions of events
     Growth(Options),
@@ -68,6 +68,12 @@ enum Bench {
     /// A node for `cluster`, `failover`, `saga` and `backends`, which runs until its input closes
     #[command(hide = true)]
     Node(trio::NodeArgs),
+    /// A server for the appends of `events`
+    #[command(hide = true)]
+    Streams(events::appends::ServerArgs),
+    /// A node for the keys of `events`, which runs until its input closes
+    #[command(hide = true)]
+    Deposits(events::keys::DepositorArgs),
     /// An instance of a serverless function for `start`, which runs until its input closes
     #[cfg(feature = "backends")]
     #[command(hide = true)]
@@ -99,6 +105,8 @@ fn main() -> Result<()> {
         Bench::Overload(options) => overload::run(&options),
         #[cfg(feature = "backends")]
         Bench::Function => start::function::serve(),
+        Bench::Streams(args) => events::appends::serve(&args),
+        Bench::Deposits(args) => events::keys::deposit(&args),
         Bench::Node(args) => trio::run_node(&args),
         Bench::Serve { subject } => edge::serve(subject),
     }

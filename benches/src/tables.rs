@@ -1,7 +1,9 @@
-//! Tables in SQL databases: folding many events, single events, and queries by key.
+//! Tables in SQL databases: folding many events, single events, queries by key, and the lag.
 
 #[cfg(feature = "tables")]
 mod databases;
+#[cfg(feature = "tables")]
+mod lag;
 
 use anyhow::Result;
 

@@ -13,6 +13,9 @@ use crate::step::{self, cargo};
 /// The benchmark that includes other databases.
 const WITH_DATABASES: &str = "cluster";
 
+/// The benchmark that includes other event stores.
+const OF_EVENTS: &str = "events";
+
 /// The benchmark of databases for tables.
 const OF_TABLES: &str = "tables";
 
@@ -52,7 +55,7 @@ pub(crate) fn run(args: &Args) -> Result<()> {
     if args.name == WITH_DATABASES {
         prerequisites::install_databases(args.only.as_deref());
     }
-    if [OF_TABLES, OF_BACKENDS, OF_STARTS].contains(&&*args.name) {
+    if [OF_EVENTS, OF_TABLES, OF_BACKENDS, OF_STARTS].contains(&&*args.name) {
         catga_servers::install_missing()?;
     }
     step::run(&mut command(args, &commit()))
@@ -61,7 +64,7 @@ pub(crate) fn run(args: &Args) -> Result<()> {
 fn command(args: &Args, commit: &str) -> Command {
     let mut command = cargo();
     command.args(["run", "--profile", "dist", "--package", "catga-benches"]);
-    if args.name == WITH_DATABASES {
+    if [WITH_DATABASES, OF_EVENTS].contains(&&*args.name) {
         command.args(["--features", "rivals"]);
     }
     if [OF_TABLES, OF_BACKENDS].contains(&&*args.name) {
@@ -126,13 +129,13 @@ mod tests {
     }
 
     #[test]
-    fn database_clients_are_built_for_the_cluster_benchmark_only() {
+    fn database_clients_are_built_only_for_benchmarks_that_compare() {
         let builds_them = |name: &str| {
             let name = name.to_owned();
             let args = Args { name, quick: false, only: None, cases: None, clients: None };
             command(&args, "abc123").get_args().any(|arg| arg == "rivals")
         };
-        assert!(builds_them("cluster"));
+        assert!(builds_them("cluster") && builds_them("events"));
         assert!(!builds_them("local"));
     }
 }

@@ -40,12 +40,16 @@ impl Accounts {
     }
 }
 
+pub(super) fn builder() -> catga::Builder {
+    Catga::builder().service(|_| Accounts)
+}
+
 /// Starts a node in memory.
 pub(super) async fn start() -> Result<Node, StartError> {
-    Catga::builder().service(|_| Accounts).start().await
+    builder().start().await
 }
 
 /// Starts a node on disk.
 pub(super) async fn start_on(dir: &Path) -> Result<Node, StartError> {
-    Catga::builder().service(|_| Accounts).data_dir(DataDir::new(dir)).start().await
+    builder().data_dir(DataDir::new(dir)).start().await
 }

@@ -6,11 +6,16 @@ use anyhow::{Context, Result};
 use catga::Node;
 
 use super::accounts::{self, Deposit};
-use super::fresh_dir;
-use crate::harness::{Bar, Figures, Latency, Options, Row};
+use super::{Results, for_each, fresh_dir, single_row};
+use crate::harness::{Bar, Figures, Latency, Options};
 use crate::journal::load::runtime;
 
-pub(super) const CASE: &str = "deposit/long-stream";
+const CASE: &str = "deposit/long-stream";
+
+const EVENTS: u64 = 100_000;
+
+/// The milliseconds of the first command after a start.
+const FIRST_MS_MAX: f64 = 100.0;
 
 /// Commands on each stream.
 const COMMANDS: u64 = 2000;
@@ -20,22 +25,17 @@ const SLOWER_MAX: f64 = 1.2;
 
 /// Fills an account, restarts the node, and measures the first and the next commands on it, in turns with others on
 /// an account with few events.
-pub(super) fn measure(options: &Options) -> Result<(Vec<Row>, Vec<Bar>)> {
-    let events = options.pick(20_000, 100_000);
+pub(super) fn measure(options: &Options) -> Result<Results> {
+    if !options.wants_case(CASE, Some(1)) {
+        return Ok(Results::default());
+    }
+    let events = EVENTS;
     let dir = fresh_dir()?;
     let runtime = runtime(2)?;
     let started = "the node does not start";
     runtime.block_on(async {
         let node = accounts::start_on(dir.path()).await.context(started)?;
-        for _ in 0..events / 200 {
-            let sent = (0..200).map(|_| {
-                let node = node.clone();
-                tokio::spawn(async move { deposit(&node, 0).await })
-            });
-            for sent in sent.collect::<Vec<_>>() {
-                sent.await??;
-            }
-        }
+        for_each(&node, 0..events, |node, _| async move { deposit(&node, 0).await }).await?;
         node.shutdown().await;
         let node = accounts::start_on(dir.path()).await.context(started)?;
         let start = Instant::now();
@@ -50,14 +50,8 @@ pub(super) fn measure(options: &Options) -> Result<(Vec<Row>, Vec<Bar>)> {
             }
         }
         node.shutdown().await;
-        let row = |subject, events, figures: Figures| Row {
-            case: CASE.to_owned(),
-            subject,
-            clients: Some(1),
-            figures: Figures { events: Some(events), ..figures },
-            rounds: 1,
-            spread: 0.0,
-            settings: "",
+        let row = |subject, events, figures: Figures| {
+            single_row(CASE, subject, 1, Figures { events: Some(events), ..figures })
         };
         let [long, short] = latencies.map(|latency| {
             let figures = Figures::of(latency.len(), 1.0, &latency);
@@ -67,13 +61,16 @@ pub(super) fn measure(options: &Options) -> Result<(Vec<Row>, Vec<Bar>)> {
         let bar = ratio.map(|ratio| {
             Bar::at_most(CASE, "next commands", "of a short stream", ratio, SLOWER_MAX).clients(1)
         });
-        let first = Figures { ms: Some(first.as_secs_f64() * 1e3), ..Figures::default() };
+        let ms = first.as_secs_f64() * 1e3;
+        let mut bars = Vec::from_iter(bar);
+        bars.push(Bar::at_most(CASE, "first command", "ms", ms, FIRST_MS_MAX).clients(1));
+        let first = Figures { ms: Some(ms), ..Figures::default() };
         let rows = vec![
             row("first command", events, first),
             row("next commands", events, long),
             row("short stream", COMMANDS, short),
         ];
-        Ok((rows, bar.into_iter().collect()))
+        Ok(Results { rows, bars, notes: Vec::new() })
     })
 }
 

@@ -1,9 +1,8 @@
 //! What sleeping sagas cost a restarted node: memory, time and disk.
 
-use std::os::unix::fs::MetadataExt;
 use std::path::Path;
+use std::thread;
 use std::time::{Duration, Instant};
-use std::{fs, thread};
 
 use anyhow::{Result, ensure};
 use catga::{Catga, Node, OnDisk, SagaState};
@@ -12,7 +11,7 @@ use tokio::runtime::Runtime;
 
 use super::service::{Sagas, begin_sleepers};
 use super::{SLEEP, size};
-use crate::harness::{Figures, Lane, Options, Row, take_turns};
+use crate::harness::{Figures, Lane, Options, Row, bytes_in, take_turns};
 use crate::orders::with_service;
 use crate::trio::{NodeProcess, directory};
 
@@ -78,13 +77,4 @@ fn restart(dir: &Path, settle: Duration) -> Result<Figures> {
     ensure!(status.success(), "the node has not shut down: {status}");
     let bytes = bytes_in(dir)? as f64;
     Ok(Figures { ms, rss_mb, mb: Some(bytes / 1e6), ..Figures::default() })
-}
-
-/// Returns the space that the files below `path` take. Hard links share that of their file.
-fn bytes_in(path: &Path) -> Result<u64> {
-    let metadata = fs::metadata(path)?;
-    if metadata.is_dir() {
-        return fs::read_dir(path)?.map(|entry| bytes_in(&entry?.path())).sum();
-    }
-    Ok(metadata.blocks() * 512 / metadata.nlink())
 }

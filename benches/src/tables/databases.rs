@@ -1,5 +1,5 @@
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use anyhow::{Result, anyhow};
 use catga::{Offset, Rows, TableBackend, TablePlace, TableStore, ToSqlValue, rows};
@@ -8,7 +8,8 @@ use catga_postgres::Postgres;
 use catga_sqlite::Sqlite;
 use tokio::runtime::Runtime;
 
-use crate::harness::{Bar, Figures, Lane, Latency, Options, Report, folder, take_turns};
+use super::lag;
+use crate::harness::{Bar, Figures, Lane, Latency, Options, Report, Row, folder, take_turns};
 use crate::journal::load::runtime;
 
 const SCHEMA: &str =
@@ -22,9 +23,14 @@ const SKUS: u64 = 10_000;
 const FOLD: &str = "fold/many";
 const ONE: &str = "fold/one";
 const QUERY: &str = "query/key";
+const LAG: &str = "lag";
 
-/// The events per second that PostgreSQL must reach.
-const EVENTS_PER_S: f64 = 20_000.0;
+/// How far a table may be behind the journal, at the 99th percentile.
+const LAG_MS_MAX: f64 = 50.0;
+
+/// The events per second that the databases must reach.
+const SQLITE_EVENTS_PER_S: f64 = 100_000.0;
+const POSTGRES_EVENTS_PER_S: f64 = 20_000.0;
 
 pub(super) fn run(options: &Options) -> Result<()> {
     let runtime = runtime(2)?;
@@ -50,23 +56,41 @@ pub(super) fn run(options: &Options) -> Result<()> {
         let runtime = &runtime;
         lanes.push(lane(QUERY, subject, Box::new(move || query(runtime, store, ones))));
     }
+    let time = Duration::from_secs(options.pick(1, 5));
+    let in_sqlite = || runtime.block_on(lag::round(Sqlite, SKUS, time));
+    let in_postgres = || runtime.block_on(lag::round(Postgres::new(server.url()), SKUS, time));
+    lanes.push(lane(LAG, "sqlite", Box::new(in_sqlite)));
+    lanes.push(lane(LAG, "postgres", Box::new(in_postgres)));
     let rows = take_turns(options, 3, lanes)?;
-    let folded = rows.iter().find(|row| row.case == FOLD && row.subject == "postgres");
-    let folded = folded.and_then(|row| row.figures.ops_per_s);
-    let bars = folded.map(|ops| Bar::at_least(FOLD, "postgres", "events/s", ops, EVENTS_PER_S));
+    let bars = rows.iter().filter_map(bar).collect();
     let report = Report {
         bench: "tables",
         payload_bytes: None,
         rows,
-        bars: bars.into_iter().collect(),
+        bars,
         notes: vec![
             format!(
                 "Each event is an upsert of one of {SKUS} rows, in transactions of {BATCH} or of one."
             ),
             "SQLite is in the process, and PostgreSQL on the same machine.".to_owned(),
+            format!(
+                "lag: ops/s are the commands of {} clients on a node on disk, and the quantiles the time from the \
+                 journal to the rows.",
+                lag::CLIENTS
+            ),
         ],
     };
     report.publish()
+}
+
+fn bar(row: &Row) -> Option<Bar> {
+    let Row { case, subject, figures, .. } = row;
+    let rate_min = if *subject == "sqlite" { SQLITE_EVENTS_PER_S } else { POSTGRES_EVENTS_PER_S };
+    match case.as_str() {
+        FOLD => Some(Bar::at_least(case, subject, "events/s", figures.ops_per_s?, rate_min)),
+        LAG => Some(Bar::at_most(case, subject, "p99 ms", figures.p99_us? / 1e3, LAG_MS_MAX)),
+        _ => None,
+    }
 }
 
 fn lane<'a>(
