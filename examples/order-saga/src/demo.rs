@@ -65,13 +65,15 @@ async fn kill_in_turn(
     ledger: &RefCell<Ledger>,
 ) -> Result<()> {
     let pause = || sleep(Duration::from_millis(fastrand::u64(300..600)));
+    let mut recoveries = Vec::new();
     for _ in 0..kills {
         pause().await;
         let (leader, _) = processes.shop.leader().await?;
         let leader = processes.shop.server_mut(leader);
         leader.kill()?;
         // It stays down, so that another node must continue its sagas.
-        report_recovery(&format!("the leader {}", leader.options().node), ledger).await?;
+        let killed = format!("the leader {}", leader.options().node);
+        recoveries.push(report_recovery(&killed, ledger).await?);
         leader.spawn()?;
         leader.wait_until_ready().await?;
 
@@ -82,16 +84,21 @@ async fn kill_in_turn(
         processes.bank.wait_until_ready().await?;
     }
     ledger.borrow_mut().is_closed = true;
-    Ok(())
+    recoveries.sort_by(f64::total_cmp);
+    let (median, longest) = (recoveries[recoveries.len() / 2], recoveries[recoveries.len() - 1]);
+    let quick = recoveries.iter().filter(|seconds| **seconds <= 1.0).count();
+    let times = format!("median {median:.2} s, longest {longest:.2} s");
+    Ok(writeln!(stdout(), "\n  {quick} of {kills} kills of the leader took at most 1 s: {times}")?)
 }
 
-/// Waits until the orders by card that are under way have their answers.
-async fn report_recovery(killed: &str, ledger: &RefCell<Ledger>) -> Result<()> {
+/// Waits until the orders by card that are under way have their answers, and returns the seconds.
+async fn report_recovery(killed: &str, ledger: &RefCell<Ledger>) -> Result<f64> {
     let (since, running) = (Instant::now(), ledger.borrow().running.clone());
     while !ledger.borrow().running.is_disjoint(&running) {
         sleep(Duration::from_millis(2)).await;
     }
     let (count, seconds) = (running.len(), since.elapsed().as_secs_f64());
     let recovery = format!("all {count} orders under way were answered after {seconds:.2} s");
-    Ok(writeln!(stdout(), "  kill -9 of {killed:<17} {recovery}")?)
+    writeln!(stdout(), "  kill -9 of {killed:<17} {recovery}")?;
+    Ok(seconds)
 }

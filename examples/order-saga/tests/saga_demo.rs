@@ -13,6 +13,7 @@ fn money_and_stock_add_up_after_kills_of_the_leader_and_the_bank() {
         ("kill -9 of the leader", 2),
         ("kill -9 of the bank", 2),
         ("all 6 orders under way", 4),
+        ("of 2 kills of the leader took", 1),
         ("number taken: released, refunded", 1),
         ("on account, paid", 1),
         ("on account, unpaid", 1),
