@@ -45,6 +45,23 @@ async fn engines(servers: &Servers) -> Vec<u32> {
     servers.statuses().await.into_iter().map(|(_, status)| status.engine_version).collect()
 }
 
+/// Records the event whose schema changes, again and again.
+async fn cancel_orders(client: &mut Client, order: &Value) -> ! {
+    for number in 0_u64.. {
+        let mut succeed = async |call: Call| {
+            let answer = client.send(&call).await.expect("an answer");
+            assert!(answer.status.is_success(), "{call:?}: {answer:?}");
+            body(&answer)
+        };
+        let placed = succeed(Call::post("/orders", order).keyed(format!("place-{number}"))).await;
+        let path = format!("/orders/{}", placed["orderId"].as_str().expect("its id"));
+        let cancel = Call::post(format!("{path}/cancel"), &json!({}));
+        let cancelled = succeed(cancel.keyed(format!("cancel-{number}"))).await;
+        assert_eq!(cancelled["isCancelled"], true);
+    }
+    unreachable!("the upgrade ends before")
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn rolling_upgrade_fails_no_request() {
     let dir = tempfile::tempdir().expect("a directory");
@@ -56,8 +73,11 @@ async fn rolling_upgrade_fails_no_request() {
     let no_note = send(&servers, Call::post(format!("{path}/notes"), &json!({"note": "x"}))).await;
     assert_eq!(no_note.status.as_u16(), 404, "the old release has no notes");
 
-    let restart =
-        rolling_upgrade(&mut servers, 64, Path::new(NEW)).await.expect("every node restarts");
+    let mut client = Client::new(servers.addresses());
+    let restart = tokio::select! {
+        restart = rolling_upgrade(&mut servers, 64, Path::new(NEW)) => restart.expect("every node restarts"),
+        never = cancel_orders(&mut client, &order) => never,
+    };
     println!("{restart}");
     assert!(restart.failed.is_empty(), "{restart}: {:?}", restart.failed.first());
     assert_eq!(restart.restarts, 3);
@@ -143,6 +163,43 @@ async fn sagas_of_the_old_release_end_under_the_new_one() {
             order["notes"] == json!(["held"]) || (number % 2 == 0 && order["notes"] == json!([])),
             "{order}"
         );
+    }
+    let findings = compare_nodes(&servers).await;
+    assert!(findings.is_empty(), "{findings}");
+    servers.stop().await.expect("they shut down");
+}
+
+/// No cancellation is recorded under the new release, so the old one can return.
+#[tokio::test(flavor = "multi_thread")]
+async fn sagas_of_both_releases_end_after_a_downgrade() {
+    const EACH: u32 = 10;
+    let dir = tempfile::tempdir().expect("a directory");
+    let mut servers = start_old(dir.path(), &[("SHOP_SAGAS", "1")]).await;
+    let order = json!({"productId": "PROD-001", "quantity": 1, "customerId": "alice"});
+    let gate = send(&servers, Call::post("/orders", &order).keyed("gate")).await;
+    let gate = body(&gate)["orderId"].take();
+    let lend = |number: u32| {
+        Call::post("/loans", &json!({"quantity": number, "behind": gate})).keyed(number.to_string())
+    };
+    for (first, next_release) in [(0, NEW), (EACH, OLD)] {
+        let mut calls = JoinSet::new();
+        for number in first..first + EACH {
+            let mut client = Client::new(servers.addresses());
+            let call = lend(number).header("prefer", "wait=1");
+            calls
+                .spawn(async move { client.send(&call).await.expect("an answer").status.as_u16() });
+        }
+        assert_eq!(calls.join_all().await, [202; EACH as usize]);
+        let restart = rolling_upgrade(&mut servers, 4, Path::new(next_release)).await;
+        let restart = restart.expect("every node restarts");
+        assert!(restart.failed.is_empty(), "{restart}: {:?}", restart.failed.first());
+    }
+    let cancel = format!("/orders/{}/cancel", gate.as_str().expect("an id"));
+    send(&servers, Call::post(cancel, &json!({}))).await;
+    for number in 0..2 * EACH {
+        let order = body(&send(&servers, lend(number)).await);
+        let found = (&order["productId"], &order["quantity"], &order["isCancelled"]);
+        assert_eq!(found, (&json!("lent"), &json!(number), &json!(true)), "{order}");
     }
     let findings = compare_nodes(&servers).await;
     assert!(findings.is_empty(), "{findings}");

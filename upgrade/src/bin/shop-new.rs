@@ -1,6 +1,6 @@
-//! The new release of the shop: it supports the newest engine version, adds a channel to orders, a
-//! reason to cancellations, and notes. Its saga has another input and a step more. It reads all data of the old
-//! release.
+//! The new release of the shop: it supports the newest engine version, adds a channel to orders and
+//! notes, and has another schema of cancellations. Its sagas have another input and other steps. It reads all data of
+//! the old release.
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -68,6 +68,14 @@ impl From<HoldOrderV1> for HoldOrder {
     }
 }
 
+/// A saga whose steps differ between the releases. It cancels its order once the order `behind` is cancelled.
+#[derive(Command, Serialize, Deserialize, ToSchema)]
+#[command(name = "order.lend", reply = Order, error = OrderError)]
+struct LendOrder {
+    quantity: u32,
+    behind: OrderId,
+}
+
 #[derive(Query, Serialize, Deserialize, ToSchema)]
 #[query(name = "order.get", reply = Order, error = OrderError)]
 #[serde(rename_all = "camelCase")]
@@ -95,11 +103,22 @@ struct OrderCreated {
 }
 
 #[derive(Event, Serialize, Deserialize)]
-#[event(name = "order.cancelled", stream = Order, key = order_id)]
+#[event(name = "order.cancelled", version = 2, stream = Order, key = order, past = OrderCancelledV1)]
 struct OrderCancelled {
-    order_id: OrderId,
-    #[serde(default)]
+    order: OrderId,
     reason: Option<String>,
+}
+
+#[derive(Past, Deserialize)]
+#[past(name = "order.cancelled", version = 1)]
+struct OrderCancelledV1 {
+    order_id: OrderId,
+}
+
+impl From<OrderCancelledV1> for OrderCancelled {
+    fn from(past: OrderCancelledV1) -> Self {
+        Self { order: past.order_id, reason: None }
+    }
 }
 
 #[derive(Event, Serialize, Deserialize)]
@@ -159,7 +178,7 @@ impl Book {
     }
 
     fn cancelled(&mut self, event: &OrderCancelled) {
-        if let Some(order) = self.0.get_mut(&event.order_id) {
+        if let Some(order) = self.0.get_mut(&event.order) {
             order.cancelled(event);
         }
     }
@@ -191,7 +210,7 @@ impl Shop {
     async fn cancel(&self, cmd: CancelOrder, tx: &mut Tx) -> Answer<Order, OrderError> {
         let order = tx.load::<Order>(&cmd.order_id).await?;
         let mut order = order.ok_or(OrderError::NotFound(cmd.order_id))?;
-        order.emit(OrderCancelled { order_id: cmd.order_id, reason: cmd.reason });
+        order.emit(OrderCancelled { order: cmd.order_id, reason: cmd.reason });
         Ok(order.into_state())
     }
 
@@ -218,6 +237,19 @@ impl Shop {
         saga.send(CancelOrder { order_id, reason: None }).await
     }
 
+    async fn lend(&self, cmd: LendOrder, saga: &Saga) -> Answer<Order, OrderError> {
+        let create = |product: &str| CreateOrder {
+            product_id: product.into(),
+            quantity: cmd.quantity,
+            customer_id: "ann".into(),
+            channel: None,
+        };
+        saga.send(create("gift")).named("gift").await?;
+        let order_id = saga.send(create("lent")).named("lend").await?.order_id;
+        saga.next::<OrderCancelled>(&cmd.behind).await?;
+        saga.send(CancelOrder { order_id, reason: None }).await
+    }
+
     async fn get(&self, query: GetOrder) -> Answer<Order, OrderError> {
         let id = query.order_id;
         self.book.with(|book| book.0.get(&id).cloned().ok_or(OrderError::NotFound(id)))
@@ -232,6 +264,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let node = builder.cluster(startup::cluster()?).start().await?;
     let routes = Routes::new("Shop, new release")
         .route("/orders", post::<CreateOrder>().created(|it| format!("/orders/{}", it.order_id)))
+        .route("/loans", post::<LendOrder>())
         .route("/holds", post::<HoldOrder>())
         .route("/orders/{orderId}", get::<GetOrder>())
         .route("/orders/{orderId}/cancel", post::<CancelOrder>())

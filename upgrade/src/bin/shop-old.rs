@@ -42,6 +42,14 @@ struct HoldOrder {
     behind: Option<OrderId>,
 }
 
+/// A saga whose steps differ between the releases. It cancels its order once the order `behind` is cancelled.
+#[derive(Command, Serialize, Deserialize, ToSchema)]
+#[command(name = "order.lend", reply = Order, error = OrderError)]
+struct LendOrder {
+    quantity: u32,
+    behind: OrderId,
+}
+
 #[derive(Query, Serialize, Deserialize, ToSchema)]
 #[query(name = "order.get", reply = Order, error = OrderError)]
 #[serde(rename_all = "camelCase")]
@@ -145,6 +153,18 @@ impl Shop {
         saga.send(CancelOrder { order_id }).await
     }
 
+    async fn lend(&self, cmd: LendOrder, saga: &Saga) -> Answer<Order, OrderError> {
+        let create = |product: &str| CreateOrder {
+            product_id: product.into(),
+            quantity: cmd.quantity,
+            customer_id: "ann".into(),
+        };
+        let order_id = saga.send(create("lent")).named("lend").await?.order_id;
+        saga.send(create("leaflet")).named("leaflet").await?;
+        saga.next::<OrderCancelled>(&cmd.behind).await?;
+        saga.send(CancelOrder { order_id }).await
+    }
+
     async fn get(&self, query: GetOrder) -> Answer<Order, OrderError> {
         let id = query.order_id;
         self.book.with(|book| book.0.get(&id).cloned().ok_or(OrderError::NotFound(id)))
@@ -160,6 +180,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
         builder.cluster(startup::cluster()?.engine_version_max(engine_version)).start().await?;
     let routes = Routes::new("Shop, old release")
         .route("/orders", post::<CreateOrder>().created(|it| format!("/orders/{}", it.order_id)))
+        .route("/loans", post::<LendOrder>())
         .route("/holds", post::<HoldOrder>())
         .route("/orders/{orderId}", get::<GetOrder>())
         .route("/orders/{orderId}/cancel", post::<CancelOrder>());
