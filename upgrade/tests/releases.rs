@@ -45,11 +45,21 @@ async fn engines(servers: &Servers) -> Vec<u32> {
     servers.statuses().await.into_iter().map(|(_, status)| status.engine_version).collect()
 }
 
+fn is_restarting(answer: &Answer) -> bool {
+    matches!(body(answer)["code"].as_str(), Some("shutting-down" | "starting"))
+}
+
 /// Records the event whose schema changes, again and again.
 async fn cancel_orders(client: &mut Client, order: &Value) -> ! {
     for number in 0_u64.. {
         let mut succeed = async |call: Call| {
-            let answer = client.send(&call).await.expect("an answer");
+            let answer = loop {
+                match client.send(&call).await {
+                    Ok(answer) if !is_restarting(&answer) => break answer,
+                    // The client goes to the next node.
+                    _ => {}
+                }
+            };
             assert!(answer.status.is_success(), "{call:?}: {answer:?}");
             body(&answer)
         };

@@ -142,7 +142,7 @@ impl Committer {
         let permits = Arc::new(Semaphore::new(limits.in_flight));
         let releases = Arc::new(Releases::new(release, &*journal, peers.is_some()));
         // An error is met again by the first reader.
-        let _ = releases.read_marks(&*journal).await;
+        let _ = releases.read_registrations(&*journal).await;
         let balance = peers.as_ref().zip(balanced);
         let committer = Arc::new(Self {
             tracer: NodeTracer::current(&host, &node).inspect(|_| journal.time_entries()),

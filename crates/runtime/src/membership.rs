@@ -2,6 +2,7 @@ use std::sync::Arc;
 
 use catga_core::NodeName;
 
+use crate::forward::{ReleaseAnswer, release_of};
 use crate::{ClusterView, MembershipChange, MembershipError};
 
 impl ClusterView {
@@ -37,12 +38,29 @@ impl ClusterView {
     /// ids.
     ///
     /// # Errors
-    /// See [`MembershipError`].
+    /// See [`MembershipError`]. The transfer is rejected if `name` has events that a member cannot read, or cannot read
+    /// those in the journal.
     ///
     /// # Cancel safety
     /// Dropping the future may or may not stop the transfer.
     pub async fn lead(&self, name: impl Into<Arc<str>>) -> Result<(), MembershipError> {
-        self.change(MembershipChange::Lead(NodeName::new(name))).await
+        let name = NodeName::new(name);
+        // The transfer would be repeated until it times out, since the leadership returns at once.
+        if let Some(why) = self.reason_to_yield(&name).await {
+            return Err(MembershipError::Refused(format!("{name} cannot lead: {why}")));
+        }
+        self.change(MembershipChange::Lead(name)).await
+    }
+
+    async fn reason_to_yield(&self, member: &NodeName) -> Option<String> {
+        let committer = &self.node().0.committer;
+        if *member == committer.node {
+            return committer.reason_to_yield().filter(|_| !committer.leads());
+        }
+        match release_of(&**committer.peers.as_ref()?, member).await {
+            ReleaseAnswer::Announced { reason_to_yield, .. } => reason_to_yield,
+            _ => None,
+        }
     }
 
     async fn change(&self, change: MembershipChange) -> Result<(), MembershipError> {

@@ -3,7 +3,7 @@
 //! `docs/internals/releases.md` describes the rules.
 
 mod gate;
-mod marks;
+mod registrations;
 mod schema;
 mod survey;
 mod verdict;
@@ -11,7 +11,7 @@ mod verdict;
 #[cfg(test)]
 mod fuzz;
 
-pub(crate) use self::marks::is_mark;
+pub(crate) use self::registrations::is_registration;
 pub(crate) use self::schema::{Release, Schemas};
 
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -21,7 +21,7 @@ use catga_core::{Fault, Offset};
 use catga_journal::{Filter, Journal, Page, Watermark};
 use tokio::sync::Notify;
 
-use self::marks::Marks;
+use self::registrations::Registrations;
 use self::schema::Schema;
 use self::verdict::Verdict;
 
@@ -30,13 +30,13 @@ use self::verdict::Verdict;
 pub(crate) struct Releases {
     pub(crate) own: Release,
     /// None without peers.
-    marks: Option<Marks>,
-    /// True while a changed schema of this node has no mark.
-    has_unmarked: AtomicBool,
+    registrations: Option<Registrations>,
+    /// True while a changed schema of this node has no registration.
+    has_unregistered: AtomicBool,
     /// Why this node cannot read the journal any further.
     outdated: OnceLock<Fault>,
     state: Mutex<State>,
-    /// Counts the changes of the verdict and of the marks.
+    /// Counts the changes of the verdict and of the registrations.
     changes: Watermark,
     /// Asks for a new verdict before it is due.
     wants_verdict: Notify,
@@ -45,7 +45,7 @@ pub(crate) struct Releases {
 #[derive(Debug, Default)]
 struct State {
     /// The schemas that may be in the journal.
-    marked: Vec<Schema>,
+    registered: Vec<Schema>,
     /// With the term in which the members were asked.
     verdict: Option<(u64, Arc<Verdict>)>,
 }
@@ -53,12 +53,14 @@ struct State {
 impl Releases {
     pub(crate) fn new(own: Release, journal: &dyn Journal, has_peers: bool) -> Self {
         // A journal without a time reads no ranges of records.
-        let marks = (has_peers && journal.time_ms().is_some()).then(|| Marks::new(journal));
-        let has_unmarked = marks.is_some() && own.schemas.iter().any(Schema::is_changed);
+        let registrations =
+            (has_peers && journal.time_ms().is_some()).then(|| Registrations::new(journal));
+        let has_unregistered =
+            registrations.is_some() && own.schemas.iter().any(Schema::is_changed);
         Self {
             own,
-            marks,
-            has_unmarked: has_unmarked.into(),
+            registrations,
+            has_unregistered: has_unregistered.into(),
             outdated: OnceLock::new(),
             state: Mutex::default(),
             changes: Watermark::default(),
@@ -71,8 +73,8 @@ impl Releases {
         self.outdated.get()
     }
 
-    pub(crate) fn has_unmarked(&self) -> bool {
-        self.has_unmarked.load(Ordering::Acquire)
+    pub(crate) fn has_unregistered(&self) -> bool {
+        self.has_unregistered.load(Ordering::Acquire)
     }
 
     /// As [`Journal::page`], for readers that store their position. Fails if this node is
@@ -85,8 +87,8 @@ impl Releases {
         limit: usize,
     ) -> Result<Page, Fault> {
         let page = journal.page(after, filter, limit).await?;
-        // A mark is in an earlier entry than its events, so its watch has been notified.
-        self.read_marks(journal).await?;
+        // A registration is in an earlier entry than its events, so its watch has been notified.
+        self.read_registrations(journal).await?;
         self.outdated().map_or(Ok(page), |fault| Err(fault.clone()))
     }
 

@@ -3,7 +3,7 @@
 mod fleet;
 mod tills;
 
-use catga::FaultCode;
+use catga::{FaultCode, MembershipError};
 use catga_testkit::run;
 use catga_tests::machines::name;
 use futures_util::future::join3;
@@ -52,9 +52,9 @@ fn a_newer_node_returns_the_leadership_and_says_what_it_holds_back() {
     for log in LOGS {
         run(2, async |host| {
             let fleet = Fleet::new(&host, log, [Parts::Aggregate; 3]).start_all([0, 1, 1]).await;
+            // A newer node leads meanwhile, and records nothing.
+            fleet.replace(0, 0).await;
             let steps = async {
-                // The leadership may be back before the request has seen it there.
-                let _ = fleet.node(0).cluster().lead(name(1)).await;
                 assert_leadership_rests(&fleet, 0).await;
             };
             Box::pin(fleet.under_load(steps)).await;
@@ -64,6 +64,13 @@ fn a_newer_node_returns_the_leadership_and_says_what_it_holds_back() {
             let why = "node1 runs an older release, which cannot read `till.paid` version 2";
             let health = fleet.node(1).health();
             assert!(health.ready && health.degraded[0].starts_with(why), "{health:?}");
+            for asked in [0, 1] {
+                let refused = fleet.node(asked).cluster().lead(name(1)).await;
+                assert_eq!(
+                    refused,
+                    Err(MembershipError::Refused(format!("node2 cannot lead: {why}")))
+                );
+            }
             let publish = async || fleet.node(1).publish(second::Paid::new(0, 100)).await;
             let fault = publish().await.expect_err("the first node could not read it");
             assert_eq!(fault.code(), FaultCode::UpgradePending);
@@ -121,9 +128,11 @@ fn the_last_older_node_returns_to_newer_events_and_waits_for_its_upgrade() {
                 assert!(why.starts_with("the journal has `till.credited` version 1 from"), "{why}");
                 assert!(why.ends_with("`till.paid` version 2: start the newer release"), "{why}");
 
-                let _ = fleet.node(1).cluster().lead(name(0)).await;
-                assert_leadership_rests(&fleet, 1).await;
-                assert!(!older.cluster().status().is_leader);
+                let refused = fleet.node(1).cluster().lead(name(0)).await;
+                assert_eq!(
+                    refused,
+                    Err(MembershipError::Refused(format!("node1 cannot lead: {why}")))
+                );
                 older.shutdown().await;
                 fleet.start(0, 2).await;
             };
@@ -175,14 +184,15 @@ fn a_build_that_announces_nothing_leads_until_it_is_replaced() {
         run(7, async |host| {
             let fleet = Fleet::new(&host, log, WHOLE);
             join3(fleet.start_former_build(0), fleet.start(1, 1), fleet.start(2, 1)).await;
+            // A newer node leads meanwhile, and records nothing.
+            fleet.take(0).await.shutdown().await;
+            fleet.start_former_build(0).await;
             let steps = async {
-                let _ = fleet.node(1).cluster().lead(name(1)).await;
                 assert_leadership_rests(&fleet, 0).await;
                 assert!(fleet.node(0).cluster().status().is_leader);
                 assert_writes(&fleet, 0, 0).await;
                 fleet.replace(0, 1).await;
-                assert_leadership_rests(&fleet, 0).await;
-                assert_writes(&fleet, 0, 1).await;
+                fleet.wait_until_written(0, 1).await;
             };
             Box::pin(fleet.under_load(steps)).await;
         });

@@ -78,8 +78,8 @@ impl<S, E, H> DurableDispatch<S, E, H> {
             call.enter(Stage::Queue);
             Box::pin(committer.wait_for_forgetting(call.until)).await;
         }
-        if committer.releases.has_unmarked() && answer.is_ok() {
-            let schemas = tx.filter_map_events(|event| committer.releases.unmarked(event));
+        if committer.releases.has_unregistered() && answer.is_ok() {
+            let schemas = tx.filter_map_events(|event| committer.releases.unregistered(event));
             if !schemas.is_empty()
                 && let Err(fault) = committer.admit_schemas(call, schemas).await
             {

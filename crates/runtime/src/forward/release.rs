@@ -16,7 +16,10 @@ const WAIT: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
 pub(crate) enum ReleaseAnswer {
-    Announced(Release),
+    Announced {
+        release: Release,
+        reason_to_yield: Option<String>,
+    },
     /// The member does not know the request.
     FormerBuild,
     Stopping,
@@ -27,8 +30,10 @@ pub(crate) async fn release_of(peers: &dyn PeerCalls, member: &NodeName) -> Rele
     let Ok(response) = peers.call(member, encode(Body::Release(()), WAIT), WAIT).await else {
         return ReleaseAnswer::Silent;
     };
-    if let Ok(ReleaseResponse { release: Some(release) }) = Message::decode(response.clone()) {
-        return ReleaseAnswer::Announced(release);
+    if let Ok(ReleaseResponse { release: Some(release), reason_to_yield }) =
+        Message::decode(response.clone())
+    {
+        return ReleaseAnswer::Announced { release, reason_to_yield };
     }
     let is_stopping = |response| {
         matches!(ForwardResponse::decode(response), Ok(ForwardResponse::Failed { retry: true, .. }))
@@ -44,6 +49,6 @@ pub(crate) async fn release_of(peers: &dyn PeerCalls, member: &NodeName) -> Rele
     }
 }
 
-pub(super) fn release_response(release: &Release) -> Bytes {
-    ReleaseResponse { release: Some(release.clone()) }.encode_to_vec().into()
+pub(super) fn release_response(release: &Release, reason_to_yield: Option<String>) -> Bytes {
+    ReleaseResponse { release: Some(release.clone()), reason_to_yield }.encode_to_vec().into()
 }

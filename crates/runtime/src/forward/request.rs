@@ -14,7 +14,7 @@ use super::wire::{self, Body, Placement, VERSION};
 use crate::agenda::is_of_agenda;
 use crate::balance::Announcement;
 use crate::commit::{PayloadHashes, is_of_person, key_retention_ms};
-use crate::releases::is_mark;
+use crate::releases::is_registration;
 use crate::session::{KEPT_MAX, SessionAcks};
 
 /// The most bytes of a request besides its payload: name, context and session acknowledgements.
@@ -233,7 +233,7 @@ fn read_effect(entry: &Bytes) -> Result<Effect, ReadRequestError> {
     };
     let decided = !effect.conditions.iter().all(is_internal)
         || !effect.records.iter().all(|record| {
-            is_of_person(record) || is_of_agenda(&record.key) || is_mark(&record.key)
+            is_of_person(record) || is_of_agenda(&record.key) || is_registration(&record.key)
         });
     if decided || (opens && !effect.events.is_empty()) {
         return Err(malformed("its effect needs a handler"));

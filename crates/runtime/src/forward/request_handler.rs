@@ -55,7 +55,9 @@ impl Inner {
     /// A node that is about to stop holds no schema back.
     fn announce_release(&self) -> Bytes {
         match self.lifecycle.is_running() && self.journal.failure().is_none() {
-            true => release_response(&self.committer.releases.own),
+            true => {
+                release_response(&self.committer.releases.own, self.committer.reason_to_yield())
+            }
             false => ForwardResponse::retry(shutting_down()).encode(),
         }
     }

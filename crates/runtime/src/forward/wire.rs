@@ -303,6 +303,9 @@ pub(super) struct NotLeader {
 pub(super) struct ReleaseResponse {
     #[prost(message, optional, tag = "15")]
     pub(super) release: Option<Release>,
+    /// Why the member would not keep the leadership, if it would not.
+    #[prost(string, optional, tag = "14")]
+    pub(super) reason_to_yield: Option<String>,
 }
 
 /// The response to [`Body::WallClock`]. Its tag is none of a [`Response`], which a node that has stopped sends.

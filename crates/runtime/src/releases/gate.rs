@@ -13,9 +13,9 @@ use crate::commit::{AdmittedCommand, Committer, Orderer};
 use crate::forward::Placement;
 use crate::race::unless;
 
-/// A changed schema of this node that has no mark yet.
+/// A changed schema of this node that has no registration yet.
 #[derive(Debug)]
-pub(crate) struct Unmarked<'a>(&'a Schema);
+pub(crate) struct Unregistered<'a>(&'a Schema);
 
 /// Who wants to record the events, which decides what happens while their schema is held back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,17 +29,17 @@ enum Writer {
 }
 
 impl Releases {
-    pub(crate) fn unmarked(&self, event: &NewEvent) -> Option<Unmarked<'_>> {
+    pub(crate) fn unregistered(&self, event: &NewEvent) -> Option<Unregistered<'_>> {
         let schema = self.own.schemas.iter().find(|it| it.is(&event.name, event.schema))?;
-        (schema.is_changed() && !self.is_marked(schema)).then_some(Unmarked(schema))
+        (schema.is_changed() && !self.is_registered(schema)).then_some(Unregistered(schema))
     }
 
     /// Says that this node holds a schema back.
     pub(crate) fn warnings(&self, term: u64) -> Vec<String> {
         let verdict =
-            self.verdict(term).filter(|_| self.has_unmarked() && self.outdated().is_none());
+            self.verdict(term).filter(|_| self.has_unregistered() && self.outdated().is_none());
         let held = verdict.iter().flat_map(|verdict| &verdict.held);
-        held.filter(|held| held.is_certain && !self.is_marked(&held.schema))
+        held.filter(|held| held.is_certain && !self.is_registered(&held.schema))
             .map(|held| {
                 format!("{held}: this node records no such event until the upgrade is finished")
             })
@@ -56,7 +56,7 @@ impl Committer {
     pub(crate) fn admit_schemas<'a>(
         &'a self,
         call: &AdmittedCommand<'_>,
-        schemas: Vec<Unmarked<'a>>,
+        schemas: Vec<Unregistered<'a>>,
     ) -> BoxFuture<'a, Result<(), Fault>> {
         let writer = match &call.orderer {
             _ if call.joined.is_some() => Writer::Job,
@@ -69,20 +69,21 @@ impl Committer {
 
     /// Ready once a subscriber may record `events`.
     pub(crate) async fn admit_delivered(&self, events: &[NewEvent]) -> Result<(), Fault> {
-        if !self.releases.has_unmarked() {
+        if !self.releases.has_unregistered() {
             return Ok(());
         }
-        let schemas: Vec<_> = events.iter().filter_map(|it| self.releases.unmarked(it)).collect();
+        let schemas: Vec<_> =
+            events.iter().filter_map(|it| self.releases.unregistered(it)).collect();
         let until = self.host.now().saturating_add(self.limits.deadline);
         Box::pin(self.pass(&schemas, Writer::Job, self.leads(), until)).await
     }
 
     /// Ready once `event` may be published.
     pub(crate) async fn admit_published(&self, event: &NewEvent) -> Result<(), Fault> {
-        if !self.releases.has_unmarked() {
+        if !self.releases.has_unregistered() {
             return Ok(());
         }
-        let schemas = Vec::from_iter(self.releases.unmarked(event));
+        let schemas = Vec::from_iter(self.releases.unregistered(event));
         let until = self.host.now().saturating_add(self.limits.deadline);
         loop {
             match Box::pin(self.pass(&schemas, Writer::Caller, false, until)).await {
@@ -96,7 +97,7 @@ impl Committer {
 
     async fn pass(
         &self,
-        schemas: &[Unmarked<'_>],
+        schemas: &[Unregistered<'_>],
         writer: Writer,
         as_leader: bool,
         until: Duration,
@@ -105,9 +106,9 @@ impl Committer {
         let leadership_changes = self.journal.leadership_changes();
         let (term, leadership) = (self.journal.term(), leadership_changes.get());
         let since = self.host.now();
-        let may_mark = loop {
+        let may_register = loop {
             let seen = releases.changes.get();
-            if schemas.iter().all(|it| releases.is_marked(it.0)) {
+            if schemas.iter().all(|it| releases.is_registered(it.0)) {
                 return Ok(());
             }
             if as_leader && !self.leads() {
@@ -118,14 +119,14 @@ impl Committer {
             }
             let verdict = releases.verdict(term);
             let held = verdict.as_ref().and_then(|verdict| {
-                let unmarked = schemas.iter().filter(|it| !releases.is_marked(it.0));
-                unmarked.filter_map(|it| verdict.held(it.0)).max_by_key(|held| held.is_certain)
+                let unregistered = schemas.iter().filter(|it| !releases.is_registered(it.0));
+                unregistered.filter_map(|it| verdict.held(it.0)).max_by_key(|held| held.is_certain)
             });
             match (&verdict, held) {
                 (None, _) => {}
                 (Some(verdict), None) if verdict.has_former_leader => break false,
                 (Some(verdict), None) if verdict.asked_at >= since => break true,
-                // An older node may have started since, and a mark cannot be taken back.
+                // An older node may have started since, and a registration cannot be taken back.
                 (Some(_), None) => releases.wants_verdict.notify_one(),
                 // The leadership is being transferred.
                 (_, Some(_)) if as_leader => {}
@@ -143,12 +144,12 @@ impl Committer {
                 (Err(_), None) => return Err(undecided()),
             }
         };
-        if !may_mark {
+        if !may_register {
             return Ok(());
         }
         for schema in schemas {
-            // Whatever has become of the mark, the events are not recorded.
-            match self.deadlines.by(until, self.mark(schema.0)).await {
+            // Whatever has become of the registration, the events are not recorded.
+            match self.deadlines.by(until, self.register(schema.0)).await {
                 Ok(Ok(())) => {}
                 Ok(Err(fault)) if fault.code() == FaultCode::InDoubt => {
                     return Err(not_leader(fault.message()));

@@ -37,10 +37,25 @@ struct Survey<'a> {
 }
 
 impl Committer {
-    /// Runs until the journal closes. It sends no request unless this node has a changed schema without a mark, or
-    /// is outdated and leads.
+    /// Why this node would transfer the leadership to another one, if it would.
+    pub(crate) fn reason_to_yield(&self) -> Option<String> {
+        if let Some(fault) = self.releases.outdated() {
+            return Some(fault.message().to_owned());
+        }
+        let verdict = self.releases.verdict(self.journal.term())?;
+        verdict
+            .held
+            .iter()
+            .find(|it| !self.releases.is_registered(&it.schema))
+            .map(ToString::to_string)
+    }
+
+    /// Runs until the journal closes. It sends requests only while this node has an unregistered schema, or is
+    /// outdated and leads.
     pub(crate) async fn compare_releases(self: Arc<Self>) {
-        let (Some(peers), Some(marks)) = (&self.peers, &self.releases.marks) else { return };
+        let (Some(peers), Some(registrations)) = (&self.peers, &self.releases.registrations) else {
+            return;
+        };
         let (silent_since, failed) = Default::default();
         let mut survey =
             Survey { committer: &self, peers: &**peers, silent_since, failed, term: 0 };
@@ -57,17 +72,17 @@ impl Committer {
                     None => pending().await,
                 }
             };
-            unless(changes.reach(seen.next()), unless(marks.watch.changed(), round)).await;
+            unless(changes.reach(seen.next()), unless(registrations.watch.changed(), round)).await;
         }
     }
 }
 
 impl Survey<'_> {
-    /// Returns the time until the next round; none if only a new mark or a new leader calls for one.
+    /// Returns the time until the next round; none if only a new registration or a new leader calls for one.
     async fn round(&mut self) -> Option<Duration> {
         let Committer { releases, journal, .. } = self.committer;
-        if let Err(fault) = releases.read_marks(&**journal).await {
-            tracing::debug!(%fault, "cannot read the marks of schemas; trying again");
+        if let Err(fault) = releases.read_registrations(&**journal).await {
+            tracing::debug!(%fault, "cannot read the registrations of schemas; trying again");
             return Some(INTERVAL);
         }
         let leadership = journal.leadership();
@@ -77,7 +92,7 @@ impl Survey<'_> {
                 self.committer.withdraw();
                 leads
             }
-            None => releases.has_unmarked(),
+            None => releases.has_unregistered(),
         };
         let leader = leadership.leader.filter(|_| has_question)?;
         if std::mem::replace(&mut self.term, leadership.term) != leadership.term {
@@ -101,7 +116,7 @@ impl Survey<'_> {
         let (mut peers, mut silent_since) = (Vec::new(), BTreeMap::new());
         for (member, answer) in members.into_iter().zip(answers) {
             let release = match answer {
-                ReleaseAnswer::Announced(release) => Some(release),
+                ReleaseAnswer::Announced { release, .. } => Some(release),
                 ReleaseAnswer::FormerBuild => None,
                 ReleaseAnswer::Silent if member.state != MemberState::Unreachable => {
                     let since = self.silent_since.get(&member.name).copied();
@@ -117,15 +132,12 @@ impl Survey<'_> {
         // A node that is cut off gets no answer, and must not conclude that the older nodes have stopped.
         let is_complete = (leader == node || peers.iter().any(|peer| peer.name == *leader))
             && self.silent_since.values().all(|since| host.now() >= *since + SILENCE_MAX);
-        let verdict = Verdict::of(&releases.own, &releases.lock().marked, peers, leader);
+        let verdict = Verdict::of(&releases.own, &releases.lock().registered, peers, leader);
         (is_complete || !verdict.stand_ins.is_empty()).then_some(Verdict { asked_at, ..verdict })
     }
 
     async fn transfer(&mut self, to: &NodeName, verdict: &Verdict) -> Duration {
-        let why = match (self.committer.releases.outdated(), verdict.held.first()) {
-            (None, Some(held)) => held.to_string(),
-            _ => "this release cannot read the journal".to_owned(),
-        };
+        let why = self.committer.reason_to_yield();
         tracing::info!(%to, why, "transferring the leadership");
         let transfer = self.peers.change(MembershipChange::Lead(to.clone()));
         let error = match timeout(&*self.committer.host, TRANSFER_WAIT, transfer).await {

@@ -22,7 +22,7 @@ pub(super) struct Verdict {
     pub(super) held: Vec<Held>,
     /// The nodes that lead and run commands in place of this one; empty if it need not give way.
     pub(super) stand_ins: Vec<Peer>,
-    /// True if the leader is of a build that announces no schemas. It accepts no marks.
+    /// True if the leader is of a build that announces no schemas. It accepts no registrations.
     pub(super) has_former_leader: bool,
     /// When the members were asked.
     pub(super) asked_at: Duration,
@@ -41,20 +41,23 @@ impl Verdict {
     /// The verdict for the node with the release `own`.
     pub(super) fn of(
         own: &Release,
-        marked: &[Schema],
+        registered: &[Schema],
         mut peers: Vec<Peer>,
         leader: &NodeName,
     ) -> Self {
         let has_former_leader = peers.iter().any(|it| it.name == *leader && it.release.is_none());
-        let is_outdated = |release: &Release| marked.iter().any(|it| release.misses(it).is_some());
-        peers.retain(|peer| peer.release.as_ref().map_or(marked.is_empty(), |it| !is_outdated(it)));
+        let is_outdated =
+            |release: &Release| registered.iter().any(|it| release.misses(it).is_some());
+        peers.retain(|peer| {
+            peer.release.as_ref().map_or(registered.is_empty(), |it| !is_outdated(it))
+        });
         let held_of = |release: &Release| -> Vec<Held> {
-            let unmarked =
-                release.schemas.iter().filter(|it| it.is_changed() && !it.is_among(marked));
-            unmarked.filter_map(|schema| Held::of(schema, &peers)).collect()
+            let unregistered =
+                release.schemas.iter().filter(|it| it.is_changed() && !it.is_among(registered));
+            unregistered.filter_map(|schema| Held::of(schema, &peers)).collect()
         };
         let is_ahead = |release: &Release| {
-            let is_missed_here = |it: &Schema| !it.is_among(marked) && own.misses(it).is_some();
+            let is_missed_here = |it: &Schema| !it.is_among(registered) && own.misses(it).is_some();
             !held_of(release).is_empty() || release.schemas.iter().any(is_missed_here)
         };
         let mut held = held_of(own);

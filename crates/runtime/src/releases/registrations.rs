@@ -1,4 +1,5 @@
-//! Marks: records that say which changed schemas may be in the journal. Each precedes the first event of its schema.
+//! Registrations: records that say which changed schemas may be in the journal. Each precedes the first event of
+//! its schema.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -15,40 +16,40 @@ const PREFIX: &str = "catga.schema/";
 
 const PAGE: usize = 256;
 
-pub(crate) fn is_mark(key: &StreamName) -> bool {
+pub(crate) fn is_registration(key: &StreamName) -> bool {
     key.as_str().starts_with(PREFIX)
 }
 
 #[derive(Debug)]
-pub(super) struct Marks {
+pub(super) struct Registrations {
     pub(super) watch: Arc<RecordWatch>,
-    /// True if the marks must be read. Locked while they are, so that no reader goes on with the former ones.
+    /// True if the registrations must be read. Locked while they are, so that no reader goes on with the former ones.
     is_stale: tokio::sync::Mutex<bool>,
-    /// One task writes a mark for all that wait.
+    /// One task writes a registration for all that wait.
     turn: tokio::sync::Mutex<()>,
 }
 
-impl Marks {
+impl Registrations {
     pub(super) fn new(journal: &dyn Journal) -> Self {
         Self { watch: journal.watch_records(PREFIX), is_stale: true.into(), turn: ().into() }
     }
 }
 
 impl Releases {
-    /// Reads the marks if they have changed.
-    pub(crate) async fn read_marks(&self, journal: &dyn Journal) -> Result<(), Fault> {
-        let Some(marks) = &self.marks else { return Ok(()) };
-        let mut is_stale = marks.is_stale.lock().await;
-        *is_stale |= marks.watch.take_lowest().is_some();
+    /// Reads the registrations if they have changed.
+    pub(crate) async fn read_registrations(&self, journal: &dyn Journal) -> Result<(), Fault> {
+        let Some(registrations) = &self.registrations else { return Ok(()) };
+        let mut is_stale = registrations.is_stale.lock().await;
+        *is_stale |= registrations.watch.take_lowest().is_some();
         if *is_stale {
-            Box::pin(self.read_all_marks(journal)).await?;
+            Box::pin(self.read_all_registrations(journal)).await?;
             *is_stale = false;
         }
         Ok(())
     }
 
-    async fn read_all_marks(&self, journal: &dyn Journal) -> Result<(), Fault> {
-        let (mut marked, mut next) = (Vec::new(), Some(PREFIX.to_owned()));
+    async fn read_all_registrations(&self, journal: &dyn Journal) -> Result<(), Fault> {
+        let (mut registered, mut next) = (Vec::new(), Some(PREFIX.to_owned()));
         while let Some(from) = next {
             let page = journal.records(PREFIX, &from, PAGE).await?;
             for (key, record) in page.records {
@@ -60,19 +61,19 @@ impl Releases {
                     let at = Position { incarnation, partition: 0, offset };
                     self.outdated.get_or_init(|| outdated(own, &schema, at));
                 }
-                marked.push(schema);
+                registered.push(schema);
             }
             next = page.next;
         }
-        let has_unmarked =
-            self.own.schemas.iter().any(|it| it.is_changed() && !it.is_among(&marked));
-        self.change(|state| state.marked = marked);
-        self.has_unmarked.store(has_unmarked, Ordering::Release);
+        let has_unregistered =
+            self.own.schemas.iter().any(|it| it.is_changed() && !it.is_among(&registered));
+        self.change(|state| state.registered = registered);
+        self.has_unregistered.store(has_unregistered, Ordering::Release);
         Ok(())
     }
 
-    pub(super) fn is_marked(&self, schema: &Schema) -> bool {
-        schema.is_among(&self.lock().marked)
+    pub(super) fn is_registered(&self, schema: &Schema) -> bool {
+        schema.is_among(&self.lock().registered)
     }
 }
 
@@ -86,13 +87,13 @@ fn outdated(own: &Schema, newer: &Schema, at: Position) -> Fault {
 }
 
 impl Committer {
-    /// Records the mark of `schema`, unless it is there.
-    pub(super) async fn mark(&self, schema: &Schema) -> Result<(), Fault> {
+    /// Records the registration of `schema`, unless it is there.
+    pub(super) async fn register(&self, schema: &Schema) -> Result<(), Fault> {
         let releases = &self.releases;
-        let Some(marks) = &releases.marks else { return Ok(()) };
-        let _turn = marks.turn.lock().await;
-        releases.read_marks(&*self.journal).await?;
-        if releases.is_marked(schema) {
+        let Some(registrations) = &releases.registrations else { return Ok(()) };
+        let _turn = registrations.turn.lock().await;
+        releases.read_registrations(&*self.journal).await?;
+        if releases.is_registered(schema) {
             return Ok(());
         }
         let mut writes = Writes::default();
@@ -101,11 +102,12 @@ impl Committer {
         if self.leads() || self.balance.is_some() {
             self.commit_writes(writes, &NO_CONTEXT).await?;
         } else {
-            let mut call = self.admit("a mark", &[], PayloadHashes::default(), &NO_CONTEXT).await?;
+            let mut call =
+                self.admit("a registration", &[], PayloadHashes::default(), &NO_CONTEXT).await?;
             self.append_writes(&mut call, writes, &NO_CONTEXT).await?;
         }
         // The watch may be notified after the verdict.
-        marks.watch.written(PREFIX);
+        registrations.watch.written(PREFIX);
         tracing::info!(%schema, "recording the first event of a changed schema");
         Ok(())
     }
