@@ -1,4 +1,5 @@
 use std::fmt;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
@@ -75,6 +76,8 @@ pub(crate) struct Metrics {
     last_backup: OnceLock<Gauge>,
     /// Registered if the node has a data directory.
     disk_free: OnceLock<Gauge>,
+    /// Registered if the log is on the disk of the node.
+    slow_syncs: OnceLock<Family<Threshold, Counter>>,
     /// Registered if the node has a certificate.
     certificate: OnceLock<CertificateMetrics>,
 }
@@ -104,6 +107,11 @@ struct Name {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct What {
     what: &'static str,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct Threshold {
+    at_least: String,
 }
 
 /// The metrics of one durable handler.
@@ -224,6 +232,7 @@ impl Metrics {
             backups_failed,
             last_backup: OnceLock::new(),
             disk_free: OnceLock::new(),
+            slow_syncs: OnceLock::new(),
             certificate: OnceLock::new(),
         }
     }
@@ -312,6 +321,15 @@ impl Metrics {
                 gauge
             });
             gauge.set(clamp(bytes));
+        }
+        for (threshold, count) in node.0.journal.slow_syncs() {
+            let family = self.slow_syncs.get_or_init(|| {
+                let (family, help) = (Family::default(), "Syncs of the log that took long");
+                self.lock().register("disk_slow_syncs", help, family.clone());
+                family
+            });
+            let threshold = Threshold { at_least: format!("{threshold:?}") };
+            family.get_or_create(&threshold).inner().fetch_max(count, Ordering::Relaxed);
         }
         if let Some(certificate) = CertificateStatus::of(node) {
             let metrics =

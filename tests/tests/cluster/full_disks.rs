@@ -62,6 +62,26 @@ fn low_disk_space_is_reported_before_the_disk_is_full() {
 }
 
 #[test]
+fn slow_syncs_are_counted_by_their_duration() {
+    catga_testkit::run(1, async |test| {
+        let machines = Machines::new(&test, 1, 3);
+        let nodes = started(&machines).await;
+        let (leader, [slow, _]) = roles(&nodes);
+        let has_none = |node: usize, at_least: &str| {
+            let line = format!("catga_disk_slow_syncs_total{{at_least=\"{at_least}\"}} 0\n");
+            nodes[node].metrics_text().contains(&line)
+        };
+        assert!(has_none(slow, "100ms"));
+        let time = Duration::from_millis(150);
+        machines.host(slow).disk().set_sync_time(time..=time);
+        order(&nodes[leader], "alice").await;
+        test.advance(3 * time).await;
+        assert!(!has_none(slow, "10ms") && !has_none(slow, "100ms") && has_none(slow, "1s"));
+        assert!(has_none(leader, "100ms"));
+    });
+}
+
+#[test]
 fn follower_with_a_full_disk_catches_up_later() {
     for seed in 1..=3 {
         catga_testkit::run(seed, async |test| {

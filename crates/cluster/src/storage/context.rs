@@ -37,6 +37,11 @@ pub trait StorageContext: Send + Sync + 'static {
         None
     }
 
+    /// Rising thresholds, each with the number of syncs that took at least as long.
+    fn slow_syncs(&self) -> Vec<(Duration, u64)> {
+        Vec::new()
+    }
+
     /// Fails all writes that wait for disk space: the node is about to stop.
     fn stop_waiting(&self) {}
 

@@ -11,6 +11,7 @@ mod recover;
 mod replay;
 mod reserve;
 mod segments;
+mod slow_syncs;
 mod survey;
 mod sync_times;
 mod verify;
@@ -35,6 +36,7 @@ use openraft::{OptionalSend, RaftLogReader};
 use tokio::sync::{mpsc, oneshot};
 
 use self::entries::Entries;
+use self::slow_syncs::SlowSyncs;
 use self::sync_times::SyncTimes;
 use self::writer::Job;
 use crate::{LogId, TypeConfig, Vote};
@@ -89,6 +91,7 @@ struct Shared {
     /// Writes fail instead of waiting for disk space.
     is_stopping: AtomicBool,
     sync_times: SyncTimes,
+    slow_syncs: SlowSyncs,
 }
 
 impl Shared {
@@ -157,6 +160,7 @@ impl LogStorage {
             too_many_open_files: AtomicBool::new(false),
             is_stopping: AtomicBool::new(false),
             sync_times: SyncTimes::default(),
+            slow_syncs: SlowSyncs::default(),
         });
         let (jobs, queue) = mpsc::unbounded_channel();
         let writer = recovered.writer.run(Arc::clone(&shared), queue);
@@ -179,6 +183,11 @@ impl LogStorage {
     /// When the recent entry at `index` was synced; none if it is not yet.
     pub fn synced_at(&self, index: u64) -> Option<Duration> {
         self.0.shared.sync_times.of(index)
+    }
+
+    /// Rising thresholds, each with the number of syncs that took at least as long.
+    pub fn slow_syncs(&self) -> Vec<(Duration, u64)> {
+        self.0.shared.slow_syncs.counts()
     }
 
     /// The last purged log id.

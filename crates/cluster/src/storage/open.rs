@@ -149,6 +149,10 @@ impl StorageContext for DiskStorage {
         self.log.synced_at(index)
     }
 
+    fn slow_syncs(&self) -> Vec<(std::time::Duration, u64)> {
+        self.log.slow_syncs()
+    }
+
     fn stop_waiting(&self) {
         self.log.stop_waiting();
         if let Some(snapshots) = self.snapshots.get() {

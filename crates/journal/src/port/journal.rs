@@ -314,6 +314,11 @@ pub trait Journal: fmt::Debug + Send + Sync + 'static {
         None
     }
 
+    /// See [`Log::slow_syncs`](crate::Log::slow_syncs).
+    fn slow_syncs(&self) -> Vec<(Duration, u64)> {
+        Vec::new()
+    }
+
     /// The fill levels of the journal's tables and queues.
     fn held(&self) -> Vec<FillLevel> {
         Vec::new()

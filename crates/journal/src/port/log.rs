@@ -107,6 +107,12 @@ pub trait Log: Send + Sync + 'static {
         None
     }
 
+    /// Rising thresholds, each with the number of syncs since the start that took at least as long. Empty if the
+    /// log is not on the disk of this node.
+    fn slow_syncs(&self) -> Vec<(std::time::Duration, u64)> {
+        Vec::new()
+    }
+
     /// The fill levels of the log's tables and queues.
     fn held(&self) -> Vec<crate::FillLevel> {
         Vec::new()

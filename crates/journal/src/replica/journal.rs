@@ -254,6 +254,10 @@ impl<L: Log> Journal for Replica<L> {
         self.log.synced_at(index)
     }
 
+    fn slow_syncs(&self) -> Vec<(Duration, u64)> {
+        self.log.slow_syncs()
+    }
+
     fn held(&self) -> Vec<FillLevel> {
         let (shared, options) = (&self.shared, &self.options);
         let queued = options.queue_capacity.saturating_sub(self.queue.capacity());

@@ -78,6 +78,10 @@ impl Log for RaftLog {
         self.disk_space.storage.synced_at(index.index)
     }
 
+    fn slow_syncs(&self) -> Vec<(std::time::Duration, u64)> {
+        self.disk_space.storage.slow_syncs()
+    }
+
     fn term(&self) -> u64 {
         self.raft.server_metrics().borrow_watched().vote.leader_id.term
     }

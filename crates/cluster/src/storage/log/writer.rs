@@ -156,7 +156,10 @@ impl LogWriter {
     /// The segment has reserved space, but copy-on-write files and quotas may need more.
     async fn commit(&mut self, shared: &Shared) -> Result<(), SegmentError> {
         loop {
-            match self.segment.commit().await {
+            let start = self.host.now();
+            let committed = self.segment.commit().await;
+            shared.slow_syncs.record(self.segment.reader().path(), start, self.host.now());
+            match committed {
                 Err(error) if shared.should_retry(&error) => {
                     self.is_reserved = false;
                     // The space of the next segment is used first: commands are rejected without
