@@ -23,6 +23,7 @@ pub struct CrashRecording {
     recording: Recording,
     /// Each order, with the number of operations when it was acknowledged.
     acknowledged: Vec<(usize, Order)>,
+    zeroed_segments: usize,
 }
 
 /// Records a node that accepts `orders` orders, four at a time, and shuts down.
@@ -31,6 +32,7 @@ pub fn record(seed: u64, orders: usize) -> CrashRecording {
         let tuning = Tuning::draw(&mut Rng::with_seed(seed));
         host.disk().set_sync_time(std::time::Duration::ZERO..=std::time::Duration::ZERO);
         host.disk().record();
+        host.trace().keep_lines();
         let (node, _handle) =
             single_node::start(host.clone(), &tuning, &Arc::default()).await.expect("a new disk");
         let mut acknowledged = Vec::new();
@@ -43,7 +45,9 @@ pub fn record(seed: u64, orders: usize) -> CrashRecording {
         }
         node.shutdown().await;
         let recording = host.disk().recording().expect("it records");
-        CrashRecording { tuning, recording, acknowledged }
+        let lines = host.trace().lines();
+        let zeroed_segments = lines.iter().filter(|it| it.contains("spawn log-zeros")).count();
+        CrashRecording { tuning, recording, acknowledged, zeroed_segments }
     })
 }
 
@@ -55,6 +59,11 @@ impl CrashRecording {
     /// Number of recorded disk operations.
     pub fn operations(&self) -> usize {
         self.recording.len()
+    }
+
+    /// Number of log segments that the node began to fill with zeros.
+    pub fn zeroed_segments(&self) -> usize {
+        self.zeroed_segments
     }
 
     /// Starts a node on the states that a power cut could leave: `randoms` random ones after each

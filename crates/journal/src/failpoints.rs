@@ -7,6 +7,8 @@
 pub enum Failpoint {
     /// An append is acknowledged before it is synced.
     AckBeforeSync,
+    /// A log segment gets records while it is still being filled with zeros.
+    ZerosAfterRoll,
     /// A vote is made durable before earlier entries are.
     VoteAroundAppends,
     /// A frame with a wrong checksum is accepted.
@@ -132,7 +134,7 @@ impl Failpoint {
         Self::BirthOnlyOnTape,
     ];
 
-    /// All other failpoints.
+    /// The failpoints that the simulator can inject. The tests of `catga-cluster` detect those in neither list.
     pub const ALL: [Self; 40] = [
         Self::AckBeforeSync,
         Self::VoteAroundAppends,
@@ -180,6 +182,7 @@ impl Failpoint {
     pub const fn name(self) -> &'static str {
         match self {
             Self::AckBeforeSync => "ack-before-sync",
+            Self::ZerosAfterRoll => "zeros-after-roll",
             Self::VoteAroundAppends => "vote-around-appends",
             Self::TornTailAccepted => "torn-tail-accepted",
             Self::CheckpointNotSynced => "checkpoint-not-synced",

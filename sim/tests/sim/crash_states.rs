@@ -4,7 +4,7 @@ use catga_sim::record;
 
 #[test]
 fn acknowledged_orders_survive_a_power_cut_after_any_disk_operation() {
-    let mut checked = 0;
+    let (mut checked, mut zeroed) = (0, 0);
     for seed in 1..=4 {
         let recorded = record(seed, 60);
         let (states, coverage) = match recorded.check(seed, 2) {
@@ -14,7 +14,9 @@ fn acknowledged_orders_survive_a_power_cut_after_any_disk_operation() {
         assert!(states > recorded.operations(), "{states}");
         assert!(coverage.lost_writes > 0 && coverage.torn_writes > 0, "{coverage:?}");
         checked += states;
+        zeroed += recorded.zeroed_segments();
     }
     println!("{checked} states were checked");
     assert!(checked > 2_000, "{checked}");
+    assert!(zeroed > 0, "no run has filled a log segment with zeros");
 }

@@ -12,6 +12,7 @@ mod replay;
 mod reserve;
 mod segments;
 mod slow_syncs;
+mod spare;
 mod survey;
 mod sync_times;
 mod verify;

@@ -4,6 +4,7 @@ mod conformance;
 mod faults;
 mod host_tasks;
 mod log_crashes;
+mod log_zeros;
 mod on_disk;
 mod raft_over_transport;
 mod random_faults;

@@ -17,6 +17,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::entries::EntryLocation;
 use super::records::{HardState, STATE, TRUNCATE, VOTE, encode_entry, encode_state, encode_vote};
+use super::spare::Spare;
 use super::{FULL_DISK_RETRY, Shared, StorageOptions, reserve};
 use crate::{LogId, TypeConfig, Vote};
 
@@ -70,7 +71,7 @@ pub(super) struct LogWriter {
     pub(super) segment: SegmentWriter,
     pub(super) number: u64,
     /// The next segment, already created.
-    pub(super) spare: Option<SegmentWriter>,
+    pub(super) spare: Option<Spare>,
     /// The [reserve] is complete.
     pub(super) is_reserved: bool,
     /// The last index in each sealed segment.
@@ -122,6 +123,8 @@ impl LogWriter {
                     if let Some(stopped) = stopped {
                         // The mark is not required, and no answer depends on it.
                         let _ = self.mark().await;
+                        // No file is written after the answer.
+                        drop(self.take_spare().await);
                         let _ = stopped.send(());
                         return;
                     }
@@ -165,7 +168,10 @@ impl LogWriter {
                     // The space of the next segment is used first: commands are rejected without
                     // one.
                     if let Some(spare) = self.spare.take() {
-                        let _ = self.files.remove(spare.reader().path());
+                        let path = spare.path().to_owned();
+                        // An open file keeps its space.
+                        drop(spare.finish().await);
+                        let _ = self.files.remove(&path);
                     } else if !reserve::release(&*self.files, &self.dir) {
                         shared.record_blocked(&error);
                         self.host.sleep(FULL_DISK_RETRY).await;

@@ -4,6 +4,7 @@ use catga_journal::segment::{SegmentError, SegmentWriter};
 
 use super::super::records::{STATE, encode_state};
 use super::super::segments::{ROLL_BYTES, create, segment_path};
+use super::super::spare::Spare;
 use super::super::{FULL_DISK_RETRY, Shared, reserve};
 use super::LogWriter;
 use crate::LogId;
@@ -11,9 +12,9 @@ use crate::LogId;
 impl LogWriter {
     /// Seals the segment and continues in the next one, which has space for `len` bytes.
     pub(super) async fn roll(&mut self, len: usize, shared: &Shared) -> Result<(), SegmentError> {
-        let next = match self.spare.take() {
-            Some(spare) if spare.has_room(len + ROLL_BYTES) => spare,
-            _ => {
+        let next = match self.take_spare().await.filter(|it| it.has_room(len + ROLL_BYTES)) {
+            Some(spare) => spare,
+            None => {
                 // The collected records need not wait for the space of the next segment.
                 self.commit(shared).await?;
                 self.create_when_possible(len, shared).await?
@@ -31,6 +32,11 @@ impl LogWriter {
         shared.lock().add_segment(self.number, self.segment.reader().clone());
         self.segment.push(STATE, 0, &[&encode_state(&self.state)]);
         Ok(())
+    }
+
+    /// Takes the next segment, if it exists and can be used.
+    pub(super) async fn take_spare(&mut self) -> Option<SegmentWriter> {
+        self.spare.take()?.finish().await
     }
 
     /// Creates the next segment. Its first records are already accepted, so this waits until there
@@ -51,20 +57,22 @@ impl LogWriter {
         }
     }
 
-    /// Creates the next segment if there is none, or records why that fails.
+    /// Creates the next segment if there is none, or records why that fails. Later calls begin
+    /// to fill it with zeros.
     ///
     /// # Errors
     /// On a permanent error.
     pub(super) async fn prepare_next(&mut self, shared: &Shared) -> Result<(), SegmentError> {
-        if self.spare.is_some() {
+        if let Some(spare) = &mut self.spare {
+            spare.zero_when_due(&*self.host, &*self.files, self.segment.end());
             return Ok(());
         }
         match self.create(0).await {
             Ok(spare) => {
-                self.spare = Some(spare);
+                let bytes = self.options.segment_bytes;
+                self.spare = Some(Spare::new(spare, bytes, self.segment.end()));
                 if !self.is_reserved {
-                    let (files, bytes) = (&*self.files, self.options.segment_bytes);
-                    self.is_reserved = reserve::fill(files, &self.dir, bytes).await;
+                    self.is_reserved = reserve::fill(&*self.files, &self.dir, bytes).await;
                 }
                 shared.record_resumed(&self.dir);
             }
