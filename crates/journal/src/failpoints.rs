@@ -33,6 +33,8 @@ pub enum Failpoint {
     AnswersSwapped,
     /// Effects are proposed without their conditions.
     ConditionsDropped,
+    /// Entries keep waiting for answered callers although these do not return.
+    WaitNeverGivenUp,
     /// A removed member is told that it is still a member.
     RemovedBelongs,
     /// A cancelled wait for a command is never removed.
@@ -195,6 +197,7 @@ impl Failpoint {
             Self::ReadIndexReused => "read-index-reused",
             Self::AnswersSwapped => "answers-swapped",
             Self::ConditionsDropped => "conditions-dropped",
+            Self::WaitNeverGivenUp => "wait-never-given-up",
             Self::RemovedBelongs => "removed-belongs",
             Self::WaitKept => "wait-kept",
             Self::LinkTaskKept => "link-task-kept",

@@ -101,8 +101,14 @@ impl<L: Log> Replica<L> {
         let (queue, queued) = mpsc::channel(options.queue_capacity);
         let (stop, stopped) = oneshot::channel();
         let ended = Arc::new(Watermark::default());
-        let batcher =
-            Batcher::new(Arc::clone(&shared), Arc::clone(&log), options.clone(), queued, stopped);
+        let batcher = Batcher::new(
+            Arc::clone(&host),
+            Arc::clone(&shared),
+            Arc::clone(&log),
+            options.clone(),
+            queued,
+            stopped,
+        );
         // Stopped by `stop` or by the end of the queue; completes all pending commits either way.
         let task = batcher.run(Arc::clone(&ended));
         drop(host.spawn("journal-batcher", Box::pin(task)));

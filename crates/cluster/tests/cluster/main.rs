@@ -1,5 +1,6 @@
 //! The Raft log, its storage and its transport, on simulated machines and over real sockets.
 
+mod batching;
 mod conformance;
 mod faults;
 mod host_tasks;

@@ -1,13 +1,17 @@
+mod returning;
+
 use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
 use catga_core::{Fault, Offset};
 use catga_engine::{Directive, Effect, Entry, MAX_ENTRY_BYTES, RecordedAnswer};
-use catga_host::BoxFuture;
+use catga_host::{BoxFuture, Host};
 use tokio::sync::{mpsc, oneshot};
 
+use self::returning::ReturningCallers;
 use super::clock::Stamp;
 use super::proposals::{Proposal, ProposalId, VerdictSender};
 use super::shared::Shared;
@@ -26,10 +30,11 @@ pub(super) struct Queued {
 
 /// Groups pending effects into entries, and appends these in order.
 ///
-/// There is no timer: each entry takes all effects that are pending. A runtime may run the task
-/// woken last first, so the first effect would always go alone. Therefore the batcher yields once
-/// to tasks that are about to commit, as long as that adds effects. It ends once it was stopped or
-/// the queue has no senders, and every append has returned.
+/// Each entry takes all effects that are pending, after a short wait for [callers that were just
+/// answered](ReturningCallers). A runtime may run the task woken last first, so the first effect
+/// would always go alone. Therefore the batcher yields once to tasks that are about to commit, as
+/// long as that adds effects. It ends once it was stopped or the queue has no senders, and every
+/// append has returned.
 pub(super) struct Batcher<L> {
     shared: Arc<Shared>,
     log: Arc<L>,
@@ -41,6 +46,7 @@ pub(super) struct Batcher<L> {
     /// Taken from the queue, at most one entry's worth.
     waiting: Vec<Queued>,
     yield_policy: YieldPolicy,
+    returning: ReturningCallers,
     /// At most [`ReplicaOptions::appends_in_flight_max`].
     in_flight: Vec<PendingAppend>,
 }
@@ -90,11 +96,14 @@ impl YieldPolicy {
 struct PendingAppend {
     proposal_id: ProposalId,
     stamp: Stamp,
+    start: Duration,
+    effects: usize,
     future: BoxFuture<'static, Result<LogIndex, AppendError>>,
 }
 
 impl<L: Log> Batcher<L> {
     pub(super) fn new(
+        host: Arc<dyn Host>,
         shared: Arc<Shared>,
         log: Arc<L>,
         options: ReplicaOptions,
@@ -110,6 +119,7 @@ impl<L: Log> Batcher<L> {
             stopped: false,
             waiting: Vec::new(),
             yield_policy: YieldPolicy::default(),
+            returning: ReturningCallers::new(host),
             in_flight: Vec::new(),
         }
     }
@@ -123,6 +133,7 @@ impl<L: Log> Batcher<L> {
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         self.poll_stop(cx);
         self.poll_in_flight(cx);
+        self.returning.update(self.shared.proposals.answered(), 0);
         loop {
             if self.stopped {
                 return self.poll_reject(cx);
@@ -138,6 +149,8 @@ impl<L: Log> Batcher<L> {
                     Poll::Ready(0) => false,
                     _ => true,
                 };
+            let arrived = self.waiting.len() + room - self.options.batch_effects_max;
+            self.returning.update(self.shared.proposals.answered(), arrived);
             if !open && self.waiting.is_empty() {
                 return self.done();
             }
@@ -146,10 +159,15 @@ impl<L: Log> Batcher<L> {
                 continue;
             }
             let full = self.waiting.len() == self.options.batch_effects_max;
+            if open && !full {
+                let in_flight = self.in_flight.iter().map(|append| append.effects).sum();
+                ready!(self.returning.poll_returned(cx, self.waiting.len(), in_flight));
+            }
             if open && !full && self.yield_policy.should_yield(self.waiting.len()) {
                 cx.waker().wake_by_ref();
                 return Poll::Pending;
             }
+            self.returning.proposed();
             self.propose(cx);
         }
     }
@@ -171,6 +189,7 @@ impl<L: Log> Batcher<L> {
                 Poll::Pending => index += 1,
                 Poll::Ready(result) => {
                     let append = self.in_flight.remove(index);
+                    self.returning.append_returned(append.start);
                     self.appended(append.proposal_id, append.stamp, result);
                 }
             }
@@ -258,7 +277,10 @@ impl<L: Log> Batcher<L> {
         // memory.
         match future.as_mut().poll(cx) {
             Poll::Ready(result) => self.appended(proposal_id, stamp, result),
-            Poll::Pending => self.in_flight.push(PendingAppend { proposal_id, stamp, future }),
+            Poll::Pending => {
+                let (start, effects) = (self.returning.now(), count);
+                self.in_flight.push(PendingAppend { proposal_id, stamp, start, effects, future });
+            }
         }
     }
 

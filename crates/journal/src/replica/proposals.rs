@@ -1,4 +1,5 @@
 use std::collections::VecDeque;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -46,7 +47,10 @@ struct PendingProposal {
 /// A queue and not a map: there are only a few, and the next entry to be applied is nearly always
 /// the first.
 #[derive(Debug, Default)]
-pub(super) struct Proposals(Mutex<ProposalQueue>);
+pub(super) struct Proposals {
+    queue: Mutex<ProposalQueue>,
+    answered: AtomicU64,
+}
 
 #[derive(Debug, Default)]
 struct ProposalQueue {
@@ -78,7 +82,15 @@ impl Proposals {
         let mut queue = self.lock();
         let mut proposals = queue.proposals.iter();
         let index = proposals.position(|pending| is_equal(&pending.proposal.bytes, bytes))?;
-        Some(queue.proposals.remove(index)?.proposal)
+        let proposal = queue.proposals.remove(index)?.proposal;
+        self.answered.fetch_add(proposal.senders.len() as u64, Ordering::Relaxed);
+        Some(proposal)
+    }
+
+    /// The number of effects in all proposals that were delivered. It includes an effect before its
+    /// caller has the verdict.
+    pub(super) fn answered(&self) -> u64 {
+        self.answered.load(Ordering::Relaxed)
     }
 
     /// Completes the commits of a rejected entry with `fault`.
@@ -158,7 +170,7 @@ impl Proposals {
     }
 
     fn lock(&self) -> MutexGuard<'_, ProposalQueue> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
