@@ -72,9 +72,11 @@ fn count_delayed(effects: &[Batched]) -> usize {
 fn callers_that_return_at_different_times_share_an_entry() {
     catga_testkit::run(1, async |host| {
         let node = Node::start(host).await;
-        let callers = (0..16).map(|caller| node.closed_loop(40, ms(caller % 2)));
-        let effects = join_all(callers).await.concat();
-        let entries: BTreeSet<_> = effects.iter().map(|(index, _)| index).collect();
+        let callers = (0..16).map(|caller| node.closed_loop(80, ms(caller % 2)));
+        let effects = join_all(callers).await;
+        // The first wait expires, and the next follows after a pause.
+        let later = effects.iter().flat_map(|of_caller| &of_caller[40..]);
+        let entries: BTreeSet<_> = later.map(|(index, _)| index).collect();
         // Without the wait each half has its own entries, 80 in all.
         assert!(entries.len() <= 50, "{} entries", entries.len());
     });
