@@ -17,10 +17,14 @@ pub enum Failpoint {
     CheckpointNotSynced,
     /// The leader counts an entry as replicated once it was sent.
     AckBeforeQuorum,
+    /// A follower passes appends to Raft in the order of their tasks, not of their arrival.
+    AppendOvertakes,
     /// A restarted leader continues in its old term.
     LeaderRestore,
     /// A read index is returned without a quorum's confirmation of the leader.
     ReadIndexUnconfirmed,
+    /// The answer to an append confirms the leader as of a later request without entries.
+    ReadConfirmedByEarlierAppend,
     /// A snapshot lacks the ids and keys that have counted.
     DedupNotInSnapshot,
     /// A vote is granted without being stored.
@@ -189,8 +193,10 @@ impl Failpoint {
             Self::TornTailAccepted => "torn-tail-accepted",
             Self::CheckpointNotSynced => "checkpoint-not-synced",
             Self::AckBeforeQuorum => "ack-before-quorum",
+            Self::AppendOvertakes => "append-overtakes",
             Self::LeaderRestore => "leader-restore",
             Self::ReadIndexUnconfirmed => "read-index-unconfirmed",
+            Self::ReadConfirmedByEarlierAppend => "read-confirmed-by-earlier-append",
             Self::DedupNotInSnapshot => "dedup-not-in-snapshot",
             Self::VoteNotPersisted => "vote-not-persisted",
             Self::EntrySkippedAtStart => "entry-skipped-at-start",

@@ -1,11 +1,16 @@
 //! openraft's network: sends its requests to the peers through [`Peers`].
 
+mod pipeline;
+
+use std::future::ready;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use catga_host::BoxFuture;
 use catga_journal::failpoints::Failpoint;
 use catga_journal::{LogSnapshot, PeerError};
+use futures_util::stream::{BoxStream, Stream};
 use openraft::async_runtime::Select2;
 use openraft::errors::{
     NetworkError, RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable,
@@ -17,6 +22,8 @@ use openraft::raft::{
 };
 use openraft::{AsyncRuntime, OptionalSend};
 
+pub(crate) use self::pipeline::OwnLog;
+use self::pipeline::StreamAnswer;
 use crate::raft::lost_entries::Acknowledged;
 use crate::snapshots::{SnapshotSendError, SnapshotTransfer};
 use crate::storage::full_peers::PeersWithoutSpace;
@@ -31,6 +38,7 @@ pub(crate) struct PeerNetwork {
     /// The least time that a peer gets to flush entries before they are sent again.
     pub(crate) append_timeout: Duration,
     pub(crate) full_peers: PeersWithoutSpace,
+    pub(crate) own_log: OwnLog,
 }
 
 impl PeerNetwork {
@@ -44,6 +52,7 @@ impl PeerNetwork {
             snapshot_transfer: Arc::clone(&self.snapshot_transfer),
             append_timeout: self.append_timeout,
             full_peers: self.full_peers.clone(),
+            own_log: self.own_log.clone(),
             acknowledged: Acknowledged::default(),
         }
     }
@@ -73,6 +82,7 @@ pub(crate) struct PeerClient {
     snapshot_transfer: Arc<dyn SnapshotTransfer>,
     append_timeout: Duration,
     full_peers: PeersWithoutSpace,
+    own_log: OwnLog,
     acknowledged: Acknowledged,
 }
 
@@ -86,6 +96,56 @@ impl PeerClient {
         );
     }
 
+    /// Sends an append, after those of earlier calls.
+    fn send_append(
+        &self,
+        request: &AppendEntriesRequest<TypeConfig>,
+        option: &RPCOption,
+    ) -> PendingOutcome {
+        let pieces = match wire::encode_append(request) {
+            Ok(pieces) => pieces,
+            Err(error) => return Box::pin(ready(Err(invalid_answer(&error)))),
+        };
+        let (timeout, nodes) = (self.append_timeout(option), (self.me, self.id));
+        let call = self.peers.call(&self.to, self.append_topic, pieces, timeout);
+        if Failpoint::AckBeforeQuorum.is_active() && !request.entries.is_empty() {
+            // Treats sent entries as acknowledged.
+            drop(Rt::spawn(call));
+            return Box::pin(ready(Ok(AppendOutcome::Processed(AppendEntriesResponse::Success))));
+        }
+        Box::pin(async move {
+            let failed = |error| rpc_error(RPCTypes::AppendEntries, nodes, timeout, error);
+            let answer = call.await.map_err(failed)?;
+            wire::decode_append_response(answer).map_err(|error| invalid_answer(&error))
+        })
+    }
+
+    /// The answer for openraft. Outcomes must be passed in the order of their appends.
+    fn check_outcome(
+        &mut self,
+        sent: &SentAppend,
+        outcome: AppendOutcome,
+    ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
+        let AppendOutcome::Processed(answer) = outcome else {
+            self.full_peers.add(self.id);
+            return Err(Unreachable::from_string("the disk of the peer is full").into());
+        };
+        if sent.has_entries() && answer.is_success() {
+            self.full_peers.remove(self.id);
+        }
+        // A heartbeat names the last entry that the peer has acknowledged.
+        let is_heartbeat = self.append_topic == Topic::Raft;
+        if self.acknowledged.is_contradicted_by(&answer, sent.vote, (sent.prev, sent.last))
+            || (is_heartbeat && answer.is_conflict())
+        {
+            self.report_lost_entries();
+        }
+        match protocol_violation(&answer, sent.prev, sent.last) {
+            Some(why) => Err(Unreachable::from_string(why).into()),
+            None => Ok(answer),
+        }
+    }
+
     async fn call<T>(
         &self,
         action: RPCTypes,
@@ -95,22 +155,9 @@ impl PeerClient {
         read: fn(Bytes) -> Result<T, WireError>,
     ) -> Result<T, RPCError<TypeConfig>> {
         let answer = self.peers.call(&self.to, topic, request, timeout).await;
-        let answer = answer.map_err(|error| self.rpc_error(action, timeout, error))?;
+        let answer =
+            answer.map_err(|error| rpc_error(action, (self.me, self.id), timeout, error))?;
         read(answer).map_err(|error| invalid_answer(&error))
-    }
-
-    fn rpc_error(
-        &self,
-        action: RPCTypes,
-        timeout: Duration,
-        error: PeerError,
-    ) -> RPCError<TypeConfig> {
-        match error {
-            // openraft waits longer after `Unreachable`: the peer is down or rejected the request.
-            PeerError::NotSent(why) => Unreachable::from_string(why).into(),
-            PeerError::Unknown(why) => NetworkError::from_string(why).into(),
-            PeerError::TimedOut => Timeout { action, id: self.me, target: self.id, timeout }.into(),
-        }
     }
 
     /// The timeout of an append. A follower answers once the entries are durable, which can take
@@ -121,6 +168,43 @@ impl PeerClient {
             Topic::Raft => option.hard_ttl(),
             _ => option.hard_ttl().max(self.append_timeout),
         }
+    }
+}
+
+/// The outcome of an append that was sent.
+type PendingOutcome = BoxFuture<'static, Result<AppendOutcome, RPCError<TypeConfig>>>;
+
+/// What the answer to an append refers to.
+struct SentAppend {
+    vote: Vote,
+    prev: Option<LogId>,
+    /// Equal to `prev` without entries.
+    last: Option<LogId>,
+}
+
+impl SentAppend {
+    fn of(request: &AppendEntriesRequest<TypeConfig>) -> Self {
+        let prev = request.prev_log_id;
+        let last = request.entries.last().map(|last| last.log_id).or(prev);
+        Self { vote: request.vote, prev, last }
+    }
+
+    fn has_entries(&self) -> bool {
+        self.last != self.prev
+    }
+}
+
+fn rpc_error(
+    action: RPCTypes,
+    (id, target): (NodeId, NodeId),
+    timeout: Duration,
+    error: PeerError,
+) -> RPCError<TypeConfig> {
+    match error {
+        // openraft waits longer after `Unreachable`: the peer is down or rejected the request.
+        PeerError::NotSent(why) => Unreachable::from_string(why).into(),
+        PeerError::Unknown(why) => NetworkError::from_string(why).into(),
+        PeerError::TimedOut => Timeout { action, id, target, timeout }.into(),
     }
 }
 
@@ -154,36 +238,19 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         request: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
-        let pieces = wire::encode_append(&request).map_err(|error| invalid_answer(&error))?;
-        let within = self.append_timeout(&option);
-        if Failpoint::AckBeforeQuorum.is_active() && !request.entries.is_empty() {
-            // Treats sent entries as acknowledged.
-            drop(Rt::spawn(self.peers.call(&self.to, self.append_topic, pieces, within)));
-            return Ok(AppendEntriesResponse::Success);
-        }
-        let prev = request.prev_log_id;
-        let last = request.entries.last().map(|last| last.log_id).or(prev);
-        let read = wire::decode_append_response;
-        let answer =
-            self.call(RPCTypes::AppendEntries, self.append_topic, pieces, within, read).await?;
-        let AppendOutcome::Processed(answer) = answer else {
-            self.full_peers.add(self.id);
-            return Err(Unreachable::from_string("the disk of the peer is full").into());
-        };
-        if !request.entries.is_empty() && answer.is_success() {
-            self.full_peers.remove(self.id);
-        }
-        // A heartbeat names the last entry that the peer has acknowledged.
-        let is_heartbeat = self.append_topic == Topic::Raft;
-        if self.acknowledged.is_contradicted_by(&answer, request.vote, (prev, last))
-            || (is_heartbeat && answer.is_conflict())
-        {
-            self.report_lost_entries();
-        }
-        match protocol_violation(&answer, prev, last) {
-            Some(why) => Err(Unreachable::from_string(why).into()),
-            None => Ok(answer),
-        }
+        let outcome = self.send_append(&request, &option).await?;
+        self.check_outcome(&SentAppend::of(&request), outcome)
+    }
+
+    fn stream_append<'s, S>(
+        &'s mut self,
+        requests: S,
+        option: RPCOption,
+    ) -> BoxFuture<'s, Result<BoxStream<'s, StreamAnswer>, RPCError<TypeConfig>>>
+    where
+        S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
+    {
+        Box::pin(ready(Ok(pipeline::answers(self, requests, option))))
     }
 
     async fn vote(
@@ -218,7 +285,7 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
             Select2::First(closed) => Err(closed.into()),
             Select2::Second(Ok(vote)) => Ok(SnapshotResponse::new(vote)),
             Select2::Second(Err(SnapshotSendError::Call(error))) => {
-                Err(self.rpc_error(RPCTypes::InstallSnapshot, within, error).into())
+                Err(rpc_error(RPCTypes::InstallSnapshot, (self.me, self.id), within, error).into())
             }
             Select2::Second(Err(error)) => Err(Unreachable::new(&error).into()),
         }

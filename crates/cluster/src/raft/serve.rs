@@ -1,15 +1,18 @@
 //! Handles the peers' requests to the Raft log of this node.
 
 use std::sync::Arc;
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use bytes::Bytes;
 use catga_core::Fault;
 use catga_host::BoxFuture;
+use catga_journal::failpoints::Failpoint;
 use openraft::AsyncRuntime;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{Fatal, RaftError};
 use tokio::sync::{mpsc, watch};
+use tokio::task::unconstrained;
 
 use crate::raft::early_election::{self, LeaderLostReport};
 use crate::raft::lost_entries;
@@ -59,7 +62,7 @@ impl Serve for RaftRequestHandler {
         request: Bytes,
     ) -> BoxFuture<'static, Result<Bytes, String>> {
         let (context, from) = (Arc::clone(&self.0), from.id);
-        Box::pin(async move {
+        let serving = Box::pin(async move {
             let kind = Kind::of(&request).map_err(wire_error)?;
             match (topic, kind) {
                 (Topic::Append | Topic::Raft, Kind::Append) => context.append(from, request).await,
@@ -81,11 +84,29 @@ impl Serve for RaftRequestHandler {
                 },
                 (topic, kind) => Err(format!("{kind} does not belong to the topic {topic:?}")),
             }
-        })
+        });
+        match topic == Topic::Append && !Failpoint::AppendOvertakes.is_active() {
+            true => begin(serving),
+            false => serving,
+        }
+    }
+}
+
+/// Runs `serving` up to its first wait, by which an append is in the queue of Raft. The leader sends
+/// appends without waiting for answers, and only the calls of `serve` keep their order.
+fn begin(
+    serving: BoxFuture<'static, Result<Bytes, String>>,
+) -> BoxFuture<'static, Result<Bytes, String>> {
+    // Unconstrained, since the calling task may have used up its budget.
+    let mut serving = Box::pin(unconstrained(serving));
+    match serving.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
+        Poll::Ready(answer) => Box::pin(std::future::ready(answer)),
+        Poll::Pending => serving,
     }
 }
 
 impl RaftRequestContext {
+    /// Must not wait before it has passed the request to Raft; see [`begin`].
     async fn append(&self, from: NodeId, request: Bytes) -> Result<Bytes, String> {
         let mut request = wire::decode_append(request).map_err(wire_error)?;
         check_sender(from, &request.vote)?;

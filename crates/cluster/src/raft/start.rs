@@ -7,7 +7,7 @@ use openraft::{AsyncRuntime, Config};
 use tokio::sync::mpsc;
 
 use crate::raft::early_election;
-use crate::raft::network::PeerNetwork;
+use crate::raft::network::{OwnLog, PeerNetwork};
 use crate::raft::quorum::QuorumMonitor;
 use crate::raft::read_index::ReadIndexer;
 use crate::raft::serve::{RaftRequestContext, RaftRequestHandler};
@@ -41,14 +41,17 @@ pub(crate) async fn start<S: RaftLogStorage<TypeConfig>>(
     let me = options.id;
     // Longer than a follower with a full disk takes to report it again in answer to entries.
     let full_peers = PeersWithoutSpace::new((2 * options.election_timeout).max(FULL_PEER_TTL_MIN));
+    let own_log = OwnLog::default();
     let network = PeerNetwork {
         me,
         peers: Arc::clone(&peers),
         snapshot_transfer: Arc::clone(&snapshot_transfer),
         append_timeout: options.election_timeout,
         full_peers: full_peers.clone(),
+        own_log: own_log.clone(),
     };
     let raft = Raft::new(me, config, network, log, machine).await?;
+    own_log.watch(&raft);
     let reads = ReadIndexer::start(raft.clone(), &options, Arc::clone(&peers));
     let quorum = QuorumMonitor::start(raft.clone(), reads.clone(), options.election_timeout);
     let (leader_reports, reports) = mpsc::channel(early_election::REPORTS_MAX);

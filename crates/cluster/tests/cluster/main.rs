@@ -7,6 +7,7 @@ mod host_tasks;
 mod log_crashes;
 mod log_zeros;
 mod on_disk;
+mod pipeline;
 mod raft_over_transport;
 mod random_faults;
 mod reads;

@@ -94,7 +94,7 @@ impl<L: HasLog> Machines<L> {
         let options = Options::new(peer(node).id, host.random());
         let peers = self.traffic.over(address(node), &transport);
         let opened = open(Opening { host, options, peers }).await;
-        transport.serve(opened.raft_log().serve());
+        transport.serve(self.traffic.before(opened.raft_log().serve()));
         self.nodes[node].replace(Some(Running { node: opened, _transport: transport }));
     }
 

@@ -1,9 +1,10 @@
 use std::collections::{HashMap, HashSet};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_cluster::{Address, LinkState, PeerTransport, Peers, Recipient, Topic};
+use catga_cluster::{Address, LinkState, Peer, PeerTransport, Peers, Recipient, Serve, Topic};
 use catga_host::{BoxFuture, Host};
 use catga_journal::PeerError;
 use tokio::sync::watch;
@@ -28,12 +29,24 @@ struct State {
     muted: HashSet<Address>,
     /// Flips a bit of the next part of a snapshot once so many were handled.
     flip: Option<usize>,
+    /// How late the tasks that serve appends begin, by turns.
+    append_delays: Vec<Duration>,
 }
 
 impl Traffic {
     /// The links of the node at `from`.
     pub(crate) fn over(&self, from: Address, links: &PeerTransport) -> Arc<dyn Peers> {
         Arc::new(Links { from, links: links.clone(), traffic: self.clone() })
+    }
+
+    /// The handler of a node.
+    pub(crate) fn before(&self, handler: Arc<dyn Serve>) -> Arc<dyn Serve> {
+        Arc::new(Handler { handler, traffic: self.clone(), appends: AtomicUsize::new(0) })
+    }
+
+    /// Lets each node begin the tasks that serve appends late, by each of `delays` in turn.
+    pub(crate) fn delay_appends(&self, delays: &[Duration]) {
+        self.lock().append_delays = delays.to_vec();
     }
 
     /// The number of requests of `topic` that reached their node.
@@ -138,5 +151,32 @@ impl Peers for Links {
 
     fn link(&self, address: &Address) -> watch::Receiver<LinkState> {
         self.links.link(address)
+    }
+}
+
+/// The handler of one node.
+struct Handler {
+    handler: Arc<dyn Serve>,
+    traffic: Traffic,
+    appends: AtomicUsize,
+}
+
+impl Serve for Handler {
+    fn serve(
+        &self,
+        from: &Peer,
+        topic: Topic,
+        request: Bytes,
+    ) -> BoxFuture<'static, Result<Bytes, String>> {
+        let serving = self.handler.serve(from, topic, request);
+        let delays = &self.traffic.lock().append_delays;
+        if topic != Topic::Append || delays.is_empty() {
+            return serving;
+        }
+        let delay = delays[self.appends.fetch_add(1, Ordering::Relaxed) % delays.len()];
+        Box::pin(async move {
+            tokio::time::sleep(delay).await;
+            serving.await
+        })
     }
 }

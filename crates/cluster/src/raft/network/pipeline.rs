@@ -1,0 +1,167 @@
+//! Sends appends to a follower without waiting for its answers, and returns the answers in order.
+
+use std::collections::VecDeque;
+use std::future::pending;
+use std::sync::{Arc, OnceLock};
+
+use catga_journal::failpoints::Failpoint;
+use futures_util::stream::{BoxStream, FuturesOrdered, Stream, StreamExt, unfold};
+use openraft::EntryPayload;
+use openraft::async_runtime::WatchReceiver;
+use openraft::errors::RPCError;
+use openraft::metrics::RaftDataMetrics;
+use openraft::network::RPCOption;
+use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, StreamAppendResult};
+
+use super::{PeerClient, PendingOutcome, SentAppend};
+use crate::transport::wire::AppendOutcome;
+use crate::{LogId, Raft, Receiver, TypeConfig};
+
+/// The most appends in flight to one follower.
+const APPENDS_MAX: usize = 8;
+
+/// No append is sent behind so many bytes of entries. Its timeout would run while it waits for a
+/// slow link, and forwarded commands would wait behind it.
+const BYTES_MAX: usize = 256 << 10;
+
+pub(super) type StreamAnswer = Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>;
+
+/// The end of the log of this node. Raft is created after its network.
+#[derive(Clone, Default)]
+pub(crate) struct OwnLog(Arc<OnceLock<Receiver<RaftDataMetrics<TypeConfig>>>>);
+
+impl OwnLog {
+    pub(crate) fn watch(&self, raft: &Raft) {
+        self.0.get_or_init(|| raft.data_metrics());
+    }
+
+    /// Waits until the log has an entry after `last`.
+    async fn grown_beyond(&self, last: Option<LogId>) {
+        let Some(mut metrics) = self.0.get().cloned() else { return pending().await };
+        while metrics.borrow_and_update().last_log <= last {
+            if metrics.changed().await.is_err() {
+                return pending().await;
+            }
+        }
+    }
+}
+
+/// The answers to `requests`. They end with the first that is no success, and openraft begins a new
+/// stream after the last acknowledged entry.
+pub(super) fn answers<S>(
+    client: &mut PeerClient,
+    requests: S,
+    option: RPCOption,
+) -> BoxStream<'_, StreamAnswer>
+where
+    S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin + 'static,
+{
+    let pipeline = Pipeline {
+        client,
+        option,
+        requests,
+        has_requests: true,
+        has_succeeded: false,
+        in_flight: VecDeque::new(),
+        outcomes: FuturesOrdered::new(),
+    };
+    Box::pin(unfold(pipeline, |mut pipeline| async move {
+        pipeline.next_answer().await.map(|answer| (answer, pipeline))
+    }))
+}
+
+struct Pipeline<'a, S> {
+    client: &'a mut PeerClient,
+    option: RPCOption,
+    requests: S,
+    has_requests: bool,
+    /// Until the first success, one append is in flight: the follower may be down or full.
+    has_succeeded: bool,
+    /// Oldest first, as `outcomes`.
+    in_flight: VecDeque<InFlight>,
+    outcomes: FuturesOrdered<PendingOutcome>,
+}
+
+struct InFlight {
+    sent: SentAppend,
+    bytes: usize,
+    /// True if it was sent before the one before was answered.
+    is_pipelined: bool,
+}
+
+impl<S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Pipeline<'_, S> {
+    async fn next_answer(&mut self) -> Option<StreamAnswer> {
+        loop {
+            let can_send = self.can_send();
+            let behind = self.in_flight.back().map(|newest| newest.sent.last);
+            let is_naive = Failpoint::ReadConfirmedByEarlierAppend.is_active();
+            let (own_log, requests) = (&self.client.own_log, &mut self.requests);
+            // openraft makes a request of each new commit index. Behind other appends, that can
+            // wait for the next entries, which carry it too.
+            let request = async move {
+                if let Some(last) = behind.filter(|_| !is_naive) {
+                    own_log.grown_beyond(last).await;
+                }
+                requests.next().await
+            };
+            let outcome = tokio::select! {
+                biased;
+                Some(outcome) = self.outcomes.next() => outcome,
+                request = request, if can_send => {
+                    match request {
+                        Some(request) => self.send(&request),
+                        None => self.has_requests = false,
+                    }
+                    continue;
+                }
+                else => return None,
+            };
+            let answer = self.answer(outcome)?;
+            // openraft takes a success for an answer to all requests that end at its entry, and
+            // confirms reads by the time of the last. So it must not see one before that request
+            // is answered: the follower may have had another leader by then.
+            let is_repeated = self.in_flight.front().is_some_and(|next| !next.sent.has_entries());
+            if !is_repeated || is_naive {
+                return Some(answer);
+            }
+        }
+    }
+
+    fn can_send(&self) -> bool {
+        let bytes: usize = self.in_flight.iter().map(|append| append.bytes).sum();
+        let appends_max = if self.has_succeeded { APPENDS_MAX } else { 1 };
+        self.has_requests && self.in_flight.len() < appends_max && bytes < BYTES_MAX
+    }
+
+    fn send(&mut self, request: &AppendEntriesRequest<TypeConfig>) {
+        let bytes = request.entries.iter().map(|entry| match &entry.payload {
+            EntryPayload::Normal(entry) => entry.0.len(),
+            _ => 0,
+        });
+        let (sent, is_pipelined) = (SentAppend::of(request), !self.in_flight.is_empty());
+        self.in_flight.push_back(InFlight { sent, bytes: bytes.sum(), is_pipelined });
+        self.outcomes.push_back(self.client.send_append(request, &self.option));
+    }
+
+    /// The answer to the oldest append; none if the stream must end without one.
+    fn answer(
+        &mut self,
+        outcome: Result<AppendOutcome, RPCError<TypeConfig>>,
+    ) -> Option<StreamAnswer> {
+        let InFlight { sent, is_pipelined, .. } = self.in_flight.pop_front()?;
+        // A follower of a former release may handle an append before the one ahead of it. Its
+        // conflict would count as a loss of entries. A real one shows again in the next stream.
+        let is_conflict = matches!(&outcome, Ok(AppendOutcome::Processed(it)) if it.is_conflict());
+        if is_conflict && is_pipelined {
+            return None;
+        }
+        let answer = outcome.and_then(|outcome| self.client.check_outcome(&sent, outcome));
+        self.has_succeeded = matches!(answer, Ok(AppendEntriesResponse::Success));
+        if !self.has_succeeded {
+            self.has_requests = false;
+            self.in_flight.clear();
+            self.outcomes = FuturesOrdered::new();
+        }
+        Some(answer.map(|answer| answer.into_stream_result(sent.prev, sent.last)))
+    }
+}
