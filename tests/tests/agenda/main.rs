@@ -2,6 +2,7 @@
 
 mod children;
 mod cluster;
+mod compaction;
 mod compensation;
 mod ended_streams;
 mod events;

@@ -5,6 +5,7 @@
 //! never changed, because a release that cannot read them would lose data.
 
 mod jobs;
+mod retention;
 mod tape;
 
 use std::fs;
@@ -27,6 +28,8 @@ struct Seen {
     has_jobs: bool,
     #[serde(default)]
     has_saga_versions: bool,
+    #[serde(default)]
+    has_retention: bool,
 }
 
 fn key(place: usize) -> String {
@@ -37,11 +40,12 @@ fn key(place: usize) -> String {
 async fn start(dir: &Path, tape: Option<&Tape>, is_writing: bool) -> Node {
     let data = DataDir::new(dir)
         .segment_bytes(4096)
+        .history_segment_bytes(4096)
         .checkpoint_bytes(1024)
         .checkpoint_interval(Duration::ZERO)
         .log_kept_bytes(0);
     let builder = Catga::builder().name("golden").service(|n| Orders { book: n.projection() });
-    let builder = jobs::add(builder, is_writing).data_dir(data);
+    let builder = retention::add(jobs::add(builder, is_writing)).data_dir(data);
     let started = match tape {
         Some(tape) => Box::pin(builder.servers(tape.servers("golden")).start()).await,
         None => Box::pin(builder.start()).await,
@@ -88,7 +92,12 @@ fn copy(from: &Path, to: &Path) {
 /// Writes a data directory to `path`, as a crash leaves it, with its expected content.
 async fn write(path: &Path, tape: Option<&Tape>) {
     let node = start(&path.join("data"), tape, true).await;
+    retention::write(&node).await;
     jobs::write(&node).await;
+    retention::wait_until_forgotten(&node).await;
+    if tape.is_none() && std::env::var_os("GOLDEN").is_some() {
+        retention::wait_until_compacted(&path.join("data")).await;
+    }
     let mut orders = Vec::new();
     for number in 0..60 {
         orders.push(place(&node, number).await.expect("an order"));
@@ -113,6 +122,7 @@ async fn write(path: &Path, tape: Option<&Tape>) {
         refused,
         has_jobs: true,
         has_saga_versions: true,
+        has_retention: true,
     })
     .expect("JSON");
     fs::write(path.join("seen.json"), seen).expect("written");
@@ -148,6 +158,9 @@ async fn expect_whole(path: &Path) {
     }
     if written.has_saga_versions {
         jobs::expect_versions(&node).await;
+    }
+    if written.has_retention {
+        retention::expect_whole(&node).await;
     }
     // A new order, under a new session.
     let more = place(&node, written.orders.len()).await.expect("it goes on");
