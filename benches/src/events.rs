@@ -8,6 +8,7 @@ pub(crate) mod keys;
 mod long_stream;
 mod people;
 mod read_back;
+mod snapshot;
 
 use std::ops::Range;
 
@@ -39,6 +40,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         appends::measure,
         deposits::measure,
         long_stream::measure,
+        snapshot::measure,
         read_back::measure,
         history::measure,
         keys::measure,

@@ -10,9 +10,9 @@ use super::{Results, for_each, fresh_dir, single_row};
 use crate::harness::{Bar, Figures, Latency, Options};
 use crate::journal::load::runtime;
 
-const CASE: &str = "deposit/long-stream";
+pub(super) const CASE: &str = "deposit/long-stream";
 
-const EVENTS: u64 = 100_000;
+pub(super) const EVENTS: u64 = 100_000;
 
 /// The milliseconds of the first command after a start.
 const FIRST_MS_MAX: f64 = 100.0;
