@@ -1,4 +1,5 @@
 use catga::{DataDir, NodeState};
+use catga_host::Host;
 use catga_tests::machines::Machines;
 
 use crate::fixture::*;

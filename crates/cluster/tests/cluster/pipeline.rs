@@ -96,7 +96,7 @@ fn confirms_read_by_earlier_appends(failpoint: Option<Failpoint>) -> bool {
             Rt::timeout(ms(200), leader.read_index()).await.is_ok_and(|read| read.is_ok())
         };
         // The commit of the first entry makes a request without entries, behind the second.
-        let (first, second, is_confirmed) = join3(append(5), append(15), read).await;
+        let (first, second, is_confirmed) = Box::pin(join3(append(5), append(15), read)).await;
         first.expect("it was sent in time");
         assert!(!is_confirmed || second.is_ok(), "the answer to the second has confirmed it");
         is_confirmed

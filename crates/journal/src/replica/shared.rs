@@ -140,13 +140,16 @@ impl Shared {
     pub(super) fn replace(&self, state: State) -> Result<(), Fault> {
         let (offset, version) = (state.engine.offset(), state.engine.version());
         let time_ms = state.engine.time_ms();
-        let former = std::mem::replace(&mut *self.write()?, state);
+        let mut current = self.write()?;
+        let former = std::mem::replace(&mut *current, state);
+        // Under the lock: a reader that sees the new events must know that the records before them have changed.
+        self.record_watches.notify_all();
+        drop(current);
         // Dropped outside of the lock, since freeing a history is slow.
         drop(former);
         self.set_engine_version(version);
         self.clock.entry_applied(time_ms);
         self.applied.advance(offset);
-        self.record_watches.notify_all();
         self.complete_known(offset);
         Ok(())
     }
