@@ -100,13 +100,13 @@ impl PeerClient {
     fn send_append(
         &self,
         request: &AppendEntriesRequest<TypeConfig>,
-        option: &RPCOption,
+        timeout: Duration,
     ) -> PendingOutcome {
         let pieces = match wire::encode_append(request) {
             Ok(pieces) => pieces,
             Err(error) => return Box::pin(ready(Err(invalid_answer(&error)))),
         };
-        let (timeout, nodes) = (self.append_timeout(option), (self.me, self.id));
+        let nodes = (self.me, self.id);
         let call = self.peers.call(&self.to, self.append_topic, pieces, timeout);
         if Failpoint::AckBeforeQuorum.is_active() && !request.entries.is_empty() {
             // Treats sent entries as acknowledged.
@@ -238,7 +238,7 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         request: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
-        let outcome = self.send_append(&request, &option).await?;
+        let outcome = self.send_append(&request, self.append_timeout(&option)).await?;
         self.check_outcome(&SentAppend::of(&request), outcome)
     }
 

@@ -79,6 +79,8 @@ fn callers_that_return_at_different_times_share_an_entry() {
         let entries: BTreeSet<_> = later.map(|(index, _)| index).collect();
         // Without the wait each half has its own entries, 80 in all.
         assert!(entries.len() <= 50, "{} entries", entries.len());
+        // The entry leaves with the last caller, and not when its timer ends.
+        assert!(count_delayed(&effects[15][40..]) <= 10, "{:?}", effects[15]);
     });
 }
 

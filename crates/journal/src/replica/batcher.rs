@@ -3,7 +3,7 @@ mod returning;
 use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll, ready};
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 use catga_core::{Fault, Offset};
@@ -161,7 +161,12 @@ impl<L: Log> Batcher<L> {
             let full = self.waiting.len() == self.options.batch_effects_max;
             if open && !full {
                 let in_flight = self.in_flight.iter().map(|append| append.effects).sum();
-                ready!(self.returning.poll_returned(cx, self.waiting.len(), in_flight));
+                match self.returning.poll_returned(cx, self.waiting.len(), in_flight) {
+                    Poll::Ready(()) => {}
+                    // The queue wakes this task only after a poll that has found it empty.
+                    Poll::Pending if arrived > 0 => continue,
+                    Poll::Pending => return Poll::Pending,
+                }
             }
             if open && !full && self.yield_policy.should_yield(self.waiting.len()) {
                 cx.waker().wake_by_ref();

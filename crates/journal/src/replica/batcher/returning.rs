@@ -108,6 +108,10 @@ impl ReturningCallers {
     ) -> Poll<()> {
         let merges = in_flight > 0 && waiting + self.missing + in_flight <= MERGED_MAX;
         if !self.are_many || (self.missing == 0 && !merges) {
+            // The timer may be late.
+            if self.timer.is_some() && self.now() >= self.callers_deadline() {
+                self.expire();
+            }
             return Poll::Ready(());
         }
         let deadline =
