@@ -93,6 +93,14 @@ pub trait Host: fmt::Debug + Send + Sync + 'static {
         None
     }
 
+    /// A hash of the whole executable, for data that no other build may use. It may block: call it on a
+    /// [thread](Self::spawn_thread). None if it is not known.
+    ///
+    /// The default is the [`build_id`](Self::build_id).
+    fn executable_hash(&self) -> Option<u64> {
+        self.build_id()
+    }
+
     /// Checks whether the machine meets the needs of a node. The future may block. None in a simulation.
     fn check_machine(&self, needs: MachineNeeds) -> Option<BoxFuture<'static, Vec<MachineCheck>>> {
         _ = needs;

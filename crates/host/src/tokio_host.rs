@@ -131,6 +131,10 @@ impl Host for TokioHost {
         crate::build_id::current()
     }
 
+    fn executable_hash(&self) -> Option<u64> {
+        crate::build_id::executable_hash()
+    }
+
     fn check_machine(&self, needs: MachineNeeds) -> Option<BoxFuture<'static, Vec<MachineCheck>>> {
         Some(Box::pin(machine::check(needs)))
     }

@@ -67,6 +67,11 @@ impl NamedFiles {
         self.dir.join(file_name(name, self.extension))
     }
 
+    /// False if the directory is missing, empty or unreadable. Blocks.
+    pub(crate) fn has_files(&self) -> bool {
+        self.files.list(&self.dir).is_ok_and(|names| !names.is_empty())
+    }
+
     /// Creates the directory if it is missing. Called before each new file, since the directory may have
     /// been removed.
     pub(crate) async fn create_dir(&self) -> Result<(), WriteError> {

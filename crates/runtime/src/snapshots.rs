@@ -11,10 +11,10 @@ use std::fmt;
 use std::hash::{BuildHasherDefault, DefaultHasher};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use catga_core::{AggregateState, SnapshotCodec, StreamName, panic_message, payload_hash};
-use catga_host::Host;
+use catga_host::{Host, Task};
 use catga_journal::segment::{FileKind, write_whole};
 use quick_cache::UnitWeighter;
 use quick_cache::sync::{Cache, DefaultLifecycle};
@@ -38,7 +38,9 @@ const REMEMBERED: u64 = 4 * FILES;
 /// The snapshots of one node.
 pub(crate) struct Snapshots {
     files: NamedFiles,
-    build: u64,
+    host: Arc<dyn Host>,
+    /// The hash of the executable. No snapshot is used until it is known.
+    build: OnceLock<Option<u64>>,
     incarnation: u64,
     /// The version of the last snapshot of each stream that was read, written or found unfit for one.
     versions: Cache<StreamName, u64, UnitWeighter, BuildHasherDefault<DefaultHasher>>,
@@ -47,10 +49,28 @@ pub(crate) struct Snapshots {
 }
 
 impl Snapshots {
-    pub(crate) fn new(files: NamedFiles, build: u64, incarnation: u64) -> Self {
+    pub(crate) fn new(files: NamedFiles, host: Arc<dyn Host>, incarnation: u64) -> Self {
         let (hasher, lifecycle) = (BuildHasherDefault::default(), DefaultLifecycle::default());
         let versions = Cache::with(FILES as usize, REMEMBERED, UnitWeighter, hasher, lifecycle);
-        Self { files, build, incarnation, versions, writer: Arc::new(Semaphore::new(1)) }
+        let (build, writer) = (OnceLock::new(), Arc::new(Semaphore::new(1)));
+        Self { files, host, build, incarnation, versions, writer }
+    }
+
+    /// Hashes the executable on a thread if there are snapshots to read. The first write does it otherwise.
+    pub(crate) fn prepare(self: &Arc<Self>) -> Option<Task> {
+        if !self.files.has_files() {
+            return None;
+        }
+        let this = Arc::clone(self);
+        let hash = async move {
+            this.hash_build();
+        };
+        Some(self.host.spawn_thread("hash executable", Box::pin(hash)))
+    }
+
+    /// Blocks at the first call.
+    fn hash_build(&self) -> Option<u64> {
+        *self.build.get_or_init(|| self.host.executable_hash())
     }
 
     /// Reads the snapshot of a stream whose last version is `last`; none unless it is usable. Blocks.
@@ -77,12 +97,13 @@ impl Snapshots {
         last: u64,
         codec: &SnapshotCodec,
     ) -> Result<Option<AggregateState>, String> {
+        let Some(build) = self.build.get().copied().flatten() else { return Ok(None) };
         let file = SnapshotFile::read(&*self.files.files, &self.path(stream))?;
         let Some((version, file)) = file.filter(|(_, file)| file.stream == stream.as_str()) else {
             return Ok(None);
         };
         if (file.build, file.incarnation, &*file.type_name)
-            != (self.build, self.incarnation, codec.type_name())
+            != (build, self.incarnation, codec.type_name())
         {
             return Err("it belongs to another build, journal or aggregate".to_owned());
         }
@@ -96,7 +117,6 @@ impl Snapshots {
     /// Writes `state` in the background, if the last snapshot of the stream is old enough.
     pub(crate) fn offer(
         self: &Arc<Self>,
-        host: &dyn Host,
         stream: &StreamName,
         state: AggregateState,
         codec: SnapshotCodec,
@@ -115,7 +135,7 @@ impl Snapshots {
             }
             drop(permit);
         };
-        drop(host.spawn_behind("snapshot", Box::pin(write)));
+        drop(self.host.spawn_behind("snapshot", Box::pin(write)));
     }
 
     /// Blocks.
@@ -133,7 +153,7 @@ impl Snapshots {
             ));
         }
         let file = SnapshotFile {
-            build: self.build,
+            build: self.hash_build().ok_or("the executable cannot be read")?,
             incarnation: self.incarnation,
             stream: stream.to_string(),
             type_name: codec.type_name().to_owned(),

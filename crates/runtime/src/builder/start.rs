@@ -184,13 +184,15 @@ fn start_on(opened: Opened) -> BoxFuture<'static, Result<Node, StartError>> {
             journal.shutdown().await;
             return Err(journal_fault(fault));
         }
+        let mut hashing = None;
         if let Some(views) = views {
             let projectors = &assembly.wiring.projectors;
             resume(projectors, &host, &views, journal.incarnation()).await;
-            if let Some(build) = host.build_id() {
-                let snapshots =
-                    Snapshots::new(views.snapshot_files(), build, journal.incarnation());
-                let _ = committer.snapshots.set(Arc::new(snapshots));
+            if host.build_id().is_some() {
+                let (files, incarnation) = (views.snapshot_files(), journal.incarnation());
+                let snapshots = Arc::new(Snapshots::new(files, host.clone(), incarnation));
+                hashing = snapshots.prepare();
+                let _ = committer.snapshots.set(snapshots);
             }
         }
         let now = journal.applied().get();
@@ -206,6 +208,10 @@ fn start_on(opened: Opened) -> BoxFuture<'static, Result<Node, StartError>> {
         node.0.tables.reach(node.position().offset, &node.0.host).await;
         balancing::join_peers(&node).await?;
         node.0.subscriptions.wait_for_cursors(&node.0.committer).await;
+        if let Some(hashing) = hashing {
+            // So that the first load can use its snapshot.
+            let _ = hashing.await;
+        }
         // Last, since the handlers that the agenda runs read views and call the node.
         let rehearsals = rehearse_at_start(&node.0.agenda).await;
         node.0.subscriptions.start_inboxes(&node.0.agenda);

@@ -165,7 +165,7 @@ impl Source for Committer {
 
     fn offer_snapshot(&self, stream: &StreamName, state: AggregateState, codec: SnapshotCodec) {
         if let Some(snapshots) = self.snapshots.get() {
-            snapshots.offer(&*self.host, stream, state, codec);
+            snapshots.offer(stream, state, codec);
         }
     }
 
