@@ -92,7 +92,7 @@ impl TableState {
         Offset(self.stored.load(Ordering::Acquire))
     }
 
-    /// The offset up to which the database has the rows of all events, or at least `needed`.
+    /// The offset up to which the database has the rows of all events durably, or at least `needed`. Syncs it.
     pub(crate) async fn stored_upto(
         &self,
         needed: Offset,
@@ -105,7 +105,19 @@ impl TableState {
             event.meta.position.offset <= folded
                 && fold(event).is_ok_and(|rows| rows.statements().is_empty())
         };
-        read_upto(journal, (self.stored(), needed), &Filter::Names(events), has_no_rows).await
+        let upto = read_upto(journal, (self.stored(), needed), &Filter::Names(events), has_no_rows)
+            .await?;
+        let Some(queries) = self.queries.get() else { return Ok(Offset::ZERO) };
+        if let Err(reason) = queries.sync().await {
+            let table = self.definition.name;
+            tracing::warn!(
+                table,
+                reason,
+                "cannot sync a table; no events are forgotten until it can"
+            );
+            return Ok(Offset::ZERO);
+        }
+        Ok(upto)
     }
 
     fn set_stored(&self, offset: Offset) {

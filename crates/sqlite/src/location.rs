@@ -74,6 +74,14 @@ impl Location {
         Ok(connection)
     }
 
+    /// The path of the write-ahead log; none in memory.
+    pub(crate) fn log(&self) -> Option<PathBuf> {
+        let Self::File(path) = self else { return None };
+        let mut log = path.clone().into_os_string();
+        log.push("-wal");
+        Some(log.into())
+    }
+
     /// Names the database in errors.
     pub(crate) fn name(&self) -> String {
         match self {

@@ -29,15 +29,7 @@ pub(crate) struct LogLimit {
 
 impl LogLimit {
     pub(crate) fn new(location: &Location) -> Self {
-        let log = match location {
-            Location::File(path) => {
-                let mut log = path.clone().into_os_string();
-                log.push("-wal");
-                Some(log.into())
-            }
-            Location::Memory(_) => None,
-        };
-        Self { log, due: AtomicU64::new(LOG_BYTES) }
+        Self { log: location.log(), due: AtomicU64::new(LOG_BYTES) }
     }
 
     /// Empties the log if it is too long. `writer` is between two transactions.

@@ -1,5 +1,7 @@
 use std::fmt;
+use std::fs::OpenOptions;
 use std::future::ready;
+use std::io::ErrorKind;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use catga_core::{
@@ -119,6 +121,18 @@ impl SqliteStore {
         })
     }
 
+    /// A committed transaction is in the log, or in the synced database. SQLite has no lock on the log, which closing
+    /// the file here would release. A checkpoint would wait for queries.
+    fn sync_log(&self) -> Result<(), TableError> {
+        let Some(log) = self.location.log() else { return Ok(()) };
+        match OpenOptions::new().write(true).open(&log).and_then(|file| file.sync_all()) {
+            Err(error) if error.kind() != ErrorKind::NotFound => {
+                Err(TableError::Unavailable(format!("cannot sync {}: {error}", log.display())))
+            }
+            _ => Ok(()),
+        }
+    }
+
     fn read(&self, query: &TableQuery, cancelled: &Cancelled) -> Result<RowSet, TableError> {
         let idle = lock(&self.readers).pop();
         let mut reader = match idle {
@@ -149,6 +163,10 @@ impl TableStore for SqliteStore {
 
     fn commit(&self) -> TableFuture<'_, Result<(), TableError>> {
         Box::pin(ready(self.commit_all()))
+    }
+
+    fn sync(&self) -> TableFuture<'_, Result<(), TableError>> {
+        Box::pin(ready(self.sync_log()))
     }
 
     fn query<'a>(

@@ -31,7 +31,8 @@ pub trait TableBackend: fmt::Debug + Send + Sync + 'static {
 /// 1. *One transaction.* The statements between [`begin`](Self::begin) and [`commit`](Self::commit), and the
 ///    position, are stored together or not at all, also if the process or the machine stops.
 /// 2. *A fence.* Of two writers that begin at the same position, at most one commits.
-/// 3. *A lost tail.* After a power failure the newest transactions may be missing. Their events are folded again.
+/// 3. *A lost tail.* After a power failure the newest transactions may be missing, but none from before a
+///    [`sync`](Self::sync). Their events are folded again.
 /// 4. *A failed call* ends the transaction, and leaves nothing of it.
 /// 5. A [`query`](Self::query) sees the rows of whole transactions, and all that were committed before it began.
 ///    Queries may run at once, beside a transaction. They write nothing.
@@ -62,6 +63,17 @@ pub trait TableStore: fmt::Debug + Send + Sync + 'static {
     /// When it cannot be stored. Nothing of it is then, unless the connection to the database was lost during the
     /// call: [`position`](Self::position) tells later.
     fn commit(&self) -> TableFuture<'_, Result<(), TableError>>;
+
+    /// Makes all committed transactions survive a power failure. It may run beside a transaction. A node calls it
+    /// before their events are forgotten.
+    ///
+    /// The default does nothing, which suits a store whose commits are durable.
+    ///
+    /// # Errors
+    /// When they cannot be synced.
+    fn sync(&self) -> TableFuture<'_, Result<(), TableError>> {
+        Box::pin(std::future::ready(Ok(())))
+    }
 
     /// Returns the rows of `query`, which ends early with any result once it is `cancelled`.
     ///

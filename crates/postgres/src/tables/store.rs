@@ -26,6 +26,11 @@ use crate::tables::writer::{self, Failure};
 /// statement at once.
 const SETTINGS: &str = "set idle_in_transaction_session_timeout = '10s'";
 
+/// Makes each commit wait for its sync, since the events of its rows may be forgotten afterwards. All other values of the
+/// setting do that already.
+const DURABLE: &str = "select set_config('synchronous_commit', 'local', false) \
+                       where current_setting('synchronous_commit') = 'off'";
+
 /// How often a node says that it still uses a table, which may have no events for weeks.
 const TOUCH_INTERVAL: Duration = Duration::from_secs(60 * 60);
 
@@ -74,7 +79,7 @@ impl PostgresStore {
         let is_open = writer.session.as_ref().is_some_and(|session| !session.client.is_closed());
         if !is_open {
             *writer = Writer::default();
-            let settings = format!("{SETTINGS}; {}", search_path(&self.schema));
+            let settings = format!("{SETTINGS}; {DURABLE}; {}", search_path(&self.schema));
             writer.session = Some(self.readers.server.connect(&settings).await?);
         }
         Ok(writer.session.as_mut().expect("it is open"))

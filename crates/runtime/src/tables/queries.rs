@@ -79,6 +79,23 @@ impl Queries {
         shared.store.take()
     }
 
+    /// Makes the committed rows durable, on a thread of its own.
+    pub(super) async fn sync(&self) -> Result<(), String> {
+        let store = lock(&self.shared).store.clone().ok_or("it is closed")?;
+        let (result, received) = oneshot::channel();
+        let sync = async move {
+            let synced = store.sync().await;
+            drop(store);
+            // Fails if the caller has gone.
+            let _ = result.send(synced);
+        };
+        drop(self.host.spawn_thread("table sync", Box::pin(sync)));
+        match received.await {
+            Ok(synced) => synced.map_err(|error| error.to_string()),
+            Err(_) => Err("its thread has ended".to_owned()),
+        }
+    }
+
     pub(super) async fn run(&self, query: TableQuery) -> Result<RowSet, Fault> {
         if let Err(reason) = query.check() {
             return Err(self.invalid(&query.sql, reason));
