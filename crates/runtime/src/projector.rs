@@ -1,6 +1,7 @@
 mod checkpoint_schedule;
 mod checkpointer;
 mod durable_offset;
+mod forced_pace;
 
 use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};

@@ -71,6 +71,11 @@ impl CheckpointSchedule {
         self.not_before = now + MIN_INTERVAL;
     }
 
+    /// The size of the last checkpoint.
+    pub(super) fn saved_len(&self) -> u64 {
+        self.len
+    }
+
     /// Estimates the size of the state.
     pub(super) fn estimated_len(&self) -> u64 {
         self.len.saturating_add((self.bytes as f64 * self.growth) as u64)

@@ -10,6 +10,7 @@ use catga_journal::Journal;
 use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard, oneshot};
 
 use super::checkpoint_schedule::CheckpointSchedule;
+use super::forced_pace::ForcedPace;
 use super::{ErasedProjection, PAGE};
 use crate::named_files::ReadError;
 use crate::view_store::{CheckpointKey, ViewStore};
@@ -34,6 +35,7 @@ pub(super) struct Checkpointer {
     /// The offset of the last checkpoint on disk; zero if there is none.
     checkpointed: AtomicU64,
     schedule: Mutex<CheckpointSchedule>,
+    forced: Mutex<ForcedPace>,
     /// True once the projection turned out to have no checkpoints.
     unsupported: AtomicBool,
     /// True if the last attempt failed, which was logged.
@@ -58,6 +60,7 @@ impl Checkpointer {
             write_lock: Arc::default(),
             checkpointed: AtomicU64::new(offset.0),
             schedule: Mutex::new(CheckpointSchedule::new(len)),
+            forced: Mutex::default(),
             unsupported: AtomicBool::new(false),
             failing: AtomicBool::new(false),
             save_error: Mutex::default(),
@@ -124,15 +127,18 @@ impl Checkpointer {
         self.checkpointed().is_some() || !catch_unwind(AssertUnwindSafe(has_none)).unwrap_or(false)
     }
 
-    /// Writes a checkpoint from a copy of the last one, while the projection goes on folding.
-    pub(super) async fn save_now(
-        self: &Arc<Self>,
-        host: &Arc<dyn Host>,
-        journal: &Arc<dyn Journal>,
-    ) {
+    /// Writes a checkpoint from a copy of the last one, while the projection goes on folding. Does nothing during the
+    /// [pause](ForcedPace) after the last call.
+    pub(super) async fn force(self: &Arc<Self>, host: &Arc<dyn Host>, journal: &Arc<dyn Journal>) {
+        if !self.forced().allows(host.now()) {
+            return;
+        }
         let lock = Arc::clone(&self.write_lock).lock_owned().await;
+        let began = host.now();
         let task = Arc::clone(self).save_copy(lock, Arc::clone(journal));
         host.spawn_behind("checkpoint", Box::pin(task)).await;
+        let bytes = (!self.failing.load(Ordering::Relaxed)).then(|| self.schedule().saved_len());
+        self.forced().attempted(began, host.now(), bytes);
     }
 
     /// Writes a last checkpoint, if it is useful, once the projection has stopped.
@@ -230,6 +236,10 @@ impl Checkpointer {
                  events"
             );
         }
+    }
+
+    fn forced(&self) -> MutexGuard<'_, ForcedPace> {
+        self.forced.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn save_error(&self) -> MutexGuard<'_, Option<String>> {
