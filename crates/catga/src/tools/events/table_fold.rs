@@ -16,6 +16,10 @@ const BATCH: usize = 10_000;
 const TABLES: &str = "select name from sqlite_master where type = 'table' \
                       and name <> 'catga_progress' and substr(name, 1, 7) <> 'sqlite_'";
 
+/// The columns of the primary key of a table without row ids; none for another table.
+const KEY: &str = "select name from pragma_table_info($1) \
+                   where pk > 0 and (select wr from pragma_table_list($1)) order by pk";
+
 struct TableFold {
     store: Arc<dyn TableStore>,
     fold: fn(&RecordedEvent) -> Result<Rows, FoldError>,
@@ -54,38 +58,61 @@ impl TableFold {
     }
 
     fn digest_of_rows(&self) -> Result<u64, TableError> {
-        let quoted = |name: &str| format!("\"{}\"", name.replace('"', "\"\""));
         let mut digest = 0_u64;
         for table in self.texts(TABLES, Vec::new())? {
             let name = || vec![SqlValue::Text(table.clone())];
             let columns = self.texts("select name from pragma_table_info($1)", name())?;
             let values: String =
                 columns.iter().map(|it| format!(" || ',' || quote({})", quoted(it))).collect();
-            let (mut read, mut limit) = (0, RowSet::ROWS_MAX);
+            let mut key: Vec<_> = self.texts(KEY, name())?.iter().map(|it| quoted(it)).collect();
+            if key.is_empty() {
+                key.push("_rowid_".to_owned());
+            }
+            let literals: Vec<_> = key.iter().map(|it| literal_of(it)).collect();
+            let (key, literals) = (key.join(", "), literals.join(" || ',' || "));
+            let (mut after, mut limit) = (String::new(), RowSet::ROWS_MAX);
             loop {
                 let sql = format!(
-                    "select $1{values} from {} limit {limit} offset {read}",
+                    "select $1{values} as catga_row, {literals} as catga_key from {} {after} \
+                     order by {key} limit {limit}",
                     quoted(&table)
                 );
-                match self.texts(&sql, name()) {
-                    Err(TableError::TooLarge(_)) if limit > 1 => limit /= 2,
-                    Err(error) => return Err(error),
-                    Ok(rows) if rows.is_empty() => break,
-                    Ok(rows) => {
-                        read += rows.len();
-                        let hashes = rows.iter().map(|row| payload_hash(row.as_bytes()));
-                        digest = hashes.fold(digest, u64::wrapping_add);
+                let rows: Vec<(String, String)> = match self.query(&sql, name()) {
+                    Err(TableError::TooLarge(_)) if limit > 1 => {
+                        limit /= 2;
+                        continue;
                     }
-                }
+                    rows => rows?.read().map_err(|error| TableError::Damaged(error.to_string()))?,
+                };
+                let Some((_, last)) = rows.last() else { break };
+                after = format!("where ({key}) > ({last})");
+                let hashes = rows.iter().map(|(row, _)| payload_hash(row.as_bytes()));
+                digest = hashes.fold(digest, u64::wrapping_add);
             }
         }
         Ok(digest)
     }
 
+    fn query(&self, sql: &str, params: Vec<SqlValue>) -> Result<RowSet, TableError> {
+        now(self.store.query(&TableQuery::new(sql, params), &Cancelled::default()))
+    }
+
     fn texts(&self, sql: &str, params: Vec<SqlValue>) -> Result<Vec<String>, TableError> {
-        let rows = now(self.store.query(&TableQuery::new(sql, params), &Cancelled::default()))?;
+        let rows = self.query(sql, params)?;
         rows.read().map_err(|error| TableError::Damaged(error.to_string()))
     }
+}
+
+fn quoted(name: &str) -> String {
+    format!("\"{}\"", name.replace('"', "\"\""))
+}
+
+/// An expression that gives the value of `column` as SQL. `quote` would end a text at a zero byte.
+fn literal_of(column: &str) -> String {
+    format!(
+        "case typeof({column}) when 'text' then '(' || quote(cast({column} as blob)) || ' || '''')' \
+         else quote({column}) end"
+    )
 }
 
 /// The result of a call of SQLite, which blocks and never waits.
