@@ -15,11 +15,11 @@ pub(crate) use self::registrations::is_registration;
 pub(crate) use self::schema::{Release, Schemas};
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use catga_core::{Fault, Offset};
 use catga_journal::{Filter, Journal, Page, Watermark};
-use tokio::sync::Notify;
+use tokio::sync::{Notify, SetOnce};
 
 use self::registrations::Registrations;
 use self::schema::Schema;
@@ -34,7 +34,7 @@ pub(crate) struct Releases {
     /// True while a changed schema of this node has no registration.
     has_unregistered: AtomicBool,
     /// Why this node cannot read the journal any further.
-    outdated: OnceLock<Fault>,
+    outdated: SetOnce<Fault>,
     state: Mutex<State>,
     /// Counts the changes of the verdict and of the registrations.
     changes: Watermark,
@@ -61,7 +61,7 @@ impl Releases {
             own,
             registrations,
             has_unregistered: has_unregistered.into(),
-            outdated: OnceLock::new(),
+            outdated: SetOnce::new(),
             state: Mutex::default(),
             changes: Watermark::default(),
             wants_verdict: Notify::new(),
@@ -71,6 +71,18 @@ impl Releases {
     /// Some once the journal has a schema that this release cannot read.
     pub(crate) fn outdated(&self) -> Option<&Fault> {
         self.outdated.get()
+    }
+
+    /// Ready once this node is [outdated](Self::outdated).
+    pub(crate) async fn until_outdated(&self) {
+        self.outdated.wait().await;
+    }
+
+    /// False if this node reads all schemas of the events that it has applied.
+    pub(crate) fn may_be_outdated(&self) -> bool {
+        // In this order, since a read of the registrations may end in between.
+        self.registrations.as_ref().is_some_and(|it| it.unread().is_some())
+            || self.outdated().is_some()
     }
 
     pub(crate) fn has_unregistered(&self) -> bool {

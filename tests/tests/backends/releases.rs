@@ -1,6 +1,7 @@
 //! Releases with other schemas of an event run side by side.
 
 mod fleet;
+mod mishaps;
 mod tills;
 
 use catga::{FaultCode, MembershipError};

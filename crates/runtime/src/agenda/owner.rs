@@ -40,12 +40,15 @@ pub(crate) struct Owner {
 }
 
 impl Agenda {
-    /// Owns the agenda whenever this node has jobs to run, until it drains.
+    /// Owns the agenda whenever this node has jobs to run, until it drains or is outdated.
     pub(crate) async fn run(self: Arc<Self>) {
         let _stopped = SignalOnDrop(&self.stopped);
         let (committer, journal) = (&self.committer, &self.committer.journal);
         let changes = committer.ownership_changes();
         while journal.time_ms().is_some() && !self.is_draining() && !changes.is_closed() {
+            if committer.releases.outdated().is_some() {
+                break;
+            }
             // Read before the role, so that no change in between is missed.
             let mut seen = changes.get();
             let epoch = committer.agenda_epoch();
@@ -61,7 +64,8 @@ impl Agenda {
                     }
                 }
             };
-            unless(deposed, Box::pin(Owner::new(&self).run())).await;
+            let ended = unless(committer.releases.until_outdated(), deposed);
+            unless(ended, Box::pin(Owner::new(&self).run())).await;
             census::clear(&self);
         }
     }
@@ -114,6 +118,8 @@ impl Owner {
             // So that no job runs again that its former owner has completed.
             agenda.retrying(("catching up", ""), || confirmed_head(context)).await;
         }
+        // So that no job starts on a node that is outdated by what it has just applied.
+        agenda.retrying(("registrations", ""), || committer.confirm_release()).await;
         let owns_sagas = committer.owns(Duty::Sagas);
         let _handovers = owns_sagas.then(|| agenda.handovers.open(committer.limits.sagas_running));
         let on_each_clock = |kind| Clock::ALL.map(|clock| Scanner::new(owner, kind, clock));

@@ -108,11 +108,16 @@ impl Committer {
     }
 
     /// Commits `writes` as the owner of a job. Returns the offset; none if a condition does not hold.
+    ///
+    /// An outdated node commits nothing, not even a failed attempt: its job may have missed an event.
     pub(crate) async fn commit_writes(
         &self,
         writes: Writes,
         context: &Context,
     ) -> Result<Option<Offset>, Fault> {
+        if self.releases.may_be_outdated() {
+            Box::pin(self.confirm_release()).await?;
+        }
         let Writes { events, records, conditions } = writes;
         let at = Timestamp::from_millis(self.host.wall_ms());
         let effect = InternalEffect { at, context, events, records, conditions, directive: None };

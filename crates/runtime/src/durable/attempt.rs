@@ -86,6 +86,12 @@ impl<S, E, H> DurableDispatch<S, E, H> {
                 return Ok(Execution::Failed(fault));
             }
         }
+        // The handler may have loaded a stream without its renamed events.
+        if committer.releases.may_be_outdated()
+            && let Err(fault) = Box::pin(committer.confirm_release()).await
+        {
+            return Ok(Execution::Failed(fault));
+        }
         // Not async, so that the large effect is no part of this future.
         let proposed = match self.propose::<M>(&answer, tx, context, call, &reader) {
             Ok(Some(proposed)) => proposed,

@@ -137,6 +137,10 @@ impl<S, E, H> DurableDispatch<S, E, H> {
                     if fault.code() == FaultCode::UpgradePending
                         && let Some(older) = committer.older_handler(M::NAME, &orderer) =>
                 {
+                    // Until that node has announced itself, the handler runs here again.
+                    if older.1 != Placement::Leader && !committer.takes_commands(&older.0) {
+                        leader_call.postpone(fault.message().to_owned());
+                    }
                     pass_to = Some(older);
                 }
                 // This node lags, and the leader does not.

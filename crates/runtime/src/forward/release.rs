@@ -6,9 +6,9 @@ use bytes::Bytes;
 use catga_core::NodeName;
 use prost::Message;
 
+use super::ForwardResponse;
 use super::request::encode;
-use super::wire::{Body, ReleaseResponse};
-use super::{ForwardResponse, head_request};
+use super::wire::{Body, Command, Id, ReleaseResponse};
 use crate::PeerCalls;
 use crate::releases::Release;
 
@@ -42,11 +42,17 @@ pub(crate) async fn release_of(peers: &dyn PeerCalls, member: &NodeName) -> Rele
         return ReleaseAnswer::Stopping;
     }
     // A former build says that it drains only in the response to a request that it knows.
-    match peers.call(member, head_request("", WAIT), WAIT).await.map(is_stopping) {
+    match peers.call(member, probe(), WAIT).await.map(is_stopping) {
         Ok(true) => ReleaseAnswer::Stopping,
         Ok(false) => ReleaseAnswer::FormerBuild,
         Err(_) => ReleaseAnswer::Silent,
     }
+}
+
+/// A command without a name. Every build decodes it, and none has a handler for it.
+fn probe() -> Bytes {
+    let id = Some(Id { session: 0, sequence: 0 });
+    encode(Body::Command(Command { id, ..Command::default() }), WAIT)
 }
 
 pub(super) fn release_response(release: &Release, reason_to_yield: Option<String>) -> Bytes {

@@ -38,12 +38,19 @@ impl Releases {
     pub(crate) fn warnings(&self, term: u64) -> Vec<String> {
         let verdict =
             self.verdict(term).filter(|_| self.has_unregistered() && self.outdated().is_none());
-        let held = verdict.iter().flat_map(|verdict| &verdict.held);
-        held.filter(|held| held.is_certain && !self.is_registered(&held.schema))
-            .map(|held| {
-                format!("{held}: this node records no such event until the upgrade is finished")
-            })
-            .collect()
+        let Some(verdict) = verdict else { return Vec::new() };
+        let held = verdict.held.iter().filter(|held| !self.is_registered(&held.schema));
+        held.filter_map(|held| match &verdict.failed_transfer {
+            Some(failure) => Some(format!(
+                "{held}, and {failure}: commands that record this event fail; let that node catch up, check its \
+                 disk, or stop it to begin the new schema"
+            )),
+            None if held.is_certain => Some(format!(
+                "{held}: this node records no such event until the upgrade is finished"
+            )),
+            None => None,
+        })
+        .collect()
     }
 }
 
@@ -129,7 +136,9 @@ impl Committer {
                 // An older node may have started since, and a registration cannot be taken back.
                 (Some(_), None) => releases.wants_verdict.notify_one(),
                 // The leadership is being transferred.
-                (_, Some(_)) if as_leader => {}
+                (Some(verdict), Some(_)) if as_leader && verdict.failed_transfer.is_none() => {}
+                // Commands fail meanwhile: by waiting they would use up `limits.in_flight`.
+                (_, Some(_)) if as_leader && writer == Writer::Job => {}
                 // A build that announces nothing may have been reading such events for long.
                 (_, Some(held)) if !held.is_certain && writer != Writer::Command => break false,
                 (_, Some(_)) if writer == Writer::Job => {}
@@ -171,10 +180,23 @@ impl Committer {
         if orderer.head.has_handler {
             return Some((orderer.leader.clone(), Placement::Leader));
         }
-        let peer = verdict.stand_ins.iter().find(|peer| {
+        let handlers = verdict.stand_ins.iter().filter(|peer| {
             peer.release.as_ref().is_some_and(|it| it.commands.iter().any(|it| it == command))
-        })?;
+        });
+        let peer = handlers.min_by_key(|peer| !self.takes_commands(&peer.name))?;
         Some((peer.name.clone(), Placement::Any))
+    }
+
+    /// True if `peer` has announced that it runs commands also while it does not lead.
+    pub(crate) fn takes_commands(&self, peer: &NodeName) -> bool {
+        self.balance.as_ref().is_some_and(|balance| balance.directory.knows(peer))
+    }
+
+    /// As [`check_release`](Self::check_release), but also for the events that this node has only just applied.
+    /// It belongs between the reads of a decision and its commit.
+    pub(crate) async fn confirm_release(&self) -> Result<(), Fault> {
+        self.releases.read_registrations(&*self.journal).await?;
+        self.check_release()
     }
 
     /// Rejects a command on an outdated node, which would decide from incomplete state.

@@ -1,8 +1,8 @@
 //! Registrations: records that say which changed schemas may be in the journal. Each precedes the first event of
 //! its schema.
 
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use catga_core::{Fault, FaultCode, NO_CONTEXT, Position, StreamName};
 use catga_journal::{Journal, RecordWatch};
@@ -23,15 +23,36 @@ pub(crate) fn is_registration(key: &StreamName) -> bool {
 #[derive(Debug)]
 pub(super) struct Registrations {
     pub(super) watch: Arc<RecordWatch>,
-    /// True if the registrations must be read. Locked while they are, so that no reader goes on with the former ones.
-    is_stale: tokio::sync::Mutex<bool>,
+    changes: Mutex<Changes>,
+    /// One task reads the registrations for all that wait.
+    reading: tokio::sync::Mutex<()>,
     /// One task writes a registration for all that wait.
     turn: tokio::sync::Mutex<()>,
 }
 
+/// Counts the notifications of the watch.
+#[derive(Debug)]
+struct Changes {
+    notified: u64,
+    /// How many of them had come when the last complete read began.
+    read: u64,
+}
+
 impl Registrations {
     pub(super) fn new(journal: &dyn Journal) -> Self {
-        Self { watch: journal.watch_records(PREFIX), is_stale: true.into(), turn: ().into() }
+        let changes = Mutex::new(Changes { notified: 1, read: 0 });
+        Self { watch: journal.watch_records(PREFIX), changes, reading: ().into(), turn: ().into() }
+    }
+
+    /// The number of notifications, if the registrations must be read.
+    pub(super) fn unread(&self) -> Option<u64> {
+        let mut changes = self.changes();
+        changes.notified += u64::from(self.watch.take_lowest().is_some());
+        (changes.notified > changes.read).then_some(changes.notified)
+    }
+
+    fn changes(&self) -> MutexGuard<'_, Changes> {
+        self.changes.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -39,11 +60,13 @@ impl Releases {
     /// Reads the registrations if they have changed.
     pub(crate) async fn read_registrations(&self, journal: &dyn Journal) -> Result<(), Fault> {
         let Some(registrations) = &self.registrations else { return Ok(()) };
-        let mut is_stale = registrations.is_stale.lock().await;
-        *is_stale |= registrations.watch.take_lowest().is_some();
-        if *is_stale {
+        if registrations.unread().is_none() {
+            return Ok(());
+        }
+        let _reading = registrations.reading.lock().await;
+        if let Some(notified) = registrations.unread() {
             Box::pin(self.read_all_registrations(journal)).await?;
-            *is_stale = false;
+            registrations.changes().read = notified;
         }
         Ok(())
     }
@@ -56,10 +79,10 @@ impl Releases {
                 let schema = Schema::decode(record.value).map_err(|error| {
                     Fault::internal(format!("cannot decode the record {key}: {error}"))
                 })?;
-                if let Some(own) = self.own.misses(&schema) {
+                if let Some(own) = self.own.misses(&schema).filter(|_| self.outdated().is_none()) {
                     let (incarnation, offset) = (journal.incarnation(), record.offset);
                     let at = Position { incarnation, partition: 0, offset };
-                    self.outdated.get_or_init(|| outdated(own, &schema, at));
+                    let _ = self.outdated.set(outdated(own, &schema, at));
                 }
                 registered.push(schema);
             }

@@ -1,6 +1,6 @@
 //! Asks the members for their schemas, and transfers the leadership to a node whose events all can read.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,15 +24,25 @@ const RETRY_WAIT: Duration = Duration::from_millis(50);
 /// How long a member that is connected may be silent before it no longer counts. It may be starting.
 const SILENCE_MAX: Duration = Duration::from_secs(5);
 
-/// How long a member has to take the leadership. It is not asked again in the same term.
+/// How long a member has to take the leadership.
 const TRANSFER_WAIT: Duration = Duration::from_secs(5);
+
+/// The pause before a member is asked again is as long as it has been failing, up to this.
+const TRANSFER_PAUSE_MAX: Duration = Duration::from_secs(30);
+
+struct FailedTransfer {
+    /// When the first attempt began.
+    since: Duration,
+    retry_at: Duration,
+    error: String,
+}
 
 struct Survey<'a> {
     committer: &'a Committer,
     peers: &'a dyn PeerCalls,
     silent_since: BTreeMap<NodeName, Duration>,
-    /// The members that have not taken the leadership in `term`.
-    failed: BTreeSet<NodeName>,
+    /// The stand-ins that have not taken the leadership in `term`. They still hold schemas back.
+    failed: BTreeMap<NodeName, FailedTransfer>,
     term: u64,
 }
 
@@ -98,11 +108,16 @@ impl Survey<'_> {
         if std::mem::replace(&mut self.term, leadership.term) != leadership.term {
             self.failed.clear();
         }
-        let verdict = self.ask(&leader).await.map(Arc::new);
+        let mut verdict = self.ask(&leader).await;
+        if let Some(verdict) = &mut verdict {
+            self.failed.retain(|name, _| verdict.stand_ins.iter().any(|peer| peer.name == *name));
+            verdict.failed_transfer = self.failed_transfer(&verdict.stand_ins);
+        }
+        let verdict = verdict.map(Arc::new);
         releases.change(|state| state.verdict = verdict.clone().map(|it| (self.term, it)));
         let Some(verdict) = verdict else { return Some(RETRY_WAIT) };
-        match verdict.stand_ins.first().filter(|_| leads) {
-            Some(successor) => Some(self.transfer(&successor.name, &verdict).await),
+        match self.successor(&verdict.stand_ins).filter(|_| leads) {
+            Some(successor) => Some(self.transfer(&successor.name).await),
             None => Some(INTERVAL),
         }
     }
@@ -125,8 +140,7 @@ impl Survey<'_> {
                 }
                 ReleaseAnswer::Silent | ReleaseAnswer::Stopping => continue,
             };
-            let can_lead = member.has_vote && !self.failed.contains(&member.name);
-            peers.push(Peer { name: member.name, can_lead, release });
+            peers.push(Peer { name: member.name, can_lead: member.has_vote, release });
         }
         self.silent_since = silent_since;
         // A node that is cut off gets no answer, and must not conclude that the older nodes have stopped.
@@ -136,22 +150,44 @@ impl Survey<'_> {
         (is_complete || !verdict.stand_ins.is_empty()).then_some(Verdict { asked_at, ..verdict })
     }
 
-    async fn transfer(&mut self, to: &NodeName, verdict: &Verdict) -> Duration {
-        let why = self.committer.reason_to_yield();
+    /// The last failure, if each of `stand_ins` has been failing for [`TRANSFER_WAIT`].
+    fn failed_transfer(&self, stand_ins: &[Peer]) -> Option<String> {
+        let now = self.committer.host.now();
+        let is_overdue = |peer: &Peer| {
+            self.failed.get(&peer.name).is_some_and(|it| now >= it.since + TRANSFER_WAIT)
+        };
+        let (name, failed) = self.failed.iter().max_by_key(|(_, failed)| failed.retry_at)?;
+        let failure = format!("{name} has not taken the leadership ({})", failed.error);
+        stand_ins.iter().all(is_overdue).then_some(failure)
+    }
+
+    /// The stand-in whose turn it is; none while all wait for their next attempt.
+    fn successor<'p>(&self, stand_ins: &'p [Peer]) -> Option<&'p Peer> {
+        let due =
+            |peer: &Peer| self.failed.get(&peer.name).map_or(Duration::ZERO, |it| it.retry_at);
+        let next = stand_ins.iter().min_by_key(|peer| due(peer))?;
+        (due(next) <= self.committer.host.now()).then_some(next)
+    }
+
+    async fn transfer(&mut self, to: &NodeName) -> Duration {
+        let committer = self.committer;
+        let (why, began) = (committer.reason_to_yield(), committer.host.now());
         tracing::info!(%to, why, "transferring the leadership");
         let transfer = self.peers.change(MembershipChange::Lead(to.clone()));
-        let error = match timeout(&*self.committer.host, TRANSFER_WAIT, transfer).await {
+        let error = match timeout(&*committer.host, TRANSFER_WAIT, transfer).await {
             Ok(Ok(())) => return INTERVAL,
             Ok(Err(error)) => error.to_string(),
             Err(_) => format!("it did not take over within {TRANSFER_WAIT:?}"),
         };
         tracing::warn!(%to, why, error, "cannot transfer the leadership");
-        // An outdated leader has no other way out.
-        if self.committer.releases.outdated().is_some() && verdict.stand_ins.len() == 1 {
-            self.failed.clear();
-            return INTERVAL;
-        }
-        self.failed.insert(to.clone());
+        let now = committer.host.now();
+        let since = self.failed.get(to).map_or(began, |failed| failed.since);
+        // A transfer may delay commands, which an outdated leader does not run anyway.
+        let pause = match committer.releases.outdated() {
+            Some(_) => INTERVAL,
+            None => now.saturating_sub(since).clamp(INTERVAL, TRANSFER_PAUSE_MAX),
+        };
+        self.failed.insert(to.clone(), FailedTransfer { since, retry_at: now + pause, error });
         RETRY_WAIT
     }
 }

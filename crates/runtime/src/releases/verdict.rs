@@ -10,7 +10,7 @@ use super::schema::{Release, Schema};
 #[derive(Debug)]
 pub(super) struct Peer {
     pub(super) name: NodeName,
-    /// True for a voter that has not failed to take the leadership.
+    /// True for a voter.
     pub(super) can_lead: bool,
     /// None for a build that announces no schemas.
     pub(super) release: Option<Release>,
@@ -24,6 +24,8 @@ pub(super) struct Verdict {
     pub(super) stand_ins: Vec<Peer>,
     /// True if the leader is of a build that announces no schemas. It accepts no registrations.
     pub(super) has_former_leader: bool,
+    /// Why this node still leads, once each stand-in has had its time to take over.
+    pub(super) failed_transfer: Option<String>,
     /// When the members were asked.
     pub(super) asked_at: Duration,
 }
@@ -48,8 +50,10 @@ impl Verdict {
         let has_former_leader = peers.iter().any(|it| it.name == *leader && it.release.is_none());
         let is_outdated =
             |release: &Release| registered.iter().any(|it| release.misses(it).is_some());
+        // Whether a former build reads the registered schemas is unknown, so it gets no leadership that it lacks.
+        let former_builds_count = registered.is_empty() || has_former_leader;
         peers.retain(|peer| {
-            peer.release.as_ref().map_or(registered.is_empty(), |it| !is_outdated(it))
+            peer.release.as_ref().map_or(former_builds_count, |it| !is_outdated(it))
         });
         let held_of = |release: &Release| -> Vec<Held> {
             let unregistered =
@@ -73,7 +77,7 @@ impl Verdict {
         if stand_ins.is_empty() {
             held.clear();
         }
-        Self { held, stand_ins, has_former_leader, asked_at: Duration::ZERO }
+        Self { held, stand_ins, has_former_leader, failed_transfer: None, asked_at: Duration::ZERO }
     }
 
     pub(super) fn held(&self, schema: &Schema) -> Option<&Held> {

@@ -70,6 +70,12 @@ impl OwnershipEpoch<'_> {
         next: Progress,
     ) -> Result<Option<Offset>, StopReason> {
         self.committer.admit_delivered(&effect.events).await.map_err(StopReason::Failed)?;
+        // The handler may have loaded a stream without its renamed events.
+        if !(effect.events.is_empty() && effect.conditions.is_empty())
+            && self.committer.releases.may_be_outdated()
+        {
+            Box::pin(self.committer.confirm_release()).await.map_err(StopReason::Failed)?;
+        }
         effect.records.extend(next.writes(&self.keys));
         let key = self.keys.cursor.clone();
         let fence = Condition::RecordAt { key, offset: self.fence };

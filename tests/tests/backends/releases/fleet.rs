@@ -61,6 +61,11 @@ impl Fleet {
         self.serving.borrow_mut()[number] = Some(node);
     }
 
+    /// Lets the clients send to a node that the test has started.
+    pub(super) fn serve(&self, number: usize, node: Node) {
+        self.serving.borrow_mut()[number] = Some(node);
+    }
+
     /// Starts a node to which no client sends.
     pub(super) async fn start_aside(&self, number: usize, release: usize) -> Node {
         let host: Arc<dyn Host> = self.machines.host(number).clone();

@@ -1,5 +1,7 @@
 //! Four releases of a service, each with another schema of its only event.
 
+use std::cell::Cell;
+
 use catga::prelude::*;
 use catga::{Builder, Past};
 
@@ -16,6 +18,11 @@ pub(super) struct Total;
 /// The name and the version of the event in each release.
 pub(super) const SCHEMAS: [(&str, u32); 4] =
     [("till.paid", 1), ("till.paid", 2), ("till.credited", 1), ("till.credited", 2)];
+
+thread_local! {
+    /// How often a handler of [`Pay`] has run in this test.
+    pub(super) static PAY_RUNS: Cell<u32> = const { Cell::new(0) };
+}
 
 macro_rules! release {
     ($module:ident, $past:ident, $name:tt, $version:tt, $field:ident, $cents:literal, [$($former:ident),*]) => {
@@ -83,6 +90,7 @@ macro_rules! release {
             #[service]
             impl Tills {
                 async fn pay(&self, cmd: Pay, tx: &mut Tx) -> Answer<u64> {
+                    PAY_RUNS.set(PAY_RUNS.get() + 1);
                     let till = tx.open::<Till>(&cmd.0).await?;
                     Ok(till.emit(Paid::new(cmd.0, 100))?.0)
                 }
