@@ -110,7 +110,8 @@ impl<F: Format> Saga<F> {
     }
 
     /// Waits for the next event `E` in the stream `key`. Events count from the begin of the saga, each once, so an
-    /// early one is not lost. The result is a fault only after [`within`](Step::within).
+    /// early one is not lost. The result is a fault after [`within`](Step::within), or if the stream has ended without
+    /// the event: `stream-ended`, or `forgotten` if the event may have been among the forgotten ones.
     ///
     /// ```
     /// # use catga::prelude::*;

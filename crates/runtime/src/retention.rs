@@ -2,7 +2,7 @@
 //!
 //! The effect with that event adds an entry to a [queue] in the journal. Once entries are due, each member finds
 //! out how far its [readers] are, and the others [report](progress) that to the leader. The leader
-//! [forgets](forgetting) what no reader needs. Nothing is kept in memory, and nothing is written while nothing is due.
+//! [forgets](forgetting) what no reader needs. No entry is kept in memory, and nothing is written while nothing is due.
 
 mod forgetting;
 #[cfg(test)]
@@ -18,7 +18,7 @@ use catga_core::{Fault, Offset};
 
 use self::progress::REPORTS;
 pub(crate) use self::queue::Queue;
-use self::queue::{DueEntries, QUEUES};
+use self::queue::{QUEUES, Queues};
 pub(crate) use self::readers::{Readers, read_upto};
 use crate::agenda::Agenda;
 use crate::race::unless;
@@ -67,30 +67,31 @@ impl Retention {
     async fn run_rounds(&self) -> Result<(), Fault> {
         let committer = &*self.agenda.committer;
         let (host, journal) = (&committer.host, &committer.journal);
-        let (queues, reports) = (journal.watch_records(QUEUES), journal.watch_records(REPORTS));
+        let (entries, reports) = (journal.watch_records(QUEUES), journal.watch_records(REPORTS));
+        let mut queues = Queues::new(&**journal);
         loop {
-            let wait = Queue::next_due(committer).await?;
+            let wait = queues.next_due(committer).await?;
             if wait != Some(Duration::ZERO) {
                 self.agenda.warnings().retention = None;
                 match wait {
                     Some(wait) => {
-                        _ = unless(queues.changed(), host.sleep(wait.min(SLEEP_MAX))).await
+                        _ = unless(entries.changed(), host.sleep(wait.min(SLEEP_MAX))).await
                     }
-                    None => _ = queues.changed().await,
+                    None => _ = entries.changed().await,
                 }
                 host.sleep(LOOK_INTERVAL).await;
                 continue;
             }
-            let demand = self.demand().await?;
+            let demand = self.demand(&queues).await?;
             let progress = self.readers.progress(committer, demand).await?;
             let held = if committer.runs_here() {
-                let mut held = self.forget(&progress).await?;
+                let mut held = self.forget(&queues, &progress).await?;
                 // The other members begin their rounds at the same time.
                 let (mut patience, until) =
                     (committer.peers.is_some(), host.now() + ROUND_INTERVAL);
                 while patience && held > 0 {
                     patience = committer.deadlines.by(until, reports.changed()).await.is_ok();
-                    held = self.forget(&progress).await?;
+                    held = self.forget(&queues, &progress).await?;
                 }
                 held
             } else {
@@ -103,10 +104,10 @@ impl Retention {
     }
 
     /// Reads the due entries, and drops the states that this node has of their streams.
-    async fn demand(&self) -> Result<Demand, Fault> {
+    async fn demand(&self, queues: &Queues) -> Result<Demand, Fault> {
         let committer = &*self.agenda.committer;
         let mut demand = Demand { at_ms: committer.journal_time_ms(), ..Demand::default() };
-        let mut entries = DueEntries::new(committer, demand.at_ms);
+        let mut entries = queues.due(committer, demand.at_ms);
         while let Some(entry) = entries.next().await? {
             demand.entries = demand.entries.saturating_add(1);
             demand.offset = demand.offset.max(entry.offset);

@@ -21,6 +21,7 @@ mod rehearsal;
 mod repair;
 mod status;
 mod unclaimed;
+mod unread_events;
 mod upcast;
 mod worker;
 
@@ -37,4 +38,5 @@ pub(crate) use self::repair::retry_blocked_by_code;
 pub use self::status::{
     CompensationState, SagaAnswer, SagaState, SagaStatus, SagaSummary, StepState, StepStatus,
 };
+pub(crate) use self::unread_events::saga_needing;
 pub(crate) use self::worker::run;

@@ -186,7 +186,7 @@ fn an_ended_saga_keeps_its_answer_and_its_key_when_its_steps_are_forgotten() {
         );
         assert_eq!(rig.answer().await, REFUSED);
         let other = rig.node().send(Flow { number: 1 }).key("k").await;
-        assert_eq!(code(&other), Some(FaultCode::PayloadMismatch));
+        assert_eq!(code(&other), Some(FaultCode::Unreadable));
         assert_eq!(rig.notes().await, ["a", "undo a"]);
     });
 }

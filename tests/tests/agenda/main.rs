@@ -8,6 +8,7 @@ mod ended_streams;
 mod events;
 mod fixture;
 mod forgetting;
+mod holds;
 mod ledger;
 mod past_schemas;
 mod random_functions;

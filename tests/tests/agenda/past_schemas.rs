@@ -310,3 +310,18 @@ fn nodes_without_the_handler_join_a_saga_of_another_version_or_know_that_they_ca
         assert_eq!(fault_of(older.send(old::Order { euros: 1 }).key("new").await), unreadable);
     });
 }
+
+#[test]
+fn a_retry_of_a_forgotten_saga_in_a_new_shape_is_not_told_to_use_a_new_key() {
+    run(1, async |host| {
+        let function = function!(|_, _, _| REFUSED);
+        let mut rig = Rig::start_with(&host, function, |node| node.service(|_| old::Till)).await;
+        assert_eq!(rig.node().send(old::Order { euros: 1 }).key("1").await, Ok(1));
+        rig.pass(31 * 24 * HOUR).await;
+        rig.configure = |node| node.service(|_| new::Till);
+        rig.release(function).await;
+        let retry = rig.node().send(new::Order { cents: 100 }).key("1").await;
+        assert_eq!(fault_of(retry), (FaultCode::Unreadable, Outcome::Unknown));
+        assert_eq!(rig.notes().await, ["1 euros"]);
+    });
+}

@@ -9,11 +9,12 @@ use catga_journal::{Journal, KeptFrom};
 
 use super::Retention;
 use super::progress::{Progress, REPORTS, report_key};
-use super::queue::{DueEntries, Entry, Queue};
+use super::queue::{Entry, Queue, Queues};
 use crate::agenda::listing::RecordScan;
 use crate::agenda::stored::unreadable;
 use crate::commit::{Committer, Writes};
 use crate::saga::event::ANSWERED;
+use crate::saga::saga_needing;
 use crate::subscription::streams_with_dead_letters;
 
 /// The most entries of one effect.
@@ -44,13 +45,17 @@ struct Batch {
 impl Retention {
     /// Forgets what is due and not held up, with the `own` progress of this node. Returns the number of entries that
     /// are held up.
-    pub(super) async fn forget(&self, own: &Progress) -> Result<u32, Fault> {
+    pub(super) async fn forget(&self, queues: &Queues, own: &Progress) -> Result<u32, Fault> {
         let committer = &*self.agenda.committer;
         let (holds, now_ms) = (Holds::read(committer, own).await?, own.at_ms);
-        let (mut entries, mut batch) = (DueEntries::new(committer, now_ms), Batch::default());
+        let (mut entries, mut batch) = (queues.due(committer, now_ms), Batch::default());
         let (mut held, mut overdue, mut example) = (0_u32, 0_u64, None);
         while let Some(entry) = entries.next().await? {
-            let Some(why) = holds.of(&entry) else {
+            let why = match holds.of(&entry) {
+                None => held_by_saga(committer, &entry).await?,
+                why => why,
+            };
+            let Some(why) = why else {
                 batch.add(&*committer.journal, entry).await?;
                 if batch.writes.records.len() >= BATCH || batch.bytes >= BATCH_BYTES {
                     std::mem::take(&mut batch).commit(committer).await?;
@@ -167,6 +172,18 @@ impl Batch {
         }
         Ok(())
     }
+}
+
+/// Why `entry` must wait for a saga; none if it need not.
+async fn held_by_saga(committer: &Committer, entry: &Entry) -> Result<Option<String>, Fault> {
+    if entry.queue != Queue::Streams {
+        return Ok(None);
+    }
+    let kept = KeptFrom { version: entry.version, offset: entry.offset };
+    let saga = saga_needing(committer, &entry.stream, kept).await?;
+    Ok(saga.map(|saga| {
+        format!("saga {saga} waits for an event that it may have; let the saga go on or cancel it")
+    }))
 }
 
 /// Finds the event with the answer of an ended saga. Only compensations and the end follow it.

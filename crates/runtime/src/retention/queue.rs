@@ -1,10 +1,12 @@
 //! What waits to be forgotten: empty records with the keys `catga.agenda/forget/QUEUE/TIME/VERSION/STREAM`.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use catga_core::{Fault, Offset, StreamName};
 use catga_engine::RecordHead;
+use catga_journal::{Journal, RecordWatch};
 
 use crate::commit::{Committer, Writes};
 use crate::race::yield_now;
@@ -70,16 +72,49 @@ impl Queue {
         let (stream, due_ms) = (StreamName::from_stored(stream), time_ms.saturating_add(kept_ms));
         Some(Entry { queue: self, key, stream, version, offset: head.offset, due_ms })
     }
+}
+
+/// Remembers where each queue begins, since a read from its prefix would pass all deleted entries.
+pub(super) struct Queues([Front; 2]);
+
+struct Front {
+    queue: Queue,
+    watch: Arc<RecordWatch>,
+    /// No entry has a lower key, except those that `watch` reports. None if the queue is empty.
+    key: Option<String>,
+}
+
+impl Queues {
+    pub(super) fn new(journal: &dyn Journal) -> Self {
+        Self(Queue::ALL.map(|queue| Front {
+            queue,
+            watch: journal.watch_records(queue.prefix()),
+            key: Some(queue.prefix().to_owned()),
+        }))
+    }
 
     /// The time until the first entry of any queue is due; none if they are empty.
-    pub(super) async fn next_due(committer: &Committer) -> Result<Option<Duration>, Fault> {
-        let mut first_ms = None;
-        for queue in Self::ALL {
-            let first = DueEntries::until(committer, &[queue], u64::MAX, 1).next().await?;
+    pub(super) async fn next_due(
+        &mut self,
+        committer: &Committer,
+    ) -> Result<Option<Duration>, Fault> {
+        let mut first_ms: Option<u64> = None;
+        for front in &mut self.0 {
+            let from = front.key.clone().into_iter().chain(front.watch.take_lowest()).min();
+            let Some(from) = from else { continue };
+            let mut entries = DueEntries::new(committer, vec![(front.queue, from)], u64::MAX);
+            let first = entries.next().await?;
+            front.key = first.as_ref().map(|entry| entry.key.to_string());
             first_ms = first_ms.into_iter().chain(first.map(|entry| entry.due_ms)).min();
         }
         let now_ms = committer.journal_time_ms();
         Ok(first_ms.map(|ms| Duration::from_millis(ms.saturating_sub(now_ms))))
+    }
+
+    /// The entries that are due at `until_ms`, from the first ones that [`next_due`](Self::next_due) has found.
+    pub(super) fn due<'a>(&self, committer: &'a Committer, until_ms: u64) -> DueEntries<'a> {
+        let fronts = self.0.iter().filter_map(|front| Some((front.queue, front.key.clone()?)));
+        DueEntries::new(committer, fronts.collect(), until_ms)
     }
 }
 
@@ -87,20 +122,14 @@ impl Queue {
 pub(super) struct DueEntries<'a> {
     committer: &'a Committer,
     until_ms: u64,
-    limit: usize,
     /// The queues that have more pages, each with the key from which it goes on.
     queues: Vec<(Queue, String)>,
     page: std::vec::IntoIter<Entry>,
 }
 
 impl<'a> DueEntries<'a> {
-    pub(super) fn new(committer: &'a Committer, until_ms: u64) -> Self {
-        Self::until(committer, &Queue::ALL, until_ms, PAGE)
-    }
-
-    fn until(committer: &'a Committer, queues: &[Queue], until_ms: u64, limit: usize) -> Self {
-        let queues = queues.iter().map(|queue| (*queue, queue.prefix().to_owned())).collect();
-        Self { committer, until_ms, limit, queues, page: Vec::new().into_iter() }
+    fn new(committer: &'a Committer, queues: Vec<(Queue, String)>, until_ms: u64) -> Self {
+        Self { committer, until_ms, queues, page: Vec::new().into_iter() }
     }
 
     pub(super) async fn next(&mut self) -> Result<Option<Entry>, Fault> {
@@ -109,7 +138,7 @@ impl<'a> DueEntries<'a> {
                 return Ok(Some(entry));
             }
             let Some((queue, from)) = self.queues.pop() else { return Ok(None) };
-            let page = self.committer.journal.records(queue.prefix(), &from, self.limit).await?;
+            let page = self.committer.journal.records(queue.prefix(), &from, PAGE).await?;
             let records = page.records.into_iter();
             let mut entries: Vec<_> =
                 records.filter_map(|(key, head)| queue.entry(self.committer, key, &head)).collect();

@@ -290,15 +290,15 @@ impl<'a> Caller<'a> {
             return Ok(Progress::Absent);
         };
         if saga.history.began.digest != digest {
+            // `payload-mismatch` advises a new key, which would begin the saga twice if this call is a retry.
             if saga.history.is_forgotten {
                 let message = format!(
-                    "saga {id} has begun with another payload or another version of its command, and has \
-                     ended; read its answer by its status, or use a new key for a new saga"
+                    "cannot compare this call with saga {id}: it has ended, its input is forgotten, and it had another \
+                     payload or another shape of its command; read its answer by its status"
                 );
-                return Err(Fault::new(FaultCode::PayloadMismatch, message));
+                return Err(unknown(Fault::new(FaultCode::Unreadable, message)));
             }
             let first = saga.first_input(journal).await.map_err(unknown)?;
-            // `payload-mismatch` advises a new key, which would begin the saga twice if this call is a retry.
             let is_same = self.schemas.is_same(&first, digest).map_err(|why| {
                 let message = format!("cannot compare this call with saga {id}: {why}");
                 unknown(Fault::new(FaultCode::Unreadable, message))

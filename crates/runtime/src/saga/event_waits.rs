@@ -5,7 +5,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use catga_core::saga::EventMatcher;
-use catga_core::{Fault, NO_CONTEXT, Offset, RecordedEvent, StreamName};
+use catga_core::{Boundary, Fault, NO_CONTEXT, Offset, RecordedEvent, StreamName};
 use catga_journal::{Filter, Journal};
 use prost::Message;
 use tokio::sync::SetOnce;
@@ -29,15 +29,22 @@ const BATCH: usize = 1024;
 const SKIPPED_MAX: u64 = 65_536;
 
 #[derive(Clone, PartialEq, Message)]
-struct WaitRecord {
+pub(super) struct WaitRecord {
     #[prost(string, repeated, tag = "1")]
-    names: Vec<String>,
+    pub(super) names: Vec<String>,
     /// Another build may have renamed the event, so it wakes the saga for any event of the stream.
     #[prost(fixed64, optional, tag = "2")]
     build: Option<u64>,
 }
 
-fn waits_of(stream: &str) -> String {
+impl WaitRecord {
+    /// True if the wait may be for the event `name`, as the `build` of this node calls it.
+    pub(super) fn may_await(&self, name: &str, build: Option<u64>) -> bool {
+        build.is_none() || self.build != build || self.names.iter().any(|it| it.as_str() == name)
+    }
+}
+
+pub(super) fn waits_of(stream: &str) -> String {
     let (category, key) = stream.split_once('/').unwrap_or((stream, ""));
     format!("{WAIT_PREFIX}{category}{}/", StreamName::new("", key))
 }
@@ -104,10 +111,10 @@ impl EventWaits {
             let prefix = waits_of(stream.as_str());
             let mut waits = RecordScan::new(&*committer.journal, &prefix, "");
             while let Some(Scanned { name, offset, record }) = waits.next::<WaitRecord>().await? {
-                let knows_names = build.is_some() && record.build == build;
                 let is_awaited = |event: &&RecordedEvent| {
                     event.meta.position.offset > offset
-                        && (!knows_names || record.names.iter().any(|name| **name == *event.name))
+                        && (record.may_await(&event.name, build)
+                            || event.boundary() == Some(Boundary::End))
                 };
                 if let Some((_, saga)) =
                     name.split_once('/').filter(|_| events.iter().any(is_awaited))

@@ -4,7 +4,9 @@ use catga_core::Timestamp;
 use catga_journal::failpoints::Failpoint;
 use prost::Message;
 
-use super::event::{Began, Change, Plan, ResultKind, SagaEvent, StepKind, StoredResult};
+use super::event::{
+    Began, Change, EventCursor, Plan, ResultKind, SagaEvent, StepKind, StoredResult,
+};
 use super::status::CompensationState;
 use crate::agenda::stored::StoredCommand;
 use crate::agenda::time::Time;
@@ -146,6 +148,15 @@ impl History {
 
     pub(super) fn step(&self, number: u32) -> &RecordedStep {
         &self.steps[number as usize]
+    }
+
+    /// The place after which events count for the wait `plan`. A former release may have got them under any of `names`.
+    pub(super) fn event_cursor(&self, plan: &Plan, names: &[impl AsRef<str>]) -> EventCursor {
+        let first = EventCursor { offset: self.began.events_from.unwrap_or_default(), version: 0 };
+        let cursors = names
+            .iter()
+            .filter_map(|name| self.began.cursors.get(&plan.cursor_name(name.as_ref())));
+        cursors.max_by_key(|cursor| cursor.version).copied().unwrap_or(first)
     }
 
     pub(super) fn answer(&self) -> Option<&StoredResult> {

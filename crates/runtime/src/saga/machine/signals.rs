@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use catga_core::saga::{Action, StepResult};
-use catga_core::{Fault, Offset, RecordedEvent, StreamName};
-use catga_journal::Journal;
+use catga_core::{Boundary, Fault, FaultCode, Offset, RecordedEvent, StreamName};
+use catga_journal::{Journal, KeptFrom};
 
 use super::Machine;
 use crate::agenda::catalog::Attempted;
@@ -65,6 +65,9 @@ impl Machine<'_> {
             if let Some(event) = wait.find(journal, end).await? {
                 let place = (event.meta.position.offset, event.meta.index);
                 signals.push((place, wait.step, Ok(StepResult::Event(Box::new(event)))));
+            } else if let Some((offset, fault)) = wait.ended(journal, end).await? {
+                // After the last event, which another step may wait for.
+                signals.push(((offset, u32::MAX), wait.step, Ok(StepResult::Fault(fault))));
             }
         }
         signals.sort_by_key(|(place, ..)| *place);
@@ -128,20 +131,13 @@ impl Machine<'_> {
             .collect();
         awaited.retain(|(step, _)| self.probe_wait(*step));
         let (history, mut waits) = (&self.saga.history, BTreeMap::new());
-        let first =
-            EventCursor { offset: history.began.events_from.unwrap_or_default(), version: 0 };
         for (step, matcher) in &awaited {
             let plan = &history.step(*step).plan;
-            // A former release may have got events under their former names.
-            let cursors = matcher
-                .names
-                .iter()
-                .filter_map(|name| history.began.cursors.get(&plan.cursor_name(name)));
             waits.entry((matcher.names, &plan.target)).or_insert_with(|| EventWait {
                 step: *step,
                 stream: StreamName::from_stored(plan.target.as_str()),
                 matches: matcher.matches,
-                cursor: cursors.max_by_key(|cursor| cursor.version).copied().unwrap_or(first),
+                cursor: history.event_cursor(plan, matcher.names),
             });
         }
         self.shared_waits = waits.len() < awaited.len();
@@ -150,6 +146,29 @@ impl Machine<'_> {
 }
 
 impl EventWait {
+    /// The offset at which the stream has ended, if that is up to `end`, and the result of a wait without an event.
+    async fn ended(
+        &self,
+        journal: &dyn Journal,
+        end: Offset,
+    ) -> Result<Option<(Offset, Fault)>, Fault> {
+        let stream = &self.stream;
+        let page = journal.stream_page_before(stream, Offset(u64::MAX), 1).await?;
+        let last = page.events.iter().find(|event| event.boundary() == Some(Boundary::End));
+        let offset = last.map(|event| event.meta.position.offset);
+        let Some(offset) = offset.filter(|offset| *offset <= end) else { return Ok(None) };
+        let mark = journal.record(&KeptFrom::key(stream)).await?;
+        let may_have_counted =
+            mark.and_then(|mark| KeptFrom::decode(&mark.value)).is_some_and(|kept| {
+                kept.offset.0 >= self.cursor.offset && kept.version > self.cursor.version + 1
+            });
+        let (code, what) = match may_have_counted {
+            true => (FaultCode::Forgotten, "has ended, and its earlier events are forgotten"),
+            false => (FaultCode::StreamEnded, "has ended without the awaited event"),
+        };
+        Ok(Some((offset, Fault::new(code, format!("stream {stream} {what}")))))
+    }
+
     async fn find(
         &self,
         journal: &dyn Journal,
