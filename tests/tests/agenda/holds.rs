@@ -236,7 +236,7 @@ fn a_table_holds_streams_until_its_rows_are_synced() {
 #[derive(Default, Deserialize)]
 struct Unsavable(u64);
 
-impl serde::Serialize for Unsavable {
+impl Serialize for Unsavable {
     fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         if self.0 == 0 {
             return serializer.serialize_u64(0);

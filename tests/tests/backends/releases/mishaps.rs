@@ -94,7 +94,7 @@ fn an_older_node_that_cannot_take_the_leadership_still_holds_the_events_back() {
 
         let mut newer = [1, 2].map(|number| fleet.node(number)).into_iter();
         let leader = newer.find(|node| node.cluster().status().is_leader).expect("one leads");
-        let Err(catga::Failure::Fault(fault)) = leader.send(Pay(0)).await else {
+        let Err(Failure::Fault(fault)) = leader.send(Pay(0)).await else {
             panic!("the first node could not read the event");
         };
         assert_eq!(fault.code(), FaultCode::UpgradePending);
