@@ -4,6 +4,7 @@ use catga::prelude::*;
 use catga::{Backend, Parts, StartError, Wiring};
 use catga_cluster::{DataOptions, RaftLog, open_single_node};
 use catga_core::NodeName;
+use catga_engine::KEYS_IN_STATE;
 use catga_host::Host;
 use catga_journal::Replica;
 use order_cluster::service::Orders;
@@ -73,6 +74,10 @@ impl Backend for Alone {
         options.pace.interval = tuning.checkpoint_interval;
         options.pace.log_kept_bytes = tuning.log_kept_bytes;
         options.replica.limits = tuning.engine_limits();
+        if tuning.key_retention.is_some() && tuning.keys.is_multiple_of(2) {
+            // Such a node holds its keys in memory, where they have a limit.
+            options.replica.engine_version_max = KEYS_IN_STATE - 1;
+        }
         options.replica.batch_effects_max = tuning.batch_effects_max;
         options.replica.appends_in_flight_max = tuning.appends_in_flight_max;
         let (replica, dir) = open_single_node(host, options).await?;

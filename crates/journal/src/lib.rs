@@ -25,9 +25,7 @@ pub use port::compaction::Compaction;
 pub use port::entry_times::EntryTimes;
 pub use port::fill_level::FillLevel;
 pub use port::guarantees::{Guarantees, Survives};
-pub use port::journal::{
-    CheckpointStatus, EngineVersions, Filter, Journal, PAGE_BYTES, Page, RecordedOutcome,
-};
+pub use port::journal::{Filter, Journal, PAGE_BYTES, Page, RecordedOutcome};
 pub use port::kept_from::KeptFrom;
 pub use port::log::{
     AppendError, AppendRejection, Applier, Delivered, Leadership, Log, LogIndex, LogSnapshot,
@@ -40,6 +38,7 @@ pub use port::pieces::{
 };
 pub use port::records::{RecordPage, RecordWatch};
 pub use port::search::Search;
+pub use port::status::{CheckpointStatus, EngineVersions};
 pub use port::watermark::{Reached, Watermark};
 pub use replica::{CheckpointPace, DiskOptions, Replica, ReplicaApplier, ReplicaOptions};
 pub use storage::archived_segments::ArchivedSegments;

@@ -13,4 +13,5 @@ pub(crate) mod pending;
 pub(crate) mod pieces;
 pub(crate) mod records;
 pub(crate) mod search;
+pub(crate) mod status;
 pub(crate) mod watermark;

@@ -22,6 +22,7 @@ pub(crate) mod time;
 pub(crate) mod workers;
 
 use std::collections::BTreeMap;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use catga_core::{Offset, StreamName, Timestamp};
@@ -62,6 +63,8 @@ pub(crate) struct Agenda {
     pub(crate) metrics: AgendaMetrics,
     pub(crate) hook: Option<Arc<dyn SagaHook>>,
     pub(crate) handovers: Handovers,
+    /// True while a stream waits for the time at which it is forgotten.
+    pub(crate) waits_to_forget: AtomicBool,
     warnings: Mutex<Warnings>,
     callers_released: Watermark,
     draining: Watermark,
@@ -97,6 +100,7 @@ impl Agenda {
             hook,
             metrics: AgendaMetrics::register(metrics),
             handovers: Handovers::default(),
+            waits_to_forget: AtomicBool::new(false),
             warnings: Mutex::default(),
             callers_released: Watermark::default(),
             draining: Watermark::default(),

@@ -12,6 +12,7 @@ mod queue;
 mod readers;
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use catga_core::{Fault, Offset};
@@ -71,6 +72,7 @@ impl Retention {
         let mut queues = Queues::new(&**journal);
         loop {
             let wait = queues.next_due(committer).await?;
+            self.agenda.waits_to_forget.store(wait.is_some(), Ordering::Relaxed);
             if wait != Some(Duration::ZERO) {
                 self.agenda.warnings().retention = None;
                 match wait {

@@ -212,3 +212,17 @@ fn the_current_limit_says_how_long_ended_sagas_are_kept() {
         assert!(rig.saga().status().await.expect("it is found").forgotten);
     });
 }
+
+#[test]
+fn an_idle_node_that_restarts_often_still_forgets() {
+    run(1, async |host| {
+        let mut rig = rig_on_disk(&host).await;
+        change(rig.node(), 1, &[Create, End]).await.expect("ended");
+        for _ in 0..4 {
+            rig.pass(10 * SECOND).await;
+            rig.node().shutdown().await;
+            rig.restart().await;
+        }
+        assert_eq!(versions(rig.node(), 1).await, [2]);
+    });
+}

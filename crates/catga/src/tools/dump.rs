@@ -27,10 +27,11 @@ use crate::Error;
 /// are correct.
 pub fn dump(dir: impl AsRef<Path>, out: &mut dyn Write) -> Result<u64, Error> {
     let files: Arc<dyn Files> = Arc::new(Disk);
+    let is_archive = super::archive_in(&files, dir.as_ref()).is_some();
     let mut count = 0;
     let mut written: io::Result<()> = Ok(());
     super::read_effects(&files, dir.as_ref(), None, |effect| {
-        written = line(&effect, out);
+        written = line(&effect, is_archive, out);
         count += 1;
         written.is_ok()
     })?;
@@ -48,9 +49,9 @@ pub(super) fn answer_json(answer: &RecordedAnswer) -> (&'static str, Value) {
     }
 }
 
-fn line(effect: &DumpedEffect, out: &mut dyn Write) -> io::Result<()> {
+fn line(effect: &DumpedEffect, is_archive: bool, out: &mut dyn Write) -> io::Result<()> {
     let (kind, answer) = answer_json(&effect.answer);
-    let line = json!({
+    let mut line = json!({
         "offset": effect.offset.0,
         "id": effect.message_id.to_string(),
         "at": effect.at.to_string(),
@@ -58,6 +59,10 @@ fn line(effect: &DumpedEffect, out: &mut dyn Write) -> io::Result<()> {
         "answer": answer,
         "events": effect.events.iter().map(event).collect::<Vec<_>>(),
     });
+    if is_archive {
+        // After a restore, an archive may have an offset twice.
+        line["incarnation"] = format!("{:x}", effect.incarnation).into();
+    }
     write_line(line, &effect.metadata, out)
 }
 

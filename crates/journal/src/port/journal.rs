@@ -7,15 +7,13 @@ use catga_core::{
     Fault, MessageId, Offset, Position, ReadLevel, RecordedEvent, SessionId, StreamName,
     StreamSlice,
 };
-use catga_engine::{
-    Effect, FIRST_ENGINE_VERSION, IdempotencyKey, Lookup, RecordHead, RememberedKeys,
-};
+use catga_engine::{Effect, IdempotencyKey, Lookup, RecordHead, RememberedKeys};
 use catga_host::BoxFuture;
 
 use super::default_reads;
 use crate::{
-    Backup, BackupError, Backups, Compaction, Counted, FillLevel, Guarantees, Leadership, LogIndex,
-    Pending, RecordPage, RecordWatch, Search, Watermark,
+    Backup, BackupError, Backups, CheckpointStatus, Compaction, Counted, EngineVersions, FillLevel,
+    Guarantees, Leadership, LogIndex, Pending, RecordPage, RecordWatch, Search, Watermark,
 };
 
 /// The journal as the runtime uses it: effects in, verdicts and events out.
@@ -345,42 +343,6 @@ pub trait Journal: fmt::Debug + Send + Sync + 'static {
 
     /// Completes pending commits and closes the log.
     fn shutdown(&self) -> BoxFuture<'_, ()>;
-}
-
-/// The engine versions of a journal on one node.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct EngineVersions {
-    /// The version in force as of the applied offset.
-    pub active: u32,
-    /// The newest version that this node supports.
-    pub supported: u32,
-}
-
-impl EngineVersions {
-    /// The version that every build supports.
-    pub const FIRST: u32 = FIRST_ENGINE_VERSION;
-
-    /// The versions of a node that applies `active` and supports `supported`.
-    pub const fn new(active: u32, supported: u32) -> Self {
-        Self { active, supported }
-    }
-}
-
-/// The state of a journal's checkpoints on one node.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct CheckpointStatus {
-    /// The offset of the checkpoint that this process started from; zero for none.
-    pub started_at: Offset,
-    /// The offset of the newest durable checkpoint. A restart replays the entries after it.
-    pub checkpoint: Offset,
-    /// The number of snapshots from other nodes installed since the process started.
-    pub taken_over: u64,
-    /// The number of history segments repaired from other nodes since the process started.
-    pub repaired: u64,
-    /// The number of history segments compacted since the process started.
-    pub compacted: u64,
 }
 
 /// The recorded answer of an effect.

@@ -60,8 +60,16 @@ impl CompactorStatus {
 pub(super) async fn run<L: Log>(log: Weak<L>, shared: Arc<Shared>) {
     let Ok(disk) = disk(&shared) else { return };
     let requests = shared.record_watches.add(REQUESTS);
+    let mut is_archive_checked = disk.archived.is_none();
     while shared.check_running().is_ok() {
-        let round = round(&log, &shared, disk).await;
+        let round = async {
+            if !is_archive_checked {
+                check_archive(&shared).await?;
+                is_archive_checked = true;
+            }
+            round(&log, &shared, disk).await
+        };
+        let round = round.await;
         disk.compactor.set_fault(round.as_ref().err().cloned());
         match round {
             Ok(Round::Done) => requests.changed().await,
@@ -73,6 +81,17 @@ pub(super) async fn run<L: Log>(log: Weak<L>, shared: Arc<Shared>) {
             }
         }
     }
+}
+
+/// Finds an unusable archive at the start, and not years later at the first compaction.
+async fn check_archive(shared: &Arc<Shared>) -> Result<(), Fault> {
+    behind(shared, "archive-check", |shared, disk| {
+        Box::pin(async {
+            let Some(archived) = &disk.archived else { return Ok(()) };
+            archived.check(shared.node.as_str()).await.map_err(storage_fault)
+        })
+    })
+    .await
 }
 
 enum Round {

@@ -102,6 +102,19 @@ impl ArchivedSegments {
         }
     }
 
+    /// Checks that the node `node` can create files in the directory.
+    pub(crate) async fn check(&self, node: &str) -> Result<(), SegmentError> {
+        self.files
+            .create_dir(&self.dir)
+            .await
+            .map_err(|error| SegmentError::io(&self.dir, error))?;
+        let path = self.dir.join(format!("{:016x}.part", payload_hash(node.as_bytes())));
+        // It may be left from a crash.
+        let _ = self.files.remove(&path);
+        let created = self.files.open(&path, Open::Create).and_then(|_| self.files.remove(&path));
+        created.map_err(|error| SegmentError::io(&path, error))
+    }
+
     /// Copies `sealed`, which is at `from`, unless an intact copy of the same or an earlier generation is there. The copy is
     /// verified and durable on return.
     pub(crate) async fn add(

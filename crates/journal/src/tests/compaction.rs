@@ -275,6 +275,17 @@ fn a_backup_of_compacted_segments_is_restored() {
 }
 
 #[test]
+fn an_unusable_archive_is_reported_at_the_start() {
+    catga_testkit::run(1, async |host: Arc<VirtualHost>| {
+        host.disk().fail(Fault::of(Call::Open).every().on(|path| path.starts_with("/cold")));
+        let options = ReplicaOptions { archive: Some("/cold".into()), ..on_disk(&host) };
+        let journal = open(&host, options).await;
+        host.advance(Duration::from_secs(1)).await;
+        assert!(journal.degraded().is_some_and(|reason| reason.contains("/cold")));
+    });
+}
+
+#[test]
 fn nothing_is_compacted_before_it_is_archived() {
     catga_testkit::run(1, async |host: Arc<VirtualHost>| {
         let options = ReplicaOptions { archive: Some("/cold".into()), ..on_disk(&host) };

@@ -1,6 +1,7 @@
 //! The tasks of the agenda, which run while this node owns jobs.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use catga_core::{CatchPanic, Fault, NO_CONTEXT, StreamName};
@@ -160,9 +161,12 @@ impl Owner {
         self.record_time(scanners.as_flattened()).await;
     }
 
-    /// Commits an empty effect if a timer may wait, in the journal or in a running saga.
+    /// Commits an empty effect if a timer may wait, in the journal or in a running saga. Streams wait to be forgotten for
+    /// weeks, so they count only at a shutdown.
     async fn record_time(&self, scanners: &[Scanner<'_>]) {
-        if (scanners.iter().any(Scanner::has_timers) || !self.sagas.are_idle())
+        let forgets =
+            self.agenda.is_draining() && self.agenda.waits_to_forget.load(Ordering::Relaxed);
+        if (forgets || scanners.iter().any(Scanner::has_timers) || !self.sagas.are_idle())
             && let Err(fault) =
                 self.agenda.committer.commit_writes(Writes::default(), &NO_CONTEXT).await
         {

@@ -68,6 +68,7 @@ impl MeasuredNode<'_> {
             "apply" | "checkpointer" | "deadlines" | "startup-listener" | "journal-batcher"
             | "journal-watch" | "link deadlines" | "log-flush" | "history-repair"
             | "membership" | "raft" | "session" | "engine-upgrade" | "releases" | "agenda" => 1,
+            "compaction" | "compactor" | "summarizer" | "retention" => 1,
             // One subscriber of the cluster, and those of the node.
             "subscriber" => 1 + NODE_SUBSCRIBERS,
             "cursors" => 1,

@@ -65,6 +65,9 @@ pub(super) fn is_named(name: &str, end: &str) -> bool {
 
 pub(super) fn is_data(name: &str, end: &str) -> bool {
     let is_number = |stem: &str| stem.len() == 16 && stem.bytes().all(|it| it.is_ascii_hexdigit());
+    // A compacted segment of the history has a second number.
+    let is_number =
+        |stem: &str| stem.splitn(if end == ".history" { 2 } else { 1 }, '-').all(is_number);
     let has_a_name = [VIEW_FILE, CURSOR_FILE].contains(&end);
     name.strip_suffix(end).is_some_and(is_number) || (has_a_name && is_named(name, end))
 }

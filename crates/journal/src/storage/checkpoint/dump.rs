@@ -20,6 +20,8 @@ use crate::{Delivered, LogIndex};
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct DumpedEffect {
+    /// The incarnation of its journal.
+    pub incarnation: u64,
     /// Its offset.
     pub offset: Offset,
     /// The id of its command.
@@ -143,6 +145,7 @@ impl LogReplay {
 
 pub(crate) fn dumped(record: Record, position: Position) -> DumpedEffect {
     DumpedEffect {
+        incarnation: position.incarnation,
         offset: position.offset,
         message_id: record.effect.id,
         at: record.effect.at,

@@ -60,7 +60,8 @@ impl BackupStore {
     pub(super) fn open(files: &Arc<dyn Files>, dir: &Path) -> Result<Self, BackupError> {
         let names = files.list(dir).map_err(|error| SegmentError::io(dir, error))?;
         if !are_backups(&names) {
-            let found = names.first().map_or("nothing".to_owned(), |name| format!("`{name}`"));
+            let found = names.iter().find(|name| !is_neutral(name));
+            let found = found.map_or("nothing".to_owned(), |name| format!("`{name}`"));
             return Err(BackupError::NotBackups { dir: dir.to_owned(), found });
         }
         let erased = ErasedPeople::default();
