@@ -40,7 +40,7 @@ fn single_node_neither_loses_nor_duplicates_acknowledged_orders() {
 #[test]
 fn cluster_neither_loses_nor_duplicates_acknowledged_orders() {
     // The later seeds have the rare faults. `cargo xtask sim --seed N --json` tells what a seed covers.
-    let total = exercise(Nodes::Three, (1..=8).chain([46, 87, 88, 100]), 6_000);
+    let total = exercise(Nodes::Three, (1..=8).chain([14, 46, 87, 88, 100]), 6_000);
     assert!(total.acknowledged > 4_000, "{total:?}");
     assert_eq!(total.missing(), [""; 0]);
 }

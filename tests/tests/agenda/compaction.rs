@@ -43,7 +43,7 @@ fn an_idle_cluster_compacts_alike_and_a_corrupt_segment_holds_no_node_up() {
         host.sleep(58 * SECOND).await;
         let segment = history(&machines, follower).0.remove(1);
         machines.host(follower).disk().flip_bit(segment, 2000).expect("there");
-        host.sleep(150 * SECOND).await;
+        host.sleep(90 * SECOND).await;
         for (number, node) in nodes.iter().enumerate() {
             assert_eq!(history(&machines, number), (history(&machines, 0).0, 100), "node {number}");
             assert_eq!(

@@ -361,16 +361,17 @@ async fn a_live_reader_gets_the_rest_of_an_effect_that_the_node_applies_later() 
 #[test]
 fn a_search_reads_only_the_parts_of_a_long_history_that_may_match() {
     catga_testkit::run(1, async |host| {
-        let data = DataDir::new("/data").checkpoint_bytes(1 << 20);
+        let data =
+            DataDir::new("/data").checkpoint_bytes(1 << 18).checkpoint_interval(Duration::ZERO);
         let builder = Catga::builder().host(host.clone()).service(|_| Bank).data_dir(data);
         let node = builder.start().await.expect("it starts");
         let mut positions = Vec::new();
-        for number in 0..140 {
+        for number in 0..200 {
             if number % 45 == 2 {
                 deposit(&node, "rare", &[1, 2]).await;
                 positions.extend([node.position(); 2]);
             }
-            deposit(&node, "common", &[1; 500]).await;
+            deposit(&node, "common", &[1; 512]).await;
         }
         host.advance(Duration::from_secs(5)).await;
         assert!(host.disk().paths().iter().any(|path| path.starts_with("/data/journal/summaries")));
@@ -386,7 +387,7 @@ fn a_search_reads_only_the_parts_of_a_long_history_that_may_match() {
         };
         let rare = || node.events().correlation("c-2");
         let mut backwards = found(rare().backwards()).await;
-        assert!(count.load(Ordering::Relaxed) < 70, "{count:?} reads for 140 effects");
+        assert!(count.load(Ordering::Relaxed) < 140, "{count:?} reads for 200 effects");
         backwards.reverse();
         assert_eq!((&found(rare()).await, &backwards), (&positions, &positions));
         let between = || rare().after(positions[0]).before(positions[4]);

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
 
 use catga_core::{Fault, FaultCode, Offset};
-use catga_host::timeout;
+use catga_host::{Backoff, timeout};
 
 use super::disk::Disk;
 use super::pieces::disk;
@@ -29,8 +29,8 @@ const SEGMENTS_PER_ROUND: usize = 2;
 /// The pause between two rounds while former files remain, or a request cannot be carried out yet.
 const ROUND_INTERVAL: Duration = Duration::from_secs(10);
 
-/// The pause after a failure.
-const RETRY_INTERVAL: Duration = Duration::from_secs(60);
+/// The pauses after failures. The first is short, since peers soon repair a corrupt segment.
+const RETRY: Backoff = Backoff::new(Duration::from_secs(5), Duration::from_secs(300));
 
 /// The requests that are read at a time.
 const PAGE: usize = 1000;
@@ -61,6 +61,7 @@ pub(super) async fn run<L: Log>(log: Weak<L>, shared: Arc<Shared>) {
     let Ok(disk) = disk(&shared) else { return };
     let requests = shared.record_watches.add(REQUESTS);
     let mut is_archive_checked = disk.archived.is_none();
+    let mut failures = 0_u32;
     while shared.check_running().is_ok() {
         let round = async {
             if !is_archive_checked {
@@ -71,13 +72,14 @@ pub(super) async fn run<L: Log>(log: Weak<L>, shared: Arc<Shared>) {
         };
         let round = round.await;
         disk.compactor.set_fault(round.as_ref().err().cloned());
+        failures = if round.is_err() { failures.saturating_add(1) } else { 0 };
         match round {
             Ok(Round::Done) => requests.changed().await,
             Ok(Round::Rewrote) => {}
             Ok(Round::Waits) => _ = timeout(&*disk.host, ROUND_INTERVAL, requests.changed()).await,
             Err(fault) => {
                 tracing::warn!(node = %shared.node, %fault, "cannot compact the history; retrying");
-                disk.host.sleep(RETRY_INTERVAL).await;
+                disk.host.sleep(RETRY.delay(failures - 1, disk.host.random())).await;
             }
         }
     }

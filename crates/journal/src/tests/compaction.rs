@@ -232,6 +232,7 @@ fn a_corrupt_segment_stays_until_a_peer_has_sent_its_next_generation() {
             }
         }
         assert_eq!(own.damaged(), []);
+        host.advance(5 * MINUTE).await;
         for _ in 0..2 {
             compact(&host, &mut model).await;
             catch_up(&model.journal, &follower);
@@ -299,7 +300,7 @@ fn nothing_is_compacted_before_it_is_archived() {
         );
         assert_eq!(model.journal.checkpoint().compacted, 0);
         host.disk().heal();
-        host.advance(2 * MINUTE).await;
+        host.advance(6 * MINUTE).await;
         assert_eq!(model.journal.degraded(), None);
         let (archived, mut events) = (ArchivedSegments::new(host.files(), "/cold"), Vec::new());
         let read = archived.effects(|effect| {

@@ -37,7 +37,8 @@ impl Committer {
             ));
         }
         if let Some(time) = context.key_retention {
-            self.admit_key_retention(name, time)?;
+            let deadline = context.deadline.unwrap_or(limits.deadline);
+            Box::pin(self.admit_key_retention(name, time, deadline)).await?;
         }
         let key = idempotency_key(name, context);
         if let Err(full) = self.check_session() {

@@ -24,10 +24,18 @@ pub(crate) fn key_retention_ms(context: &Context) -> u64 {
 }
 
 impl Committer {
-    /// Rejects the command `name` if its key would not be remembered for `time`.
-    #[cold]
-    pub(super) fn admit_key_retention(&self, name: &str, time: Duration) -> Result<(), Fault> {
+    /// Rejects the command `name` if its key would not be remembered for `time`. Waits briefly for the engine version,
+    /// which a new cluster activates within a second.
+    pub(super) async fn admit_key_retention(
+        &self,
+        name: &str,
+        time: Duration,
+        deadline: Duration,
+    ) -> Result<(), Fault> {
         check_key_retention(time).map_err(|why| Fault::invalid(format!("`{name}`: {why}")))?;
+        if self.journal.engine().active < KEYS_IN_STATE {
+            self.wait_for_forgetting(self.host.now().saturating_add(deadline)).await;
+        }
         let active = self.journal.engine().active;
         if active >= KEYS_IN_STATE {
             return Ok(());
