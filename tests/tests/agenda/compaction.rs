@@ -44,6 +44,12 @@ fn an_idle_cluster_compacts_alike_and_a_corrupt_segment_holds_no_node_up() {
         let segment = history(&machines, follower).0.remove(1);
         machines.host(follower).disk().flip_bit(segment, 2000).expect("there");
         host.sleep(90 * SECOND).await;
+        for intact in (0..3).filter(|number| *number != follower) {
+            assert_eq!(history(&machines, intact).1, 100, "node {intact}");
+        }
+        // The repair has delayed that node, whose checkpoints need further effects.
+        change(&nodes[0], 11, &[Create]).await.expect("created");
+        host.sleep(22 * SECOND).await;
         for (number, node) in nodes.iter().enumerate() {
             assert_eq!(history(&machines, number), (history(&machines, 0).0, 100), "node {number}");
             assert_eq!(
