@@ -96,6 +96,25 @@ fn the_last_event_comes_before_the_fault_of_another_wait() {
 }
 
 #[test]
+fn a_timer_that_was_due_before_the_end_of_a_stream_comes_first() {
+    const RACES: Function = function!(|saga, _, _| {
+        match select(saga.next::<Filled>(&1_u32), saga.sleep(HOUR)).await {
+            Either::Left((filled, _)) => reply_of(filled),
+            Either::Right(_) => ok("timer"),
+        }
+    });
+    run(1, async |host| {
+        let mut rig = Rig::start_with(&host, RACES, with_ledger).await;
+        rig.begin().await;
+        rig.release(function!(|_, _, _| panic!("a bug"))).await;
+        rig.pass(2 * HOUR).await;
+        change(rig.node(), 1, &[Create, End]).await.expect("ended");
+        rig.release(RACES).await;
+        assert_eq!(rig.answer().await, ok("timer"));
+    });
+}
+
+#[test]
 fn a_late_wait_learns_that_its_event_may_be_forgotten() {
     run(1, async |host| {
         let function = function!(|saga, _, _| {

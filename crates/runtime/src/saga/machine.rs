@@ -36,6 +36,8 @@ pub(super) struct Machine<'a> {
     attempts: BTreeMap<u32, Attempt>,
     /// What has arrived and is not recorded yet.
     results: VecDeque<(u32, Attempted)>,
+    /// For the waits among them whose streams have ended: when that was.
+    stream_ends: BTreeMap<u32, Timestamp>,
     /// True if an awaited event or the end of a child may have arrived. No timer fires before they are read.
     pub(super) has_unread_signals: bool,
     /// True if several steps waited for the same events when they were last read.
@@ -65,6 +67,7 @@ impl<'a> Machine<'a> {
             cancel: None,
             attempts: BTreeMap::new(),
             results: VecDeque::new(),
+            stream_ends: BTreeMap::new(),
             has_unread_signals: false,
             shared_waits: false,
             is_woken: false,
@@ -153,13 +156,15 @@ impl<'a> Machine<'a> {
         (self.function, self.saga.record.block) = (None, Some(block));
         self.attempts.clear();
         self.results.clear();
+        self.stream_ends.clear();
     }
 
-    /// What has arrived comes before timers, except for an event that was recorded after their time.
+    /// What has arrived comes before timers, except for an event or the end of a stream that was recorded after their time.
     fn next_result(&mut self) -> Option<(u32, Attempted)> {
         let earlier = match self.results.front() {
             Some((_, Ok(StepResult::Event(event)))) => self.next_timer(Some(event.meta.at)),
-            _ => None,
+            Some((step, _)) => self.stream_ends.get(step).and_then(|at| self.next_timer(Some(*at))),
+            None => None,
         };
         earlier.or_else(|| self.next_attempted()).or_else(|| self.next_timer(None))
     }

@@ -55,6 +55,7 @@ impl Machine<'_> {
     pub(super) fn close(&mut self, outcome: Change) {
         self.function = None;
         self.results.clear();
+        self.stream_ends.clear();
         self.saga.record.failures.clear();
         for step in 0..self.saga.history.steps.len() as u32 {
             if self.saga.history.step(step).is_open() {

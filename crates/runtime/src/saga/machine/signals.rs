@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use catga_core::saga::{Action, StepResult};
-use catga_core::{Boundary, Fault, FaultCode, Offset, RecordedEvent, StreamName};
+use catga_core::{Boundary, Fault, FaultCode, Offset, RecordedEvent, StreamName, Timestamp};
 use catga_journal::{Journal, KeptFrom};
 
 use super::Machine;
@@ -65,7 +65,8 @@ impl Machine<'_> {
             if let Some(event) = wait.find(journal, end).await? {
                 let place = (event.meta.position.offset, event.meta.index);
                 signals.push((place, wait.step, Ok(StepResult::Event(Box::new(event)))));
-            } else if let Some((offset, fault)) = wait.ended(journal, end).await? {
+            } else if let Some((offset, at, fault)) = wait.ended(journal, end).await? {
+                self.stream_ends.insert(wait.step, at);
                 // After the last event, which another step may wait for.
                 signals.push(((offset, u32::MAX), wait.step, Ok(StepResult::Fault(fault))));
             }
@@ -146,17 +147,17 @@ impl Machine<'_> {
 }
 
 impl EventWait {
-    /// The offset at which the stream has ended, if that is up to `end`, and the result of a wait without an event.
+    /// The offset and the time at which the stream has ended, if that is up to `end`, and the result of a wait without an event.
     async fn ended(
         &self,
         journal: &dyn Journal,
         end: Offset,
-    ) -> Result<Option<(Offset, Fault)>, Fault> {
+    ) -> Result<Option<(Offset, Timestamp, Fault)>, Fault> {
         let stream = &self.stream;
         let page = journal.stream_page_before(stream, Offset(u64::MAX), 1).await?;
         let last = page.events.iter().find(|event| event.boundary() == Some(Boundary::End));
-        let offset = last.map(|event| event.meta.position.offset);
-        let Some(offset) = offset.filter(|offset| *offset <= end) else { return Ok(None) };
+        let last = last.map(|event| (event.meta.position.offset, event.meta.at));
+        let Some((offset, at)) = last.filter(|(offset, _)| *offset <= end) else { return Ok(None) };
         let mark = journal.record(&KeptFrom::key(stream)).await?;
         let may_have_counted =
             mark.and_then(|mark| KeptFrom::decode(&mark.value)).is_some_and(|kept| {
@@ -166,7 +167,7 @@ impl EventWait {
             true => (FaultCode::Forgotten, "has ended, and its earlier events are forgotten"),
             false => (FaultCode::StreamEnded, "has ended without the awaited event"),
         };
-        Ok(Some((offset, Fault::new(code, format!("stream {stream} {what}")))))
+        Ok(Some((offset, at, Fault::new(code, format!("stream {stream} {what}")))))
     }
 
     async fn find(
