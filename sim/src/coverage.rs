@@ -168,7 +168,6 @@ impl Coverage {
             ("power cuts", self.power_cuts),
             ("kills", self.kills),
             ("shutdowns", self.stops),
-            ("elections", self.elections),
             ("full disks", self.full_disks),
             ("failed syncs", self.failed_syncs),
             ("slow disks", self.slow_disks),
@@ -187,6 +186,7 @@ impl Coverage {
         let cluster = self.cluster;
         let several = [
             ("forwarded", cluster.forwarded),
+            ("elections", self.elections),
             ("leaders", cluster.leaders),
             ("leader crashes", cluster.leader_ends),
             ("crashes of all nodes", cluster.all_ended),

@@ -42,11 +42,6 @@ pub(crate) async fn inject_faults(
     let until = catga_host::Host::now(host) + tuning.run_time.mul_f64(rng.f64());
     while catga_host::Host::now(host) < until {
         match rng.u8(0..12) {
-            0 => {
-                coverage.elections += 1;
-                // The single node always wins.
-                let _ = handle.log().campaign().await;
-            }
             1 => {
                 coverage.full_disks += 1;
                 disk.set_capacity(disk.used_bytes() + rng.u64(0..8192));

@@ -298,7 +298,7 @@ impl NodeSimulation {
         let failed = start.as_ref().err().map(ToString::to_string);
         check_started(&mut self.oracle.lock().coverage.evaluated, failed)?;
         let (node, handle) = start.expect("a failed start was reported as a violation");
-        let progress = handle.log().progress();
+        let progress = handle.log().progress().await;
         let coverage = &mut self.oracle.lock().coverage;
         coverage.from_checkpoint += u64::from(progress.snapshot.is_some());
         coverage.from_purged_log += u64::from(progress.purged.is_some());

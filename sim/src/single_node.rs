@@ -2,7 +2,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use catga::prelude::*;
 use catga::{Backend, Parts, StartError, Wiring};
-use catga_cluster::{DataOptions, RaftLog, open_single_node};
+use catga_cluster::{DataOptions, SingleNode, SingleNodeLog, open_single_node};
 use catga_core::NodeName;
 use catga_engine::KEYS_IN_STATE;
 use catga_host::Host;
@@ -18,7 +18,7 @@ const DATA: &str = "/data/node1";
 pub(crate) const NAME: &str = "node1";
 
 /// The journal of a node, for direct access.
-pub(crate) type Handle = Arc<Replica<RaftLog>>;
+pub(crate) type Handle = Arc<Replica<SingleNodeLog>>;
 
 /// Starts the order service on the machine's current disk.
 pub(crate) async fn start(
@@ -69,7 +69,6 @@ impl Backend for Alone {
         let tuning = self.tuning;
         let mut options = DataOptions::new(node, DATA);
         options.storage.segment_bytes = tuning.segment_bytes;
-        options.storage.cached_bytes = tuning.cached_bytes;
         options.pace.bytes = tuning.checkpoint_bytes;
         options.pace.interval = tuning.checkpoint_interval;
         options.pace.log_kept_bytes = tuning.log_kept_bytes;
@@ -80,9 +79,9 @@ impl Backend for Alone {
         }
         options.replica.batch_effects_max = tuning.batch_effects_max;
         options.replica.appends_in_flight_max = tuning.appends_in_flight_max;
-        let (replica, dir) = open_single_node(host, options).await?;
-        *self.opened.lock().unwrap_or_else(PoisonError::into_inner) = Some(Arc::clone(&replica));
-        let parts = Parts::new(replica).with_views(dir.files(), dir.views());
+        let SingleNode { replica, journal, dir, .. } = open_single_node(host, options).await?;
+        *self.opened.lock().unwrap_or_else(PoisonError::into_inner) = Some(replica);
+        let parts = Parts::new(journal).with_views(dir.files(), dir.views());
         Ok(parts.with_cursors(dir.files(), dir.subscribers()))
     }
 }

@@ -2,7 +2,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_cluster::{DataOptions, journal_of, open_single_node};
+use catga_cluster::{DataOptions, open_single_node};
 use catga_core::{Fault, Layer, NodeName};
 use catga_host::{Host, MachineNeeds, Severity};
 use catga_runtime::{Backend, Builder, Parts, StartFault};
@@ -27,6 +27,7 @@ pub struct DataDir {
     checkpoint_interval: Duration,
     log_kept_bytes: usize,
     segment_bytes: u64,
+    log_cached_bytes: usize,
     archive: Option<PathBuf>,
     history_segment_bytes: Option<u64>,
     key_retention: Option<Duration>,
@@ -66,6 +67,7 @@ impl DataDir {
             checkpoint_interval: pace.interval,
             log_kept_bytes: pace.log_kept_bytes,
             segment_bytes: storage.segment_bytes,
+            log_cached_bytes: storage.cached_bytes,
             archive: None,
             history_segment_bytes: None,
             key_retention: None,
@@ -127,6 +129,14 @@ impl DataDir {
         self
     }
 
+    /// For tests: how many bytes of the newest entries a member of a cluster keeps in memory.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn log_cached_bytes(mut self, bytes: usize) -> Self {
+        self.log_cached_bytes = bytes;
+        self
+    }
+
     /// Makes the node behave like a build that supports no newer engine version than this
     /// ([`ENGINE_VERSION`](crate::ENGINE_VERSION)), so that such a build can open the data.
     ///
@@ -161,6 +171,7 @@ impl DataDir {
         options.pace.interval = self.checkpoint_interval;
         options.pace.log_kept_bytes = self.log_kept_bytes;
         options.storage.segment_bytes = self.segment_bytes;
+        options.storage.cached_bytes = self.log_cached_bytes;
         options.history_segment_bytes = self.history_segment_bytes;
         options.replica.archive = self.archive;
         if let Some(version) = self.engine_version_max {
@@ -246,8 +257,8 @@ impl Backend for DataDir {
             return opening.await;
         }
         log_checks(&host, MachineNeeds::from(&self));
-        let (replica, dir) = open_single_node(host, self.options(node)).await?;
-        Ok(in_data_dir(Parts::new(journal_of(&replica)), &dir))
+        let opened = open_single_node(host, self.options(node)).await?;
+        Ok(in_data_dir(Parts::new(opened.journal), &opened.dir))
     }
 }
 

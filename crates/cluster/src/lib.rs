@@ -1,19 +1,20 @@
 //! A Raft cluster: [`RaftLog`] implements [`Log`](catga_journal::Log) with openraft.
 //!
 //! openraft commits entries and [`StateMachine`] passes them to the applier; no other crate depends
-//! on openraft. Storage and transport are passed in when a log is opened.
+//! on openraft. Storage and transport are passed in when a log is opened. A node without peers needs no
+//! consensus: [`SingleNodeLog`] writes the same records to the same files, on one thread.
 //!
 //! Entries are opaque bytes here: this crate knows nothing of effects, messages or domains.
 
 mod membership;
 mod raft;
+mod single_node;
 mod snapshots;
 mod storage;
 mod transport;
 
 pub use membership::bootstrap::{BootstrapError, FirstMember, InitialMembership};
 pub use membership::member::{Member, MemberOptions};
-pub use membership::single_node::{SingleNode, open_single_node};
 pub use raft::config::{LogId, Membership, Raft, TypeConfig, Vote};
 pub use raft::entry::Entry;
 pub use raft::leadership_transfer::TransferOutcome;
@@ -25,6 +26,7 @@ pub use raft::runtime::Rt;
 pub use raft::state_machine::{SnapshotBuilder, StateMachine};
 pub use raft::tasks::Tasks;
 pub use raft::watch::{FifoWatch, Receiver, Sender};
+pub use single_node::{SingleNode, SingleNodeError, SingleNodeLog, open_single_node};
 pub use snapshots::files::{SnapshotError, SnapshotFiles};
 pub use snapshots::store::{Snapshot, SnapshotStore};
 pub use storage::context::{StorageContext, Store};

@@ -6,4 +6,3 @@ pub(crate) mod join;
 pub(crate) mod member;
 pub(crate) mod members;
 pub(crate) mod monitor;
-pub(crate) mod single_node;

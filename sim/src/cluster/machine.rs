@@ -372,6 +372,7 @@ impl Machine {
 fn cluster(number: usize, tuning: &Tuning) -> Cluster {
     let mut data = DataDir::new(DATA)
         .segment_bytes(tuning.segment_bytes)
+        .log_cached_bytes(tuning.cached_bytes)
         .checkpoint_bytes(tuning.checkpoint_bytes)
         .checkpoint_interval(tuning.checkpoint_interval)
         .log_kept_bytes(tuning.log_kept_bytes);

@@ -154,8 +154,18 @@ impl Member {
             let (cluster, transport) = (initial.cluster.clone(), self.transport.clone());
             let incarnation = initial.incarnation;
             let open = async move {
+                let (own_host, peers) = (Arc::clone(&host), Arc::new(transport.clone()));
                 let cluster = Some((&*cluster, transport));
-                open_journal(&host, &dir, data, incarnation, raft, cluster).await
+                let opened =
+                    open_journal(&host, &dir, data, incarnation, cluster, |store, applier| {
+                        Box::pin(async move {
+                            let log = RaftLog::open(&own_host, raft, store, peers, applier).await;
+                            log.map_err(|error| {
+                                Fault::new(FaultCode::LogUnavailable, error.to_string())
+                            })
+                        })
+                    });
+                opened.await
             };
             run_on_thread(&self.host, open).await?
         };

@@ -173,24 +173,6 @@ impl RaftLog {
         self.initialize(members).await.map_err(|error| Fault::internal(error.to_string()))
     }
 
-    /// Waits until this node leads.
-    ///
-    /// # Errors
-    /// When the log has stopped.
-    pub(crate) async fn wait_until_leader(&self) -> Result<(), Fault> {
-        let mut metrics = self.raft.server_metrics();
-        loop {
-            match metrics.borrow_watched().state {
-                ServerState::Leader => return Ok(()),
-                ServerState::Shutdown => return Err(failure(&self.raft)),
-                _ => {}
-            }
-            if metrics.changed().await.is_err() {
-                return Err(failure(&self.raft));
-            }
-        }
-    }
-
     /// Starts an election with this node as candidate, even if there is a leader.
     ///
     /// # Errors
@@ -267,13 +249,6 @@ impl RaftLog {
 #[cold]
 pub(crate) fn stopped(error: Fatal<TypeConfig>) -> Fault {
     Fault::new(FaultCode::LogUnavailable, format!("the log has stopped: {error}"))
-}
-
-impl RaftLog {
-    /// True if Raft no longer runs.
-    pub(crate) fn has_stopped(&self) -> bool {
-        self.raft.metrics().borrow_watched().running_state.is_err()
-    }
 }
 
 /// Why Raft no longer runs.

@@ -4,10 +4,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use catga_host::BoxFuture;
+use catga_journal::AppendRejection;
 
 use crate::SnapshotStore;
 
-/// The storage of a Raft node.
+/// The storage of a node.
+#[derive(Clone)]
 pub struct Store<S> {
     /// The log for openraft.
     pub log: S,
@@ -54,6 +56,20 @@ pub trait StorageContext: Send + Sync + 'static {
     /// Flushes pending writes and releases all resources. The log is not used afterwards.
     fn close(&self) -> BoxFuture<'_, ()> {
         Box::pin(std::future::ready(()))
+    }
+}
+
+impl dyn StorageContext {
+    /// Why the storage takes no entries at present, for callers and for operators.
+    pub(crate) fn blocked(&self) -> Option<(AppendRejection, &'static str)> {
+        if self.is_full() {
+            let why = "the disk is full: it has no room for the next log segment. This node stores no \
+                       entries until there is space, and as leader rejects commands";
+            return Some((AppendRejection::Full, why));
+        }
+        let why = "too many files are open: the next log segment cannot be created. Commands are \
+                   rejected until it can; raise the limit of open files";
+        self.too_many_open_files().then_some((AppendRejection::Overloaded, why))
     }
 }
 

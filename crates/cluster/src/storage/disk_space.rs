@@ -16,11 +16,6 @@ impl DiskSpace {
     pub(crate) fn is_full(&self) -> bool {
         self.storage.is_full()
     }
-
-    /// True while this node cannot open its next log segment, since too many files are open.
-    pub(crate) fn too_many_open_files(&self) -> bool {
-        self.storage.too_many_open_files()
-    }
 }
 
 impl fmt::Debug for DiskSpace {

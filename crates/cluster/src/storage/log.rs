@@ -29,7 +29,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use catga_host::{Files, Host, Task};
+use catga_host::{BoxFuture, Files, Host};
 use catga_journal::segment::SegmentError;
 use openraft::alias::EntryOf;
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
@@ -39,7 +39,7 @@ use tokio::sync::{mpsc, oneshot};
 use self::entries::Entries;
 use self::slow_syncs::SlowSyncs;
 use self::sync_times::SyncTimes;
-use self::writer::Job;
+use self::writer::{Job, Waiter, run_with_task};
 use crate::{LogId, TypeConfig, Vote};
 
 pub(crate) use self::error::CORRUPT_REMEDY;
@@ -57,7 +57,8 @@ pub(crate) const FULL_DISK_RETRY: Duration = Duration::from_millis(500);
 pub struct StorageOptions {
     /// The size of a segment file in bytes.
     pub segment_bytes: u64,
-    /// How many bytes of the newest entries are cached in memory; older ones are read from disk.
+    /// How many bytes of the newest entries are cached in memory; older ones are read from disk. A node
+    /// without peers caches none.
     pub cached_bytes: usize,
 }
 
@@ -71,13 +72,19 @@ impl Default for StorageOptions {
 #[derive(Clone, Debug)]
 pub struct LogStorage(Arc<Inner>);
 
-#[derive(Debug)]
 struct Inner {
     dir: PathBuf,
     shared: Arc<Shared>,
     /// Processed in order. Bounded by what openraft has in flight.
     jobs: mpsc::UnboundedSender<Job>,
-    _writer: Mutex<Task>,
+    /// Taken by [`LogStorage::spawn_beside_writer`].
+    beside_writer: Mutex<Option<oneshot::Sender<BoxFuture<'static, ()>>>>,
+}
+
+impl Debug for Inner {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Inner").field("dir", &self.dir).finish_non_exhaustive()
+    }
 }
 
 /// The state shared by readers and the writer.
@@ -165,9 +172,35 @@ impl LogStorage {
         });
         let (jobs, queue) = mpsc::unbounded_channel();
         let writer = recovered.writer.run(Arc::clone(&shared), queue);
-        let task = host.spawn_thread("log-flush", Box::pin(writer));
-        let dir = dir.to_owned();
-        Ok(Self(Arc::new(Inner { dir, shared, jobs, _writer: Mutex::new(task) })))
+        let (beside_writer, task) = oneshot::channel();
+        drop(host.spawn_thread("log-flush", Box::pin(run_with_task(Box::pin(writer), task))));
+        let (dir, beside_writer) = (dir.to_owned(), Mutex::new(Some(beside_writer)));
+        Ok(Self(Arc::new(Inner { dir, shared, jobs, beside_writer })))
+    }
+
+    /// Runs `task` on the thread of the writer, so that its writes wake no other thread. Drops it if the writer has
+    /// ended, or has such a task already.
+    pub(crate) fn spawn_beside_writer(&self, task: BoxFuture<'static, ()>) {
+        let sender = self.0.beside_writer.lock().unwrap_or_else(PoisonError::into_inner).take();
+        drop(sender.map(|sender| sender.send(task)));
+    }
+
+    /// Appends `entries`, and waits until they are durable.
+    pub(crate) async fn append_durably(&self, entries: Vec<EntryOf<TypeConfig>>) -> io::Result<()> {
+        let (flushed, wait) = oneshot::channel();
+        self.lock().append(&entries)?;
+        self.send(Job::Append(entries, Waiter::Other(flushed)))?;
+        wait.await.map_err(|_| io::Error::other("the log stopped before an entry was flushed"))?
+    }
+
+    /// The log id of the entry at `index`; none if it is purged, or not appended yet.
+    pub(crate) fn log_id(&self, index: u64) -> Option<LogId> {
+        self.lock().log_id(index)
+    }
+
+    /// The log id of the last entry, purged or not.
+    pub(crate) fn last(&self) -> Option<LogId> {
+        self.lock().last()
     }
 
     /// True while the disk is too full for the next segment. Commands must be rejected then: the
@@ -303,7 +336,7 @@ impl RaftLogStorage<TypeConfig> for LogStorage {
         // openraft requires that entries are readable at once; `flushed` is called when they are
         // durable.
         self.lock().append(&new)?;
-        self.send(Job::Append(new, flushed))
+        self.send(Job::Append(new, Waiter::Append(flushed)))
     }
 
     async fn truncate_after(&mut self, kept: Option<LogId>) -> Result<(), io::Error> {

@@ -4,15 +4,14 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 
-use catga_core::{Fault, FaultCode};
+use catga_core::Fault;
 use catga_host::{BoxFuture, Host};
-use catga_journal::{Applier, CheckpointPace, DiskOptions, Journal, Replica, ReplicaOptions};
+use catga_journal::{Applier, CheckpointPace, DiskOptions, Journal, Log, Replica, ReplicaOptions};
 use tokio::sync::oneshot;
 
-use crate::transport::peers::NoPeers;
 use crate::{
-    DataDir, LogStorage, Options, PeerTransport, Peers, RaftLog, SnapshotFiles, StorageContext,
-    StorageOptions, Store,
+    DataDir, LogStorage, PeerTransport, RaftLog, SnapshotFiles, StorageContext, StorageOptions,
+    Store,
 };
 
 /// The storage options of a node.
@@ -68,17 +67,17 @@ pub(crate) async fn run_on_thread<T: Send + 'static>(
 }
 
 /// Opens the journal of `incarnation` in `dir`. `cluster` is the cluster's id and the transport, if
-/// the node has peers.
+/// the node has peers. `open_log` starts the log on its storage.
 ///
 /// Releases the directory on failure.
-pub(crate) async fn open_journal(
+pub(crate) async fn open_journal<L: Log>(
     host: &Arc<dyn Host>,
     dir: &DataDir,
     options: DataOptions,
     incarnation: u64,
-    raft: Options,
     cluster: Option<(&str, PeerTransport)>,
-) -> Result<Arc<Replica<RaftLog>>, Fault> {
+    open_log: impl FnOnce(Store<LogStorage>, Box<dyn Applier>) -> BoxFuture<'static, Result<L, Fault>>,
+) -> Result<Arc<Replica<L>>, Fault> {
     let DataOptions { dir: _, storage, pace, history_segment_bytes, replica } = options;
     let (id, transport) = cluster.unzip();
     let existed = dir.identity().has_log;
@@ -89,10 +88,6 @@ pub(crate) async fn open_journal(
         dir.release();
         return Err(error.into());
     }
-    let peers: Arc<dyn Peers> = match &transport {
-        Some(transport) => Arc::new(transport.clone()),
-        None => Arc::new(NoPeers),
-    };
     let context = Arc::new(DiskStorage {
         log: log.clone(),
         snapshots: OnceLock::new(),
@@ -114,8 +109,7 @@ pub(crate) async fn open_journal(
             context: Arc::clone(&context) as Arc<dyn StorageContext>,
             log: log.clone(),
         };
-        let log = RaftLog::open(host, raft, store, peers, Box::new(applier)).await;
-        log.map_err(|error| Fault::new(FaultCode::LogUnavailable, error.to_string()))
+        open_log(store, Box::new(applier)).await
     });
     match opened.await {
         Ok(replica) => Ok(replica),

@@ -117,24 +117,3 @@ pub enum LinkState {
     /// The node rejected this one, or this one rejected the node, for this reason.
     Rejected(String),
 }
-
-/// The transport of a node that runs alone: every call fails.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct NoPeers;
-
-impl Peers for NoPeers {
-    fn call(
-        &self,
-        to: &Recipient,
-        _: Topic,
-        _: Vec<Bytes>,
-        _: Duration,
-    ) -> BoxFuture<'static, Result<Bytes, PeerError>> {
-        let why = format!("this node runs alone and cannot reach {}", to.address);
-        Box::pin(async { Err(PeerError::NotSent(why)) })
-    }
-
-    fn link(&self, _: &Address) -> watch::Receiver<LinkState> {
-        watch::channel(LinkState::Connecting).1
-    }
-}

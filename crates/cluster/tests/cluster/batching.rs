@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_cluster::{DataOptions, RaftLog, open_single_node};
+use catga_cluster::{DataOptions, SingleNodeLog, open_single_node};
 use catga_core::{AttemptId, MessageId, NodeName, SessionId};
 use catga_engine::{Directive, Effect, Verdict};
 use catga_host::Host;
@@ -19,7 +19,7 @@ use crate::support::ms;
 /// A single node whose syncs take 4 ms.
 struct Node {
     host: Arc<VirtualHost>,
-    journal: Arc<Replica<RaftLog>>,
+    journal: Arc<Replica<SingleNodeLog>>,
     session: SessionId,
     sequence: Cell<u64>,
 }
@@ -34,7 +34,7 @@ impl Node {
         options.storage.segment_bytes = 1 << 20;
         // So that effects wait for nothing else than other callers.
         options.replica.appends_in_flight_max = 1024;
-        let (journal, _) = open_single_node(host.clone(), options).await.expect("a new node");
+        let journal = open_single_node(host.clone(), options).await.expect("a new node").replica;
         journal.time_entries();
         let mut effect = Effect::new(MessageId::new(SessionId(0), 1), AttemptId::default());
         effect.directive = Some(Directive::OpenSession { node: "test".to_owned(), nonce: 1 });

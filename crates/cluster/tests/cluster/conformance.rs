@@ -26,7 +26,7 @@ fn three_nodes_pass_log_suite() {
 }
 
 #[test]
-fn single_node_passes_log_suite() {
+fn cluster_of_one_passes_log_suite() {
     // Isolation and snapshot transfer need several nodes.
     assert_eq!(suite(1).len(), 2);
 }

@@ -11,6 +11,7 @@ mod pipeline;
 mod raft_over_transport;
 mod random_faults;
 mod reads;
+mod single_node;
 mod snapshots;
 mod storage;
 mod support;

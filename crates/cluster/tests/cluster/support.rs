@@ -7,8 +7,8 @@ mod machines;
 mod tally;
 mod traffic;
 
-pub(crate) use cluster::Cluster;
-pub(crate) use machines::{Machines, address, member, name, peer};
+pub(crate) use cluster::{ALL, Cluster};
+pub(crate) use machines::{Machines, address, member, name, open_store, peer};
 pub(crate) use tally::Tally;
 
 use std::ops::RangeInclusive;

@@ -46,14 +46,11 @@ impl Log for RaftLog {
         if self.stopped.load(Ordering::Acquire) {
             return Err(AppendError::Refused(AppendRejection::Stopped));
         }
-        if self.disk_space.is_full() {
-            return Err(AppendError::Refused(AppendRejection::Full));
+        if let Some((rejection, _)) = self.disk_space.storage.blocked() {
+            return Err(AppendError::Refused(rejection));
         }
         if self.lacks_quorum_space() {
             return Err(AppendError::Refused(AppendRejection::PeersFull));
-        }
-        if self.disk_space.too_many_open_files() {
-            return Err(AppendError::Refused(AppendRejection::Overloaded));
         }
         let Ok(_permit) = self.permits.try_acquire() else {
             return Err(AppendError::Refused(AppendRejection::Overloaded));
@@ -127,12 +124,8 @@ impl Log for RaftLog {
     }
 
     fn degraded(&self) -> Option<String> {
-        let why = if self.disk_space.is_full() {
-            "the disk is full: it has no room for the next log segment. This node stores no \
-             entries until there is space, and as leader rejects commands"
-        } else if self.disk_space.too_many_open_files() {
-            "too many files are open: the next log segment cannot be created. Commands are \
-             rejected until it can; raise the limit of open files"
+        let why = if let Some((_, why)) = self.disk_space.storage.blocked() {
+            why
         } else if self.lacks_quorum_space() {
             "the disks of a majority of the nodes are full: commands are rejected until there is \
              space"

@@ -72,6 +72,10 @@ impl Entries {
         self.slots.back().map(|slot| slot.id).or(self.purged)
     }
 
+    pub(super) fn log_id(&self, index: u64) -> Option<LogId> {
+        self.slot(index).map(|slot| slot.id)
+    }
+
     pub(super) fn add_segment(&mut self, number: u64, reader: SegmentReader) {
         self.segments.insert(number, reader);
     }
@@ -185,9 +189,8 @@ impl Entries {
     }
 
     fn get(&self, index: u64) -> io::Result<EntryOf<TypeConfig>> {
-        let slot = index.checked_sub(self.first).and_then(|at| self.slots.get(at as usize));
         let missing = || io::Error::other(format!("entry {index} is missing"));
-        let slot = slot.ok_or_else(missing)?;
+        let slot = self.slot(index).ok_or_else(missing)?;
         if let Some(entry) = &slot.entry {
             return Ok(entry.clone());
         }
@@ -202,6 +205,11 @@ impl Entries {
                 location.at
             ))),
         }
+    }
+
+    fn slot(&self, index: u64) -> Option<&EntrySlot> {
+        let at = index.checked_sub(self.first)?;
+        self.slots.get(usize::try_from(at).ok()?)
     }
 
     fn slot_mut(&mut self, index: u64) -> Option<&mut EntrySlot> {

@@ -8,9 +8,10 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_host::{Files, Host, Open};
+use catga_host::{BoxFuture, Files, Host, Open};
 use catga_journal::failpoints::Failpoint;
 use catga_journal::segment::{FrameKind, SegmentError, SegmentWriter};
+use futures_util::future::{Either, join, select};
 use openraft::alias::EntryOf;
 use openraft::storage::IOFlushed;
 use tokio::sync::{mpsc, oneshot};
@@ -34,7 +35,7 @@ const FILE_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A write, in the order of the queue.
 pub(super) enum Job {
-    Append(Vec<EntryOf<TypeConfig>>, IOFlushed<TypeConfig>),
+    Append(Vec<EntryOf<TypeConfig>>, Waiter),
     Vote(Vote, oneshot::Sender<io::Result<()>>),
     /// Keeps the entries up to this index.
     Truncate(Option<u64>),
@@ -45,7 +46,7 @@ pub(super) enum Job {
 }
 
 /// A caller that waits for a write.
-enum Waiter {
+pub(super) enum Waiter {
     Append(IOFlushed<TypeConfig>),
     Other(oneshot::Sender<io::Result<()>>),
 }
@@ -57,6 +58,19 @@ impl Waiter {
             // The caller may have been dropped.
             Self::Other(flushed) => drop(flushed.send(result)),
         }
+    }
+}
+
+/// Runs `writer`, and beside it the `task` that may be sent while it runs.
+pub(super) async fn run_with_task(
+    writer: BoxFuture<'static, ()>,
+    task: oneshot::Receiver<BoxFuture<'static, ()>>,
+) {
+    match select(writer, task).await {
+        Either::Left(_) => {}
+        // The task first, so that the writer finds its jobs in the same poll.
+        Either::Right((Ok(task), writer)) => _ = join(task, writer).await,
+        Either::Right((Err(_), writer)) => writer.await,
     }
 }
 
@@ -211,8 +225,8 @@ impl LogWriter {
         let mut stopped = None;
         for job in jobs.drain(..) {
             match job {
-                Job::Append(entries, flushed) => {
-                    waiters.push(Waiter::Append(flushed));
+                Job::Append(entries, waiter) => {
+                    waiters.push(waiter);
                     for entry in &entries {
                         let (kind, head, bytes) = encode_entry(entry);
                         let index = entry.log_id.index;
@@ -315,7 +329,7 @@ impl LogWriter {
         while let Ok(job) = queue.try_recv() {
             let error = io::Error::other(error.to_string());
             match job {
-                Job::Append(_, flushed) => Waiter::Append(flushed).answer(Err(error)),
+                Job::Append(_, waiter) => waiter.answer(Err(error)),
                 Job::Vote(_, flushed) | Job::Flush(flushed) => {
                     Waiter::Other(flushed).answer(Err(error));
                 }

@@ -34,7 +34,7 @@ impl Deref for Cluster {
 }
 
 /// The recorder restarts from older states than snapshots, which are then installed again.
-const ALL: LogIndex = LogIndex { term: u64::MAX, index: u64::MAX };
+pub(crate) const ALL: LogIndex = LogIndex { term: u64::MAX, index: u64::MAX };
 
 impl Cluster {
     pub(crate) fn new(nodes: usize, seed: u64) -> Self {

@@ -153,19 +153,24 @@ impl Opening {
     /// Opens the log on the node's disk, with the newest snapshot that `holds` covers.
     pub(crate) async fn log(self, applier: impl Applier, holds: Option<LogIndex>) -> RaftLog {
         let Self { host, options, peers } = self;
-        let (dir, files) = (Path::new("/data/snapshots"), host.files());
-        files.create_dir(dir).await.expect("a directory");
-        let mut storage = StorageOptions::default();
-        // A start reads whole segments.
-        storage.segment_bytes = 1 << 20;
-        let log = LogStorage::open(&host, host.files(), Path::new("/data/log"), storage).await;
-        let log = log.expect("a valid log");
-        let snapshots = SnapshotFiles::open(&host, files, dir.into(), holds, log.purged());
-        let snapshots = Arc::new(snapshots.expect("no snapshot, or a valid one"));
-        let store = Store { log: log.clone(), snapshots, context: Arc::new(OnDisk(log)) };
+        let store = open_store(&host, holds).await;
         let opened = RaftLog::open(&host, options, store, peers, Box::new(applier)).await;
         opened.expect("an open log")
     }
+}
+
+/// Opens the log's files on the disk of `host`, with the newest snapshot that `holds` covers.
+pub(crate) async fn open_store(host: &Arc<dyn Host>, holds: Option<LogIndex>) -> Store<LogStorage> {
+    let (dir, files) = (Path::new("/data/snapshots"), host.files());
+    files.create_dir(dir).await.expect("a directory");
+    let mut storage = StorageOptions::default();
+    // A start reads whole segments.
+    storage.segment_bytes = 1 << 20;
+    let log = LogStorage::open(host, host.files(), Path::new("/data/log"), storage).await;
+    let log = log.expect("a valid log");
+    let snapshots = SnapshotFiles::open(host, files, dir.into(), holds, log.purged());
+    let snapshots = Arc::new(snapshots.expect("no snapshot, or a valid one"));
+    Store { log: log.clone(), snapshots, context: Arc::new(OnDisk(log)) }
 }
 
 /// Only the log's files need closing.

@@ -1,29 +1,38 @@
 //! A single node without peers, on a data directory.
 
-use std::collections::BTreeMap;
+mod committer;
+mod log;
+
 use std::sync::Arc;
 use std::time::Duration;
 
 use catga_core::{Fault, FaultCode};
 use catga_host::{BoxFuture, Host, timeout};
-use catga_journal::{Journal, Log, Replica};
+use catga_journal::{Journal, Replica};
 
-use crate::raft::log::stopped;
+pub use self::committer::SingleNodeError;
+pub use self::log::SingleNodeLog;
 use crate::storage::open::{open_journal, run_on_thread};
-use crate::{BootstrapError, DataDir, DataOptions, InitialMembership, Node, Options, RaftLog};
+use crate::{BootstrapError, DataDir, DataOptions, InitialMembership, Node, Options};
 
 /// How long a start may take until the node leads and has applied its log: many times what the log
-/// behind a checkpoint needs.
+/// behind a checkpoint needs. The first entry of its term may wait for disk space.
 const START_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// How soon the read index is requested again.
-const RETRY_INTERVAL: Duration = Duration::from_millis(500);
-
 /// The journal of a single node, and its directory.
-pub type SingleNode = (Arc<Replica<RaftLog>>, DataDir);
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct SingleNode {
+    /// The journal with its log.
+    pub replica: Arc<Replica<SingleNodeLog>>,
+    /// The same as a trait object. A program that converts it itself compiles all of its code again.
+    pub journal: Arc<dyn Journal>,
+    /// The data directory.
+    pub dir: DataDir,
+}
 
-/// Opens the journal of a single node. It is a Raft cluster of one voter, which other nodes can
-/// join later without moving its data.
+/// Opens the journal of a single node. Its files are those of a Raft cluster of one voter, so other
+/// nodes can join after a restart as a [`Member`](crate::Member).
 ///
 /// When this returns, the node leads and has applied all acknowledged entries.
 ///
@@ -42,7 +51,7 @@ pub fn open_single_node(
 
 async fn open_on_this_thread(
     host: Arc<dyn Host>,
-    options: DataOptions,
+    mut options: DataOptions,
 ) -> Result<SingleNode, Fault> {
     let dir = DataDir::open(&host, &options.dir, &options.replica.node).await?;
     let identity = dir.identity();
@@ -59,43 +68,29 @@ async fn open_on_this_thread(
         Some(initial) => initial.incarnation,
         None => identity.incarnation,
     };
-    let raft = Options::new(identity.id, host.random());
-    let replica = open_journal(&host, &dir, options, incarnation, raft, None).await?;
+    // Only peers read entries after they are applied.
+    options.storage.cached_bytes = 0;
     let node = Node::new(identity.name.clone(), "", identity.store);
-    let start = async {
-        let log = replica.log();
-        let voters = log.voters().await.map_err(stopped)?;
-        if voters.iter().any(|voter| *voter != identity.id) {
-            return Err(belongs_to_cluster(&dir, &format!("{} voters", voters.len())));
-        }
-        log.initialize_if_new(BTreeMap::from([(identity.id, node)])).await?;
-        log.wait_until_leader().await?;
-        loop {
-            match log.read_index().await {
-                // The first entry of a new leader may wait for disk space, and a long log takes
-                // time to apply.
-                Err(fault)
-                    if log.disk_space().is_full()
-                        || (fault.is_retryable() && !log.has_stopped()) =>
-                {
-                    host.sleep(RETRY_INTERVAL).await;
+    let (own_host, own_dir, id) = (Arc::clone(&host), dir.clone(), identity.id);
+    let opened = open_journal(&host, &dir, options, incarnation, None, |store, applier| {
+        Box::pin(async move {
+            let start = SingleNodeLog::open(&own_host, Options::new(id, 0), node, store, applier);
+            match timeout(&*own_host, START_TIMEOUT, start).await {
+                Ok(Ok(log)) => Ok(log),
+                Ok(Err(SingleNodeError::OtherVoters(voters))) => {
+                    Err(belongs_to_cluster(&own_dir, &format!("{voters} voters")))
                 }
-                read => return read.map(drop),
+                Ok(Err(SingleNodeError::Failed(fault))) => Err(fault),
+                Err(_) => {
+                    let why =
+                        format!("the node did not lead and apply its log within {START_TIMEOUT:?}");
+                    Err(Fault::new(FaultCode::LogUnavailable, why))
+                }
             }
-        }
-    };
-    let started = timeout(&*host, START_TIMEOUT, start).await;
-    let started = started.unwrap_or_else(|_| {
-        let message = format!("the node did not lead and apply its log within {START_TIMEOUT:?}");
-        Err(Fault::new(FaultCode::LogUnavailable, message))
+        })
     });
-    if let Err(fault) = started {
-        // The journal's failure is more specific than that of the log.
-        let fault = replica.failure().unwrap_or(fault);
-        replica.log().shutdown().await;
-        return Err(fault);
-    }
-    Ok((replica, dir))
+    let replica = opened.await?;
+    Ok(SingleNode { journal: Arc::clone(&replica) as Arc<dyn Journal>, replica, dir })
 }
 
 fn belongs_to_cluster(dir: &DataDir, members: &str) -> Fault {

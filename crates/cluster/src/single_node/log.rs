@@ -1,0 +1,229 @@
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+use std::{fmt, io};
+
+use bytes::Bytes;
+use catga_core::Fault;
+use catga_host::{Host, timeout};
+use catga_journal::{
+    AppendError, AppendRejection, Applier, Guarantees, Leadership, Log, LogIndex, Role, Survives,
+};
+use openraft::LogIdOptionExt;
+use openraft::storage::RaftLogStorage;
+use tokio::sync::mpsc::error::TrySendError;
+use tokio::sync::{Mutex, mpsc, oneshot};
+
+use super::committer::{Committer, Request, SingleNodeError, Status, stopped};
+use crate::raft::batch::log_index;
+use crate::{LogStorage, Node, Options, Progress, Snapshot, Store};
+
+/// The log of a node without peers. It leads from its start to its stop.
+///
+/// One thread writes, syncs, applies and answers each entry. [`RaftLog`](crate::RaftLog) opens the same files, and
+/// the other way round.
+pub struct SingleNodeLog {
+    host: Arc<dyn Host>,
+    options: Options,
+    leadership: Leadership,
+    store: Store<LogStorage>,
+    requests: mpsc::Sender<Request>,
+    status: Arc<Status>,
+    is_stopped: AtomicBool,
+    /// Held while a snapshot is made.
+    snapshot_lock: Mutex<()>,
+}
+
+impl SingleNodeLog {
+    /// Starts `node` from what `store` holds, and delivers to `applier` the entries that it lacks. Of `options`, the
+    /// id and the limits of appends apply.
+    ///
+    /// # Errors
+    /// See [`SingleNodeError`]. The caller closes the store then.
+    ///
+    /// # Cancel safety
+    /// Dropping the future fails the writes that wait for disk space.
+    pub async fn open(
+        host: &Arc<dyn Host>,
+        options: Options,
+        node: Node,
+        store: Store<LogStorage>,
+        applier: Box<dyn Applier>,
+    ) -> Result<Self, SingleNodeError> {
+        let (requests, queue) = mpsc::channel(options.pending_max);
+        let status = Arc::<Status>::default();
+        let mut committer = Committer::new(options.id, store.clone(), applier, Arc::clone(&status));
+        let mut log = Self {
+            host: Arc::clone(host),
+            options,
+            leadership: Leadership { term: 0, role: Role::Leader, leader: Some(node.name.clone()) },
+            store,
+            requests,
+            status,
+            is_stopped: AtomicBool::new(false),
+            snapshot_lock: Mutex::default(),
+        };
+        let (started, term) = oneshot::channel();
+        log.store.log.spawn_beside_writer(Box::pin(async move {
+            let term = committer.start(node).await;
+            let runs = term.is_ok();
+            if started.send(term).is_ok() && runs {
+                committer.run(queue).await;
+            }
+        }));
+        log.leadership.term = term.await.map_err(|_| log.why_stopped())??;
+        Ok(log)
+    }
+
+    /// The progress of the log.
+    pub async fn progress(&self) -> Progress {
+        let snapshot = self.store.snapshots.load().await.ok().flatten();
+        Progress {
+            last: self.store.log.last().index(),
+            applied: self.status.applied().index(),
+            snapshot: snapshot.and_then(|snapshot| snapshot.meta.last_log_id.index()),
+            purged: self.store.log.purged().index(),
+        }
+    }
+
+    fn is_running(&self) -> bool {
+        !self.is_stopped.load(Ordering::Acquire)
+            && !self.requests.is_closed()
+            && self.status.failure.borrow().is_none()
+    }
+
+    #[cold]
+    fn why_stopped(&self) -> Fault {
+        let failure = self.status.failure.borrow().clone();
+        failure.unwrap_or_else(|| stopped(io::Error::other("its writer has ended")))
+    }
+
+    /// Makes a snapshot, unless the stored one covers the entry at `index`. A failure stops the log.
+    async fn snapshot_upto(&self, index: Option<u64>) -> Result<(), Fault> {
+        let _lock = self.snapshot_lock.lock().await;
+        if self.progress().await.snapshot >= index {
+            return Ok(());
+        }
+        let (answer, frozen) = oneshot::channel();
+        self.requests.send(Request::Freeze(answer)).await.map_err(|_| self.why_stopped())?;
+        let frozen = frozen.await.map_err(|_| self.why_stopped())?;
+        let saved = async {
+            let (meta, pending) = frozen?;
+            let snapshot = Snapshot { meta, snapshot: pending.build().await? };
+            self.store.snapshots.save(snapshot).await.map_err(stopped)
+        };
+        saved.await.inspect_err(|fault| self.status.fail(fault.clone()))
+    }
+}
+
+impl Log for SingleNodeLog {
+    async fn append(&self, entry: Bytes) -> Result<LogIndex, AppendError> {
+        let reject = |why| Err(AppendError::Refused(why));
+        let Options { entry_bytes_max: limit, answer_timeout, .. } = self.options;
+        if entry.len() > limit {
+            return reject(AppendRejection::TooLarge { limit });
+        }
+        if !self.is_running() {
+            return reject(AppendRejection::Stopped);
+        }
+        if let Some((why, _)) = self.store.context.blocked() {
+            return reject(why);
+        }
+        let (answer, applied) = oneshot::channel();
+        match self.requests.try_send(Request::Append(entry, answer)) {
+            Ok(()) => {}
+            Err(TrySendError::Full(_)) => return reject(AppendRejection::Overloaded),
+            Err(TrySendError::Closed(_)) => return reject(AppendRejection::Stopped),
+        }
+        let why = match timeout(&*self.host, answer_timeout, applied).await {
+            Ok(Ok(index)) => return Ok(index),
+            Ok(Err(_)) => self.why_stopped().to_string(),
+            Err(_) => format!("the entry was not synced and applied within {answer_timeout:?}"),
+        };
+        Err(AppendError::InDoubt(why))
+    }
+
+    async fn read_index(&self) -> Result<LogIndex, Fault> {
+        let applied = self.status.applied().filter(|_| self.is_running());
+        applied.as_ref().map(log_index).ok_or_else(|| self.why_stopped())
+    }
+
+    fn leadership(&self) -> Leadership {
+        self.leadership.clone()
+    }
+
+    fn term(&self) -> u64 {
+        self.leadership.term
+    }
+
+    async fn snapshot(&self) -> Result<(), Fault> {
+        self.snapshot_upto(self.status.applied().index()).await
+    }
+
+    async fn trim(&self, upto: LogIndex) {
+        let index = self.status.applied().index().min(Some(upto.index));
+        let Some(last) = index.and_then(|index| self.store.log.log_id(index)) else { return };
+        let purged = async {
+            self.snapshot_upto(index).await?;
+            self.store.log.clone().purge(last).await.map_err(stopped)
+        };
+        // The log then stays longer until the next trim.
+        if let Err(fault) = purged.await {
+            tracing::debug!(%fault, ?upto, "the log was not trimmed");
+        }
+    }
+
+    fn degraded(&self) -> Option<String> {
+        self.store.context.blocked().map(|(_, why)| why.to_owned())
+    }
+
+    async fn failed(&self) -> Fault {
+        let mut failure = self.status.failure.subscribe();
+        tokio::select! {
+            biased;
+            _ = failure.wait_for(Option::is_some) => {}
+            () = self.requests.closed() => {}
+        }
+        if self.is_stopped.load(Ordering::Acquire) {
+            std::future::pending::<()>().await;
+        }
+        self.why_stopped()
+    }
+
+    fn synced_at(&self, index: LogIndex) -> Option<Duration> {
+        self.store.log.synced_at(index.index)
+    }
+
+    fn slow_syncs(&self) -> Vec<(Duration, u64)> {
+        self.store.log.slow_syncs()
+    }
+
+    fn guarantees(&self) -> Guarantees {
+        Guarantees::new("raft", Survives::PowerLoss)
+    }
+
+    async fn shutdown(&self) {
+        self.is_stopped.store(true, Ordering::Release);
+        self.store.context.stop_waiting();
+        let (running, ended) = oneshot::channel();
+        if self.requests.send(Request::Stop(running)).await.is_ok() {
+            _ = ended.await;
+        }
+        self.store.context.close().await;
+    }
+}
+
+impl Drop for SingleNodeLog {
+    /// The loop ends with its queue, and must not wait for disk space until then.
+    fn drop(&mut self) {
+        self.store.context.stop_waiting();
+    }
+}
+
+impl fmt::Debug for SingleNodeLog {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("SingleNodeLog")
+            .field("leadership", &self.leadership)
+            .finish_non_exhaustive()
+    }
+}
