@@ -14,6 +14,7 @@ mod builder;
 mod compaction;
 mod footer;
 mod merge;
+mod older;
 mod range;
 mod table;
 pub(crate) mod table_check;

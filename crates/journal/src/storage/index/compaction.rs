@@ -11,9 +11,10 @@ use std::sync::Arc;
 
 use super::builder::TableBuilder;
 use super::merge::Merge;
+use super::older::OlderTables;
 use super::table::Table;
 use super::table_dir::TableDir;
-use super::{Change, IsExpired, Options, bloom_filter, tiers};
+use super::{Change, IsExpired, Options, tiers};
 use crate::storage::segment::SegmentError;
 
 /// The budget of merged bytes for a change of `bytes` bytes.
@@ -54,9 +55,8 @@ async fn table_of(
     mut changes: Vec<Change>,
     older: &[Arc<Table>],
 ) -> Result<Option<Arc<Table>>, SegmentError> {
-    // Most records of the agenda are deleted before a table has them. Their deletions would slow down range reads.
-    let is_in_older = |hash| older.iter().any(|table| table.filter.may_contain(hash));
-    changes.retain(|(key, value)| value.is_some() || is_in_older(bloom_filter::hash(key)));
+    let mut older = OlderTables::new(older);
+    changes.retain(|(key, value)| value.is_some() || older.may_have_value(key));
     if changes.is_empty() {
         return Ok(None);
     }
@@ -94,26 +94,26 @@ async fn merge(
             break;
         };
         let cost = tiers::bytes(&tables[group.clone()]);
-        let is_oldest = group.end == tables.len();
         if !has_room(dir, cost) {
             break;
         }
         if cost <= budget {
-            let merge = Merge::start(dir, &tables[group.clone()], is_oldest)?;
-            let progress = run(dir, merge, u64::MAX, is_expired).await?;
+            let merge = Merge::start(dir, &tables[group.clone()])?;
+            let progress = run(dir, merge, &tables[group.end..], u64::MAX, is_expired).await?;
             if let MergeProgress::Done(merged) = progress {
                 tables.splice(group, merged);
             }
             budget -= cost;
         } else if paused.is_none() {
-            *paused = Some(Merge::start(dir, &tables[group], is_oldest)?);
+            *paused = Some(Merge::start(dir, &tables[group])?);
         } else {
             break;
         }
     }
     let Some(merge) = paused.take() else { return Ok(()) };
     let Some(group) = find_inputs(tables, merge.inputs()) else { return Ok(()) };
-    match run(dir, merge, budget.max(4 * bytes), is_expired).await? {
+    let progress = run(dir, merge, &tables[group.end..], budget.max(4 * bytes), is_expired).await?;
+    match progress {
         MergeProgress::Done(merged) => _ = tables.splice(group, merged),
         MergeProgress::More(merge) => *paused = Some(*merge),
     }
@@ -129,10 +129,11 @@ enum MergeProgress {
 async fn run(
     dir: &TableDir,
     mut merge: Merge,
+    older: &[Arc<Table>],
     bytes: u64,
     is_expired: IsExpired<'_>,
 ) -> Result<MergeProgress, SegmentError> {
-    match merge.advance(bytes, is_expired).await {
+    match merge.advance(older, bytes, is_expired).await {
         Ok(true) => Ok(MergeProgress::Done(merge.finish(dir).await?)),
         Ok(false) => Ok(MergeProgress::More(Box::new(merge))),
         Err(error) => {

@@ -4,6 +4,7 @@ use bytes::Bytes;
 
 use super::block::{self, ChangeRange};
 use super::builder::TableBuilder;
+use super::older::OlderTables;
 use super::table::{BLOCK, Table};
 use super::table_dir::TableDir;
 use super::{IsExpired, TableName};
@@ -15,8 +16,6 @@ pub(super) struct Merge {
     inputs: Vec<Arc<Table>>,
     cursors: Vec<TableCursor>,
     output: TableBuilder,
-    /// True if there is no older table below, so that deletions can be dropped.
-    is_oldest: bool,
 }
 
 /// The read position in a table.
@@ -33,15 +32,11 @@ struct TableCursor {
 
 impl Merge {
     /// Starts to merge `inputs`, which are adjacent in age, newest first.
-    pub(super) fn start(
-        dir: &TableDir,
-        inputs: &[Arc<Table>],
-        is_oldest: bool,
-    ) -> Result<Self, SegmentError> {
+    pub(super) fn start(dir: &TableDir, inputs: &[Arc<Table>]) -> Result<Self, SegmentError> {
         let cursors = inputs.iter().map(TableCursor::open).collect::<Result<_, _>>()?;
         let keys = inputs.iter().map(|table| table.footer.count).sum();
         let output = TableBuilder::create(dir, keys)?;
-        Ok(Self { inputs: inputs.to_vec(), cursors, output, is_oldest })
+        Ok(Self { inputs: inputs.to_vec(), cursors, output })
     }
 
     pub(super) fn inputs(&self) -> &[Arc<Table>] {
@@ -53,14 +48,17 @@ impl Merge {
     }
 
     /// Merges about `bytes` more bytes; true at the end. The output is durable on return.
+    ///
+    /// `older` are the tables below the inputs.
     pub(super) async fn advance(
         &mut self,
+        older: &[Arc<Table>],
         bytes: u64,
         is_expired: IsExpired<'_>,
     ) -> Result<bool, SegmentError> {
-        let mut merged = 0;
+        let (mut merged, mut older) = (0, OlderTables::new(older));
         loop {
-            let is_done = self.merge(&mut merged, bytes, is_expired)?;
+            let is_done = self.merge(&mut older, &mut merged, bytes, is_expired)?;
             self.output.sync().await?;
             if is_done || merged >= bytes {
                 return Ok(is_done);
@@ -71,6 +69,7 @@ impl Merge {
     /// Merges until `bytes` are reached or a sync is due; true at the end.
     fn merge(
         &mut self,
+        older: &mut OlderTables<'_>,
         merged: &mut u64,
         bytes: u64,
         is_expired: IsExpired<'_>,
@@ -83,7 +82,7 @@ impl Merge {
             let block = self.cursors[newest].block.clone();
             let Some(change) = self.cursors[newest].next.clone() else { return Ok(true) };
             let (key, value) = (change.key(&block), change.value(&block));
-            if value.map_or(!self.is_oldest, |value| !is_expired(key, value)) {
+            if value.map_or_else(|| older.may_have_value(key), |value| !is_expired(key, value)) {
                 self.output.push(key, value)?;
             }
             for cursor in &mut self.cursors {

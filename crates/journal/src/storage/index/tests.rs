@@ -147,13 +147,41 @@ async fn deletions_are_dropped_by_a_full_merge() {
     let rig = Rig::new();
     let keys = |value: Option<Bytes>| (0..400).map(|number| (key(number), value.clone())).collect();
     let some = Some(Bytes::from_static(b"value"));
-    let mut index = with(&rig.empty(), &keys(some)).await;
-    for _ in 0..3 {
-        index = with(&index, &keys(None)).await;
+    let mut index = rig.empty();
+    for value in [some.clone(), None, some, None] {
+        index = with(&index, &keys(value)).await;
     }
     assert_eq!(index.tables().len(), 0, "nothing is left to keep");
     assert_eq!(index.get(&key(3)).expect("readable"), None);
     assert_eq!(with(&index, &keys(None)).await.tables().len(), 0);
+}
+
+#[tokio::test]
+async fn deletions_do_not_pile_up_above_a_large_table() {
+    let rig = Rig::new();
+    let kept = (0..20_000).map(|number| (key(number), Some(key(number))));
+    let mut index = with(&rig.empty(), &kept.collect()).await;
+    // These sort among the kept keys.
+    let brief = |round: usize| (0..20).map(move |it| Bytes::from(format!("order-{it}/{round}")));
+    for round in 1..=40 {
+        let mut batch: Model = brief(round).map(|name| (name, Some(key(0)))).collect();
+        batch.extend(brief(round - 1).map(|name| (name, None)));
+        // Of the keys that no table has, a filter lets some pass.
+        batch.extend((100..400).flat_map(brief).map(|name| (name, None)));
+        batch.insert(key(round), None);
+        index = with(&index, &batch).await;
+    }
+    let (large, newer) = index.tables.split_last().expect("tables");
+    assert_eq!(large.footer.count, 20_000, "no merge has reached it");
+    let changes: u64 = newer.iter().map(|table| table.footer.count).sum();
+    assert!(changes <= 40 + 3 * 40, "{changes} changes");
+    for number in 0..50 {
+        let expected = (!(1..=40).contains(&number)).then(|| key(number));
+        assert_eq!(index.get(&key(number)).expect("readable"), expected);
+    }
+    for name in (0..40).flat_map(brief) {
+        assert_eq!(index.get(&name).expect("readable"), None);
+    }
 }
 
 #[tokio::test]
