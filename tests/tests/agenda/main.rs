@@ -10,6 +10,7 @@ mod fixture;
 mod forgetting;
 mod holds;
 mod ledger;
+mod long_lives;
 mod past_schemas;
 mod random_functions;
 mod releases;

@@ -1,0 +1,111 @@
+//! What a saga meets only in weeks of operation, or with unusual inputs.
+
+use std::collections::HashMap;
+
+use catga_host::Host;
+
+use crate::fixture::*;
+
+const DAY: Duration = Duration::from_hours(24);
+
+#[test]
+fn nightly_power_cuts_delay_a_timer_of_two_weeks_by_a_minute_each_at_most() {
+    run(1, async |host| {
+        let function = function!(|saga, _, _| {
+            saga.sleep(14 * DAY).await;
+            saga.send(note("due")).await
+        });
+        let mut rig = Rig::start(&host, function).await;
+        rig.begin().await;
+        for _ in 0..14 {
+            rig.pass(DAY - MINUTE / 2).await;
+            rig.restart().await;
+        }
+        assert_eq!(rig.answer().await, ok("1"));
+        assert!((14 * DAY..14 * DAY + 14 * MINUTE).contains(&host.now()), "{:?}", host.now());
+    });
+}
+
+#[derive(Command, Serialize, Deserialize)]
+#[command(name = "count", reply = u32)]
+struct Count {
+    lines: HashMap<String, u32>,
+}
+
+#[derive(Command, Serialize, Deserialize)]
+#[command(name = "add", reply = u32)]
+struct Add {
+    lines: HashMap<String, u32>,
+}
+
+struct Counter;
+
+#[service]
+impl Counter {
+    async fn count(&self, cmd: Count, saga: &Saga) -> Answer<u32> {
+        // Each replay decodes the map anew, and so encodes it in another order.
+        let sum = saga.send(Add { lines: cmd.lines }).await?;
+        saga.sleep(HOUR).await;
+        Ok(sum)
+    }
+
+    async fn add(&self, cmd: Add) -> Answer<u32> {
+        Ok(cmd.lines.values().sum())
+    }
+}
+
+#[test]
+fn the_order_of_a_hash_map_is_no_other_input_of_a_saga_or_a_step() {
+    run(1, async |host| {
+        let function = function!(|_, _, _| ok(""));
+        let mut rig = Rig::start_with(&host, function, |it| it.service(|_| Counter)).await;
+        let count =
+            || Count { lines: (1..=40).map(|line: u32| (line.to_string(), line)).collect() };
+        let first = rig.node().send(count()).key("k").deadline(SECOND).await;
+        let fault = first.as_ref().err().and_then(|failure| failure.fault());
+        assert_eq!(fault.map(Fault::code), Some(FaultCode::SagaRunning));
+        rig.restart().await;
+        let joined = rig.node().send(count()).key("k").deadline(2 * HOUR).await;
+        assert_eq!(joined.expect("the saga replies"), 820);
+    });
+}
+
+#[test]
+fn a_past_date_and_no_time_are_due_at_once() {
+    run(1, async |host| {
+        let function = function!(|saga, _, _| {
+            saga.sleep_until(Timestamp::default()).await;
+            saga.sleep(Duration::ZERO).await;
+            ok("")
+        });
+        let rig = Rig::start(&host, function).await;
+        let before = host.now();
+        assert_eq!(rig.answer().await, ok(""));
+        assert!(host.now() < before + SECOND, "{:?}", host.now());
+    });
+}
+
+#[derive(Event, Serialize, Deserialize)]
+#[event(name = "intruded", stream = Intruder, key = saga)]
+struct Intruded {
+    saga: String,
+}
+
+#[derive(Clone, Default)]
+struct Intruder(u32);
+
+#[aggregate(name = "catga.saga")]
+impl Intruder {
+    fn intruded(&mut self, _event: &Intruded) {
+        self.0 += 1;
+    }
+}
+
+#[test]
+fn a_program_records_no_event_in_the_streams_of_sagas() {
+    run(1, async |host| {
+        let rig = Rig::start(&host, function!(|_, _, _| ok(""))).await;
+        let fault = rig.node().publish(Intruded { saga: "k".into() }).await.expect_err("reserved");
+        assert!(fault.message().contains("is reserved for sagas"), "{fault}");
+    });
+}
