@@ -1,6 +1,7 @@
-//! Sagas: their steps beside plain commands and Restate, sleeping sagas, timers, and the driver alone.
+//! Sagas: their steps beside plain commands and Restate, sleeping sagas, timers, deleted pointers, and the driver alone.
 
 mod bars;
+mod deleted;
 mod driver;
 mod restate;
 pub(crate) mod service;
@@ -20,7 +21,9 @@ const SLEEP: &str = "sleep";
 const TIMER_IDLE: &str = "timer/idle";
 const TIMER_BUSY: &str = "timer/busy";
 const DRIVER: &str = "driver";
-const CASES: [&str; 7] = [IN_PROCESS, HTTP, CLUSTER, SLEEP, TIMER_IDLE, TIMER_BUSY, DRIVER];
+const DELETED: &str = "deleted";
+const CASES: [&str; 8] =
+    [IN_PROCESS, HTTP, CLUSTER, SLEEP, TIMER_IDLE, TIMER_BUSY, DRIVER, DELETED];
 
 const CLIENTS: [usize; 3] = [1, 64, 256];
 
@@ -44,8 +47,8 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         bars: Vec::new(),
         notes: vec![busy()?],
     };
-    // The sleepers come last, since the disk may be busy after them.
-    for part in [driver::run, timers::run, steps::run, sleepers::run] {
+    // The sleepers and the deleted pointers come last, since the disk may be busy after them.
+    for part in [driver::run, timers::run, steps::run, sleepers::run, deleted::run] {
         let (rows, note) = part(options)?;
         report.notes.extend((!rows.is_empty()).then_some(note));
         report.rows.extend(rows);

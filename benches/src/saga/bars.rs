@@ -1,6 +1,6 @@
 //! The requirements for the results.
 
-use super::{CLIENTS, CLUSTER, DRIVER, HTTP, IN_PROCESS, SLEEP, TIMER_BUSY, TIMER_IDLE};
+use super::{CLIENTS, CLUSTER, DELETED, DRIVER, HTTP, IN_PROCESS, SLEEP, TIMER_BUSY, TIMER_IDLE};
 use crate::harness::{Bar, Figures, Report};
 
 type Figure = fn(&Figures) -> Option<f64>;
@@ -33,6 +33,26 @@ pub(super) fn bars(report: &Report) -> Vec<Bar> {
         (DRIVER, "ns a step", of(DRIVER, "catga", |it| it.ns_per_op), 1_000.0),
     ] {
         bars.extend(value.map(|value| Bar::at_most(case, "catga", what, value, limit)));
+    }
+    bars.extend(of_deleted(report));
+    bars
+}
+
+/// The same limits hold for each number of deleted pointers.
+fn of_deleted(report: &Report) -> Vec<Bar> {
+    let mut rows = report.rows.iter().filter(|row| row.case.starts_with(DELETED));
+    let Some(none) = rows.next() else { return Vec::new() };
+    let mut bars = Vec::new();
+    for row in rows {
+        let over_none = |figure: Figure| Some(figure(&row.figures)? - figure(&none.figures)?);
+        for (what, value, limit) in [
+            ("p99 µs", row.figures.p99_us, 10_000.0),
+            ("ms a scan", row.figures.ms, 100.0),
+            ("rss MB over none", over_none(|it| it.rss_mb), 20.0),
+            ("index MB over none", over_none(|it| it.mb), 20.0),
+        ] {
+            bars.extend(value.map(|value| Bar::at_most(&row.case, "catga", what, value, limit)));
+        }
     }
     bars
 }

@@ -1,6 +1,7 @@
 //! The sagas that are measured.
 
 use std::future::ready;
+use std::ops::Range;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -70,19 +71,19 @@ pub(super) async fn run_steps(saga: &Saga) -> Answer<u32> {
 }
 
 /// The calls that begin sleepers at once.
-const CALLERS: u64 = 512;
+const CALLERS: usize = 512;
 
-/// Begins `count` sagas. Each sleeps until the time in milliseconds that `until` gives for its number.
+/// Begins a saga for each of `numbers`. Each sleeps until the time in milliseconds that `until` gives for its number.
 pub(super) async fn begin_sleepers(
     node: &Node,
-    count: u64,
+    numbers: Range<u64>,
     until: impl Fn(u64) -> u64 + Copy + Send + 'static,
 ) -> Result<()> {
     let mut callers = JoinSet::new();
-    for first in 0..CALLERS.min(count) {
-        let node = node.clone();
+    for first in numbers.clone().take(CALLERS) {
+        let (node, end) = (node.clone(), numbers.end);
         callers.spawn(async move {
-            for number in (first..count).step_by(CALLERS as usize) {
+            for number in (first..end).step_by(CALLERS) {
                 begin_sleeper(&node, number, Timestamp::from_millis(until(number))).await?;
             }
             Ok(())

@@ -47,7 +47,7 @@ async fn fill(dir: &Path, count: u64) -> Result<()> {
     let builder = with_service(Catga::builder().data_dir(dir));
     let node = builder.service(|_| Sagas::default()).start().await?;
     let first = node.host().wall_ms() + SLEEP_MS;
-    begin_sleepers(&node, count, move |number| first + number).await?;
+    begin_sleepers(&node, 0..count, move |number| first + number).await?;
     let start = Instant::now();
     while count_waiting(&node).await? != count {
         ensure!(start.elapsed().as_secs() < 120, "not all of the {count} sagas sleep");
@@ -66,7 +66,7 @@ async fn count_waiting(node: &Node) -> Result<u64> {
     Ok(count)
 }
 
-fn restart(dir: &Path, settle: Duration) -> Result<Figures> {
+pub(super) fn restart(dir: &Path, settle: Duration) -> Result<Figures> {
     let start = Instant::now();
     let (mut node, _) = NodeProcess::start_alone(dir)?;
     let ms = Some(start.elapsed().as_secs_f64() * 1e3);

@@ -31,7 +31,7 @@ async fn round(count: u64, ms: u64) -> Result<Figures> {
         let service = sagas.clone();
         let node = Catga::builder().data_dir(dir.path()).service(|_| service).start().await?;
         let first = node.host().wall_ms() + lead_ms;
-        begin_sleepers(&node, count, move |number| first + number * ms / count).await?;
+        begin_sleepers(&node, 0..count, move |number| first + number * ms / count).await?;
         let is_in_time = node.host().wall_ms() < first;
         let figures = if is_in_time { Some(collect(&sagas, count).await) } else { None };
         node.shutdown().await;
@@ -42,7 +42,8 @@ async fn round(count: u64, ms: u64) -> Result<Figures> {
     bail!("{count} sagas did not begin before the first was due; run this on an idle machine")
 }
 
-async fn collect(sagas: &Sagas, count: u64) -> Result<Figures> {
+/// Waits until `count` timers have fired, and returns their lateness.
+pub(super) async fn collect(sagas: &Sagas, count: u64) -> Result<Figures> {
     let (start, mut late) = (Instant::now(), Latency::new());
     while late.len() < count {
         ensure!(
