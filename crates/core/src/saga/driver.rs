@@ -88,8 +88,15 @@ impl Driver {
 
     /// Takes the new requests, in order.
     pub fn take_requests(&mut self) -> impl Iterator<Item = (RequestId, StepRequest)> + use<> {
+        self.take_boxed_requests().map(|(id, request)| (id, *request))
+    }
+
+    /// As [`take_requests`](Self::take_requests), for an owner that stores them: a request is large.
+    pub fn take_boxed_requests(
+        &mut self,
+    ) -> impl Iterator<Item = (RequestId, Box<StepRequest>)> + use<> {
         let requests = std::mem::take(&mut self.link.lock().requests).into_iter();
-        requests.filter_map(|(id, request)| Some((id, *request?)))
+        requests.filter_map(|(id, request)| Some((id, request?)))
     }
 
     /// Takes the names of the [ids](Saga::id) that the function has asked for outside of calls. Each is the key of

@@ -1,5 +1,7 @@
 //! Pointers: empty records whose keys, `catga.agenda/KIND/CLOCK/TIME/NONCE/JOB`, say when a job needs its worker.
 
+use std::fmt::Write;
+
 use catga_core::StreamName;
 
 use super::time::{Clock, Time};
@@ -30,7 +32,10 @@ impl JobKind {
     /// The key of a pointer. `nonce` keeps pointers of the same job and time apart.
     pub(crate) fn pointer(self, time: Time, nonce: u64, job: &str) -> StreamName {
         let (kind, clock, ms) = (self.name(), time.clock().name(), time.ms);
-        StreamName::from_stored(format!("{PREFIX}{kind}/{clock}/{ms:016x}/{nonce:x}/{job}"))
+        // `format!` would grow its string several times.
+        let mut key = String::with_capacity(64 + job.len());
+        write!(key, "{PREFIX}{kind}/{clock}/{ms:016x}/{nonce:x}/{job}").expect("a string grows");
+        StreamName::from_stored(key)
     }
 }
 

@@ -20,9 +20,9 @@ pub(super) struct Function {
     pub(super) driver: Driver,
     pub(super) numbers: BTreeMap<RequestId, u32>,
     /// The planned steps that the function holds and that have no result.
-    pub(super) open: BTreeMap<u32, (RequestId, StepRequest)>,
+    pub(super) open: BTreeMap<u32, (RequestId, Box<StepRequest>)>,
     /// The requests that have no plan yet.
-    pub(super) new: BTreeMap<RequestId, StepRequest>,
+    pub(super) new: BTreeMap<RequestId, Box<StepRequest>>,
     /// The open steps that were planned before this function started, until the machine has checked them.
     pub(super) resumed: Vec<u32>,
     /// The steps that the function has dropped, until the machine has recorded that.
@@ -100,7 +100,7 @@ impl Function {
     pub(super) fn bind(
         &mut self,
         id: RequestId,
-        request: StepRequest,
+        request: Box<StepRequest>,
         number: u32,
         history: &History,
     ) {
@@ -158,7 +158,7 @@ impl Function {
 
     fn match_requests(&mut self, history: &History) -> Result<(), Block> {
         let mut others = Vec::new();
-        for (id, request) in self.driver.take_requests() {
+        for (id, request) in self.driver.take_boxed_requests() {
             if let Some(name) =
                 request.name.as_ref().filter(|name| !self.names.insert((*name).clone()))
             {
@@ -189,7 +189,7 @@ impl Function {
     fn claim(
         &mut self,
         id: RequestId,
-        request: StepRequest,
+        request: Box<StepRequest>,
         number: u32,
         history: &History,
     ) -> Result<(), Block> {

@@ -31,7 +31,7 @@ pub(super) struct Handover {
     /// The id of that effect.
     call: MessageId,
     pub(super) saga: Instance,
-    pub(super) function: Option<Function>,
+    pub(super) function: Option<Box<Function>>,
     pub(super) answer: oneshot::Sender<RecordedAnswer>,
 }
 
@@ -58,7 +58,7 @@ impl Handovers {
         &'a self,
         id: &'a SagaId,
         call: MessageId,
-        (saga, function): (Instance, Option<Function>),
+        (saga, function): (Instance, Option<Box<Function>>),
     ) -> Option<Offer<'a>> {
         let (sender, answer) = oneshot::channel();
         let handover = Box::new(Handover { call, saga, function, answer: sender });

@@ -28,7 +28,7 @@ impl SagaId {
     }
 
     pub(super) fn of_job(job: &str) -> Self {
-        Self(StreamName::from_stored(format!("{PREFIX}{job}")))
+        Self(StreamName::from_stored([PREFIX, job].concat()))
     }
 
     /// The key of a saga whose caller has given none. A restored journal repeats message ids.
@@ -59,7 +59,7 @@ impl SagaId {
     }
 
     pub(super) fn cancel_key(&self) -> StreamName {
-        StreamName::from_stored(format!("{CANCEL_PREFIX}{}", self.job()))
+        StreamName::from_stored([CANCEL_PREFIX, self.job()].concat())
     }
 
     /// Adds a pointer that is due at once. Its key is unique, so that removing one wake-up never removes another.

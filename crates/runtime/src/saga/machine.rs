@@ -10,7 +10,7 @@ mod step_span;
 use std::collections::{BTreeMap, VecDeque};
 
 use catga_core::saga::StepResult;
-use catga_core::{Context, Fault, FaultCode, Timestamp};
+use catga_core::{Context, Fault, FaultCode, StreamName, Timestamp};
 
 use self::attempts::Attempt;
 use super::event::{Change, StepKind};
@@ -28,10 +28,12 @@ pub(super) struct Machine<'a> {
     agenda: &'a Agenda,
     pub(super) saga: Instance,
     context: Context,
-    /// None before its start and after its end.
-    pub(super) function: Option<Function>,
+    /// None before its start and after its end. Boxed, since it is moved for each result.
+    pub(super) function: Option<Box<Function>>,
     /// Why the saga is cancelled.
     cancel: Option<String>,
+    /// The key of the request to cancel it, once that was read.
+    cancel_key: Option<StreamName>,
     /// The running attempts at calls and at commands without a `Tx`, by step.
     attempts: BTreeMap<u32, Attempt>,
     /// What has arrived and is not recorded yet.
@@ -65,6 +67,7 @@ impl<'a> Machine<'a> {
             saga,
             function: None,
             cancel: None,
+            cancel_key: None,
             attempts: BTreeMap::new(),
             results: VecDeque::new(),
             stream_ends: BTreeMap::new(),
@@ -89,7 +92,7 @@ impl<'a> Machine<'a> {
                 Err(block) => self.block(block),
             }
         }
-        self.saga.record.alarms = self.alarms();
+        self.set_alarms();
     }
 
     /// Returns false if there is nothing to do.
@@ -130,7 +133,9 @@ impl<'a> Machine<'a> {
     fn run_function(&mut self) -> Result<bool, Block> {
         let mut function = match self.function.take() {
             Some(function) => function,
-            None => Function::start(&self.agenda.catalog, &self.saga, self.is_same_build())?,
+            None => {
+                Box::new(Function::start(&self.agenda.catalog, &self.saga, self.is_same_build())?)
+            }
         };
         let answer = function.replay(&self.agenda.catalog, &self.saga.history)?;
         let next_run = self.plan_requests(&mut function)?;
@@ -218,18 +223,18 @@ impl<'a> Machine<'a> {
         [Clock::Journal, Clock::Wall].into_iter().filter_map(first).collect()
     }
 
-    fn alarms(&self) -> Vec<Time> {
+    fn set_alarms(&mut self) {
         if self.saga.has_ended() {
-            return Vec::new();
+            return self.saga.record.alarms.clear();
         }
         let has_work = self.has_more
             || self.has_unread_signals
             || self.is_calling()
             || self.runnable().next().is_some();
-        match has_work {
-            true if self.saga.record.is_running() => self.saga.record.alarms.clone(),
+        self.saga.record.alarms = match has_work {
+            true if self.saga.record.is_running() => return,
             true => vec![self.now.ready()],
             false => self.next_times(),
-        }
+        };
     }
 }

@@ -1,6 +1,7 @@
 //! Runs a saga until it waits or ends: commits what the machine has decided, and then starts it.
 
 use std::future::{pending, poll_fn};
+use std::pin::{Pin, pin};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::task::Poll;
 use std::time::Duration;
@@ -69,7 +70,8 @@ pub(crate) async fn run(owner: &Owner, mailbox: &Mailbox) -> Result<(), Fault> {
             pointers: Vec::new(),
             caller,
         };
-        match worker.run().instrument(span).await {
+        let ran = pin!(worker.run()).instrument(span).await;
+        match ran {
             Ok(()) => {
                 // The saga's own pointer may arrive during the effect that removes it.
                 mailbox.forget_removed(journal).await;
@@ -161,15 +163,15 @@ impl<'a> Worker<'a> {
 
     async fn call_hook(&self, moment: Moment) -> Result<(), Fault> {
         let Some(hook) = &self.owner.agenda.hook else { return Ok(()) };
-        self.while_calling(hook.at(moment)).await
+        self.while_calling(pin!(hook.at(moment))).await
     }
 
     /// Commits the next effect. Faults are retried here, since loading the saga again would repeat its calls.
     async fn commit(&mut self) -> Result<(), Fault> {
         let (agenda, writes) = (&self.owner.agenda, self.machine().saga.take_writes());
         let commit = || agenda.committer.commit_writes(writes.clone(), &self.context);
-        let committed =
-            self.while_calling(agenda.retrying(("saga", &self.mailbox.job), commit)).await;
+        let task = ("saga", self.mailbox.job.as_str());
+        let committed = self.while_calling(pin!(agenda.retrying(task, commit))).await;
         self.committed(committed.flatten().ok_or_else(changed_meanwhile)?);
         Ok(())
     }
@@ -216,7 +218,7 @@ impl<'a> Worker<'a> {
         let handler = &agenda.joined_handlers[command.name.as_str()];
         let joined = JoinedJob { origin: &origin, writes: &joined };
         let run = handler.run_joined(&command.payload, &self.context, &joined);
-        let committed = self.while_calling(run.instrument(span)).await;
+        let committed = self.while_calling(pin!(run.instrument(span))).await;
         match (committed, last.into_inner().unwrap_or_else(PoisonError::into_inner)) {
             (Ok(offset), Some(_)) if runs_ahead => self.committed(offset),
             (Ok(offset), Some(answer)) => {
@@ -231,8 +233,8 @@ impl<'a> Worker<'a> {
         Ok(())
     }
 
-    /// Runs `future` while the attempts make progress.
-    async fn while_calling<T>(&self, future: impl Future<Output = T>) -> T {
+    /// Runs `future` while the attempts make progress. It is pinned, since it is too large to be moved and stored twice.
+    async fn while_calling<F: Future>(&self, future: Pin<&mut F>) -> F::Output {
         let attempts = poll_fn(|cx| {
             let _ = lock(&self.machine).poll_attempts(cx);
             Poll::<()>::Pending

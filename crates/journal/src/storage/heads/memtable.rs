@@ -49,7 +49,10 @@ impl Memtable {
         if let Some((_, kept)) = head.as_ref().and_then(|it| KeptFrom::of_record(key, &it.value)) {
             self.forgotten_upto = self.forgotten_upto.max(kept.offset);
         }
-        self.record_keys.insert(key.clone());
+        // The search among the keys costs more than this lookup, and a saga writes its record for each step.
+        if self.state.get_record(key).is_none() {
+            self.record_keys.insert(key.clone());
+        }
         self.state.put_record(key, head);
     }
 

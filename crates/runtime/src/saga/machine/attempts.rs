@@ -165,7 +165,7 @@ impl Machine<'_> {
                 function.awaits(*step).then(|| (*step, self.recorded(*step, result)))
             })
         };
-        if let Some(deferred) = self.function.as_ref().and_then(deferred) {
+        if let Some(deferred) = self.function.as_deref().and_then(deferred) {
             return Some(deferred);
         }
         self.results.pop_front().or_else(|| {

@@ -39,10 +39,11 @@ impl Machine<'_> {
                 saga.pointers.push(pointer.clone());
             }
         }
-        if let Some(request) = journal.record(&saga.id.cancel_key()).await? {
+        let cancel_key = &*self.cancel_key.get_or_insert_with(|| saga.id.cancel_key());
+        if let Some(request) = journal.record(cancel_key).await? {
             self.cancel = Some(String::from_utf8_lossy(&request.value).into_owned());
             if saga.has_ended() {
-                saga.pending.delete(saga.id.cancel_key());
+                saga.pending.delete(cancel_key.clone());
             }
         }
         self.has_unread_signals |= !saga.pointers.is_empty() && !pointers.is_empty();
