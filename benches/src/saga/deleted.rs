@@ -127,6 +127,8 @@ fn measure(options: &Options, dir: &Path, name: &NodeName, stage: u64) -> Result
 
 /// Returns the time in which all pointers are read.
 async fn scan(journal: &dyn Journal) -> Result<Duration> {
+    // The whole log is applied once an effect has counted.
+    Writer::open(journal).await?;
     let (start, mut next) = (Instant::now(), Some(String::new()));
     while let Some(from) = next {
         let page = journal.records(POINTERS, &from, PAGE).await?;
