@@ -9,11 +9,13 @@ use std::io::{Write, stdout};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use catga::host::StopSignals;
 use catga_cli::client::{Call, Client};
 use catga_fleet::{Server, free_port};
 use futures_util::future::try_join_all;
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use tokio::sync::RwLock;
 use tokio::time::sleep;
 
 use self::customer::{Case, Customer, Ledger};
@@ -29,6 +31,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Runs the demo on free ports, in a temporary directory that is kept if it fails.
 pub(crate) async fn run(kills: u16, clients: u16) -> Result<()> {
+    allow_connections(clients)?;
     let mut signals = StopSignals::listen()?;
     let dir = tempfile::Builder::new().prefix("order-saga-").tempdir()?;
     let result = tokio::select! {
@@ -37,6 +40,20 @@ pub(crate) async fn run(kills: u16, clients: u16) -> Result<()> {
     };
     result
         .with_context(|| format!("the demo failed; data and logs are in {}", dir.keep().display()))
+}
+
+/// Raises the limit of open files, which the processes inherit. A node accepts connections up to half of it, and calls
+/// the bank and the warehouse for each.
+fn allow_connections(clients: u16) -> Result<()> {
+    let (needed, limit) = (6 * u64::from(clients) + 256, getrlimit(Resource::Nofile));
+    if limit.current.is_some_and(|current| current < needed) {
+        ensure!(
+            limit.maximum.is_none_or(|maximum| maximum >= needed),
+            "{clients} clients need {needed} open files, and `ulimit -Hn` allows fewer; use fewer clients"
+        );
+        setrlimit(Resource::Nofile, Rlimit { current: Some(needed), ..limit })?;
+    }
+    Ok(())
 }
 
 async fn run_in(dir: &Path, kills: u16, clients: u16) -> Result<()> {
@@ -51,18 +68,22 @@ async fn run_in(dir: &Path, kills: u16, clients: u16) -> Result<()> {
     customer().order(Case::Placed).await?; // the order whose number is taken
     let by_card = (0..clients).map(|_| Case::BY_CARD);
     let cases = by_card.chain([&[Case::PaidInTime][..], &[Case::NeverPaid]]);
-    let customers = try_join_all(cases.map(|cases| customer().run(cases)));
-    let ordered = tokio::try_join!(customers, kill_in_turn(&mut processes, kills, &ledger));
+    let door = RwLock::new(());
+    let customers = try_join_all(cases.map(|cases| customer().run(cases, &door)));
+    let ordered = tokio::try_join!(customers, kill_in_turn(&mut processes, kills, &ledger, &door));
     // A process that has exited is the cause of any other error.
     processes.all().try_for_each(Server::check_running)?;
     ordered?;
     audit::run(&processes, &ledger.take()).await
 }
 
+/// No order begins from a kill until the process is back. The clients would take all processor time, and on a small
+/// machine the demo would last several times as long.
 async fn kill_in_turn(
     processes: &mut Processes,
     kills: u16,
     ledger: &RefCell<Ledger>,
+    door: &RwLock<()>,
 ) -> Result<()> {
     let pause = || sleep(Duration::from_millis(fastrand::u64(300..600)));
     let mut recoveries = Vec::new();
@@ -70,14 +91,17 @@ async fn kill_in_turn(
         pause().await;
         let (leader, _) = processes.shop.leader().await?;
         let leader = processes.shop.server_mut(leader);
+        let closed = door.write().await;
         leader.kill()?;
         // It stays down, so that another node must continue its sagas.
         let killed = format!("the leader {}", leader.options().node);
         recoveries.push(report_recovery(&killed, ledger).await?);
         leader.spawn()?;
         leader.wait_until_ready().await?;
+        drop(closed);
 
         pause().await;
+        let _closed = door.write().await;
         processes.bank.kill()?;
         processes.bank.spawn()?;
         report_recovery("the bank", ledger).await?;

@@ -4,7 +4,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
 use catga::prelude::*;
-use catga::{Builder, Cluster, Environment, VariableError};
+use catga::{Builder, Cluster, DataDir, Environment, VariableError};
 
 use crate::bank::{self, Bank};
 use crate::shop::partner::Partner;
@@ -18,16 +18,25 @@ pub(crate) enum Role {
     Warehouse,
 }
 
+/// A quarter of the default, so that a killed process has less to replay.
+const CHECKPOINT_BYTES: usize = 8 << 20;
+
 /// Serves until a signal comes.
 pub(crate) async fn serve(role: Role) -> catga::Result<()> {
     let _telemetry = catga::telemetry::start()?;
     let dir = Environment::of_process().path("DATA_DIR")?;
-    let on_disk = |default: &str| Catga::builder().data_dir(dir.unwrap_or_else(|| default.into()));
+    let data = dir.map(|dir| DataDir::new(dir).checkpoint_bytes(CHECKPOINT_BYTES));
+    let on_disk = |default: &str| {
+        Catga::builder().data_dir(data.clone().unwrap_or_else(|| DataDir::new(default)))
+    };
     let (node, routes) = match role {
         Role::Shop => {
-            let cluster = Cluster::from_env()?
+            let mut cluster = Cluster::from_env()?
                 .election_timeout(Duration::from_millis(150))
                 .heartbeat_interval(Duration::from_millis(50));
+            if let Some(data) = &data {
+                cluster = cluster.data_dir(data.clone());
+            }
             (shop().cluster(cluster).start().await?, shop::routes())
         }
         Role::Bank => {

@@ -6,6 +6,7 @@ use std::net::SocketAddr;
 
 use anyhow::Result;
 use catga_cli::client::{Call, Client};
+use tokio::sync::RwLock;
 
 use super::SKU;
 use super::requests::expect;
@@ -79,12 +80,16 @@ impl<'a> Customer<'a> {
         Self { shop: Client::new(nodes.clone()), payments: Client::new(nodes), ledger }
     }
 
-    /// Orders all `cases` again and again, until the ledger is closed.
-    pub(super) async fn run(mut self, cases: &[Case]) -> Result<()> {
+    /// Orders all `cases` again and again, until the ledger is closed. Each order waits while `door` is locked.
+    pub(super) async fn run(mut self, cases: &[Case], door: &RwLock<()>) -> Result<()> {
         let mut cases = cases.to_vec();
         while !self.ledger.borrow().is_closed {
             fastrand::shuffle(&mut cases);
             for case in &cases {
+                // `read` may yield at an open door too, and a kill then would miss this client.
+                if door.try_read().is_err() {
+                    drop(door.read().await);
+                }
                 self.order(*case).await?;
             }
         }

@@ -18,7 +18,7 @@ pub(super) async fn expect(
     call: &Call,
     rejection: Option<&str>,
 ) -> Result<Answer> {
-    let since = Instant::now();
+    let (since, mut pause_ms) = (Instant::now(), 20);
     let is_final =
         |answer: &Answer| !answer.is_retryable() && !NOT_YET.contains(&answer.status.as_u16());
     let answer = loop {
@@ -29,7 +29,9 @@ pub(super) async fn expect(
                 "{call:?} has no answer after {TIMEOUT:?}: {last:?}"
             ),
         }
-        sleep(Duration::from_millis(20)).await;
+        // A thousand clients that retry at once would starve the election.
+        sleep(Duration::from_millis(fastrand::u64(pause_ms / 2..=pause_ms))).await;
+        pause_ms = (2 * pause_ms).min(160);
     };
     let is_expected = match rejection {
         Some(code) => answer.json::<Problem>().is_some_and(|problem| problem.code == code),
