@@ -3,7 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::Once;
-use std::time::{Duration, Instant};
+
+use catga_testkit::Wait;
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_catga-chaos");
 
@@ -96,13 +97,7 @@ fn left(pid: u32, dir: &Path) -> Vec<String> {
     networks.chain(mounts).collect()
 }
 
-fn wait_until(what: &str, holds: impl Fn() -> bool) {
-    let since = Instant::now();
-    while !holds() {
-        assert!(since.elapsed() < Duration::from_secs(60), "timed out waiting until {what}");
-        std::thread::sleep(Duration::from_millis(20));
-    }
-}
+const WAIT: Wait = Wait::secs(60).every_ms(20);
 
 #[test]
 fn interrupted_run_removes_networks_and_mounts() {
@@ -117,7 +112,7 @@ fn interrupted_run_removes_networks_and_mounts() {
         let mut faults = runs.map(|run| run.path().join("nemesis.jsonl"));
         faults.any(|path| std::fs::metadata(path).is_ok_and(|faults| faults.len() > 0))
     };
-    wait_until("a fault is recorded", is_at_work);
+    WAIT.blocking_until("a fault is recorded", is_at_work);
     let stop = Command::new("kill").args(["-INT", &pid.to_string()]).status();
     assert!(stop.expect("kill runs").success());
     let status = child.wait().expect("it ends");

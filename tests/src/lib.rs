@@ -1,5 +1,6 @@
 //! Sample services, simulated clusters and other fixtures of the integration tests.
 
+mod answers;
 pub mod certificates;
 pub mod machines;
 pub mod orders;
@@ -7,6 +8,8 @@ pub mod parcels;
 pub mod shared_cluster;
 pub mod shared_log;
 pub mod simulated_peers;
+pub mod tallies;
 mod wait;
 
-pub use wait::wait_until;
+pub use answers::fault;
+pub use wait::{ms, wait_until};

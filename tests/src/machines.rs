@@ -1,14 +1,16 @@
 //! Complete cluster nodes on simulated machines: runtime, journal, log on disk, transport and
-//! bootstrap. One seed decides a run.
+//! bootstrap, or with their journal on a simulated server. One seed decides a run.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use catga::prelude::*;
-use catga::{Builder, Cluster, DataDir, StartError};
-use catga_testkit::VirtualHost;
+use catga::{Builder, Cluster, DataDir, NodeName, Servers, StartError};
+use catga_host::Host;
+use catga_tape::simulated::Server;
 use catga_testkit::disk::SimDisk;
 use catga_testkit::network::SimNetwork;
+use catga_testkit::{VirtualHost, Wait};
 
 use crate::orders::Orders;
 
@@ -22,6 +24,7 @@ pub struct Machines {
     /// The network between them.
     pub network: SimNetwork,
     hosts: Vec<Arc<VirtualHost>>,
+    server: Option<Server>,
 }
 
 /// Returns the name of machine `number` and of its node.
@@ -32,6 +35,14 @@ pub fn name(number: usize) -> String {
 /// Returns the URL of the node on machine `number`.
 pub fn endpoint(number: usize) -> String {
     format!("http://{}:5001", name(number))
+}
+
+/// Returns the index of the first node that reports to lead.
+///
+/// # Panics
+/// If no node leads.
+pub fn leader(nodes: &[Node]) -> usize {
+    nodes.iter().position(|node| node.cluster().status().is_leader).expect("one leads")
 }
 
 impl Machines {
@@ -45,12 +56,42 @@ impl Machines {
             VirtualHost::in_network(seed, disk, &network, &name(number))
         };
         let hosts = (0..count).map(host).collect();
-        Self { network, hosts }
+        Self { network, hosts, server: None }
+    }
+
+    /// Creates `count` machines and a simulated server, on which their nodes can have the journal.
+    pub fn with_server(test: &Arc<VirtualHost>, seed: u64, count: usize) -> Self {
+        let machines = Self::new(test, seed, count);
+        Self { server: Some(Server::new(test.clone(), seed)), ..machines }
+    }
+
+    /// Returns the simulated server.
+    ///
+    /// # Panics
+    /// If the machines were created without one.
+    pub fn server(&self) -> &Server {
+        self.server.as_ref().expect("the machines have no server: use `Machines::with_server`")
+    }
+
+    /// Connects a new process of the node `name` on machine `number` to the server.
+    pub fn connect(&self, number: usize, name: &str) -> Servers {
+        let host: Arc<dyn Host> = self.hosts[number].clone();
+        let (store, courier) = self.server().connect(&host, NodeName::new(name));
+        Servers::connected(store, courier)
     }
 
     /// Returns machine `number`.
     pub fn host(&self, number: usize) -> &Arc<VirtualHost> {
         &self.hosts[number]
+    }
+
+    /// Cuts the power of machine `number`, and its connection to the server. Turns the power on again.
+    pub async fn power_cycle(&self, number: usize) {
+        if let Some(server) = &self.server {
+            server.disconnect(&NodeName::new(name(number)));
+        }
+        self.hosts[number].power_cut().await;
+        self.hosts[number].power_on();
     }
 
     /// Replaces machine `number` by one with an empty disk.
@@ -100,7 +141,19 @@ impl Machines {
     /// # Panics
     /// If a node does not start.
     pub async fn start_all(&self, members: usize) -> Vec<Node> {
-        let start = |number| self.start(number, self.cluster(number, members));
+        self.start_all_with(members, |cluster| cluster).await
+    }
+
+    /// Starts a cluster of the first `members` machines, with changes to each configuration.
+    ///
+    /// # Panics
+    /// If a node does not start.
+    pub async fn start_all_with(
+        &self,
+        members: usize,
+        configure: impl Fn(Cluster) -> Cluster,
+    ) -> Vec<Node> {
+        let start = |number| self.start(number, configure(self.cluster(number, members)));
         let started = futures_util::future::join_all((0..members).map(start)).await;
         started.into_iter().map(|node| node.expect("a node of a cluster starts")).collect()
     }
@@ -109,11 +162,7 @@ impl Machines {
     ///
     /// # Panics
     /// After a simulated minute.
-    pub async fn wait_until(&self, what: &str, mut holds: impl FnMut() -> bool) {
-        let start = tokio::time::Instant::now();
-        while !holds() {
-            assert!(start.elapsed() < Duration::from_secs(60), "timed out waiting until {what}");
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
+    pub async fn wait_until(&self, what: &str, holds: impl FnMut() -> bool) {
+        Wait::secs(60).until(what, holds).await;
     }
 }

@@ -1,9 +1,14 @@
 use std::time::{Duration, Instant};
 
+/// Returns a duration of `millis` milliseconds.
+pub const fn ms(millis: u64) -> Duration {
+    Duration::from_millis(millis)
+}
+
 /// Waits until `holds`.
 ///
 /// # Panics
-/// After ten seconds.
+/// After ten seconds of real time, also in a test with virtual clocks.
 pub async fn wait_until(what: &str, mut holds: impl FnMut() -> bool) {
     let start = Instant::now();
     while !holds() {

@@ -1,5 +1,7 @@
 //! The binary `catga` against a node that serves HTTP, and against its data directory.
 
+mod visits;
+
 use std::error::Error;
 use std::fs;
 use std::path::Path;
@@ -16,39 +18,9 @@ use catga_cli::client::{Call, Client};
 use serde_json::{Value, json};
 use tokio::sync::oneshot;
 
+use self::visits::{CountVisit, Counted, Counter};
+
 const TOKEN: &str = "0123456789abcdef";
-
-#[derive(Command, Serialize, Deserialize)]
-#[command(name = "visit.count", reply = u64)]
-struct CountVisit {
-    page: String,
-}
-
-#[derive(Event, Serialize, Deserialize)]
-#[event(name = "visit.counted", stream = Visits, key = page)]
-struct Counted {
-    page: String,
-}
-
-#[derive(Clone, Default)]
-struct Visits(u64);
-
-#[aggregate(name = "visits")]
-impl Visits {
-    fn counted(&mut self, _event: &Counted) {
-        self.0 += 1;
-    }
-}
-
-struct Counter;
-
-#[service]
-impl Counter {
-    async fn count(&self, cmd: CountVisit, tx: &mut Tx) -> Answer<u64> {
-        tx.create(Counted { page: cmd.page })?;
-        Ok(1)
-    }
-}
 
 fn catga(arguments: &[&str], data: &Path) -> Output {
     let mut command = Command::new(env!("CARGO_BIN_EXE_catga"));
@@ -77,12 +49,7 @@ async fn an_operator_looks_after_a_node_and_its_data() -> Result<(), Box<dyn Err
         .grace(Duration::ZERO)
         .drain_on(async { _ = stopped.await });
     let server = tokio::spawn(server.run());
-    let at = loop {
-        match node.endpoint() {
-            Some(at) => break at,
-            None => tokio::time::sleep(Duration::from_millis(5)).await,
-        }
-    };
+    let at = wait_until_serving(&node).await;
     let at = ["--at", at];
 
     assert_eq!(json_of(&[&["status"], &at[..]].concat(), &data)["status"]["nodeId"], "node1");
@@ -204,12 +171,7 @@ async fn an_operator_erases_a_person() -> Result<(), Box<dyn Error>> {
         .listen(([127, 0, 0, 1], 0).into())
         .admin(AdminToken::new(TOKEN)?);
     let server = tokio::spawn(server.run());
-    let at = loop {
-        match node.endpoint() {
-            Some(at) => break at,
-            None => tokio::time::sleep(Duration::from_millis(5)).await,
-        }
-    };
+    let at = wait_until_serving(&node).await;
     let address = at.trim_start_matches("http://").replace("localhost", "127.0.0.1").parse()?;
     let mut client = Client::new(vec![address]);
     let sign = Sign { guest: 17, name: "Ann".to_owned() };
@@ -248,12 +210,7 @@ async fn an_operator_delivers_dead_letters_again() -> Result<(), Box<dyn Error>>
         .listen(([127, 0, 0, 1], 0).into())
         .admin(AdminToken::new(TOKEN)?);
     let server = tokio::spawn(server.run());
-    let at = loop {
-        match node.endpoint() {
-            Some(at) => break at,
-            None => tokio::time::sleep(Duration::from_millis(5)).await,
-        }
-    };
+    let at = wait_until_serving(&node).await;
     let letters = |arguments: &[&str]| {
         let arguments = [&["letters", "greet"], arguments, &["--at", at]].concat();
         catga(&arguments, &data)

@@ -1,5 +1,7 @@
 //! The binary `catga` rescues a node whose store has lost entries, and restores its backup into NATS.
 
+mod visits;
+
 use std::error::Error;
 use std::path::Path;
 use std::process::{Command, Output};
@@ -12,39 +14,9 @@ use catga::{Builder, Nats, NodeName, Servers};
 use catga_tape::simulated::Server;
 use serde_json::Value;
 
+use self::visits::{CountVisit, Counter};
+
 const PATIENCE: Duration = Duration::from_secs(60);
-
-#[derive(Command, Serialize, Deserialize)]
-#[command(name = "visit.count", reply = u64)]
-struct CountVisit {
-    page: String,
-}
-
-#[derive(Event, Serialize, Deserialize)]
-#[event(name = "visit.counted", stream = Visits, key = page)]
-struct Counted {
-    page: String,
-}
-
-#[derive(Clone, Default)]
-struct Visits(u64);
-
-#[aggregate(name = "visits")]
-impl Visits {
-    fn counted(&mut self, _event: &Counted) {
-        self.0 += 1;
-    }
-}
-
-struct Counter;
-
-#[service]
-impl Counter {
-    async fn count(&self, cmd: CountVisit, tx: &mut Tx) -> Answer<u64> {
-        let visits = tx.open::<Visits>(&cmd.page).await?;
-        Ok(visits.emit(Counted { page: cmd.page })?.into_state().0)
-    }
-}
 
 fn builder(name: &str) -> Builder {
     Catga::builder().name(name).service(|_| Counter)

@@ -113,6 +113,7 @@ mod run;
 mod tasks;
 mod trace;
 mod virtual_host;
+mod wait;
 
 pub use blocking::block_on;
 pub use clock::time;
@@ -125,3 +126,4 @@ pub use saga::{SagaEnd, SagaTest};
 pub use then::Then;
 pub use trace::Trace;
 pub use virtual_host::VirtualHost;
+pub use wait::Wait;

@@ -13,7 +13,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use process::client::{Answer, get, post};
-use process::program::{Program, wait_until};
+use process::program::{Program, WAIT};
 use serde_json::{Value, json};
 
 fn order_of(answer: &Answer) -> Value {
@@ -127,7 +127,9 @@ fn a_signal_shuts_the_process_down_gracefully() {
 fn wait_until_lines_are_lost(program: &Program) {
     let page = || get(program.port, "/metrics", &[]).text;
     assert!(page().contains("\ncatga_log_lines_lost_total "));
-    wait_until("lost lines are counted", || !page().contains("\ncatga_log_lines_lost_total 0"));
+    WAIT.blocking_until("lost lines are counted", || {
+        !page().contains("\ncatga_log_lines_lost_total 0")
+    });
 }
 
 #[test]
@@ -276,10 +278,10 @@ fn a_killed_demo_leaves_no_process_behind() {
     let runner = runner.args(["--orders", "80000"]).stdout(Stdio::null()).stderr(Stdio::null());
     let mut runner = runner.spawn().expect("the demo runs");
     let is_free = || File::open(data.join("lock")).is_ok_and(|lock| lock.try_lock().is_ok());
-    wait_until("the service locks its data directory", || {
+    WAIT.blocking_until("the service locks its data directory", || {
         data.join("identity").exists() && !is_free()
     });
     runner.kill().expect("the node is killed");
     runner.wait().expect("the process exits");
-    wait_until("the data directory is unlocked", is_free);
+    WAIT.blocking_until("the data directory is unlocked", is_free);
 }

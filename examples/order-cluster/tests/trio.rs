@@ -22,7 +22,7 @@ use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
 use self::http::{get, post};
-use self::runner::{Runner, program, run, wait_until};
+use self::runner::{Runner, WAIT, program, run};
 
 fn order(port: u16, key: &str) -> Value {
     let new = json!({"productId": "PROD-001", "quantity": 2, "customerId": "ann"});
@@ -278,7 +278,9 @@ fn peers_use_tls_on_the_http_port() {
     // A peer without TLS gets a TLS alert, and the reason is logged.
     let answer = connect_without_tls(ports[0]);
     assert_eq!(answer[..3], [0x15, 3, 3], "{answer:?}");
-    wait_until("the reason is logged", || runner.log_of(1).contains("the peer sent no valid TLS"));
+    WAIT.blocking_until("the reason is logged", || {
+        runner.log_of(1).contains("the peer sent no valid TLS")
+    });
 
     // A node does not start with the certificate of another node, or with missing files.
     let file = |name: &str| format!("{certificates}/{name}");
@@ -317,7 +319,7 @@ fn nodes_exit_with_their_parent_process() {
     // A signal during startup stops the nodes too.
     let dir = tempfile::tempdir().expect("a directory");
     let mut runner = Runner::spawn(&dir, free_port(3));
-    wait_until("a node is starting", || dir.path().join("node3.log").exists());
+    WAIT.blocking_until("a node is starting", || dir.path().join("node3.log").exists());
     runner.signal("-TERM");
     let (status, output) = runner.wait();
     assert!(status.success(), "{status}: {output}");

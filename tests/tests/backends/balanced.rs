@@ -3,7 +3,7 @@
 use catga::prelude::*;
 use catga_host::{Host, timeout};
 use catga_testkit::run;
-use catga_tests::machines::{Machines, name};
+use catga_tests::machines::{Machines, leader, name};
 use catga_tests::simulated_peers::CallFailure;
 use futures_util::future::{join, join_all};
 
@@ -151,8 +151,7 @@ fn no_client_of_a_hot_stream_fails_in_a_raft_cluster_whose_leader_loses_power() 
             Box::pin(builder.start()).await.expect("it starts")
         };
         let nodes = join_all((0..3).map(start)).await;
-        let leader = nodes.iter().position(|node| node.cluster().status().is_leader);
-        let leader = leader.expect("a leader");
+        let leader = leader(&nodes);
         let followers = [&nodes[(leader + 1) % 3], &nodes[(leader + 2) % 3]];
         let power_cut = async {
             machines.wait_until("some have run", || runs.of("add").len() > 200).await;

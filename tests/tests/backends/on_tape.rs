@@ -6,45 +6,34 @@ use std::time::Duration;
 
 use catga::prelude::*;
 use catga::tools::{Which, restore_to_on};
-use catga::{
-    Builder, DataDir, ENGINE_VERSION, FaultCode, MemberState, MembershipError, NodeName, Servers,
-};
+use catga::{Builder, DataDir, ENGINE_VERSION, FaultCode, MemberState, MembershipError, Servers};
 use catga_host::{Host, Open};
-use catga_tape::simulated::Server;
 use catga_testkit::disk::Lost;
 use catga_testkit::{VirtualHost, run};
+use catga_tests::fault;
 use catga_tests::machines::{Machines, name};
+use catga_tests::tallies::Grown;
 use futures_util::future::join;
 
-use crate::tallies::{
-    AddLater, AddTwice, Grown, Runs, SECOND, add, api, contend, fault, sum, worker,
-};
+use crate::tallies::{AddLater, AddTwice, Runs, SECOND, add, api, contend, sum, worker};
 
 struct Rig {
     machines: Machines,
-    server: Server,
     runs: Runs,
 }
 
 impl Rig {
     fn new(host: &Arc<VirtualHost>) -> Self {
-        let (machines, server) = (Machines::new(host, 1, 3), Server::new(host.clone(), 1));
-        Self { machines, server, runs: Runs::default() }
+        Self { machines: Machines::with_server(host, 1, 3), runs: Runs::default() }
     }
 
     fn host(&self, machine: usize) -> Arc<dyn Host> {
         self.machines.host(machine).clone()
     }
 
-    /// The connection of a new process of the node `name`.
-    fn servers(&self, machine: usize, name: &str) -> Servers {
-        let (store, courier) = self.server.connect(&self.host(machine), NodeName::new(name));
-        Servers::connected(store, courier)
-    }
-
     fn worker(&self, machine: usize, name: &str) -> Builder<Servers> {
         let builder = worker(Catga::builder(), self.host(machine), name, &self.runs);
-        builder.servers(self.servers(machine, name))
+        builder.servers(self.machines.connect(machine, name))
     }
 
     async fn start_worker(&self, machine: usize, data: impl Into<DataDir>) -> Node {
@@ -54,14 +43,8 @@ impl Rig {
 
     async fn start_api(&self, machine: usize) -> Node {
         let builder = api(Catga::builder(), self.host(machine), &name(machine)).data_dir("/data");
-        let builder = builder.servers(self.servers(machine, &name(machine)));
+        let builder = builder.servers(self.machines.connect(machine, &name(machine)));
         Box::pin(builder.start()).await.expect("a node without handlers starts")
-    }
-
-    async fn kill(&self, machine: usize) {
-        self.server.disconnect(&NodeName::new(name(machine)));
-        self.machines.host(machine).power_cut().await;
-        self.machines.host(machine).power_on();
     }
 }
 
@@ -75,7 +58,7 @@ fn commands_count_once_on_all_nodes_although_a_worker_and_the_leader_die() {
         assert!(leader.data_dir().is_some() && api.data_dir().is_some(), "in either order");
         let kill = async {
             rig.machines.wait_until("some have run", || rig.runs.of("add").len() > 100).await;
-            rig.kill(0).await;
+            rig.machines.power_cycle(0).await;
         };
         join(contend(&[&api, &other], 4), kill).await;
         drop(leader);
@@ -97,7 +80,7 @@ fn a_node_answers_the_retry_of_a_command_that_it_has_applied_although_it_cannot_
         assert_eq!(nodes[0].send(add("a")).key("once").await, Ok(0));
         host.sleep(SECOND).await;
         for node in &nodes {
-            rig.server.isolate(&node.name());
+            rig.machines.server().isolate(&node.name());
             let short = Duration::from_millis(1);
             assert_eq!(node.send(add("a")).key("once").deadline(short).await, Ok(0));
         }
@@ -121,9 +104,9 @@ fn a_node_gives_up_its_duties_while_it_cannot_reach_the_store() {
             host.sleep(5 * SECOND).await;
         };
         add_later().await;
-        rig.server.isolate_from_store(&workers[0].name());
+        rig.machines.server().isolate_from_store(&workers[0].name());
         add_later().await;
-        rig.server.heal();
+        rig.machines.server().heal();
         add_later().await;
         for duty in ["add", "audit"] {
             assert_eq!(rig.runs.of(duty), ["node2", "node3", "node2"], "{duty}");
@@ -137,9 +120,9 @@ fn a_single_node_takes_up_its_duties_again_when_the_store_is_back() {
         let rig = Rig::new(&host);
         let node = rig.start_worker(0, "/data").await;
         node.send(AddLater(10)).await.expect("sent");
-        rig.server.isolate_from_store(&node.name());
+        rig.machines.server().isolate_from_store(&node.name());
         host.sleep(20 * SECOND).await;
-        rig.server.heal();
+        rig.machines.server().heal();
         host.sleep(20 * SECOND).await;
         assert_eq!((sum(&node).await, rig.runs.of("audit").len()), (1, 1));
     });
@@ -162,16 +145,16 @@ fn a_node_does_not_start_with_a_cursor_behind_effects_that_a_power_failure_has_l
         let start = || rig.worker(0, "node1").service(|_| Mailer).data_dir("/data").start();
         let node = Box::pin(start()).await.expect("it starts");
         host.sleep(5 * SECOND).await;
-        let stored = rig.server.edit(|records| records.len());
+        let stored = rig.machines.server().edit(|records| records.len());
         node.send(add("a")).await.expect("added");
         // The cursor is written and not synced. The kernel may store it, and nothing else.
         host.sleep(SECOND / 10).await;
         let (files, path) = (rig.host(0).files(), Path::new("/data/subscribers/mail.cursor"));
         files.open(path, Open::Write).expect("a cursor").sync().await.expect("synced");
         rig.machines.host(0).disk().crash_losing(Lost::All);
-        rig.kill(0).await;
+        rig.machines.power_cycle(0).await;
         drop(node);
-        rig.server.edit(|records| records.truncate(stored));
+        rig.machines.server().edit(|records| records.truncate(stored));
         let refused = Box::pin(start()).await.expect_err("it would skip the next event");
         assert!(refused.to_string().contains("has lost records"), "{refused}");
     });
@@ -262,7 +245,7 @@ fn a_restore_ends_the_running_journal_and_new_nodes_get_the_state_of_the_backup(
         assert_eq!(second.send(add("a")).await, Ok(1));
         first.shutdown().await;
 
-        let servers = rig.servers(0, "operator");
+        let servers = rig.machines.connect(0, "operator");
         restore_to_on(&rig.host(0), servers, "/backups", Which::Latest, "/restored", "node1")
             .await
             .expect("restored");

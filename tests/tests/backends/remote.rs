@@ -4,13 +4,15 @@ use catga::prelude::*;
 use catga::{Call, FaultCode, Layer, Outcome, Settled};
 use catga_host::Host;
 use catga_testkit::run;
+use catga_tests::fault;
 use catga_tests::machines::{Machines, name};
 use catga_tests::shared_cluster::SharedCluster;
+use catga_tests::tallies::Sum;
 use futures_util::future::{join, join_all};
 
 use crate::shared::Kind::{Api, Former, Worker};
 use crate::shared::{start, start_node};
-use crate::tallies::{Add, Ping, Runs, SECOND, Sum, add, api, contend, fault, sum, worker};
+use crate::tallies::{Add, Ping, Runs, SECOND, add, api, contend, sum, worker};
 
 #[test]
 fn workers_take_turns_and_the_caller_reads_its_own_write() {

@@ -6,6 +6,7 @@ use std::time::Duration;
 use catga::prelude::*;
 use catga::{Backend, Builder, Layer, ReadLevel};
 use catga_host::Host;
+use catga_tests::tallies::{Grown, Sum, Tally, Total};
 
 pub(crate) const SECOND: Duration = Duration::from_secs(1);
 
@@ -39,36 +40,6 @@ pub(crate) struct AddTwice;
 #[command(name = "tally.ping")]
 pub(crate) struct Ping;
 
-#[derive(Query, Clone, Debug, Serialize, Deserialize)]
-#[query(name = "tally.sum", reply = u64)]
-pub(crate) struct Sum;
-
-#[derive(Event, Clone, Debug, Serialize, Deserialize)]
-#[event(name = "tally.grown", stream = Tally, key = tally)]
-pub(crate) struct Grown {
-    tally: String,
-}
-
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Tally(u64);
-
-#[aggregate(name = "tally")]
-impl Tally {
-    fn grown(&mut self, _event: &Grown) {
-        self.0 += 1;
-    }
-}
-
-#[derive(Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Total(u64);
-
-#[projection(name = "total", version = 1)]
-impl Total {
-    fn grown(&mut self, _event: &Grown) {
-        self.0 += 1;
-    }
-}
-
 /// What ran, and on which node.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Runs(Arc<Mutex<Vec<(&'static str, String)>>>);
@@ -100,7 +71,7 @@ impl Tallies {
         if cmd.work_ms > 0 {
             self.host.sleep(Duration::from_millis(cmd.work_ms)).await;
         }
-        Ok(tally.emit(Grown { tally: cmd.tally })?.into_state().0 - 1)
+        Ok(tally.emit(Grown { tally: cmd.tally, amount: 1 })?.into_state().0 - 1)
     }
 
     async fn look(&self, cmd: Look, _tx: &mut Tx) -> Answer<u64> {
@@ -184,11 +155,4 @@ pub(crate) async fn contend(nodes: &[&Node], rounds: usize) {
     let mut seen = futures_util::future::join_all((0..64).map(client)).await.concat();
     seen.sort_unstable();
     assert_eq!(seen, (0..64 * rounds as u64).collect::<Vec<_>>(), "no update is lost");
-}
-
-pub(crate) fn fault<R: std::fmt::Debug>(answer: Answer<R>) -> Fault {
-    match answer {
-        Err(Failure::Fault(fault)) => fault,
-        answer => panic!("no fault: {answer:?}"),
-    }
 }

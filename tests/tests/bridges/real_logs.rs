@@ -3,11 +3,10 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use catga::NodeName;
 use catga::bridges::{Inbox, MemoryBroker, Outbox, Source};
 use catga::host::Host;
 use catga::prelude::*;
-use catga::{NodeName, Servers};
-use catga_tape::simulated::Server;
 use catga_tests::machines::{Machines, name};
 use futures_util::future::join_all;
 
@@ -18,19 +17,17 @@ const PER_ROUND: u64 = 20;
 
 fn count_across_leaders(is_on_tape: bool, is_queue: bool) {
     catga_testkit::run(1, async |host| {
-        let (machines, server) = (Machines::new(&host, 1, 3), Server::new(host.clone(), 1));
+        let machines = Machines::with_server(&host, 1, 3);
         let broker = MemoryBroker::new();
         let (queue, topic) = (broker.queue("commands"), broker.topic("commands"));
         let source: Source = if is_queue { queue.clone().into() } else { topic.clone().into() };
         let start = async |number: usize| {
-            let machine = machines.host(number).clone();
-            let builder = ledger().name(name(number)).host(machine.clone());
+            let builder = ledger().name(name(number)).host(machines.host(number).clone());
             let builder = builder.take(Inbox::new(IN, source.clone()).command::<Book>());
             let builder =
                 builder.publish(Outbox::new(OUT, broker.topic("events")).event::<Booked>());
             let started = if is_on_tape {
-                let (store, courier) = server.connect(&(machine as _), NodeName::new(name(number)));
-                let builder = builder.servers(Servers::connected(store, courier));
+                let builder = builder.servers(machines.connect(number, &name(number)));
                 Box::pin(builder.data_dir("/data").start()).await
             } else {
                 Box::pin(builder.cluster(machines.cluster(number, 3)).start()).await
@@ -51,7 +48,7 @@ fn count_across_leaders(is_on_tape: bool, is_queue: bool) {
             machines.wait_until("some have counted", || nodes[leader].position() > before).await;
             let counted = nodes[leader].position().offset.0 - before.offset.0;
             assert!(counted < PER_ROUND, "the leader fails while it takes messages");
-            server.disconnect(&NodeName::new(name(leader)));
+            machines.server().disconnect(&NodeName::new(name(leader)));
             machines.host(leader).power_cut().await;
             drop(nodes.remove(leader));
             machines.wait_until("another node leads", || nodes.iter().any(leads)).await;

@@ -3,7 +3,6 @@
 use std::cell::{Cell, RefCell};
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
 
 use catga::prelude::*;
 use catga::tools::{RestoreError, Restored, Which, restore_on};
@@ -14,15 +13,11 @@ use catga_testkit::disk::{Call, Fault};
 use catga_tests::machines::{Machines, endpoint, name};
 use catga_tests::orders::{CountOrders, CreateOrder, GetOrder, Orders, count, order};
 use catga_tests::parcels::{self, DeliveryProbe, GetParcelHistory};
-use catga_tests::wait_until;
+use catga_tests::{ms, wait_until};
 use futures_util::future::join_all;
 
 const BACKUPS: &str = "/backups";
 const RESTORED: &str = "/restored";
-
-const fn ms(millis: u64) -> Duration {
-    Duration::from_millis(millis)
-}
 
 async fn restore(machines: &Machines, number: usize) -> Result<Restored, RestoreError> {
     let host: Arc<dyn Host> = machines.host(number).clone();
@@ -129,8 +124,7 @@ fn restored_node_grows_into_a_cluster() {
         old[0].backup(BACKUPS).await.expect("a backup");
         restore(&machines, 0).await.expect("restored");
         for number in 0..3 {
-            machines.host(number).power_cut().await;
-            machines.host(number).power_on();
+            machines.power_cycle(number).await;
         }
         let at = |number| machines.cluster(number, 3);
         let first = machines.start(0, at(0).data_dir(RESTORED)).await.expect("it starts");

@@ -1,18 +1,14 @@
 //! Bootstrap and growth of clusters on simulated machines.
 
 use std::path::Path;
-use std::time::Duration;
 
 use catga::prelude::*;
 use catga::{Cluster, ClusterStatus, ENGINE_VERSION, MemberState, NodeState, StartError};
 use catga_host::{Host, Open};
 use catga_testkit::VirtualHost;
-use catga_tests::machines::{Machines, endpoint, name};
+use catga_tests::machines::{Machines, endpoint, leader, name};
+use catga_tests::ms;
 use catga_tests::orders::{CreateOrder, count, order};
-
-const fn ms(millis: u64) -> Duration {
-    Duration::from_millis(millis)
-}
 
 fn refusal(started: Result<Node, StartError>) -> String {
     started.expect_err("it does not start").to_string()
@@ -240,19 +236,17 @@ fn start_waits_while_the_disk_of_the_leader_is_full() {
         let machines = Machines::new(&test, 1, 3);
         // A full disk matters only when a new segment is created.
         let data = || catga::DataDir::new("/data").segment_bytes(4096);
-        let cluster = |number| machines.cluster(number, 3).data_dir(data());
-        let start = |number| machines.start(number, cluster(number));
-        let started = futures_util::future::join_all((0..3).map(start)).await;
-        let mut nodes: Vec<_> = started.into_iter().map(|node| node.expect("starts")).collect();
+        let start = |number| machines.start(number, machines.cluster(number, 3).data_dir(data()));
+        let mut nodes = machines.start_all_with(3, |cluster| cluster.data_dir(data())).await;
         order(&nodes[0], "alice").await;
-        let leads = |node: &Node| node.cluster().status().is_leader;
-        let leader = nodes.iter().position(leads).expect("one leads");
+        let leader = leader(&nodes);
         let other = (leader + 1) % 3;
         drop(nodes.remove(other));
         machines.host(other).crash().await;
         let disk = machines.host(leader).disk();
         disk.set_capacity(disk.used_bytes());
         // Use up the reserved space of the log.
+        let leads = |node: &Node| node.cluster().status().is_leader;
         let third = nodes.iter().find(|node| !leads(node)).expect("one follows").clone();
         let mut placed = 0;
         while third.send(CreateOrder::for_customer("bob")).await.is_ok() {

@@ -16,10 +16,7 @@ async fn start(test: &VirtualHost, ca: &CertificateAuthority) -> (Machines, Vec<
     for number in 0..3 {
         ca.install(machines.host(number), number, &[ca]).await;
     }
-    let start = |number| machines.start(number, machines.cluster(number, 3).tls(tls()));
-    let nodes = futures_util::future::join_all((0..3).map(start)).await;
-    let nodes = nodes.into_iter().map(|node| node.expect("a node starts"));
-    let nodes = nodes.collect();
+    let nodes = machines.start_all_with(3, |cluster| cluster.tls(tls())).await;
     (machines, nodes)
 }
 

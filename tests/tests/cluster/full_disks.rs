@@ -13,12 +13,8 @@ const DATA: &str = "/data";
 
 /// Starts three nodes with small log segments.
 async fn started(machines: &Machines) -> Vec<Node> {
-    let start = |number| {
-        let small = DataDir::new(DATA).segment_bytes(8192).checkpoint_bytes(16 << 10);
-        machines.start(number, machines.cluster(number, 3).data_dir(small))
-    };
-    let nodes = futures_util::future::join_all((0..3).map(start)).await;
-    nodes.into_iter().map(|node| node.expect("it starts")).collect()
+    let small = || DataDir::new(DATA).segment_bytes(8192).checkpoint_bytes(16 << 10);
+    machines.start_all_with(3, |cluster| cluster.data_dir(small())).await
 }
 
 fn fill(machines: &Machines, number: usize) {
@@ -38,7 +34,7 @@ fn expect_running(nodes: &[Node]) {
 }
 
 fn roles(nodes: &[Node]) -> (usize, [usize; 2]) {
-    let leader = nodes.iter().position(|it| it.cluster().status().is_leader).expect("one leads");
+    let leader = catga_tests::machines::leader(nodes);
     (leader, [(leader + 1) % 3, (leader + 2) % 3])
 }
 

@@ -2,18 +2,14 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::Duration;
 
 use catga::prelude::*;
 use catga::{Cluster, MembershipError, NodeState, Outcome};
 use catga_host::Host;
-use catga_tests::machines::{Machines, endpoint, name};
+use catga_tests::machines::{Machines, endpoint, leader, name};
+use catga_tests::ms;
 use catga_tests::orders::{CreateOrder, count, order};
 use futures_util::future::join_all;
-
-const fn ms(millis: u64) -> Duration {
-    Duration::from_millis(millis)
-}
 
 /// Returns the configuration of a node that joins the first three.
 fn later(machines: &Machines, number: usize) -> Cluster {
@@ -24,10 +20,6 @@ fn voters(node: &Node) -> Vec<String> {
     let members = node.cluster().status().members;
     let voters = members.into_iter().filter(|member| member.has_vote);
     voters.map(|member| member.name.to_string()).collect()
-}
-
-fn leader(nodes: &[Node]) -> usize {
-    nodes.iter().position(|node| node.cluster().status().is_leader).expect("one leads")
 }
 
 #[test]
@@ -143,8 +135,7 @@ async fn first_replaced(machines: &Machines) -> Vec<Node> {
     nodes.push(machines.start(3, later(machines, 3)).await.expect("it joins"));
     nodes[1].cluster().promote("node4").await.expect("it gets a vote");
     nodes[1].cluster().remove("node1").await.expect("it is taken out");
-    machines.host(0).power_cut().await;
-    machines.host(0).power_on();
+    machines.power_cycle(0).await;
     nodes
 }
 
@@ -158,8 +149,7 @@ fn removed_initial_member_is_not_contacted_after_a_restart() {
         let dials = dials(&machines, 0).await;
         // An initial member, and one that has joined.
         for number in [1, 3] {
-            machines.host(number).power_cut().await;
-            machines.host(number).power_on();
+            machines.power_cycle(number).await;
             let cluster =
                 if number < 3 { machines.cluster(number, 3) } else { later(&machines, number) };
             nodes[number] = machines.start(number, cluster).await.expect("it comes back");

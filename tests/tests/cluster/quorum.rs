@@ -6,7 +6,8 @@ use catga::prelude::*;
 use catga::{FaultCode, Limits, NodeState, Outcome, ReadLevel};
 use catga_host::Host;
 use catga_testkit::VirtualHost;
-use catga_tests::machines::{Machines, name};
+use catga_tests::fault;
+use catga_tests::machines::{Machines, leader, name};
 use catga_tests::orders::{CountOrders, CreateOrder, order};
 
 /// Time limit for a node to report the outage of its quorum.
@@ -43,16 +44,8 @@ async fn find(machines: &Machines, members: usize, number: usize, outage: Outage
 
 /// Returns the indices of the nodes, the leader first.
 fn leader_first(nodes: &[Node]) -> Vec<usize> {
-    let leader = nodes.iter().position(|node| node.cluster().status().is_leader);
-    let leader = leader.expect("one leads");
+    let leader = leader(nodes);
     (0..nodes.len()).map(|after| (leader + after) % nodes.len()).collect()
-}
-
-fn fault<T: std::fmt::Debug, E: std::fmt::Debug>(answer: Answer<T, E>) -> Fault {
-    match answer {
-        Err(Failure::Fault(fault)) => fault,
-        other => panic!("a fault was expected: {other:?}"),
-    }
 }
 
 async fn expect_no_quorum(test: &VirtualHost, node: &Node, missing: &str) {

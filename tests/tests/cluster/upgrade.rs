@@ -13,9 +13,7 @@ fn older(machines: &Machines, number: usize) -> Cluster {
 }
 
 async fn started(machines: &Machines) -> Vec<Node> {
-    let start = |number| machines.start(number, older(machines, number));
-    let nodes = futures_util::future::join_all((0..3).map(start)).await;
-    nodes.into_iter().map(|node| node.expect("it starts")).collect()
+    machines.start_all_with(3, |cluster| cluster.engine_version_max(1)).await
 }
 
 fn active(node: &Node) -> u32 {
@@ -32,8 +30,7 @@ fn announced(node: &Node, of: &str) -> u32 {
 /// Restarts a node with another build.
 async fn replace(machines: &Machines, nodes: &mut [Node], number: usize, cluster: Cluster) {
     nodes[number].shutdown().await;
-    machines.host(number).power_cut().await;
-    machines.host(number).power_on();
+    machines.power_cycle(number).await;
     nodes[number] = machines.start(number, cluster).await.expect("it starts");
 }
 
@@ -115,15 +112,13 @@ fn old_build_cannot_start_after_the_activation() {
         machines.start(3, cluster).await.expect("a newer one does");
         // A member cannot restart with the old build.
         nodes[2].shutdown().await;
-        machines.host(2).power_cut().await;
-        machines.host(2).power_on();
+        machines.power_cycle(2).await;
         let why = match machines.start(2, older(&machines, 2)).await {
             Ok(node) => node.failed().await.to_string(),
             Err(error) => error.to_string(),
         };
         assert!(why.contains("supports 1 at most"), "{why}");
-        machines.host(2).power_cut().await;
-        machines.host(2).power_on();
+        machines.power_cycle(2).await;
         let node = machines.start(2, machines.cluster(2, 3)).await.expect("the newer build does");
         assert_eq!(count(&node, "alice").await, 1);
     });
@@ -137,8 +132,7 @@ fn removed_member_does_not_prevent_the_activation() {
         machines.host(2).power_cut().await;
         for number in [0, 1] {
             nodes[number].shutdown().await;
-            machines.host(number).power_cut().await;
-            machines.host(number).power_on();
+            machines.power_cycle(number).await;
         }
         // Start both together, because one is no quorum.
         let start = |number| machines.start(number, machines.cluster(number, 3));

@@ -2,12 +2,14 @@
 
 use catga::prelude::*;
 use catga::{Failure, FaultCode, Limits, Outcome, ReadLevel};
+use catga_tests::fault;
 use catga_tests::shared_cluster::SharedCluster;
 use catga_tests::shared_log::UnknownAppend;
 use catga_tests::simulated_peers::CallFailure;
+use catga_tests::tallies::{Grown, Sum};
 
-use crate::fixture::{Runs, fault, position_of, start, start_node};
-use crate::tallies::{Grown, Sum, TallyError, add};
+use crate::fixture::{Runs, position_of, start, start_node};
+use crate::tallies::{TallyError, add};
 
 #[test]
 fn follower_answers_and_shows_the_effect() {

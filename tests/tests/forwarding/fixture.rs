@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use catga::prelude::*;
-use catga::{Failure, Limits, Position, Replied};
+use catga::{Limits, Position, Replied};
 use catga_testkit::VirtualHost;
 use catga_tests::shared_cluster::{SharedBackend, SharedCluster};
 
@@ -55,11 +55,4 @@ pub(crate) async fn step() {
 
 pub(crate) fn position_of<R, E>(replied: &Replied<R, E>) -> Position {
     replied.report.and_then(|report| report.position).expect("it has an effect")
-}
-
-pub(crate) fn fault<R: std::fmt::Debug, E: std::fmt::Debug>(answer: Answer<R, E>) -> Fault {
-    match answer {
-        Err(Failure::Fault(fault)) => fault,
-        answer => panic!("no fault: {answer:?}"),
-    }
 }

@@ -4,12 +4,14 @@ use std::time::Duration;
 
 use catga::{FaultCode, Limits, MemberState, NodeState, Outcome};
 use catga_host::Host;
+use catga_tests::fault;
 use catga_tests::shared_cluster::SharedCluster;
 use catga_tests::shared_log::UnknownAppend;
 use catga_tests::simulated_peers::CallFailure;
+use catga_tests::tallies::Sum;
 
-use crate::fixture::{Runs, fault, start, start_node, step};
-use crate::tallies::{Sum, add};
+use crate::fixture::{Runs, start, start_node, step};
+use crate::tallies::add;
 
 #[test]
 fn change_of_leader_only_delays_commands() {

@@ -5,10 +5,12 @@ use std::time::Duration;
 use catga::prelude::*;
 use catga::{FaultCode, Outcome};
 use catga_host::Host;
+use catga_tests::fault;
 use catga_tests::simulated_peers::CallFailure;
+use catga_tests::tallies::Sum;
 
-use crate::fixture::{fault, position_of, start};
-use crate::tallies::{Sum, add};
+use crate::fixture::{position_of, start};
+use crate::tallies::add;
 
 #[test]
 fn lost_answer_is_requested_again_with_the_same_id() {

@@ -8,11 +8,10 @@ use catga::{FaultCode, Limits, Outcome};
 use catga_core::CallSite;
 use catga_host::Host;
 use catga_testkit::VirtualHost;
+use catga_tests::fault;
 use catga_tests::shared_cluster::SharedCluster;
 use futures_util::future::join_all;
 use tokio::sync::Semaphore;
-
-use crate::fixture::fault;
 
 /// The commands that the workers complete in a second.
 const CAPACITY: u32 = 200;

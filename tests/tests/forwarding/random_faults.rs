@@ -6,9 +6,10 @@ use catga::prelude::*;
 use catga::{Failure, Outcome, ReadLevel};
 use catga_host::Host;
 use catga_tests::shared_log::UnknownAppend;
+use catga_tests::tallies::Sum;
 
 use crate::fixture::start;
-use crate::tallies::{Sum, add};
+use crate::tallies::add;
 
 /// Clients at all nodes, lost calls, unknown appends and changing leaders: each command counts
 /// once, and all answers to it agree.

@@ -5,10 +5,12 @@ use std::time::Duration;
 use catga::prelude::*;
 use catga::{FaultCode, Limits, MessageId, Outcome};
 use catga_host::Host;
+use catga_tests::fault;
 use catga_tests::shared_cluster::SharedCluster;
+use catga_tests::tallies::Sum;
 
-use crate::fixture::{Runs, fault, start, start_node};
-use crate::tallies::{Sum, add};
+use crate::fixture::{Runs, start, start_node};
+use crate::tallies::add;
 
 #[test]
 fn id_of_a_closed_session_is_expired_at_every_leader() {

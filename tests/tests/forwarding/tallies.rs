@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use catga::prelude::*;
+use catga_tests::tallies::{Grown, Sum, Tally, Total};
 
 /// Adds to a tally and returns its previous value.
 #[derive(Command, Clone, Debug, Serialize, Deserialize)]
@@ -20,41 +21,10 @@ pub(crate) struct Added {
     pub(crate) at: Timestamp,
 }
 
-#[derive(Query, Clone, Debug, Serialize, Deserialize)]
-#[query(name = "tally.sum", reply = u64)]
-pub(crate) struct Sum;
-
-#[derive(Event, Clone, Debug, Serialize, Deserialize)]
-#[event(name = "tally.grown", stream = Tally, key = tally)]
-pub(crate) struct Grown {
-    pub(crate) tally: String,
-    pub(crate) amount: u64,
-}
-
 #[derive(DomainError, Clone, Debug, PartialEq, thiserror::Error, Serialize, Deserialize)]
 pub(crate) enum TallyError {
     #[error("{0} is too much")]
     TooMuch(u64),
-}
-
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Tally(u64);
-
-#[aggregate(name = "tally")]
-impl Tally {
-    fn grown(&mut self, event: &Grown) {
-        self.0 += event.amount;
-    }
-}
-
-#[derive(Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Total(u64);
-
-#[projection(name = "total", version = 1)]
-impl Total {
-    fn grown(&mut self, event: &Grown) {
-        self.0 += event.amount;
-    }
 }
 
 pub(crate) struct Tallies {

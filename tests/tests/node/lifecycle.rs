@@ -7,7 +7,7 @@ use std::time::Duration;
 use catga::prelude::*;
 use catga::{FaultCode, Limits, NodeHandle, NodeState, Outcome, Wiring};
 use catga_tests::orders::*;
-use catga_tests::wait_until;
+use catga_tests::{fault, wait_until};
 use tokio::sync::Semaphore;
 
 #[derive(Command, Clone, Serialize, Deserialize)]
@@ -53,10 +53,6 @@ async fn start_with(limits: Limits) -> (Node, Arc<Semaphore>) {
     let builder = Catga::builder().limits(limits).service(|_| troubles);
     let node = builder.service(|n| Orders { book: n.projection() }).start().await;
     (node.expect("starts"), gate)
-}
-
-fn fault<R: std::fmt::Debug, E: std::fmt::Debug + Clone>(answer: Answer<R, E>) -> Fault {
-    answer.expect_err("a fault").fault().expect("a fault").clone()
 }
 
 #[tokio::test]

@@ -191,8 +191,7 @@ fn key_keeps_its_answer_after_an_upgrade() {
         assert_eq!(mismatch(nodes[1].send(many()).key("many").await), Outcome::Unknown);
         for number in 0..3 {
             nodes[number].shutdown().await;
-            machines.host(number).power_cut().await;
-            machines.host(number).power_on();
+            machines.power_cycle(number).await;
             nodes[number] = started(&machines, number, machines.cluster(number, 3)).await;
             for node in &nodes {
                 assert_eq!(node.send(place()).key("former").await, Ok(7));

@@ -15,7 +15,7 @@ use catga_cli::Program;
 use clap::Parser;
 use serde_json::json;
 
-use crate::shop::{Bill, Pay, Served, Shop, until};
+use crate::shop::{Bill, Pay, Served, Shop, WAIT};
 
 const PAUSED: &str = "sagas list --state paused";
 
@@ -119,7 +119,7 @@ async fn a_restored_node_is_resumed_and_loses_a_former_schedule() -> Result<(), 
     shop.is_bank_up.store(true, Relaxed);
     let node = Served::start(shop.builder().data_dir(restored)).await;
     node.prints("sagas retry order.place a", "recorded");
-    until("held", || node.0.health().degraded.concat().contains("`resume`")).await;
+    WAIT.until("held", || node.0.health().degraded.concat().contains("`resume`")).await;
     node.prints("schedules remove rent/office", "removed");
     node.prints("schedules list", "no schedules");
     assert_eq!(shop.payments.load(Relaxed), 0);

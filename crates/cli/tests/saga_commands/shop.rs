@@ -7,6 +7,7 @@ use std::time::Duration;
 use catga::http::{AdminToken, Server};
 use catga::prelude::*;
 use catga::{Backend, Builder, Limits, Routes};
+use catga_testkit::Wait;
 use serde_json::Value;
 
 const TOKEN: &str = "0123456789abcdef";
@@ -77,14 +78,7 @@ impl Shop {
     }
 }
 
-pub(crate) async fn until(what: &str, is_so: impl Fn() -> bool) {
-    let wait = async {
-        while !is_so() {
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
-    };
-    tokio::time::timeout(Duration::from_secs(40), wait).await.expect(what);
-}
+pub(crate) const WAIT: Wait = Wait::secs(40).every_ms(50);
 
 pub(crate) struct Served(pub(crate) Node);
 
@@ -96,7 +90,7 @@ impl Served {
             .admin(AdminToken::new(TOKEN).expect("a token"))
             .drain_on(std::future::pending());
         tokio::spawn(server.run());
-        until("serving", || node.endpoint().is_some()).await;
+        WAIT.until("serving", || node.endpoint().is_some()).await;
         Self(node)
     }
 
@@ -134,6 +128,6 @@ impl Served {
     }
 
     pub(crate) async fn lists(&self, line: &str, count: usize) {
-        until(line, || self.json(line)["items"].as_array().map(Vec::len) == Some(count)).await;
+        WAIT.until(line, || self.json(line)["items"].as_array().map(Vec::len) == Some(count)).await;
     }
 }

@@ -1,7 +1,7 @@
 use catga_core::{Offset, Rows, TableError, rows};
 
 use crate::proxy::Proxy;
-use crate::table::{count, open, query, server, sold, wait_until, write};
+use crate::table::{WAIT, count, open, query, server, sold, write};
 
 #[tokio::test]
 async fn a_commit_whose_answer_is_lost_counts_once() {
@@ -44,7 +44,7 @@ async fn rows_and_position_agree_after_the_server_has_crashed_within_transaction
         let lost = write(&*store, from, from + 50, &rows).await;
         assert!(matches!(lost, Err(TableError::Unavailable(_))), "{lost:?}");
         server.resume().expect("started");
-        wait_until("the table can be read", async || store.position().await.is_ok()).await;
+        WAIT.until_async("the table can be read", async || store.position().await.is_ok()).await;
     }
     let position = store.position().await.expect("readable").0;
     assert_eq!(position, 100, "of two transactions");

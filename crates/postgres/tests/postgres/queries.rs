@@ -4,7 +4,7 @@ use std::time::Duration;
 use catga_core::{Cancelled, Offset, TableError, TableQuery};
 use catga_servers::Postgres as Server;
 
-use crate::table::{admin, count, execute, open, query, server, sold, wait_until, write};
+use crate::table::{WAIT, admin, count, execute, open, query, server, sold, write};
 
 /// The statements of tables that the server runs at this moment and whose text has `part`.
 async fn running(server: &Server, part: &str) -> i64 {
@@ -24,14 +24,14 @@ async fn the_server_ends_a_query_whose_caller_has_gone_and_folding_goes_on_meanw
         tokio::spawn(async move { store.query(&sleep, &cancelled).await })
     };
     let (ends, dropped) = (sleep(&cancelled), sleep(&Cancelled::default()));
-    wait_until("both run", async || running(&server, "pg_sleep").await == 2).await;
+    WAIT.until_async("both run", async || running(&server, "pg_sleep").await == 2).await;
     write(&*store, 0, 1, &sold("tea")).await.expect("it waits for no query");
     assert_eq!(count(&*store).await, Ok(1), "nor does another query");
     cancelled.cancel();
     dropped.abort();
     let ended = ends.await.expect("no panic").expect_err("it has no result");
     assert_eq!(ended.to_string(), "the query was cancelled");
-    wait_until("none runs", async || running(&server, "pg_sleep").await == 0).await;
+    WAIT.until_async("none runs", async || running(&server, "pg_sleep").await == 0).await;
     assert_eq!(count(&*store).await, Ok(1));
 }
 

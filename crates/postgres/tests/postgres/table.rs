@@ -1,5 +1,4 @@
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 use catga_core::{
     Cancelled, Offset, RowSet, Rows, SqlValue, TableBackend, TableError, TablePlace, TableQuery,
@@ -7,6 +6,7 @@ use catga_core::{
 };
 use catga_postgres::Postgres;
 use catga_servers::Postgres as Server;
+use catga_testkit::Wait;
 
 pub(crate) const SCHEMA: &str = "create table sales (sku text primary key, cents integer not null)";
 
@@ -67,11 +67,4 @@ pub(crate) async fn admin(server: &Server) -> tokio_postgres::Client {
     client
 }
 
-/// Waits until `holds`.
-pub(crate) async fn wait_until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
-    let start = Instant::now();
-    while !holds().await {
-        assert!(start.elapsed() < Duration::from_secs(30), "timed out waiting until {what}");
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    }
-}
+pub(crate) const WAIT: Wait = Wait::secs(30);

@@ -1,11 +1,11 @@
 use std::fmt::Debug;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use catga_redis::Redis;
 use catga_servers::Redis as Server;
 use catga_tape::{Store, StoreError};
+use catga_testkit::Wait;
 
 /// Starts a server with these settings.
 pub(crate) fn server(settings: &[&str]) -> Server {
@@ -37,11 +37,4 @@ pub(crate) fn assert_unusable<T: Debug>(result: Result<T, StoreError>, expected:
     }
 }
 
-/// Waits until `holds`.
-pub(crate) async fn wait_until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
-    let start = Instant::now();
-    while !holds().await {
-        assert!(start.elapsed() < Duration::from_secs(30), "timed out waiting until {what}");
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    }
-}
+pub(crate) const WAIT: Wait = Wait::secs(30);

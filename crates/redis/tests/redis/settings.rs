@@ -4,7 +4,7 @@ use catga_servers::Port;
 use catga_tape::{StoreError, WriteError};
 use futures_util::StreamExt;
 
-use crate::log::{assert_unusable, execute, record, server, store, wait_until};
+use crate::log::{WAIT, assert_unusable, execute, record, server, store};
 
 #[tokio::test]
 async fn guarantees_follow_the_settings_of_the_server() {
@@ -47,9 +47,11 @@ async fn a_server_that_may_evict_the_journal_is_refused() {
     assert_unusable(store.create(2).await, expected);
     assert_unusable(store.open(1).await, expected);
     assert_unusable(store.swap_pointer(0, record(1)).await, expected);
-    wait_until("the open tape reconnects", async || match tape.write(1, vec![record(1)]).await {
-        Err(WriteError::Unknown(_)) => false,
-        written => written.expect_err("it is refused").to_string().contains(expected),
+    WAIT.until_async("the open tape reconnects", async || {
+        match tape.write(1, vec![record(1)]).await {
+            Err(WriteError::Unknown(_)) => false,
+            written => written.expect_err("it is refused").to_string().contains(expected),
+        }
     })
     .await;
 }

@@ -1,10 +1,11 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, SystemTime};
 
 use catga_cli::client::{Answer, Call, Client, RequestError};
 use catga_fleet::{Server, ServerError, ServerOptions};
+use catga_testkit::Wait;
 use order_cluster::messages::CreateOrder;
 use order_cluster::order::Order;
 
@@ -81,7 +82,7 @@ impl Rig {
             let since = SystemTime::now().duration_since(written.expect("a time"));
             frames.is_synced() && since.is_ok_and(|since| since > Duration::from_millis(250))
         };
-        wait_until("the log is idle", is_idle).await;
+        WAIT.until("the log is idle", is_idle).await;
         self.server.kill().expect("the node is killed");
     }
 
@@ -106,13 +107,7 @@ pub(crate) fn startup_error<T: std::fmt::Debug>(started: Result<T, ServerError>)
     }
 }
 
-async fn wait_until(what: &str, mut holds: impl FnMut() -> bool) {
-    let start = Instant::now();
-    while !holds() {
-        assert!(start.elapsed() < Duration::from_secs(30), "timed out waiting until {what}");
-        tokio::time::sleep(Duration::from_millis(10)).await;
-    }
-}
+const WAIT: Wait = Wait::secs(30).every_ms(10);
 
 /// Returns the contents of all files below `dir`.
 pub(crate) fn files(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {

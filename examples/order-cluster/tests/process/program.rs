@@ -1,8 +1,8 @@
 use std::io::Read;
 use std::net::{Ipv4Addr, TcpListener, TcpStream};
 use std::process::{Child, Command, ExitStatus, Stdio};
-use std::time::{Duration, Instant};
 
+use catga_testkit::Wait;
 use tempfile::TempDir;
 
 /// A running order service with a temporary data directory. It is killed on drop.
@@ -24,13 +24,7 @@ fn command(program: &str, options: &[&str], variables: &[(&str, &str)], data: &T
     command
 }
 
-pub(crate) fn wait_until(what: &str, mut holds: impl FnMut() -> bool) {
-    let start = Instant::now();
-    while !holds() {
-        assert!(start.elapsed() < Duration::from_secs(20), "timed out waiting until {what}");
-        std::thread::sleep(Duration::from_millis(5));
-    }
-}
+pub(crate) const WAIT: Wait = Wait::secs(20);
 
 impl Program {
     /// Starts a single node on a free port, and waits until it listens.
@@ -60,7 +54,7 @@ impl Program {
             let mut program =
                 Self { child: started.expect("the program starts"), port, _data: data };
             let mut exited = false;
-            wait_until("it listens", || {
+            WAIT.blocking_until("it listens", || {
                 exited = program.child.try_wait().expect("a child").is_some();
                 exited || TcpStream::connect((Ipv4Addr::LOCALHOST, port)).is_ok()
             });

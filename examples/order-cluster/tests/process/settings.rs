@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use tempfile::NamedTempFile;
 
 use super::client::{get, post};
-use super::program::{Program, wait_until};
+use super::program::{Program, WAIT};
 
 /// The public key of an issuer, and its tokens for two users.
 const ISSUER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/process/issuer.json");
@@ -60,7 +60,7 @@ fn a_file_adds_tokens_cors_a_rate_limit_and_traces() {
 
     collector.set_nonblocking(true).expect("it is a socket");
     let mut accepted = None;
-    wait_until("spans are exported", || {
+    WAIT.blocking_until("spans are exported", || {
         accepted = collector.accept().ok();
         accepted.is_some()
     });

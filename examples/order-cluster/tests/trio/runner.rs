@@ -2,9 +2,9 @@ use std::fs;
 use std::io::{BufRead, BufReader, Read};
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdout, Command, ExitStatus, Stdio};
-use std::time::{Duration, Instant};
 
 use catga_fleet::free_port;
+use catga_testkit::Wait;
 use tempfile::TempDir;
 
 /// A running order service with three nodes. It is killed on drop.
@@ -34,13 +34,7 @@ pub(crate) fn run(options: &[&str], variables: &[(&str, &str)], dir: &Path) -> (
     (ended.status.code().unwrap_or_else(|| panic!("{}: {output}", ended.status)), output)
 }
 
-pub(crate) fn wait_until(what: &str, mut holds: impl FnMut() -> bool) {
-    let start = Instant::now();
-    while !holds() {
-        assert!(start.elapsed() < Duration::from_secs(60), "timed out waiting until {what}");
-        std::thread::sleep(Duration::from_millis(10));
-    }
-}
+pub(crate) const WAIT: Wait = Wait::secs(60).every_ms(10);
 
 impl Runner {
     /// Starts three nodes with their data in `dir`, without waiting for them.
@@ -117,7 +111,7 @@ impl Runner {
         for number in 1..=3 {
             let lock = self.dir.join(format!("node{number}/lock"));
             // A node that exited early has created no lock file.
-            wait_until("the data directory is unlocked", || {
+            WAIT.blocking_until("the data directory is unlocked", || {
                 fs::File::open(&lock).map_or(true, |lock| lock.try_lock().is_ok())
             });
         }

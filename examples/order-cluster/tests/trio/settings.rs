@@ -8,7 +8,7 @@ use catga_fleet::free_port;
 use serde_json::json;
 
 use crate::http::{get, post};
-use crate::runner::{Runner, wait_until};
+use crate::runner::{Runner, WAIT};
 
 #[test]
 fn all_nodes_read_the_file_and_their_leader_is_shown() {
@@ -41,7 +41,9 @@ fn a_starting_node_allows_the_origins_of_the_file() {
         .expect("written");
     let variables = [("CATGA_CONFIG", file.to_str().expect("Unicode"))];
     let node = Runner::spawn_with_variables(&dir, free_port(3), &[], &variables);
-    wait_until("it listens", || TcpStream::connect((Ipv4Addr::LOCALHOST, node.port)).is_ok());
+    WAIT.blocking_until("it listens", || {
+        TcpStream::connect((Ipv4Addr::LOCALHOST, node.port)).is_ok()
+    });
     for (origin, is_allowed) in [("https://shop.example", true), ("https://other.example", false)] {
         let answer = get(node.port, "/orders/customer/ann", &[("Origin", origin)]);
         assert_eq!(answer.status, 503, "it waits for its peers");

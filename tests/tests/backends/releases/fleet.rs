@@ -6,9 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use catga::prelude::*;
-use catga::{NodeName, ReadLevel, Servers};
+use catga::{NodeName, ReadLevel};
 use catga_host::Host;
-use catga_tape::simulated::Server;
 use catga_testkit::VirtualHost;
 use catga_tests::machines::{Machines, name};
 use futures_util::future::{join, join_all};
@@ -28,7 +27,6 @@ pub(super) const LOGS: [Log; 3] = [Log::Raft, Log::BalancedRaft, Log::Server];
 pub(super) struct Fleet {
     pub(super) machines: Machines,
     host: Arc<VirtualHost>,
-    server: Server,
     log: Log,
     parts: [Parts; 3],
     /// The nodes to which clients send.
@@ -38,9 +36,9 @@ pub(super) struct Fleet {
 
 impl Fleet {
     pub(super) fn new(host: &Arc<VirtualHost>, log: Log, parts: [Parts; 3]) -> Self {
-        let (machines, server) = (Machines::new(host, 1, 3), Server::new(host.clone(), 1));
+        let machines = Machines::with_server(host, 1, 3);
         let (serving, paid) = Default::default();
-        Self { machines, host: host.clone(), server, log, parts, serving, paid }
+        Self { machines, host: host.clone(), log, parts, serving, paid }
     }
 
     /// Starts the nodes with these releases. The first one leads.
@@ -68,16 +66,14 @@ impl Fleet {
 
     /// Starts a node to which no client sends.
     pub(super) async fn start_aside(&self, number: usize, release: usize) -> Node {
-        let host: Arc<dyn Host> = self.machines.host(number).clone();
-        let builder = builder(release, self.parts[number]).host(host.clone());
+        let builder = builder(release, self.parts[number]).host(self.machines.host(number).clone());
         let cluster = self.machines.cluster(number, 3);
         let started = match self.log {
             Log::Raft => Box::pin(builder.cluster(cluster).start()).await,
             Log::BalancedRaft => Box::pin(builder.cluster(cluster).balanced().start()).await,
             Log::Server => {
-                let (store, courier) = self.server.connect(&host, NodeName::new(name(number)));
-                let builder =
-                    builder.name(name(number)).servers(Servers::connected(store, courier));
+                let servers = self.machines.connect(number, &name(number));
+                let builder = builder.name(name(number)).servers(servers);
                 Box::pin(builder.data_dir("/data").start()).await
             }
         };
@@ -110,19 +106,17 @@ impl Fleet {
     }
 
     pub(super) async fn kill(&self, number: usize) {
-        let node = self.take(number).await;
-        self.server.disconnect(&node.name());
-        self.machines.host(number).power_cut().await;
-        self.machines.host(number).power_on();
+        let _node = self.take(number).await;
+        self.machines.power_cycle(number).await;
     }
 
     pub(super) fn cut_off(&self, number: usize) {
-        self.server.isolate(&NodeName::new(name(number)));
+        self.machines.server().isolate(&NodeName::new(name(number)));
         self.machines.network.isolate(&name(number));
     }
 
     pub(super) fn heal(&self) {
-        self.server.heal();
+        self.machines.server().heal();
         self.machines.network.heal_all();
     }
 

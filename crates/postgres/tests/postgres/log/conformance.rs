@@ -8,7 +8,7 @@ use catga_tape::conformance::{Subject, log_suite, store_suite, tape_suite};
 use futures_util::StreamExt;
 
 use super::{record, server, store};
-use crate::table::wait_until;
+use crate::table::WAIT;
 
 fn subject(url: String) -> Subject {
     let connect =
@@ -47,7 +47,7 @@ async fn stores_and_tapes_keep_their_contracts_behind_a_transaction_pooler() {
     let mut records = tape.read(0);
     assert_eq!(records.next().await, Some(Ok((1, record(1)))));
     server.resume().expect("restarted");
-    wait_until("the pooler reconnects", async || tape.ends().await.is_ok()).await;
+    WAIT.until_async("the pooler reconnects", async || tape.ends().await.is_ok()).await;
     tape.write(2, vec![record(2)]).await.expect("written");
     let next = records.next().await;
     assert!(matches!(next, Some(Err(StoreError::Unavailable(_)))), "{next:?}");
