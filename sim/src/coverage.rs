@@ -279,142 +279,29 @@ impl Coverage {
     }
 }
 
-impl AddAssign for Coverage {
-    fn add_assign(&mut self, other: Self) {
-        let Self {
-            runs,
-            ticks,
-            acknowledged,
-            settled,
-            repeated,
-            reads,
-            not_executed,
-            unknown,
-            unanswered,
-            refused,
-            linearizable_reads,
-            session_reads,
-            power_cuts,
-            kills,
-            stops,
-            elections,
-            full_disks,
-            failed_syncs,
-            slow_disks,
-            from_checkpoint,
-            from_purged_log,
-            torn_writes,
-            lost_writes,
-            lost_names,
-            panics,
-            endless,
-            broken_folds,
-            broken_deliveries,
-            dead_letters,
-            keys_used_again,
-            no_room,
-            evaluated,
-            cluster,
-            sagas,
-        } = other;
-        self.runs += runs;
-        self.ticks += ticks;
-        self.acknowledged += acknowledged;
-        self.settled += settled;
-        self.repeated += repeated;
-        self.reads += reads;
-        self.not_executed += not_executed;
-        self.unknown += unknown;
-        self.unanswered += unanswered;
-        self.refused += refused;
-        self.linearizable_reads += linearizable_reads;
-        self.session_reads += session_reads;
-        self.power_cuts += power_cuts;
-        self.kills += kills;
-        self.stops += stops;
-        self.elections += elections;
-        self.full_disks += full_disks;
-        self.failed_syncs += failed_syncs;
-        self.slow_disks += slow_disks;
-        self.from_checkpoint += from_checkpoint;
-        self.from_purged_log += from_purged_log;
-        self.torn_writes += torn_writes;
-        self.lost_writes += lost_writes;
-        self.lost_names += lost_names;
-        self.panics += panics;
-        self.endless += endless;
-        self.broken_folds += broken_folds;
-        self.broken_deliveries += broken_deliveries;
-        self.dead_letters += dead_letters;
-        self.keys_used_again += keys_used_again;
-        self.no_room += no_room;
-        self.evaluated += evaluated;
-        self.cluster += cluster;
-        self.sagas += sagas;
-    }
+/// Implements `+=` field by field. A field that is missing from the list is a compile error.
+macro_rules! add_fields {
+    ($counts:ident: $($field:ident),+) => {
+        impl AddAssign for $counts {
+            fn add_assign(&mut self, other: Self) {
+                let Self { $($field),+ } = other;
+                $(self.$field += $field;)+
+            }
+        }
+    };
 }
 
-impl AddAssign for ClusterCoverage {
-    fn add_assign(&mut self, other: Self) {
-        let Self {
-            forwarded,
-            leaders,
-            leader_ends,
-            all_ended,
-            pauses,
-            isolations,
-            one_way_cuts,
-            resets,
-            clock_steps,
-            late_links,
-            taken_over,
-            flipped_bits,
-            rotten_logs,
-            rotten_votes,
-            rotten_checkpoints,
-            refused_starts,
-            failed_reads,
-            failed_writes,
-            mended,
-            swizzles,
-            flaps,
-            bad_names,
-            moves,
-            cores,
-            replaced,
-            upgrades,
-            downgrades,
-            mixed,
-            gone_over,
-        } = other;
-        self.forwarded += forwarded;
-        self.leaders += leaders;
-        self.leader_ends += leader_ends;
-        self.all_ended += all_ended;
-        self.pauses += pauses;
-        self.isolations += isolations;
-        self.one_way_cuts += one_way_cuts;
-        self.resets += resets;
-        self.clock_steps += clock_steps;
-        self.late_links += late_links;
-        self.taken_over += taken_over;
-        self.flipped_bits += flipped_bits;
-        self.rotten_logs += rotten_logs;
-        self.rotten_votes += rotten_votes;
-        self.rotten_checkpoints += rotten_checkpoints;
-        self.refused_starts += refused_starts;
-        self.failed_reads += failed_reads;
-        self.failed_writes += failed_writes;
-        self.mended += mended;
-        self.swizzles += swizzles;
-        self.flaps += flaps;
-        self.bad_names += bad_names;
-        self.moves += moves;
-        self.cores += cores;
-        self.replaced += replaced;
-        self.upgrades += upgrades;
-        self.downgrades += downgrades;
-        self.mixed += mixed;
-        self.gone_over += gone_over;
-    }
+add_fields! {
+    Coverage: runs, ticks, acknowledged, settled, repeated, reads, not_executed, unknown,
+    unanswered, refused, linearizable_reads, session_reads, power_cuts, kills, stops, elections,
+    full_disks, failed_syncs, slow_disks, from_checkpoint, from_purged_log, torn_writes,
+    lost_writes, lost_names, panics, endless, broken_folds, broken_deliveries, dead_letters,
+    keys_used_again, no_room, evaluated, cluster, sagas
+}
+
+add_fields! {
+    ClusterCoverage: forwarded, leaders, leader_ends, all_ended, pauses, isolations, one_way_cuts,
+    resets, clock_steps, late_links, taken_over, flipped_bits, rotten_logs, rotten_votes,
+    rotten_checkpoints, refused_starts, failed_reads, failed_writes, mended, swizzles, flaps,
+    bad_names, moves, cores, replaced, upgrades, downgrades, mixed, gone_over
 }

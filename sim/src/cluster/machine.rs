@@ -1,27 +1,26 @@
+mod startup;
+
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
+use catga::ENGINE_VERSION;
 use catga::prelude::*;
-use catga::{Backend, Cluster, DataDir, ENGINE_VERSION, Parts, StartFault};
-use catga_core::{NodeName, Offset};
+use catga_core::Offset;
 use catga_host::{Host, timeout};
 use catga_journal::{Journal, Role};
 use catga_testkit::VirtualHost;
 use catga_testkit::disk::SimDisk;
 use catga_testkit::network::SimNetwork;
 use fastrand::Rng;
-use order_cluster::service::Orders;
 use tokio::sync::oneshot;
 
 use super::NODES;
 use super::endpoint::MachineEndpoint;
-use crate::busy_stream::BusyStream;
 use crate::faulty_service::{NodeDeliveries, Observations};
 use crate::invariants::MeasuredNode;
 use crate::monitor::Monitor;
-use crate::sagas::{bank::Bank, shop::Shop};
-use crate::single_node::faulty_service;
+use crate::sagas::bank::Bank;
 use crate::tuning::Tuning;
 use crate::{Coverage, Invariant, Violation};
 
@@ -107,44 +106,6 @@ impl Machine {
 
     pub(super) fn name(&self) -> String {
         name(self.number)
-    }
-
-    /// Starts the process in the background, unless it runs.
-    pub(super) fn start(&self, tuning: &Tuning) {
-        let process = Arc::clone(&self.process);
-        {
-            let mut process = lock(&process);
-            if std::mem::replace(&mut process.runs, true) {
-                return;
-            }
-            process.faults = self.host.disk().counts().faults;
-        }
-        self.incarnations.fetch_add(1, Ordering::Relaxed);
-        let cluster =
-            cluster(self.number, tuning).engine_version_max(self.engine.load(Ordering::Relaxed));
-        let watched = ObservedCluster { cluster, process: Arc::clone(&process) };
-        let limits = tuning.limits(self.host.now());
-        let builder = Catga::builder().name(self.name()).host(self.host.clone()).limits(limits);
-        let builder = match self.bank.get() {
-            Some(bank) => Shop::add_to(builder, Arc::clone(bank)),
-            None => builder
-                .service(|wiring| Orders { book: wiring.projection() })
-                .service(faulty_service(&self.observations, &self.name()))
-                .service(|wiring| BusyStream { guard: wiring.projection() }),
-        };
-        let started = builder.backend(watched).start();
-        let start = async move {
-            let started = started.await;
-            let mut process = lock(&process);
-            match started {
-                Ok(node) => process.node = Some(node),
-                Err(error) => {
-                    process.journal = None;
-                    process.failed = Some(error.to_string());
-                }
-            }
-        };
-        drop(self.host.spawn("start", Box::pin(start)));
     }
 
     /// Lets its processes run the shop. They are one build, so a replay that differs pauses its saga.
@@ -365,49 +326,6 @@ impl Machine {
     pub(super) fn endpoint(&self, outside: &Arc<VirtualHost>) -> Option<MachineEndpoint<'_>> {
         let node = lock(&self.process).node.clone()?;
         Some(MachineEndpoint { machine: self, node, outside: Arc::clone(outside) })
-    }
-}
-
-/// Returns the configuration of machine `number`.
-fn cluster(number: usize, tuning: &Tuning) -> Cluster {
-    let mut data = DataDir::new(DATA)
-        .segment_bytes(tuning.segment_bytes)
-        .log_cached_bytes(tuning.cached_bytes)
-        .checkpoint_bytes(tuning.checkpoint_bytes)
-        .checkpoint_interval(tuning.checkpoint_interval)
-        .log_kept_bytes(tuning.log_kept_bytes);
-    if let Some(retention) = tuning.key_retention {
-        data = data.key_retention(retention);
-    }
-    Cluster::new("sim", (0..NODES).map(|number| format!("http://{}:5001", name(number))))
-        .name(name(number))
-        .data_dir(data)
-        .trust_network()
-        .election_timeout(Duration::from_millis(150))
-        .heartbeat_interval(Duration::from_millis(50))
-}
-
-/// Opens a cluster node and keeps a handle of its journal.
-struct ObservedCluster {
-    cluster: Cluster,
-    process: Arc<Mutex<Process>>,
-}
-
-impl std::fmt::Debug for ObservedCluster {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        self.cluster.fmt(f)
-    }
-}
-
-impl Backend for ObservedCluster {
-    fn check(&self, faults: &mut Vec<StartFault>) {
-        self.cluster.check(faults);
-    }
-
-    async fn open(self, host: Arc<dyn Host>, node: NodeName) -> Result<Parts, Fault> {
-        let parts = Box::pin(self.cluster.open(host, node)).await?;
-        lock(&self.process).journal = Some(Arc::clone(&parts.journal));
-        Ok(parts)
     }
 }
 

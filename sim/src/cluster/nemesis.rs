@@ -1,7 +1,9 @@
+mod data_loss;
+mod healing;
+
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::Offset;
 use catga_testkit::disk::{Call, Fault};
 use catga_testkit::network::{NameService, SimNetwork};
 use fastrand::Rng;
@@ -284,167 +286,6 @@ impl<'a> Nemesis<'a> {
         }
     }
 
-    /// Continues the replacement of a node. Returns true if none is in progress.
-    ///
-    /// # Errors
-    /// If the removed node continues.
-    pub(super) async fn replace(
-        &mut self,
-        now: Duration,
-        coverage: &mut Coverage,
-    ) -> Result<bool, Violation> {
-        self.check_corruption(coverage)?;
-        let by = self.rng.usize(..NODES);
-        let Some(replacement) = &mut self.replacement else { return Ok(self.corruption.is_none()) };
-        if !replacement.is_done(&self.machines, by, now, &mut coverage.evaluated)? {
-            return Ok(false);
-        }
-        let number = replacement.number;
-        self.replacement = None;
-        if number == self.corrupted {
-            self.corruption = None;
-        }
-        let machine = &self.machines[number];
-        machine.wipe().await;
-        self.builds.replaced(number);
-        machine.build(self.builds.version(number));
-        machine.set_disk_disturbed(false);
-        machine.start(self.tuning);
-        Ok(true)
-    }
-
-    /// Sometimes corrupts a file that a node needs to start.
-    async fn corrupt(&mut self, now: Duration, coverage: &mut Coverage) {
-        if !self.may_corrupt() || self.rng.u8(0..6) > 0 {
-            return;
-        }
-        let machine = &self.machines[self.corrupted];
-        let Some(corruption) = Corruption::of(machine, &mut self.rng) else { return };
-        corruption.count(coverage);
-        machine.set_disk_disturbed(true);
-        (self.corruption, self.has_lost_data) = (Some(corruption), true);
-        // A restart mostly exposes the corruption soon.
-        if self.rng.u8(0..4) > 0 {
-            coverage.power_cuts += 1;
-            machine.end(true).await;
-            self.schedule(now, 1..100, Step::Start(self.corrupted));
-        }
-    }
-
-    /// Checks how a node reacts to a corrupted file: it refuses to start and is replaced, or it
-    /// starts because it does not need the file.
-    ///
-    /// # Errors
-    /// If the node started although it needs the file.
-    fn check_corruption(&mut self, coverage: &mut Coverage) -> Result<(), Violation> {
-        let Some(corruption) = &self.corruption else { return Ok(()) };
-        let (number, machine) = (self.corrupted, &self.machines[self.corrupted]);
-        if machine.rejects_corrupt_data() && self.replacement.is_none() {
-            machine.host.trace().note("refused");
-            coverage.cluster.refused_starts += 1;
-            (self.replacement, self.replaced) = (Some(Replacement::new(number)), Some(number));
-            self.corruption = None;
-        } else if machine.serves() && !corruption.is_unread(machine) {
-            corruption.check_tolerated(machine)?;
-            self.corruption = None;
-            machine.set_disk_disturbed(self.has_pending_disk_step(number));
-        }
-        Ok(())
-    }
-
-    /// Restarts the node if it has not read the corrupted file yet.
-    pub(super) async fn expose_corruption(&mut self) {
-        let machine = &self.machines[self.corrupted];
-        if self.corruption.as_ref().is_some_and(|corruption| corruption.is_unread(machine)) {
-            machine.end(true).await;
-            machine.start(self.tuning);
-        }
-    }
-
-    /// Ends the faults of two nodes and leaves the third one dead or isolated. Returns the third,
-    /// or `None` if the two could not serve without it.
-    pub(super) async fn heal_core(&mut self) -> Option<usize> {
-        // The bootstrap of a cluster needs all members.
-        if !self
-            .machines
-            .iter()
-            .any(|machine| machine.rolling_hash().is_some_and(|(at, _)| at > Offset::ZERO))
-        {
-            return None;
-        }
-        let excluded = match (self.replaced, self.has_lost_data) {
-            // One may still be a learner, and the other may need repairs from the third.
-            (Some(replaced), true) if replaced != self.corrupted => return None,
-            (Some(replaced), _) => replaced,
-            (None, true) => self.corrupted,
-            (None, false) => self.rng.usize(..NODES),
-        };
-        self.network.heal_all();
-        self.network.set_latency(LATENCY);
-        self.network.set_name_service(self.tuning.names);
-        if self.replacement.is_none() && self.rng.bool() {
-            self.machines[excluded].end(true).await;
-        }
-        for number in (0..NODES).filter(|number| *number != excluded) {
-            self.cut(excluded, number);
-            self.cut(number, excluded);
-        }
-        let scheduled = std::mem::take(&mut self.scheduled);
-        for (when, step) in scheduled {
-            match step {
-                Step::Start(number) | Step::Resume(number) | Step::Disk(number)
-                    if number == excluded =>
-                {
-                    self.scheduled.push((when, step));
-                }
-                Step::Start(_) | Step::Resume(_) | Step::Disk(_) => self.run_step(step).await,
-                Step::Cut(..) | Step::Heal(..) | Step::Latency | Step::Names => {}
-            }
-        }
-        for number in (0..NODES).filter(|number| *number != excluded) {
-            self.restore(number).await;
-        }
-        Some(excluded)
-    }
-
-    /// Ends all faults.
-    pub(super) async fn end(&mut self) {
-        self.network.heal_all();
-        let scheduled = std::mem::take(&mut self.scheduled);
-        for (_, step) in scheduled.into_iter().filter(|(_, step)| !matches!(step, Step::Cut(..))) {
-            self.run_step(step).await;
-        }
-        for number in 0..NODES {
-            self.restore(number).await;
-        }
-    }
-
-    /// Upgrades the remaining machines one after the other.
-    pub(super) async fn upgrade_all(&mut self) {
-        for number in self.builds.outdated() {
-            self.builds.upgrade(number);
-            let machine = &self.machines[number];
-            machine.build(self.builds.version(number));
-            // A machine that is being replaced starts with the newer build anyway.
-            if !self.is_replaced(number) {
-                machine.drain().await;
-                machine.start(self.tuning);
-            }
-        }
-    }
-
-    /// Ends the faults of a machine and starts its node.
-    async fn restore(&mut self, number: usize) {
-        self.run_step(Step::Resume(number)).await;
-        self.run_step(Step::Disk(number)).await;
-        let machine = &self.machines[number];
-        let ended = !matches!(machine.ended(), Ok(None)) || !machine.runs();
-        if ended && !self.is_replaced(number) {
-            machine.end(false).await;
-            machine.start(self.tuning);
-        }
-    }
-
     async fn run_step(&mut self, step: Step) {
         match step {
             // A removed member cannot start with its old data.
@@ -477,24 +318,6 @@ impl<'a> Nemesis<'a> {
                 machine.set_disk_disturbed(self.is_replaced(number) || is_corrupted);
             }
         }
-    }
-
-    /// Returns true if the other two can serve without this node and have an intact copy of its
-    /// data.
-    fn may_be_replaced(&self, number: usize) -> bool {
-        self.replacement.is_none()
-            && self.builds.may_be_replaced(number)
-            && (!self.has_lost_data || number == self.corrupted)
-            && self.machines.iter().all(Machine::serves)
-    }
-
-    /// Returns true if a file that the node needs may be corrupted: the others can replace it.
-    fn may_corrupt(&self) -> bool {
-        self.tuning.corrupts_disks
-            && self.corruption.is_none()
-            && self.replaced.is_none_or(|replaced| replaced == self.corrupted)
-            && !self.builds.is_anchor(self.corrupted)
-            && self.may_be_replaced(self.corrupted)
     }
 
     fn is_replaced(&self, number: usize) -> bool {
