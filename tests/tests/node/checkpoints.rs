@@ -1,5 +1,7 @@
 //! Checkpoints of projections: resuming from them, and rebuilding without them.
 
+mod persistent_journal;
+
 use std::path::Path;
 use std::sync::Arc;
 
@@ -18,6 +20,8 @@ use catga_engine::{Effect, IdempotencyKey, Lookup, RecordHead, RememberedKeys};
 use catga_host::TokioHost;
 use catga_journal::conformance::{JournalHarness, journal_4_pages_in_both_directions_agree};
 use catga_tests::wait_until;
+
+use self::persistent_journal::PersistentJournal;
 
 /// Records this many visits.
 #[derive(Command, Serialize, Deserialize)]
@@ -106,127 +110,6 @@ impl<P: Projection> VisitService<P> {
         }
         Ok(())
     }
-}
-
-/// A journal in memory that survives its nodes, like one on disk.
-#[derive(Clone, Debug)]
-struct PersistentJournal(Arc<dyn Journal>);
-
-impl PersistentJournal {
-    async fn new() -> Self {
-        Self::of(None).await
-    }
-
-    /// Creates an empty journal with a new incarnation, or with `incarnation`.
-    async fn of(incarnation: Option<u64>) -> Self {
-        let mut options = ReplicaOptions::new(catga_core::NodeName::new("node1"));
-        options.incarnation = incarnation;
-        let node = options.node.clone();
-        let host = Arc::new(TokioHost::current());
-        let opened = Replica::open(host, options, async move |applier| {
-            Ok(MemoryLog::open(node, applier, LogLimits::default()))
-        });
-        Self(opened.await.expect("a journal in memory opens"))
-    }
-}
-
-impl Journal for PersistentJournal {
-    fn incarnation(&self) -> u64 {
-        self.0.incarnation()
-    }
-
-    fn commit(&self, effect: Effect) -> Pending {
-        self.0.commit(effect)
-    }
-
-    fn lookup(&self, id: MessageId, key: Option<&IdempotencyKey>, payload_hash: u64) -> Lookup {
-        self.0.lookup(id, key, payload_hash)
-    }
-
-    fn keys(&self) -> RememberedKeys {
-        self.0.keys()
-    }
-
-    fn counted(&self, id: MessageId, key: Option<&IdempotencyKey>, payload_hash: u64) -> Counted {
-        self.0.counted(id, key, payload_hash)
-    }
-
-    fn leadership_changes(&self) -> &Watermark {
-        self.0.leadership_changes()
-    }
-
-    fn outcome(&self, offset: Offset) -> BoxFuture<'_, Result<RecordedOutcome, Fault>> {
-        self.0.outcome(offset)
-    }
-
-    fn head(&self, level: ReadLevel) -> BoxFuture<'_, Result<Position, Fault>> {
-        self.0.head(level)
-    }
-
-    fn applied(&self) -> &Watermark {
-        self.0.applied()
-    }
-
-    fn stream<'a>(&'a self, stream: &'a StreamName) -> BoxFuture<'a, Result<StreamSlice, Fault>> {
-        self.0.stream(stream)
-    }
-
-    fn record<'a>(
-        &'a self,
-        key: &'a StreamName,
-    ) -> BoxFuture<'a, Result<Option<RecordHead>, Fault>> {
-        self.0.record(key)
-    }
-
-    fn page<'a>(
-        &'a self,
-        after: Offset,
-        filter: &'a Filter,
-        limit: usize,
-    ) -> BoxFuture<'a, Result<Page, Fault>> {
-        self.0.page(after, filter, limit)
-    }
-
-    fn guarantees(&self) -> Guarantees {
-        self.0.guarantees()
-    }
-
-    fn leadership(&self) -> Leadership {
-        self.0.leadership()
-    }
-
-    fn rolling_hash(&self) -> (Offset, u64) {
-        self.0.rolling_hash()
-    }
-
-    fn engine(&self) -> EngineVersions {
-        self.0.engine()
-    }
-
-    fn nodes(&self) -> Vec<Arc<str>> {
-        self.0.nodes()
-    }
-
-    fn shutdown(&self) -> BoxFuture<'_, ()> {
-        Box::pin(async {})
-    }
-}
-
-impl JournalHarness for PersistentJournal {
-    fn host(&self) -> Arc<dyn Host> {
-        Arc::new(TokioHost::current())
-    }
-
-    async fn open(&mut self) -> Arc<dyn Journal> {
-        Arc::new(self.clone())
-    }
-}
-
-/// This journal leaves all pages but one to the port.
-#[tokio::test]
-async fn default_pages_of_a_journal_agree() {
-    let passed = journal_4_pages_in_both_directions_agree(PersistentJournal::new().await).await;
-    passed.unwrap_or_else(|violation| panic!("{violation}"));
 }
 
 #[derive(Debug)]

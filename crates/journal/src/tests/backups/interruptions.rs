@@ -1,0 +1,149 @@
+//! Backups that a power failure or a failing disk interrupts.
+
+use super::*;
+
+#[test]
+fn power_failure_leaves_only_complete_backups() {
+    let mut found = [0; 3];
+    for seed in 0..3 {
+        let (recording, entries, done) = catga_testkit::run(seed, async |_| {
+            let mut rig = Rig::new(seed).await;
+            rig.back_up().await;
+            rig.commit(25).await;
+            rig.host.disk().record();
+            rig.back_up().await;
+            let second = rig.host.disk().recorded();
+            rig.commit(10).await;
+            rig.try_back_up(Backups::new(DIR).keep(1)).await.expect("a backup");
+            let third = rig.host.disk().recorded();
+            (rig.host.disk().recording().expect("it records"), rig.entries, [second, third])
+        });
+        for state in CrashStates::new(recording, seed).random(2) {
+            catga_testkit::run(seed, async |_| {
+                let after = (state.after, state.lost);
+                let host = machine(state.disk, seed);
+                let files: Arc<dyn Files> = host.files();
+                let reports = Backups::new(DIR).verify(&files).expect("backups");
+                let wrong: Vec<_> = reports.iter().filter(|it| it.found.is_err()).collect();
+                assert!(wrong.is_empty(), "seed {seed}, {after:?}: {wrong:?}");
+                let newest = listed(&files).last().expect("one is always there").number;
+                let promised = 1 + done.iter().filter(|done| state.after >= **done).count() as u64;
+                assert!(newest >= promised, "{after:?}: {newest} of {promised}");
+                found[newest as usize - 1] += 1;
+                if !state.after.is_multiple_of(11) {
+                    return;
+                }
+                check_restored(&files, Which::Latest, &entries).await;
+                // The next backup reuses the files, and leaves no superfluous ones.
+                let replica = open(&host, 7).await.expect("a checkpoint");
+                let applied = replica.log().applied();
+                let rest = entries.iter().filter(|entry| Some(entry.index) > applied);
+                replica.log().apply(&rest.cloned().collect::<Vec<_>>()).expect("applied");
+                let offset = replica.applied().get();
+                let next = replica.backup(Backups::new(DIR), offset).await.expect("a backup");
+                assert_eq!(next.number, newest + 1);
+                let reports = Backups::new(DIR).verify(&files).expect("backups");
+                let superfluous = |it: &&FileReport| {
+                    it.found.as_ref().map_or(true, |found| found.contains("superfluous"))
+                };
+                assert_eq!(reports.iter().find(superfluous), None, "{after:?}");
+            });
+        }
+    }
+    assert!(found.iter().all(|found| *found > 20), "{found:?}");
+}
+
+#[test]
+fn interrupted_backup_is_resumed() {
+    catga_testkit::run(1, async |_| {
+        let rig = Rig::new(1).await;
+        // Finds a state in which a power failure interrupted the backup near its end.
+        let whole = Rig::new(1).await.back_up().await;
+        rig.host.disk().record();
+        rig.back_up().await;
+        let recording = rig.host.disk().recording().expect("it records");
+        let mut states = CrashStates::new(recording, 1).random(0);
+        let is_cut = |disk: &SimDisk| {
+            let paths = disk.paths().into_iter();
+            let pieces = paths.filter(|path| path.starts_with("/backups/pieces"));
+            let copied = pieces.filter(|path| path.extension().is_some_and(|it| it != "part"));
+            copied.count() as u64 + 2 == whole.pieces
+        };
+        let cut = states.find(|state| is_cut(&state.disk)).expect("there is such a moment");
+        let host = machine(cut.disk, 1);
+        assert_eq!(listed(&host.files()), []);
+        let error = Backups::new(DIR).whole(&host.files(), Which::Latest).expect_err("none");
+        assert!(error.to_string().contains("there is none"), "{error}");
+        let replica = open(&host, 7).await.expect("as it was");
+        let backup = replica.backup(Backups::new(DIR), Offset::ZERO).await.expect("a backup");
+        assert!(backup.new_pieces <= 2 && backup.pieces == whole.pieces, "{backup:?}");
+        check_restored(&host.files(), Which::Latest, &rig.entries).await;
+    });
+}
+
+#[test]
+fn backup_fails_on_a_full_disk_and_resumes_later() {
+    catga_testkit::run(1, async |_| {
+        let rig = Rig::new(1).await;
+        rig.replica.log().checkpoint().await.expect("a checkpoint");
+        let disk = rig.host.disk();
+        let before = disk.used_bytes();
+        disk.set_capacity(before + 24_000);
+        let full = rig.try_back_up(Backups::new(DIR)).await.expect_err("no room");
+        assert!(matches!(&full, BackupError::File(error) if error.is_full()), "{full}");
+        assert_eq!(listed(&rig.files()), []);
+        disk.set_capacity(1 << 30);
+        let backup = rig.back_up().await;
+        assert!(backup.new_pieces < backup.pieces, "{backup:?}");
+        check_restored(&rig.files(), Which::Latest, &rig.entries).await;
+    });
+}
+
+/// A backup needs a checkpoint, which waits for space on the node's own disk.
+#[test]
+fn backup_fails_while_no_checkpoint_can_be_written() {
+    catga_testkit::run(1, async |_| {
+        let rig = Rig::new(1).await;
+        let on_data = |path: &Path| path.starts_with("/data");
+        rig.host.disk().fail(Fault::of(Call::Write).every().on(on_data).os_error(28));
+        // The first leaves a checkpoint behind that goes on waiting.
+        for _ in 0..2 {
+            let full = rig.try_back_up(Backups::new(DIR)).await.expect_err("no space");
+            let BackupError::Journal(fault) = full else { panic!("{full}") };
+            assert_eq!(fault.code(), FaultCode::StorageFull);
+        }
+        let degraded = rig.replica.degraded().expect("it says so");
+        assert!(degraded.contains("no checkpoint"), "{degraded}");
+        rig.host.disk().heal();
+        rig.back_up().await;
+        assert_eq!(rig.replica.degraded(), None);
+    });
+}
+
+/// After a failed sync, earlier writes may be lost, whatever is synced later.
+#[test]
+fn files_of_a_failed_sync_are_not_reused() {
+    for call in [Call::Sync, Call::SyncDir] {
+        for nth in 1..16 {
+            catga_testkit::run(nth, async |_| {
+                let rig = Rig::new(1).await;
+                rig.replica.log().checkpoint().await.expect("a checkpoint");
+                let disk = rig.host.disk();
+                disk.fail(Fault::of(call).nth(nth).on(|path| path.starts_with(DIR)));
+                let failed = rig.try_back_up(Backups::new(DIR)).await;
+                assert!(nth > 13 || matches!(failed, Err(BackupError::File(_))), "{failed:?}");
+                disk.heal();
+                let backup = rig.back_up().await;
+                assert!(nth < 4 || backup.new_pieces < backup.pieces, "{backup:?}");
+                let disk = disk.clone();
+                rig.host.crash().await;
+                disk.crash_losing(Lost::All);
+                let files: Arc<dyn Files> = machine(disk, 3).files();
+                let reports = Backups::new(DIR).verify(&files).expect("backups");
+                let wrong: Vec<_> = reports.iter().filter(|it| it.found.is_err()).collect();
+                assert!(wrong.is_empty(), "after {call:?} {nth}: {wrong:?}");
+                assert_eq!(listed(&files).last(), Some(&backup));
+            });
+        }
+    }
+}
