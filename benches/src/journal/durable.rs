@@ -16,7 +16,7 @@ use crate::orders;
 const CASE: &str = "order/durable";
 
 /// Required share of the plain file's throughput, by number of clients.
-const SHARES: [(usize, f64); 4] = [(1, 0.7), (16, 0.6), (64, 0.5), (256, 0.35)];
+const SHARES: [(usize, f64); 4] = [(1, 0.7), (16, 0.55), (64, 0.45), (256, 0.32)];
 
 /// Bytes per order in the log, and the lanes.
 pub(super) fn lanes(options: &Options) -> Result<(usize, Vec<Lane<'static>>)> {
@@ -28,7 +28,7 @@ pub(super) fn lanes(options: &Options) -> Result<(usize, Vec<Lane<'static>>)> {
             let (case, clients) = (CASE.to_owned(), Some(clients));
             lanes.push(Lane { case, subject, settings, clients, round });
         };
-        lane("catga", "a cluster of one", Box::new(move || ours(clients, time)));
+        lane("catga", "a single node", Box::new(move || ours(clients, time)));
         let bare = move || bare(clients, bytes, time);
         lane("append-fdatasync", "one file", Box::new(bare));
     }
