@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 
+use catga_host::{folded_name, visible_name};
+
 use crate::Origin;
 use crate::entry::{Entry, Key, Value};
 use crate::settings::SETTINGS;
@@ -20,7 +22,7 @@ pub(crate) fn entries(
 ) -> Vec<Entry> {
     let mut entries = Vec::new();
     for (name, value) in variables {
-        let visible = visible(name);
+        let visible = visible_name(name);
         if visible != name {
             // To apply it could move a node that has run without it to other data or another cluster.
             let is_setting =
@@ -48,15 +50,10 @@ pub(crate) fn entries(
     entries
 }
 
-/// `name` without the blanks, byte-order marks and other invisible characters around it.
-fn visible(name: &str) -> &str {
-    name.trim_matches(|c: char| !c.is_ascii_graphic() && !c.is_alphanumeric())
-}
-
 /// A warning for each variable that resembles `CATGA_CONFIG`, unless that is set.
 pub(crate) fn misspellings_of_config(variables: &Variables) -> Vec<String> {
     let is_near = |name: &&String| {
-        let name = visible(name).to_lowercase().replace(['_', '-'], "");
+        let name = folded_name(name);
         let stem = ["file", "path", "toml"].iter().find_map(|end| name.strip_suffix(end));
         // `CARGO_CONFIG` has a distance of 2.
         let distance_max = if name.starts_with("catga") { 2 } else { 1 };

@@ -25,6 +25,7 @@ mod task;
 mod text;
 mod timeout;
 mod tokio_host;
+mod variable_name;
 
 pub use background_writer::BackgroundWriter;
 pub use backoff::Backoff;
@@ -42,3 +43,4 @@ pub use task::{Task, TaskEnd, TaskHandle};
 pub use text::{NotUtf8, read_text, saved_text, without_mark};
 pub use timeout::{Elapsed, Timeout, timeout};
 pub use tokio_host::TokioHost;
+pub use variable_name::{folded_name, visible_name};

@@ -3,7 +3,7 @@
 use std::env;
 use std::path::Path;
 
-use catga_host::Environment;
+use catga_host::{Environment, folded_name, visible_name};
 use catga_runtime::Node;
 
 use crate::ServeError;
@@ -15,9 +15,9 @@ const OF_CALLERS: [(&str, &str, &str); 2] =
 /// For a server without callers: fails if a variable was meant to set them, and warns of an unread file.
 pub(super) fn check(node: &Node) -> Result<(), ServeError> {
     let is_configured = node.configured_variables().is_some();
-    let meant = names().find_map(|name| Some((setting_of_callers(visible(&name))?, name)));
+    let meant = names().find_map(|name| Some((setting_of_callers(visible_name(&name))?, name)));
     if let Some((meant, name)) = meant {
-        return Err(if visible(&name) != name {
+        return Err(if visible_name(&name) != name {
             ServeError::InvisibleInVariable(name)
         } else if !Environment::of_process().is_set(&name) {
             ServeError::BlankVariable(name)
@@ -29,15 +29,15 @@ pub(super) fn check(node: &Node) -> Result<(), ServeError> {
     }
     // Only a warning, since such a variable may belong to the program.
     for (name, meant) in names().filter_map(|name| {
-        let meant = setting_of_callers(&format!("catga_{}", visible(&name)))?;
+        let meant = setting_of_callers(&format!("catga_{}", visible_name(&name)))?;
         (meant.ends_with("__ISSUER") || meant.ends_with("__FILE")).then_some((name, meant))
     }) {
         tracing::warn!(
             "the variable {name} has no effect, and the server admits all clients: is it {meant}?"
         );
     }
-    let has_file =
-        names().any(|name| visible(&name) == "CATGA_CONFIG") || Path::new("catga.toml").exists();
+    let has_file = names().any(|name| visible_name(&name) == "CATGA_CONFIG")
+        || Path::new("catga.toml").exists();
     if has_file && !is_configured {
         tracing::warn!(
             "the server does not apply catga.toml or CATGA_CONFIG, so it ignores their tokens, API keys, HTTPS and \
@@ -49,7 +49,7 @@ pub(super) fn check(node: &Node) -> Result<(), ServeError> {
 
 /// Warns of variables that are not found under their names, such as `ADMIN_TOKEN` after a byte-order mark.
 pub(super) fn warn_of_invisible_characters() {
-    for name in names().filter(|name| visible(name) != name) {
+    for name in names().filter(|name| visible_name(name) != name) {
         tracing::warn!(
             "the variable \"{}\" has no effect: remove the byte-order mark or the blanks from its name",
             name.escape_default()
@@ -61,11 +61,6 @@ fn names() -> impl Iterator<Item = String> {
     env::vars_os().map(|(name, _)| name.to_string_lossy().into_owned())
 }
 
-/// `name` without the blanks, byte-order marks and other invisible characters around it.
-fn visible(name: &str) -> &str {
-    name.trim_matches(|c: char| !c.is_ascii_graphic() && !c.is_alphanumeric())
-}
-
 /// The variable of callers that `name` resembles. Ignores the case and the separators of words. A name without `CATGA`
 /// must begin with `HTTP__`, since other programs have variables that begin with `HTTP_`.
 fn setting_of_callers(name: &str) -> Option<String> {
@@ -73,7 +68,7 @@ fn setting_of_callers(name: &str) -> Option<String> {
     if !name.starts_with("catga") && !name.starts_with("http__") {
         return None;
     }
-    let folded = name.replace(['_', '-'], "");
+    let folded = folded_name(&name);
     match folded.strip_prefix("catga").unwrap_or(&folded) {
         "httpapikeysfile" => return Some("CATGA__HTTP__API_KEYS__FILE".to_owned()),
         "httptokensissuer" => return Some("CATGA__HTTP__TOKENS__ISSUER".to_owned()),
