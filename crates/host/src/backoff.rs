@@ -10,7 +10,7 @@ use std::time::Duration;
 ///
 /// let backoff = Backoff::new(Duration::from_millis(10), Duration::from_secs(1));
 /// assert_eq!(backoff.delay(0, 0), Duration::from_millis(10));
-/// assert_eq!(backoff.delay(3, 0), Duration::from_millis(80));
+/// assert_eq!(backoff.longest(3), Duration::from_millis(80));
 /// assert_eq!(backoff.delay(60, 0), Duration::from_secs(1));
 /// assert_eq!(backoff.delay(3, u64::MAX), Duration::from_millis(40));
 /// ```
@@ -29,8 +29,12 @@ impl Backoff {
     /// The delay after the first failure and so many `repeated` ones, by a number from
     /// [`Host::random`](crate::Host::random).
     pub fn delay(self, repeated: u32, random: u64) -> Duration {
-        let doubled = self.min.saturating_mul(1_u32.checked_shl(repeated).unwrap_or(u32::MAX));
         let share = (random >> 32) as f64 / f64::from(u32::MAX);
-        doubled.min(self.max).mul_f64(1.0 - share / 2.0)
+        self.longest(repeated).mul_f64(1.0 - share / 2.0)
+    }
+
+    /// The same delay with nothing left out.
+    pub fn longest(self, repeated: u32) -> Duration {
+        self.min.saturating_mul(1_u32.checked_shl(repeated).unwrap_or(u32::MAX)).min(self.max)
     }
 }

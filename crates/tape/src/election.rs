@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_host::timeout;
+use catga_host::{Backoff, timeout};
 use catga_journal::failpoints::Failpoint;
 use tokio::sync::oneshot;
 
@@ -16,7 +16,7 @@ use crate::shared::{Shared, View};
 /// Claims after a silence that are closer than this double the election timeout.
 const CONTESTED_WITHIN: Duration = Duration::from_secs(10);
 
-const DOUBLINGS_MAX: u32 = 3;
+const TIMEOUT_FACTOR_MAX: u32 = 8;
 
 /// The longest random delay of a claim for a vacant leadership, so that claims rarely collide.
 const VACANT_DELAY: Duration = Duration::from_millis(8);
@@ -73,8 +73,9 @@ fn due_in(shared: &Shared, view: &View, share: f64) -> Duration {
     }
     let now = shared.host.now();
     let contested = view.contested.filter(|(_, at)| now.saturating_sub(*at) < CONTESTED_WITHIN);
-    let doublings = contested.map_or(0, |(doublings, _)| doublings.min(DOUBLINGS_MAX));
-    let silence = shared.options.timing.election_timeout * (1 << doublings);
+    let first = shared.options.timing.election_timeout;
+    let doublings = contested.map_or(0, |(doublings, _)| doublings);
+    let silence = Backoff::new(first, first.saturating_mul(TIMEOUT_FACTOR_MAX)).longest(doublings);
     (view.heard_at + silence.mul_f64(1.0 + share)).saturating_sub(now)
 }
 

@@ -7,6 +7,7 @@ use async_nats::{
     Client, ClientError, Event, HeaderMap, Message, ServerError, StatusCode, Subscriber,
 };
 use bytes::Bytes;
+use catga_host::Backoff;
 use catga_tape::StoreError;
 use futures_util::{FutureExt, StreamExt};
 use tokio::sync::watch;
@@ -22,9 +23,8 @@ use crate::NatsOptions;
 /// How long a violation of permissions explains requests without a response.
 const DENIAL_KEPT: Duration = Duration::from_secs(10);
 
-/// The first and the longest pause between a denied subscription and the next connection.
-const RESUBSCRIBE_DELAY: Duration = Duration::from_secs(2);
-const RESUBSCRIBE_DELAY_MAX: Duration = Duration::from_secs(30);
+/// The pause between a denied subscription and the next connection.
+const RESUBSCRIBE: Backoff = Backoff::new(Duration::from_secs(2), Duration::from_secs(30));
 
 /// One client of the library, with its socket.
 pub(crate) struct Link {
@@ -165,15 +165,13 @@ impl Link {
 /// and the client subscribes again only on a new connection.
 async fn resubscribe(client: Client, mut denied: watch::Receiver<()>) {
     while denied.changed().await.is_ok() {
-        let mut delay = RESUBSCRIBE_DELAY;
-        loop {
-            sleep(delay).await;
+        for denials in 0..=u32::MAX {
+            sleep(RESUBSCRIBE.longest(denials)).await;
             denied.mark_unchanged();
             if client.force_reconnect().await.is_err() {
                 return;
             }
             let Ok(Ok(())) = timeout(DENIAL_KEPT, denied.changed()).await else { break };
-            delay = (delay * 2).min(RESUBSCRIBE_DELAY_MAX);
         }
     }
 }

@@ -1,5 +1,7 @@
 use std::time::Duration;
 
+use catga_host::Backoff;
+
 /// The pause as a multiple of the time that a checkpoint has taken, so that they take a percent of a core.
 const TIME_FACTOR: u32 = 100;
 
@@ -7,8 +9,7 @@ const TIME_FACTOR: u32 = 100;
 const BYTES_PER_SECOND: u64 = 128 << 10;
 
 /// The pause after the first failure. It doubles with each further one, up to about an hour.
-const RETRY_WAIT: Duration = Duration::from_secs(120);
-const DOUBLINGS_MAX: u32 = 5;
+const RETRY: Backoff = Backoff::new(Duration::from_mins(2), Duration::from_mins(64));
 
 const PAUSE_MAX: Duration = Duration::from_hours(24);
 
@@ -28,7 +29,7 @@ impl ForcedPace {
     pub(super) fn attempted(&mut self, began: Duration, now: Duration, bytes: Option<u64>) {
         let least = match bytes {
             Some(bytes) => Duration::from_secs(bytes / BYTES_PER_SECOND),
-            None => RETRY_WAIT * 2_u32.pow(self.failures.min(DOUBLINGS_MAX)),
+            None => RETRY.longest(self.failures),
         };
         self.failures = if bytes.is_some() { 0 } else { self.failures.saturating_add(1) };
         let pause = now.saturating_sub(began).saturating_mul(TIME_FACTOR).max(least);
