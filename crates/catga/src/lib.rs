@@ -169,10 +169,13 @@ pub use catga_core::{
     Checkpointed, Class, CommandKind, Contract, ContractList, DecodeError, Delivery, Durable, Each,
     EncodeError, EventVisitor, FoldError, Folds, Format, Handle, Identity, Kind, MadeOf, Offers,
     OnFailure, ParsePositionError, PersonCipher, Plain, Quarantined, QueryKind, ReadPast,
-    RefusalKind, Registrar, Replied, Report, Scope, SessionId, SnapshotCodec, SqlParams, Stack,
+    Registrar, RejectionKind, Replied, Report, Scope, SessionId, SnapshotCodec, SqlParams, Stack,
     StartFrom, Statement, Stream, StreamEvent, StreamKey, StreamName, StreamPlace, Subscriber,
     SubscriberError, TableBackend, TableError, TablePlace, TableProjection, TableStore, Wire,
 };
+// The former name. Variants cannot be imported through a deprecated type alias.
+#[doc(hidden)]
+pub use catga_core::RejectionKind as RefusalKind;
 #[doc(hidden)]
 pub use catga_host as host;
 #[doc(hidden)]

@@ -28,13 +28,13 @@ use crate::cluster::peer_listener;
 
 /// The courier of a process, and the listener at which its peers connect.
 #[derive(Debug)]
-pub(crate) struct Links {
+pub(crate) struct LinkTransport {
     pub(crate) courier: Arc<LinkCourier>,
     /// The HTTP server takes it over, and then passes peers to [`LinkCourier::accept`].
     pub(crate) listener: Arc<dyn OpenListener>,
 }
 
-impl Links {
+impl LinkTransport {
     /// Listens for peers of the process `me`, and then reads or creates the secret of `app`.
     ///
     /// # Errors

@@ -13,11 +13,11 @@ use crate::reader::{Found, Reader, Rules};
 
 /// Returns the section at `key`. It is only valid if `reader` has no faults afterwards.
 pub(crate) fn read<T: DeserializeOwned>(reader: &mut Reader<'_>, key: &Key) -> Option<T> {
-    Place::new(reader, key.clone(), false).run(|place| T::deserialize(place)).ok()
+    SettingDeserializer::new(reader, key.clone(), false).run(|place| T::deserialize(place)).ok()
 }
 
 /// A place in the tree, which is a value or a section.
-struct Place<'r, 'a> {
+struct SettingDeserializer<'r, 'a> {
     reader: &'r mut Reader<'a>,
     key: Key,
     rules: Rules,
@@ -33,7 +33,7 @@ enum Error {
     Invalid(String),
 }
 
-impl<'r, 'a> Place<'r, 'a> {
+impl<'r, 'a> SettingDeserializer<'r, 'a> {
     fn new(reader: &'r mut Reader<'a>, key: Key, may_be_file: bool) -> Self {
         let rules = Rules { is_secret: key.looks_secret(), may_be_file, keeps_blank: false };
         Self { reader, key, rules, found: None }

@@ -17,8 +17,14 @@ pub enum Failure<E> {
 }
 
 impl<E> Failure<E> {
-    /// The rejection, if this is one.
+    /// The former name of [`rejection`](Self::rejection).
+    #[deprecated(note = "renamed to `rejection`")]
     pub fn refusal(&self) -> Option<&E> {
+        self.rejection()
+    }
+
+    /// The rejection, if this is one.
+    pub fn rejection(&self) -> Option<&E> {
         match self {
             Self::Domain(error) => Some(error),
             Self::Fault(_) => None,
@@ -95,7 +101,7 @@ impl<E: std::error::Error> std::error::Error for Failure<E> {
 
 /// The error type of a domain: an ordinary error enum that can be serialized.
 ///
-/// `#[derive(DomainError)]` implements it. `#[refusal(code = "order.not-found", kind = NotFound)]` sets the
+/// `#[derive(DomainError)]` implements it. `#[rejection(code = "order.not-found", kind = NotFound)]` sets the
 /// code and kind of a variant.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` is not a domain error",
@@ -107,8 +113,8 @@ pub trait DomainError: std::error::Error + Wire {
     fn code(&self) -> &'static str;
 
     /// The kind of this rejection, which sets the HTTP status.
-    fn kind(&self) -> RefusalKind {
-        RefusalKind::Conflict
+    fn kind(&self) -> RejectionKind {
+        RejectionKind::Conflict
     }
 
     /// True for an error that does not depend on the state of the domain and may pass, such as an unreachable
@@ -121,7 +127,7 @@ pub trait DomainError: std::error::Error + Wire {
 /// The kind of a [`DomainError`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
-pub enum RefusalKind {
+pub enum RejectionKind {
     /// The state does not allow it (HTTP 409).
     Conflict,
     /// The subject does not exist (HTTP 404).

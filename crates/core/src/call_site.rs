@@ -89,7 +89,7 @@ impl<F: Future> Future for AtSite<F> {
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let this = self.project();
         let output = {
-            let _entered = Entered { outer: CURRENT.replace(*this.state), inner: this.state };
+            let _entered = SiteGuard { outer: CURRENT.replace(*this.state), inner: this.state };
             ready!(this.future.poll(cx))
         };
         let ms = this.state.postponed_ms;
@@ -98,12 +98,12 @@ impl<F: Future> Future for AtSite<F> {
 }
 
 /// Restores the outer site, also after a panic.
-struct Entered<'a> {
+struct SiteGuard<'a> {
     outer: State,
     inner: &'a mut State,
 }
 
-impl Drop for Entered<'_> {
+impl Drop for SiteGuard<'_> {
     #[inline]
     fn drop(&mut self) {
         *self.inner = CURRENT.replace(self.outer);

@@ -64,7 +64,7 @@ impl CurrentCall {
             return work();
         }
         self.swap();
-        let _entered = Entered(self);
+        let _entered = CallGuard(self);
         work()
     }
 
@@ -82,9 +82,9 @@ impl CurrentCall {
 }
 
 /// Restores the outer call, also after a panic.
-struct Entered<'a>(&'a mut CurrentCall);
+struct CallGuard<'a>(&'a mut CurrentCall);
 
-impl Drop for Entered<'_> {
+impl Drop for CallGuard<'_> {
     fn drop(&mut self) {
         self.0.swap();
     }

@@ -57,7 +57,7 @@ mod side_effects;
 mod slot;
 
 pub use aggregate::{Aggregate, FoldError, Folds};
-pub use answer::{Answer, DomainError, Failure, NoError, RefusalKind};
+pub use answer::{Answer, DomainError, Failure, NoError, RejectionKind};
 pub use boundary::Boundary;
 pub use call_site::{AtSite, CallSite};
 pub use check::{FieldFault, FieldFaults};

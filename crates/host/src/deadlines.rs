@@ -24,7 +24,7 @@ pub struct Deadlines {
 #[derive(Default)]
 struct Table {
     /// As many as were ever in use at once; the callers bound that.
-    slots: Vec<Slot>,
+    slots: Vec<DeadlineSlot>,
     free: Vec<usize>,
     /// No deadline is earlier. It may belong to a future that has ended, because removing one does not
     /// update it.
@@ -34,7 +34,7 @@ struct Table {
     closed: bool,
 }
 
-enum Slot {
+enum DeadlineSlot {
     Free,
     Waiting {
         until: Duration,
@@ -69,15 +69,17 @@ impl Deadlines {
         let mut next = None;
         for slot in &mut table.slots {
             match slot {
-                Slot::Waiting { until, .. } if *until <= now => {
-                    if let Slot::Waiting { until, waker } = std::mem::replace(slot, Slot::Due) {
+                DeadlineSlot::Waiting { until, .. } if *until <= now => {
+                    if let DeadlineSlot::Waiting { until, waker } =
+                        std::mem::replace(slot, DeadlineSlot::Due)
+                    {
                         due.push((until, waker));
                     }
                 }
-                Slot::Waiting { until, .. } => {
+                DeadlineSlot::Waiting { until, .. } => {
                     next = Some(next.map_or(*until, |next: Duration| next.min(*until)));
                 }
-                Slot::Free | Slot::Due => {}
+                DeadlineSlot::Free | DeadlineSlot::Due => {}
             }
         }
         table.next = next;
@@ -90,7 +92,7 @@ impl Deadlines {
     fn close(&self) {
         let mut table = self.lock();
         table.closed = true;
-        let wakers: Vec<_> = table.slots.iter().filter_map(Slot::waker).cloned().collect();
+        let wakers: Vec<_> = table.slots.iter().filter_map(DeadlineSlot::waker).cloned().collect();
         drop(table);
         wakers.into_iter().for_each(Waker::wake);
     }
@@ -100,7 +102,7 @@ impl Deadlines {
     }
 }
 
-impl Slot {
+impl DeadlineSlot {
     fn waker(&self) -> Option<&Waker> {
         match self {
             Self::Waiting { waker, .. } => Some(waker),
@@ -116,7 +118,7 @@ impl Table {
         if self.closed {
             return None;
         }
-        let waiting = Slot::Waiting { until, waker: waker.clone() };
+        let waiting = DeadlineSlot::Waiting { until, waker: waker.clone() };
         let slot = match self.free.pop() {
             Some(slot) => {
                 self.slots[slot] = waiting;
@@ -135,7 +137,7 @@ impl Table {
     }
 
     fn remove(&mut self, slot: usize) {
-        self.slots[slot] = Slot::Free;
+        self.slots[slot] = DeadlineSlot::Free;
         self.free.push(slot);
     }
 }
@@ -251,12 +253,12 @@ impl Wait<'_> {
                 let mut table = self.deadlines.lock();
                 let closed = table.closed;
                 match &mut table.slots[*slot] {
-                    Slot::Waiting { .. } if closed => {}
-                    Slot::Waiting { waker, .. } => {
+                    DeadlineSlot::Waiting { .. } if closed => {}
+                    DeadlineSlot::Waiting { waker, .. } => {
                         waker.clone_from(cx.waker());
                         return Poll::Pending;
                     }
-                    Slot::Due | Slot::Free => return Poll::Ready(()),
+                    DeadlineSlot::Due | DeadlineSlot::Free => return Poll::Ready(()),
                 }
                 table.remove(*slot);
                 drop(table);

@@ -1,5 +1,5 @@
 use axum::http::StatusCode;
-use catga_core::{Fault, FaultCode, Outcome, RefusalKind};
+use catga_core::{Fault, FaultCode, Outcome, RejectionKind};
 
 /// `docs/faults.md` lists the same statuses.
 pub(crate) fn of_fault(fault: &Fault) -> StatusCode {
@@ -56,12 +56,12 @@ pub(crate) fn of_code(code: FaultCode) -> StatusCode {
     }
 }
 
-pub(crate) fn of_domain_error(kind: RefusalKind) -> StatusCode {
+pub(crate) fn of_domain_error(kind: RejectionKind) -> StatusCode {
     match kind {
-        RefusalKind::NotFound => StatusCode::NOT_FOUND,
-        RefusalKind::Invalid => StatusCode::BAD_REQUEST,
-        RefusalKind::Forbidden => StatusCode::FORBIDDEN,
-        RefusalKind::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
+        RejectionKind::NotFound => StatusCode::NOT_FOUND,
+        RejectionKind::Invalid => StatusCode::BAD_REQUEST,
+        RejectionKind::Forbidden => StatusCode::FORBIDDEN,
+        RejectionKind::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
         _ => StatusCode::CONFLICT,
     }
 }

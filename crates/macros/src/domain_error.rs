@@ -8,10 +8,13 @@ use crate::errors::Errors;
 use crate::names::kebab_case;
 use crate::options::{Options, stored_name, word};
 
+/// The attribute, and its former name.
+const ATTRIBUTES: [&str; 2] = ["rejection", "refusal"];
+
 const KINDS: &[&str] = &["Conflict", "NotFound", "Invalid", "Forbidden", "Unavailable"];
 
 /// The options of a variant or of the struct.
-struct Refusal {
+struct Rejection {
     pattern: TokenStream,
     code: String,
     kind: Option<Ident>,
@@ -27,24 +30,24 @@ pub(crate) fn expand(input: TokenStream) -> TokenStream {
     let mut attribute = Options::new("domain_error", &[]);
     attribute.read_attributes(&item.attrs, &mut errors, |_, _| Ok(()));
     let root = attribute.root();
-    let refusals = refusals(&item, &mut errors);
+    let rejections = rejections(&item, &mut errors);
 
     let ident = &item.ident;
     let (impl_generics, type_generics, where_clause) = item.generics.split_for_impl();
-    let codes = matched(&refusals, |refusal| {
-        let code = &refusal.code;
+    let codes = matched(&rejections, |rejection| {
+        let code = &rejection.code;
         quote!(#code)
     });
-    let kinds = refusals.iter().any(|refusal| refusal.kind.is_some()).then(|| {
-        let kinds = matched(&refusals, |refusal| match &refusal.kind {
-            Some(kind) => quote!(#root::RefusalKind::#kind),
-            None => quote!(#root::RefusalKind::Conflict),
+    let kinds = rejections.iter().any(|rejection| rejection.kind.is_some()).then(|| {
+        let kinds = matched(&rejections, |rejection| match &rejection.kind {
+            Some(kind) => quote!(#root::RejectionKind::#kind),
+            None => quote!(#root::RejectionKind::Conflict),
         });
-        quote! { fn kind(&self) -> #root::RefusalKind { #kinds } }
+        quote! { fn kind(&self) -> #root::RejectionKind { #kinds } }
     });
-    let transient = refusals.iter().any(|refusal| refusal.is_transient).then(|| {
-        let transient = matched(&refusals, |refusal| {
-            let is_transient = refusal.is_transient;
+    let transient = rejections.iter().any(|rejection| rejection.is_transient).then(|| {
+        let transient = matched(&rejections, |rejection| {
+            let is_transient = rejection.is_transient;
             quote!(#is_transient)
         });
         quote! { fn is_transient(&self) -> bool { #transient } }
@@ -60,21 +63,23 @@ pub(crate) fn expand(input: TokenStream) -> TokenStream {
     }
 }
 
-fn refusals(item: &DeriveInput, errors: &mut Errors) -> Vec<Refusal> {
+fn rejections(item: &DeriveInput, errors: &mut Errors) -> Vec<Rejection> {
     match &item.data {
         Data::Enum(data) => {
-            for attr in item.attrs.iter().filter(|attr| is_refusal(attr)) {
-                errors.on(attr, "`#[refusal(…)]` belongs on each variant");
+            for attr in &item.attrs {
+                if let Some(name) = ATTRIBUTES.iter().find(|name| attr.path().is_ident(name)) {
+                    errors.on(attr, format!("`#[{name}(…)]` belongs on each variant"));
+                }
             }
             data.variants
                 .iter()
                 .map(|variant| {
                     let name = &variant.ident;
-                    refusal(quote!(Self::#name { .. }), name, &variant.attrs, errors)
+                    rejection(quote!(Self::#name { .. }), name, &variant.attrs, errors)
                 })
                 .collect()
         }
-        Data::Struct(_) => vec![refusal(quote!(_), &item.ident, &item.attrs, errors)],
+        Data::Struct(_) => vec![rejection(quote!(_), &item.ident, &item.attrs, errors)],
         Data::Union(_) => {
             errors.at(item.ident.span(), "a domain error is an enum or a struct");
             Vec::new()
@@ -82,29 +87,27 @@ fn refusals(item: &DeriveInput, errors: &mut Errors) -> Vec<Refusal> {
     }
 }
 
-fn is_refusal(attr: &Attribute) -> bool {
-    attr.path().is_ident("refusal")
-}
-
-fn refusal(
+fn rejection(
     pattern: TokenStream,
     name: &Ident,
     attrs: &[Attribute],
     errors: &mut Errors,
-) -> Refusal {
+) -> Rejection {
     let mut code: Option<LitStr> = None;
     let mut kind = None;
     let mut is_transient = false;
-    let mut attribute = Options::new("refusal", &["code", "kind", "transient"]);
-    attribute.read_attributes(attrs, errors, |option, input| {
-        match option.to_string().as_str() {
-            "code" => code = Some(stored_name(option, input, "code = \"order.not-found\"")?),
-            "kind" => kind = Some(word(option, input, KINDS)?),
-            _ => is_transient = true,
-        }
-        Ok(())
-    });
-    Refusal {
+    for name in ATTRIBUTES {
+        let mut attribute = Options::new(name, &["code", "kind", "transient"]);
+        attribute.read_attributes(attrs, errors, |option, input| {
+            match option.to_string().as_str() {
+                "code" => code = Some(stored_name(option, input, "code = \"order.not-found\"")?),
+                "kind" => kind = Some(word(option, input, KINDS)?),
+                _ => is_transient = true,
+            }
+            Ok(())
+        });
+    }
+    Rejection {
         pattern,
         code: match code {
             Some(code) => code.value(),
@@ -116,12 +119,12 @@ fn refusal(
 }
 
 /// Generates `match self { … }`, also for an enum without variants.
-fn matched(refusals: &[Refusal], value: impl Fn(&Refusal) -> TokenStream) -> TokenStream {
-    if refusals.is_empty() {
+fn matched(rejections: &[Rejection], value: impl Fn(&Rejection) -> TokenStream) -> TokenStream {
+    if rejections.is_empty() {
         return quote!(match *self {});
     }
-    let patterns = refusals.iter().map(|refusal| &refusal.pattern);
-    let values = refusals.iter().map(value);
+    let patterns = rejections.iter().map(|rejection| &rejection.pattern);
+    let values = rejections.iter().map(value);
     quote! { match self { #(#patterns => #values,)* } }
 }
 
@@ -134,10 +137,10 @@ mod tests {
     fn each_variant_has_a_code_a_kind_and_may_be_transient() {
         let written = expand(quote! {
             enum OrderError {
-                #[refusal(code = "order.not-found", kind = NotFound)]
+                #[rejection(code = "order.not-found", kind = NotFound)]
                 NotFound,
                 OutOfStock { left: u32 },
-                #[refusal(transient)]
+                #[rejection(transient)]
                 BankAway(String),
             }
         });
@@ -151,11 +154,11 @@ mod tests {
                         Self::BankAway { .. } => "bank-away",
                     }
                 }
-                fn kind(&self) -> ::catga::RefusalKind {
+                fn kind(&self) -> ::catga::RejectionKind {
                     match self {
-                        Self::NotFound { .. } => ::catga::RefusalKind::NotFound,
-                        Self::OutOfStock { .. } => ::catga::RefusalKind::Conflict,
-                        Self::BankAway { .. } => ::catga::RefusalKind::Conflict,
+                        Self::NotFound { .. } => ::catga::RejectionKind::NotFound,
+                        Self::OutOfStock { .. } => ::catga::RejectionKind::Conflict,
+                        Self::BankAway { .. } => ::catga::RejectionKind::Conflict,
                     }
                 }
                 fn is_transient(&self) -> bool {
@@ -172,7 +175,7 @@ mod tests {
 
     #[test]
     fn a_struct_and_an_enum_without_variants_work() {
-        let written = expand(quote! { #[refusal(kind = Invalid)] struct TooMany(u32); });
+        let written = expand(quote! { #[rejection(kind = Invalid)] struct TooMany(u32); });
         let written = written.to_string();
         assert!(written.contains("_ => \"too-many\"") && written.contains("Invalid"));
         let written = expand(quote! { enum Never {} }).to_string();
@@ -182,11 +185,11 @@ mod tests {
     #[test]
     fn all_errors_are_reported_at_once() {
         let written = expand(quote! {
-            #[refusal(transient)]
+            #[rejection(transient)]
             enum OrderError {
-                #[refusal(kind = Notfound, codes = "a")]
+                #[rejection(kind = Notfound, codes = "a")]
                 A,
-                #[refusal(code = "a b")]
+                #[rejection(code = "a b")]
                 B,
             }
         });

@@ -59,7 +59,7 @@ pub fn derive_id(input: TokenStream) -> TokenStream {
 }
 
 #[doc = include_str!("domain_error.md")]
-#[proc_macro_derive(DomainError, attributes(domain_error, refusal))]
+#[proc_macro_derive(DomainError, attributes(domain_error, rejection, refusal))]
 pub fn derive_domain_error(input: TokenStream) -> TokenStream {
     domain_error::expand(input.into()).into()
 }

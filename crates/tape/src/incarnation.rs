@@ -91,7 +91,7 @@ impl Setup<'_> {
         let write = || async {
             match tape.write(1, vec![birth.record().bytes]).await {
                 Ok(()) | Err(WriteError::Taken) => Ok(()),
-                Err(WriteError::Refused(error)) => Err(error),
+                Err(WriteError::Rejected(error)) => Err(error),
                 Err(WriteError::Unknown(why)) => Err(StoreError::Unavailable(why)),
             }
         };

@@ -208,8 +208,8 @@ impl Log for TapeLog {
     }
 
     fn degraded(&self) -> Option<String> {
-        let refusal = self.shared.view().refusal_warning();
-        if let Some(warning) = refusal.or_else(|| cuts::warning(&self.shared)) {
+        let rejection = self.shared.view().rejection_warning();
+        if let Some(warning) = rejection.or_else(|| cuts::warning(&self.shared)) {
             return Some(warning);
         }
         let applied = self.shared.applied_bytes.load(Ordering::Relaxed);

@@ -57,7 +57,7 @@ pub(crate) struct Read {
 
 /// A record whose place has not been read yet.
 #[derive(Debug)]
-pub(crate) struct Slot {
+pub(crate) struct WriteSlot {
     pub(crate) record: Record,
     /// The entry that the record completes, while its caller waits.
     pub(crate) append: Option<Append>,
@@ -93,7 +93,7 @@ pub(crate) struct Pipeline {
     queue: VecDeque<Append>,
     reads: Vec<Read>,
     /// At consecutive places from the one after the cursor.
-    slots: VecDeque<Slot>,
+    slots: VecDeque<WriteSlot>,
     attempt: u32,
     writes: u64,
     writes_in_flight: usize,
@@ -156,11 +156,11 @@ impl Pipeline {
         now: Duration,
     ) -> Option<Write> {
         let is_full = self.writes_in_flight >= self.properties.writes_in_flight_max.max(1);
-        if self.is_draining || is_full || (self.retry_at.is_some() && !self.is_settled(now)) {
+        if self.is_draining || is_full || (self.retry_at.is_some() && !self.is_quiescent(now)) {
             return None;
         }
         self.retry_at = None;
-        let is_unsent = |slot: &Slot| slot.state == SlotState::Unsent;
+        let is_unsent = |slot: &WriteSlot| slot.state == SlotState::Unsent;
         if may_build && !self.slots.iter().any(is_unsent) {
             self.build_waiting(cursor);
         }
@@ -212,7 +212,7 @@ impl Pipeline {
         let term = cursor.term + u64::from(kind == Kind::Claim);
         let (attempt, seen, life) = (self.attempt, cursor.at, self.writer.life);
         let header = Header { kind, attempt, term, place, after, seen, life, part, parts };
-        self.slots.push_back(Slot {
+        self.slots.push_back(WriteSlot {
             record: Record::new(header, body),
             append: None,
             reads: Vec::new(),
@@ -226,18 +226,19 @@ impl Pipeline {
     /// until its place is read, unless it has become too large for the store.
     pub(crate) fn written(&mut self, number: u64, result: &Result<(), WriteError>, now: Duration) {
         self.writes_in_flight -= 1;
-        let is_of_write = |slot: &Slot| slot.state == SlotState::Sent(number);
+        let is_of_write = |slot: &WriteSlot| slot.state == SlotState::Sent(number);
         let Some(first) = self.slots.iter().position(is_of_write) else { return };
-        let is_refused = matches!(result, Err(WriteError::Refused(_)));
+        let is_rejected = matches!(result, Err(WriteError::Rejected(_)));
         for slot in self.slots.iter_mut().filter(|slot| is_of_write(slot)) {
             slot.state = if result.is_ok() { SlotState::Stored } else { SlotState::Unsent };
-            slot.may_be_stored |= !is_refused;
+            slot.may_be_stored |= !is_rejected;
         }
         let Err(error) = result else { return };
         self.retry_at = Some(now + RETRY.delay(self.failures, 0));
         self.failures += 1;
-        let WriteError::Refused(error) = error else { return };
-        let is_too_large = |slot: &Slot| slot.record.bytes.len() > self.properties.record_bytes_max;
+        let WriteError::Rejected(error) = error else { return };
+        let is_too_large =
+            |slot: &WriteSlot| slot.record.bytes.len() > self.properties.record_bytes_max;
         if !self.slots[first].may_be_stored {
             // The later records follow one that is never stored, so they never count.
             self.abandon(first, false);
@@ -262,7 +263,7 @@ impl Pipeline {
     }
 
     /// Removes the next slot, if `record` is its record.
-    pub(crate) fn take_own(&mut self, record: &Record) -> Option<Slot> {
+    pub(crate) fn take_own(&mut self, record: &Record) -> Option<WriteSlot> {
         self.slots.front().filter(|slot| slot.record.hash == record.hash)?;
         (self.failures, self.retry_at) = (0, None);
         self.slots.pop_front()
@@ -318,7 +319,7 @@ impl Pipeline {
 
     /// True if abandoned records have all been answered, so that the end of the tape is final.
     pub(crate) fn needs_end(&self, now: Duration) -> bool {
-        self.is_draining && self.is_settled(now)
+        self.is_draining && self.is_quiescent(now)
     }
 
     /// Allows new records, since the tape was read to its end.
@@ -352,7 +353,7 @@ impl Pipeline {
         self.retry_at
     }
 
-    fn is_settled(&self, now: Duration) -> bool {
+    fn is_quiescent(&self, now: Duration) -> bool {
         self.writes_in_flight == 0 && self.retry_at.is_none_or(|at| at <= now)
     }
 

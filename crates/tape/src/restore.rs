@@ -89,7 +89,7 @@ async fn end(setup: Setup<'_>, incarnation: u64) -> Result<(), Fault> {
         let results = join_all(writes).await;
         match &results[0] {
             _ if results.contains(&Ok(())) => Ok(()),
-            Err(WriteError::Refused(error)) => Err(error.clone()),
+            Err(WriteError::Rejected(error)) => Err(error.clone()),
             _ => Err(StoreError::Unavailable(format!(
                 "cannot end the journal in {}: stop the nodes that write to it",
                 setup.store

@@ -96,7 +96,7 @@ pub(crate) struct View {
     /// The last error since a record was read, or the node was seen to be idle.
     pub(crate) error: Option<String>,
     /// The first place that the store has refused until an operator acts, and the reason.
-    refusal: Option<(u64, String)>,
+    rejection: Option<(u64, String)>,
     /// The first place of the tape, if records before it were removed.
     pub(crate) removed_below: Option<u64>,
     /// The memory of the server at the last check.
@@ -108,18 +108,18 @@ pub(crate) struct View {
 
 impl View {
     /// Notes that the store is full or unusable for the record at `place`.
-    pub(crate) fn note_refusal(&mut self, place: u64, why: &str) {
-        let place = self.open_refusal().map_or(place, |(former, _)| place.min(*former));
-        self.refusal = Some((place, why.to_owned()));
+    pub(crate) fn note_rejection(&mut self, place: u64, why: &str) {
+        let place = self.open_rejection().map_or(place, |(former, _)| place.min(*former));
+        self.rejection = Some((place, why.to_owned()));
     }
 
-    /// The warning of a refusal, until any node has written a record at its place.
-    pub(crate) fn refusal_warning(&self) -> Option<String> {
-        self.open_refusal().map(|(_, why)| format!("the store has refused the last write: {why}"))
+    /// The warning of a rejection, until any node has written a record at its place.
+    pub(crate) fn rejection_warning(&self) -> Option<String> {
+        self.open_rejection().map(|(_, why)| format!("the store has refused the last write: {why}"))
     }
 
-    fn open_refusal(&self) -> Option<&(u64, String)> {
-        self.refusal.as_ref().filter(|(place, _)| self.cursor.at.place < *place)
+    fn open_rejection(&self) -> Option<&(u64, String)> {
+        self.rejection.as_ref().filter(|(place, _)| self.cursor.at.place < *place)
     }
 }
 

@@ -80,7 +80,7 @@ struct State {
     faults: Faults,
     properties: TapeProperties,
     message_bytes_max: usize,
-    refusal: Option<StoreError>,
+    rejection: Option<StoreError>,
     pointer: Option<Pointer>,
     tapes: BTreeMap<u64, Stored>,
     /// The incarnation of the tape that was created last.
@@ -120,7 +120,7 @@ impl Server {
                 writes_in_flight_max: 4,
             },
             message_bytes_max: 64 << 10,
-            refusal: None,
+            rejection: None,
             pointer: None,
             tapes: BTreeMap::new(),
             newest: 0,
@@ -164,8 +164,8 @@ impl Server {
     }
 
     /// Refuses all writes with `error`, or none.
-    pub fn refuse_writes(&self, error: Option<StoreError>) {
-        self.state().refusal = error;
+    pub fn reject_writes(&self, error: Option<StoreError>) {
+        self.state().rejection = error;
     }
 
     /// Ends the addresses of all processes of `name`, as their death does.

@@ -151,22 +151,22 @@ pub struct Line {
 pub enum Rejection {
     /// There is no such account.
     #[error("there is no account {0}")]
-    #[refusal(code = "account.not-found", kind = NotFound)]
+    #[rejection(code = "account.not-found", kind = NotFound)]
     NoAccount(u32),
     /// The number belongs to another account.
     #[error("account {0} exists already")]
-    #[refusal(code = "account.exists")]
+    #[rejection(code = "account.exists")]
     Exists(u32),
     /// The account would be overdrawn.
     #[error("only {0} cents are left")]
-    #[refusal(code = "account.not-covered")]
+    #[rejection(code = "account.not-covered")]
     NotCovered(i64),
     /// The account cannot be closed yet.
     #[error("{0} cents are left: transfer them first")]
-    #[refusal(code = "account.not-empty")]
+    #[rejection(code = "account.not-empty")]
     NotEmpty(i64),
     /// The account was closed.
     #[error("account {0} is closed")]
-    #[refusal(code = "account.closed")]
+    #[rejection(code = "account.closed")]
     Closed(u32),
 }

@@ -52,9 +52,9 @@ pub(crate) struct GetCustomerOrders {
 #[derive(DomainError, Debug, thiserror::Error, Serialize, Deserialize)]
 pub(crate) enum OrderError {
     #[error("there is no order {0}")]
-    #[refusal(code = "order.not-found", kind = NotFound)]
+    #[rejection(code = "order.not-found", kind = NotFound)]
     NotFound(Uuid),
     #[error("order {0} is shipped already")]
-    #[refusal(code = "order.shipped")]
+    #[rejection(code = "order.shipped")]
     AlreadyShipped(Uuid),
 }

@@ -44,6 +44,6 @@ pub struct GetStock {
 pub enum InventoryError {
     /// Fewer are in stock.
     #[error("the article is out of stock")]
-    #[refusal(code = "inventory.out-of-stock")]
+    #[rejection(code = "inventory.out-of-stock")]
     OutOfStock,
 }

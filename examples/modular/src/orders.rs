@@ -40,10 +40,10 @@ pub struct CountOrders {}
 pub enum OrderError {
     /// The inventory has too few.
     #[error("the article is out of stock")]
-    #[refusal(code = "orders.out-of-stock")]
+    #[rejection(code = "orders.out-of-stock")]
     OutOfStock,
     /// The payment was not taken.
     #[error("the payment was declined")]
-    #[refusal(code = "orders.declined")]
+    #[rejection(code = "orders.declined")]
     Declined,
 }

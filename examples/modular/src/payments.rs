@@ -53,6 +53,6 @@ pub struct GetRevenue {}
 pub enum PaymentError {
     /// The amount is above the limit.
     #[error("the payment was declined")]
-    #[refusal(code = "payments.declined")]
+    #[rejection(code = "payments.declined")]
     Declined,
 }

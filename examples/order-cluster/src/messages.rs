@@ -100,14 +100,14 @@ pub struct CustomerOrders {
 pub enum OrderError {
     /// There is no such order.
     #[error("there is no order {0}")]
-    #[refusal(code = "order.not-found", kind = NotFound)]
+    #[rejection(code = "order.not-found", kind = NotFound)]
     NotFound(OrderId),
     /// The customer has never ordered.
     #[error("customer {0} has no orders")]
-    #[refusal(code = "order.no-customer", kind = NotFound)]
+    #[rejection(code = "order.no-customer", kind = NotFound)]
     NoCustomer(String),
     /// The order is already cancelled.
     #[error("order {0} is cancelled already")]
-    #[refusal(code = "order.cancelled")]
+    #[rejection(code = "order.cancelled")]
     AlreadyCancelled(OrderId),
 }

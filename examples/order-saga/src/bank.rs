@@ -32,7 +32,7 @@ pub(crate) struct GetMoney {}
 #[derive(DomainError, Debug, thiserror::Error, Serialize, Deserialize)]
 pub(crate) enum BankError {
     #[error("the card has expired, or the payment was refunded")]
-    #[refusal(code = "payment.declined")]
+    #[rejection(code = "payment.declined")]
     Declined,
 }
 

@@ -40,7 +40,7 @@ pub(crate) struct GetStock {
 #[derive(DomainError, Debug, thiserror::Error, Serialize, Deserialize)]
 pub(crate) enum WarehouseError {
     #[error("too few pieces are free, or the reservation was released")]
-    #[refusal(code = "stock.unavailable")]
+    #[rejection(code = "stock.unavailable")]
     Unavailable,
 }
 

@@ -126,7 +126,7 @@ async fn required_tag_detects_conflicting_commands() {
         for call in calls {
             match call.await.expect("no panic") {
                 Ok(_) => won += 1,
-                Err(failure) => assert_eq!(failure.refusal(), Some(&OrderError::HasOne)),
+                Err(failure) => assert_eq!(failure.rejection(), Some(&OrderError::HasOne)),
             }
         }
         assert_eq!(won, 1);

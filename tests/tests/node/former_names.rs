@@ -61,6 +61,13 @@ fn then_refused_is_then_rejected() {
 }
 
 #[test]
+fn refusal_is_rejection() {
+    use catga::RefusalKind::Conflict;
+    assert_eq!(Blank.kind(), Conflict);
+    assert_eq!(Failure::Domain(Blank).refusal(), Some(&Blank));
+}
+
+#[test]
 fn own_node_is_node_handle() {
     let _: fn(&catga::Wiring) -> catga::OwnNode = catga::Wiring::own_node;
 }

@@ -9,35 +9,35 @@ use crate::{DomainError, Timestamp};
 pub enum EnrolmentError {
     /// The token does not exist, or expired long ago.
     #[error("this cluster has no such join token, or it expired long ago")]
-    #[refusal(code = "catga.join-token.unknown", kind = NotFound)]
+    #[rejection(code = "catga.join-token.unknown", kind = NotFound)]
     Unknown,
     /// The signature is not that of the token, or is for another cluster.
     #[error("the request has no valid signature of the join token for this cluster")]
-    #[refusal(code = "catga.join-token.not-signed", kind = Forbidden)]
+    #[rejection(code = "catga.join-token.not-signed", kind = Forbidden)]
     NotSigned,
     /// The token has expired.
     #[error("the join token expired at {0}")]
-    #[refusal(code = "catga.join-token.expired", kind = Forbidden)]
+    #[rejection(code = "catga.join-token.expired", kind = Forbidden)]
     Expired(Timestamp),
     /// The token was used with another key.
     #[error("the join token was used already, with another node key")]
-    #[refusal(code = "catga.join-token.used", kind = Forbidden)]
+    #[rejection(code = "catga.join-token.used", kind = Forbidden)]
     Used,
     /// The token is for another node.
     #[error("the join token is for the node `{0}`")]
-    #[refusal(code = "catga.join-token.other-name", kind = Forbidden)]
+    #[rejection(code = "catga.join-token.other-name", kind = Forbidden)]
     OtherName(String),
     /// A member has this name, and the token does not renew certificates.
     #[error("`{0}` is a member already: create a token with `renews` to renew its certificate")]
-    #[refusal(code = "catga.join-token.member")]
+    #[rejection(code = "catga.join-token.member")]
     Member(String),
     /// A token with the same key exists, and differs.
     #[error("a join token with this key exists already, with other properties")]
-    #[refusal(code = "catga.join-token.exists")]
+    #[rejection(code = "catga.join-token.exists")]
     Exists,
     /// This node cannot sign certificates.
     #[error("this node cannot sign certificates: {0}")]
-    #[refusal(code = "catga.certificate.no-authority", kind = Unavailable, transient)]
+    #[rejection(code = "catga.certificate.no-authority", kind = Unavailable, transient)]
     NoAuthority(String),
 }
 

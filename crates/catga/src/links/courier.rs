@@ -231,9 +231,9 @@ async fn connect(
     if is_new && refuses_connections(host, &endpoint).await {
         return Err(CallError::Gone);
     }
-    let is_settled =
+    let has_result =
         |state: &LinkState| !matches!(state, LinkState::Connecting | LinkState::Unresponsive);
-    let state = link.wait_for(is_settled).await.map(|state| state.clone());
+    let state = link.wait_for(has_result).await.map(|state| state.clone());
     match state {
         Ok(state) if has_ended(&state, to) => Err(CallError::Gone),
         // With TLS, a namesake rejects the handshake and names its id. The rejection may be a second old.

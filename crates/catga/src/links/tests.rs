@@ -13,7 +13,7 @@ use catga_tape::conformance::courier_suite;
 use catga_tape::{Address, CallError, Courier, CourierHandler, Life, StoreError};
 
 use super::courier::transport_options;
-use super::{LinkOptions, Links};
+use super::{LinkOptions, LinkTransport};
 
 const APP: &str = "orders";
 const LONG: Duration = Duration::from_secs(30);
@@ -47,17 +47,18 @@ impl CourierHandler for Echo {
     }
 }
 
-async fn open(server: &Server, options: &LinkOptions) -> Result<Links, StoreError> {
-    Links::open(host(), &Postgres::new(server.url()), APP, new_process("node"), options).await
+async fn open(server: &Server, options: &LinkOptions) -> Result<LinkTransport, StoreError> {
+    LinkTransport::open(host(), &Postgres::new(server.url()), APP, new_process("node"), options)
+        .await
 }
 
-async fn start(server: &Server, options: &LinkOptions) -> Links {
+async fn start(server: &Server, options: &LinkOptions) -> LinkTransport {
     let links = open(server, options).await.expect("opened");
     links.courier.serve(Arc::new(Echo)).await.expect("registered");
     links
 }
 
-async fn call(from: &Links, to: &Address) -> Result<Bytes, CallError> {
+async fn call(from: &LinkTransport, to: &Address) -> Result<Bytes, CallError> {
     from.courier.call(to, HELLO, LONG).await
 }
 
@@ -68,7 +69,8 @@ async fn links_keep_the_contract_of_a_courier() {
     courier_suite(&*host(), |app, me| {
         let (postgres, listeners) = (postgres.clone(), listeners.clone());
         async move {
-            let links = Links::open(host(), &postgres, &app, me, &at(0)).await.expect("opened");
+            let links =
+                LinkTransport::open(host(), &postgres, &app, me, &at(0)).await.expect("opened");
             listeners.lock().expect("no panic").push(links.listener);
             links.courier as Arc<dyn Courier>
         }

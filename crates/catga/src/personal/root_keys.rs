@@ -113,14 +113,14 @@ impl RootKeys {
     }
 
     fn unwrap(&self, person: &str, wrapped: &[u8]) -> Result<[u8; KEY], CipherError> {
-        let (layout, rest) = wrapped.split_first().ok_or(CipherError::Damaged)?;
-        let (id, encrypted) = rest.split_first_chunk::<ID>().ok_or(CipherError::Damaged)?;
+        let (layout, rest) = wrapped.split_first().ok_or(CipherError::Corrupt)?;
+        let (id, encrypted) = rest.split_first_chunk::<ID>().ok_or(CipherError::Corrupt)?;
         if *layout != LAYOUT {
-            return Err(CipherError::Damaged);
+            return Err(CipherError::Corrupt);
         }
         let root = self.0.iter().find(|root| root.id == *id);
         let root = root.ok_or_else(|| CipherError::NoRootKey(hex(id)))?;
-        decrypt_for(&root.key, person, encrypted)?.try_into().map_err(|_| CipherError::Damaged)
+        decrypt_for(&root.key, person, encrypted)?.try_into().map_err(|_| CipherError::Corrupt)
     }
 }
 
@@ -185,15 +185,15 @@ fn encrypt_for(
     let (nonce, aad) = (Nonce::assume_unique_for_key(nonce), Aad::from(person.as_bytes()));
     let tag = key.seal_in_place_separate_tag(nonce, aad, &mut encrypted[NONCE_LEN..]);
     // Fails for more than 64 GiB.
-    encrypted.extend(tag.map_err(|_| CipherError::Damaged)?.as_ref());
+    encrypted.extend(tag.map_err(|_| CipherError::Corrupt)?.as_ref());
     Ok(encrypted)
 }
 
 fn decrypt_for(key: &LessSafeKey, person: &str, encrypted: &[u8]) -> Result<Vec<u8>, CipherError> {
-    let (nonce, text) = encrypted.split_first_chunk().ok_or(CipherError::Damaged)?;
+    let (nonce, text) = encrypted.split_first_chunk().ok_or(CipherError::Corrupt)?;
     let (nonce, aad) = (Nonce::assume_unique_for_key(*nonce), Aad::from(person.as_bytes()));
     let mut text = text.to_vec();
-    let opened = key.open_in_place(nonce, aad, &mut text).map_err(|_| CipherError::Damaged)?;
+    let opened = key.open_in_place(nonce, aad, &mut text).map_err(|_| CipherError::Corrupt)?;
     let length = opened.len();
     text.truncate(length);
     Ok(text)
@@ -257,12 +257,12 @@ mod tests {
         assert!(!encrypted.windows(4).any(|part| part == b"Main"));
         assert_eq!(keys.decrypt("ann", &ann, &encrypted)?, b"Main Street 1");
         for (person, key) in [("bob", &ann), ("ann", &bob), ("bob", &bob)] {
-            assert_eq!(keys.decrypt(person, key, &encrypted), Err(CipherError::Damaged));
+            assert_eq!(keys.decrypt(person, key, &encrypted), Err(CipherError::Corrupt));
         }
         for at in 0..encrypted.len() {
             let mut changed = encrypted.to_vec();
             changed[at] ^= 1;
-            assert_eq!(keys.decrypt("ann", &ann, &changed), Err(CipherError::Damaged));
+            assert_eq!(keys.decrypt("ann", &ann, &changed), Err(CipherError::Corrupt));
             assert!(keys.decrypt("ann", &ann, &encrypted[..at]).is_err());
         }
         Ok(())

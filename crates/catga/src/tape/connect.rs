@@ -155,7 +155,13 @@ impl Servers {
                 let options = self.links.clone().with_variables(&self.variables);
                 let options = options.map_err(|error| Fault::invalid(error.to_string()))?;
                 let open = || {
-                    crate::links::Links::open(Arc::clone(host), postgres, app, address(), &options)
+                    crate::links::LinkTransport::open(
+                        Arc::clone(host),
+                        postgres,
+                        app,
+                        address(),
+                        &options,
+                    )
                 };
                 let links = self.retry(&**host, open).await?;
                 let courier = Arc::clone(&links.courier) as Arc<dyn Courier>;

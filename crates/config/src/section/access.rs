@@ -1,7 +1,7 @@
 use serde::de::{DeserializeSeed, MapAccess, SeqAccess};
 
 use super::map_key::MapKey;
-use super::{Error, Place};
+use super::{Error, SettingDeserializer};
 use crate::entry::Key;
 use crate::reader::{Found, Reader};
 
@@ -31,7 +31,10 @@ impl<'r, 'a> Children<'r, 'a> {
 
     fn next<'de, S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>, Error> {
         let Some(Child { key, may_be_file, found }) = self.rest.next() else { return Ok(None) };
-        let place = Place { found, ..Place::new(self.reader, key, may_be_file) };
+        let place = SettingDeserializer {
+            found,
+            ..SettingDeserializer::new(self.reader, key, may_be_file)
+        };
         place.run(|place| seed.deserialize(place)).map(Some)
     }
 }

@@ -2,7 +2,7 @@ use serde::de::value::{MapAccessDeserializer, SeqDeserializer, StringDeserialize
 use serde::de::{Deserializer, Visitor};
 
 use super::access::{Child, Children};
-use super::{Error, Place};
+use super::{Error, SettingDeserializer};
 use crate::entry::{Entry, Value, trimmed, variant_name};
 use crate::kind::TIME;
 use crate::reader::Found;
@@ -17,7 +17,7 @@ macro_rules! integers {
     )*};
 }
 
-impl<'de> Deserializer<'de> for &mut Place<'_, '_> {
+impl<'de> Deserializer<'de> for &mut SettingDeserializer<'_, '_> {
     type Error = Error;
 
     integers! {
@@ -168,7 +168,7 @@ impl<'de> Deserializer<'de> for &mut Place<'_, '_> {
                 continue;
             }
             let may_be_file = !keys.contains(&key.of_file());
-            if Place::new(self.reader, key.clone(), may_be_file).is_set() {
+            if SettingDeserializer::new(self.reader, key.clone(), may_be_file).is_set() {
                 set.push(Child { may_be_file, ..Child::at(key.clone()) });
             } else {
                 self.reader.known.push(key.clone());

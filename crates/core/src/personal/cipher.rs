@@ -25,7 +25,7 @@ pub trait PersonCipher: fmt::Debug + Send + Sync + 'static {
     /// Encrypts the key of `person` with the current root key; none if it has that already.
     ///
     /// # Errors
-    /// When the root key of `key` is missing, or `key` is damaged.
+    /// When the root key of `key` is missing, or `key` is corrupt.
     fn rotate_key(&self, person: &str, key: &[u8]) -> Result<Option<Bytes>, CipherError>;
 
     /// Encrypts `text` with the key of `person`.
@@ -48,7 +48,7 @@ pub enum CipherError {
     /// This process does not have the root key with this id.
     NoRootKey(String),
     /// The data was changed, or belongs to another person.
-    Damaged,
+    Corrupt,
     /// The operating system returns no random numbers.
     NoRandomness,
 }
@@ -59,7 +59,7 @@ impl fmt::Display for CipherError {
             Self::NoRootKey(id) => {
                 write!(f, "this node lacks the root key {id}: add it to the file of its root keys")
             }
-            Self::Damaged => f.write_str("the data is damaged, or belongs to another person"),
+            Self::Corrupt => f.write_str("the data is damaged, or belongs to another person"),
             Self::NoRandomness => f.write_str("the operating system returns no random numbers"),
         }
     }

@@ -77,7 +77,7 @@ impl StepResult {
         answer: Answer<T, E>,
     ) -> Result<Self, AttemptError> {
         match answer {
-            Err(failure) if failure.refusal().is_none_or(E::is_transient) => {
+            Err(failure) if failure.rejection().is_none_or(E::is_transient) => {
                 Err(AttemptError::Transient(failure.to_string()))
             }
             answer => Self::of::<F, T, E>(answer).map_err(AttemptError::Permanent),

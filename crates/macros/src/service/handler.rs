@@ -193,7 +193,7 @@ fn check_answer(answer: &Type, errors: &mut Errors) -> bool {
     errors.on(
         answer,
         format!(
-            "return `Answer<{reply}, {error}>`: besides a refusal it has room for a fault, such as \
+            "return `Answer<{reply}, {error}>`: besides a rejection it has room for a fault, such as \
              that of a stream that cannot be read"
         ),
     );

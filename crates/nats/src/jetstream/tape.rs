@@ -58,7 +58,7 @@ impl JetStreamTape {
                 "a record has {length} bytes, and the stream {stream} takes {max}: check max_payload of the servers, \
                  and max_msg_size of the stream"
             );
-            return Err(WriteError::Refused(StoreError::Unusable(reason)));
+            return Err(WriteError::Rejected(StoreError::Unusable(reason)));
         }
         if first == 0 || first.checked_add(records.len() as u64).is_none() {
             return Err(WriteError::Taken);
@@ -68,7 +68,7 @@ impl JetStreamTape {
             self.stream.publish(place, record).map(|pending| (length, pending)).map_err(|error| {
                 let error = self.stream.failure("write to", &error.into());
                 if place == first {
-                    WriteError::Refused(error)
+                    WriteError::Rejected(error)
                 } else {
                     WriteError::Unknown(error.to_string())
                 }
@@ -108,7 +108,7 @@ async fn outcome(
     }
     match refusal {
         Some(error) if any_stored => Err(WriteError::Unknown(error.to_string())),
-        Some(error) => Err(WriteError::Refused(error)),
+        Some(error) => Err(WriteError::Rejected(error)),
         None if any_taken => Err(WriteError::Taken),
         None => Ok(()),
     }

@@ -21,7 +21,7 @@ async fn write(tape: &dyn Tape, place: u64) {
         Err(WriteError::Taken) => {
             tape.ends().await.ok().filter(|ends| ends.last >= place).map(drop)
         }
-        Err(WriteError::Unknown(_) | WriteError::Refused(StoreError::Unavailable(_))) => None,
+        Err(WriteError::Unknown(_) | WriteError::Rejected(StoreError::Unavailable(_))) => None,
         Err(error) => panic!("cannot write the place {place}: {error}"),
     })
     .await;
@@ -94,7 +94,10 @@ async fn a_restart_ends_readers_and_keeps_records_and_subscriptions() {
     })
     .await;
     let refused = tape.write(2, vec![Bytes::from_static(b"refused")]).await;
-    assert!(matches!(refused, Err(WriteError::Refused(StoreError::Unavailable(_)))), "{refused:?}");
+    assert!(
+        matches!(refused, Err(WriteError::Rejected(StoreError::Unavailable(_)))),
+        "{refused:?}"
+    );
 
     server.restart().expect("it starts");
     write(&*tape, 2).await;

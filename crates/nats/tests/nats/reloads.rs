@@ -52,7 +52,7 @@ async fn a_record_beyond_a_lowered_limit_is_refused_with_the_cause() {
     let tape = tape(server.url()).await;
     let refusal = async |bytes: usize| match tape.write(1, vec![Bytes::from(vec![7; bytes])]).await
     {
-        Err(WriteError::Refused(StoreError::Unusable(why))) => Some(why),
+        Err(WriteError::Rejected(StoreError::Unusable(why))) => Some(why),
         other => other.map(|()| panic!("the record is stored")).ok(),
     };
     reload(&mut server, "1MB", "64KB").await;

@@ -102,7 +102,7 @@ async fn a_full_server_refuses_records_and_keeps_the_old_ones() {
             refused => break refused,
         }
     };
-    assert!(matches!(refused, Err(WriteError::Refused(StoreError::Full(_)))), "{refused:?}");
+    assert!(matches!(refused, Err(WriteError::Rejected(StoreError::Full(_)))), "{refused:?}");
     assert_eq!(tape.ends().await.map(|ends| (ends.first, ends.last)), Ok((1, place - 1)));
     tape.cut(place).await.expect("it is cut");
     assert_eq!(tape.write(place, vec![record(place)]).await, Ok(()));
@@ -145,6 +145,6 @@ async fn an_account_that_requires_a_limit_gets_streams_that_keep_old_records() {
     let tape = store.create(1).await.expect("it is created");
     assert_eq!(tape.write(1, vec![vec![7; 600_000].into()]).await, Ok(()));
     let refused = tape.write(2, vec![vec![7; 600_000].into()]).await;
-    assert!(matches!(refused, Err(WriteError::Refused(StoreError::Full(_)))), "{refused:?}");
+    assert!(matches!(refused, Err(WriteError::Rejected(StoreError::Full(_)))), "{refused:?}");
     assert_eq!(tape.ends().await.map(|ends| (ends.first, ends.last)), Ok((1, 1)));
 }

@@ -56,12 +56,12 @@ impl Connections {
             let location = &this.server.location;
             let Ok(Ok(permit)) = timeout(ANSWER_TIMEOUT, this.permits.clone().acquire_owned()).await
             else {
-                return Err(StoreFailure::Refused(StoreError::Unavailable(format!(
+                return Err(StoreFailure::Rejected(StoreError::Unavailable(format!(
                     "PostgreSQL at {location} does not answer on any connection: look for locks, and for a \
                      synchronous standby that is down"
                 ))));
             };
-            let session = this.take().await.map_err(StoreFailure::Refused)?;
+            let session = this.take().await.map_err(StoreFailure::Rejected)?;
             let pool = this.clone();
             let answer = tokio::spawn(async move {
                 let result = call(&session.client).await;
@@ -69,7 +69,7 @@ impl Connections {
                     failed(&error, &session.reason(&error), &pool.server.location, &pool.names)
                 });
                 // After other errors the next connection may reach a new primary.
-                if matches!(result, Ok(_) | Err(StoreFailure::Refused(StoreError::Missing(_)))) {
+                if matches!(result, Ok(_) | Err(StoreFailure::Rejected(StoreError::Missing(_)))) {
                     pool.idle().push(session);
                 }
                 drop(permit);

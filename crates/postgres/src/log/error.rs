@@ -15,7 +15,7 @@ use crate::server::ConnectError;
 pub(super) fn failed(error: &Error, why: &str, location: &Location, names: &Names) -> StoreFailure {
     let schema = &names.schema;
     let code = error.code().filter(|_| !is_disconnected(error)).map(SqlState::code);
-    StoreFailure::Refused(match code.unwrap_or_default() {
+    StoreFailure::Rejected(match code.unwrap_or_default() {
         "42P01" | "3F000" => StoreError::Missing(format!("PostgreSQL at {location}: {why}")),
         // No such column, operator or type of a column.
         "42703" | "42883" | "42804" => not_a_journal(location, names),

@@ -56,7 +56,7 @@ impl Tape for PostgresTape {
     fn write(&self, first: u64, records: Vec<Bytes>) -> BoxFuture<'static, Result<(), WriteError>> {
         if let Some(bytes) = records.iter().map(Bytes::len).find(|len| *len > RECORD_BYTES_MAX) {
             let why = format!("a record has {bytes} bytes, the limit is {RECORD_BYTES_MAX}");
-            return Box::pin(std::future::ready(Err(WriteError::Refused(StoreError::Unusable(
+            return Box::pin(std::future::ready(Err(WriteError::Rejected(StoreError::Unusable(
                 why,
             )))));
         }

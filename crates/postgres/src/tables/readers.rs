@@ -16,7 +16,7 @@ const CONNECTIONS_MAX: usize = 16;
 /// The most connections that stay open without a query.
 const IDLE_MAX: usize = 4;
 
-/// How long the rest of a result may take that nobody reads any longer, before the server is asked to end the query.
+/// How long the unread rest of a result may take, before the server is asked to end the query.
 const SETTLE_WAIT: Duration = Duration::from_millis(20);
 
 /// Statements that write fail, even outside of a transaction.

@@ -44,7 +44,7 @@ impl Connections {
     {
         let this = self.clone();
         self.spawn(async move {
-            let session = this.shared().await.map_err(StoreFailure::Refused)?;
+            let session = this.shared().await.map_err(StoreFailure::Rejected)?;
             let result = session.query(&command).await;
             result.map_err(|error| {
                 // The next connection may reach a new primary.

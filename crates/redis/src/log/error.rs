@@ -16,7 +16,7 @@ const DENIED_IN_SCRIPT: [&str; 2] = ["The user executing the script", "ACL failu
 /// (<https://redis.io/docs/latest/develop/programmability/eval-intro/#execution-under-low-memory-conditions>).
 pub(super) fn failed(error: &RedisError, location: &Location, names: &Names) -> StoreFailure {
     let (code, why) = (error.code().unwrap_or_default(), reason(error));
-    StoreFailure::Refused(match code {
+    StoreFailure::Rejected(match code {
         "NOTAPE" => StoreError::Missing(format!("Redis at {location} has no stream {why}")),
         "WRONGTYPE" => not_a_journal(location, names),
         "NOAUTH" => wrong_login(location, "it requires a password"),

@@ -92,7 +92,7 @@ impl Reader {
             }
             let session = match session {
                 Some(session) => session,
-                None => connections.connect().await.map_err(StoreFailure::Refused)?,
+                None => connections.connect().await.map_err(StoreFailure::Rejected)?,
             };
             let location = &connections.server.location;
             let failed = |error| failed(&error, location, &connections.names);
@@ -104,7 +104,7 @@ impl Reader {
             let page = streams.and_then(|mut streams| streams.pop()).unwrap_or_default().1;
             if !exists {
                 let why = format!("Redis at {location} has no stream {key}");
-                return Err(StoreFailure::Refused(StoreError::Missing(why)));
+                return Err(StoreFailure::Rejected(StoreError::Missing(why)));
             }
             Ok((session, page))
         });

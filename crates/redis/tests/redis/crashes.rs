@@ -41,7 +41,7 @@ async fn a_deleted_stream_is_reported_and_not_created_again() {
     let tape = store(&server.url()).create(1).await.expect("created");
     execute(&server, "FLUSHALL");
     let written = tape.write(1, vec![record(1)]).await;
-    assert!(matches!(written, Err(WriteError::Refused(StoreError::Missing(_)))), "{written:?}");
+    assert!(matches!(written, Err(WriteError::Rejected(StoreError::Missing(_)))), "{written:?}");
     assert!(matches!(tape.ends().await, Err(StoreError::Missing(_))));
     assert!(matches!(tape.read(0).next().await, Some(Err(StoreError::Missing(_)))));
 }
@@ -57,7 +57,7 @@ async fn a_full_server_refuses_whole_writes() {
             Err(error) => break error,
         }
     };
-    assert!(matches!(error, WriteError::Refused(StoreError::Full(_))), "{error:?}");
+    assert!(matches!(error, WriteError::Rejected(StoreError::Full(_))), "{error:?}");
     assert_eq!(tape.ends().await.map(|ends| (ends.first, ends.last)), Ok((1, last)));
     let space = tape.space().await.expect("the server tells it");
     assert!(space.limit == 4 << 20 && space.used > space.limit / 2, "{space:?}");

@@ -98,7 +98,10 @@ async fn only_a_standalone_primary_is_used() {
     execute(&server, &format!("REPLICAOF 127.0.0.1 {}", primary.number()));
     assert_unusable(store(&server.url()).pointer().await, "is a replica: name the primary");
     let written = writer.write(5, vec![record(5)]).await;
-    assert!(matches!(written, Err(WriteError::Refused(StoreError::Unavailable(_)))), "{written:?}");
+    assert!(
+        matches!(written, Err(WriteError::Rejected(StoreError::Unavailable(_)))),
+        "{written:?}"
+    );
     assert!(matches!(records.next().await, Some(Err(StoreError::Unavailable(_)))));
     assert!(matches!(other.ends().await, Err(StoreError::Unavailable(_))));
     assert!(matches!(pointers.pointer().await, Err(StoreError::Unavailable(_))));
@@ -125,7 +128,7 @@ async fn a_user_needs_only_the_rights_that_the_error_names() {
 
     execute(&server, "ACL SETUSER app -xadd");
     let written = tape.write(3, vec![record(3)]).await;
-    assert!(matches!(written, Err(WriteError::Refused(StoreError::Unusable(_)))), "{written:?}");
+    assert!(matches!(written, Err(WriteError::Rejected(StoreError::Unusable(_)))), "{written:?}");
 }
 
 #[tokio::test]

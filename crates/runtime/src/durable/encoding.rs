@@ -1,6 +1,6 @@
 use bytes::Bytes;
 use catga_core::{
-    Answer, DomainError, Failure, Fault, Format, ReadBackError, RefusalKind, Request, encoded,
+    Answer, DomainError, Failure, Fault, Format, ReadBackError, RejectionKind, Request, encoded,
     read_back, read_back_encoded,
 };
 use catga_engine::RecordedAnswer;
@@ -47,7 +47,7 @@ pub(super) fn recorded<M: Request>(
 ) -> Result<Option<RecordedAnswer>, Fault> {
     let recorded = match answer {
         Ok(reply) => read_back::<M::Format, _>(reply).map(|read| RecordedAnswer::Reply(read.bytes)),
-        Err(Failure::Domain(error)) if error.kind() == RefusalKind::Forbidden && !is_joined => {
+        Err(Failure::Domain(error)) if error.kind() == RejectionKind::Forbidden && !is_joined => {
             return Ok(None);
         }
         Err(Failure::Domain(error)) if !error.is_transient() => {

@@ -8,7 +8,7 @@ use catga_host::BoxFuture;
 
 use super::Releases;
 use super::schema::Schema;
-use super::verdict::Held;
+use super::verdict::HeldSchema;
 use crate::commit::{AdmittedCommand, Committer, Orderer};
 use crate::forward::Placement;
 use crate::race::unless;
@@ -210,7 +210,7 @@ impl Committer {
     }
 }
 
-impl fmt::Display for Held {
+impl fmt::Display for HeldSchema {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { schema, by, is_certain } = self;
         match is_certain {
@@ -224,7 +224,7 @@ fn not_leader(why: &str) -> Fault {
     Fault::new(FaultCode::NotLeader, why.to_owned())
 }
 
-fn held_back(held: &Held) -> Fault {
+fn held_back(held: &HeldSchema) -> Fault {
     let message = format!("the event was not recorded: {held}; finish the upgrade of all nodes");
     Fault::new(FaultCode::UpgradePending, message)
 }

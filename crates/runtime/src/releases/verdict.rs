@@ -19,7 +19,7 @@ pub(super) struct Peer {
 #[derive(Debug, Default)]
 pub(super) struct Verdict {
     /// The schemas that this node must not write.
-    pub(super) held: Vec<Held>,
+    pub(super) held: Vec<HeldSchema>,
     /// The nodes that lead and run commands in place of this one; empty if it need not give way.
     pub(super) stand_ins: Vec<Peer>,
     /// True if the leader is of a build that announces no schemas. It accepts no registrations.
@@ -31,7 +31,7 @@ pub(super) struct Verdict {
 }
 
 #[derive(Debug)]
-pub(super) struct Held {
+pub(super) struct HeldSchema {
     pub(super) schema: Schema,
     /// A member that cannot read it.
     pub(super) by: NodeName,
@@ -55,10 +55,10 @@ impl Verdict {
         peers.retain(|peer| {
             peer.release.as_ref().map_or(former_builds_count, |it| !is_outdated(it))
         });
-        let held_of = |release: &Release| -> Vec<Held> {
+        let held_of = |release: &Release| -> Vec<HeldSchema> {
             let unregistered =
                 release.schemas.iter().filter(|it| it.is_changed() && !it.is_among(registered));
-            unregistered.filter_map(|schema| Held::of(schema, &peers)).collect()
+            unregistered.filter_map(|schema| HeldSchema::of(schema, &peers)).collect()
         };
         let is_ahead = |release: &Release| {
             let is_missed_here = |it: &Schema| !it.is_among(registered) && own.misses(it).is_some();
@@ -80,12 +80,12 @@ impl Verdict {
         Self { held, stand_ins, has_former_leader, failed_transfer: None, asked_at: Duration::ZERO }
     }
 
-    pub(super) fn held(&self, schema: &Schema) -> Option<&Held> {
+    pub(super) fn held(&self, schema: &Schema) -> Option<&HeldSchema> {
         self.held.iter().find(|held| held.schema == *schema)
     }
 }
 
-impl Held {
+impl HeldSchema {
     fn of(schema: &Schema, peers: &[Peer]) -> Option<Self> {
         let misses =
             |peer: &&Peer| peer.release.as_ref().is_some_and(|it| it.misses(schema).is_some());

@@ -35,8 +35,9 @@ pub async fn crash_suite(host: &dyn Host, tape: Arc<dyn Tape>, mut set_running: 
         let read = reading.await.expect("no panic");
         assert!(matches!(read, Err(StoreError::Unavailable(_))), "tape 4: {read:?}");
         let while_down = tape.write(1, vec![record(1)]).await;
-        let is_refused = matches!(while_down, Err(WriteError::Refused(StoreError::Unavailable(_))));
-        assert!(is_refused, "tape 3: {while_down:?}");
+        let is_rejected =
+            matches!(while_down, Err(WriteError::Rejected(StoreError::Unavailable(_))));
+        assert!(is_rejected, "tape 3: {while_down:?}");
 
         set_running(true);
         last = ends(&*tape).await.1;

@@ -14,7 +14,7 @@ pub async fn tape_suite(subject: &Subject) {
         ("tape 2", Box::pin(writes::tape_2_writes_in_flight_keep_their_order(subject))),
         ("tape 2", Box::pin(writes::tape_2_one_of_racing_writers_gets_a_place(subject))),
         ("tape 3", Box::pin(writes::tape_3_racing_records_stay_at_their_places(subject))),
-        ("tape 3", Box::pin(writes::tape_3_a_refused_write_stores_nothing(subject))),
+        ("tape 3", Box::pin(writes::tape_3_a_rejected_write_stores_nothing(subject))),
         ("tape 4", Box::pin(reads::tape_4_reading_begins_behind_any_place(subject))),
         ("tape 4", Box::pin(reads::tape_4_a_reader_gets_new_records(subject))),
         ("tape 4", Box::pin(reads::tape_4_a_slow_reader_misses_nothing(subject))),

@@ -104,12 +104,12 @@ pub(super) async fn tape_3_racing_records_stay_at_their_places(subject: &Subject
     }
 }
 
-pub(super) async fn tape_3_a_refused_write_stores_nothing(subject: &Subject) {
+pub(super) async fn tape_3_a_rejected_write_stores_nothing(subject: &Subject) {
     let [tape] = subject.new_tape().await;
     let too_large = Bytes::from(vec![7; tape.properties().record_bytes_max + 1]);
     let written = tape.write(1, vec![Bytes::from_static(b"other"), too_large]).await;
     assert!(
-        matches!(written, Err(WriteError::Refused(StoreError::Unusable(_)))),
+        matches!(written, Err(WriteError::Rejected(StoreError::Unusable(_)))),
         "tape 3: a record that is too large is refused: {written:?}"
     );
     write(&*tape, 1, 2).await;

@@ -18,7 +18,7 @@ use crate::attach::{AttachError, Attached, Attachment};
 use crate::chain::{Chain, ClaimReason, Outcome};
 use crate::format::bookmark::Bookmark;
 use crate::format::record::Record;
-use crate::pipeline::Slot;
+use crate::pipeline::WriteSlot;
 use crate::window::Window;
 use crate::{Records, election, faults, snapshots};
 
@@ -280,7 +280,7 @@ impl Driver {
         Ok(())
     }
 
-    fn deliver(&mut self, index: LogIndex, mut entry: Bytes, own: Option<&mut Slot>) {
+    fn deliver(&mut self, index: LogIndex, mut entry: Bytes, own: Option<&mut WriteSlot>) {
         // A node without the bookmark of its state reads entries again that it has.
         if Some(index) < self.delivered {
             return;

@@ -29,10 +29,10 @@ impl Driver {
     pub(super) fn poll_writes(&mut self, cx: &mut Context<'_>, now: Duration) {
         while let Poll::Ready(Some(written)) = self.writes.poll_next_unpin(cx) {
             let Written { number, first, result } = written;
-            if let Err(WriteError::Refused(StoreError::Full(why) | StoreError::Unusable(why))) =
+            if let Err(WriteError::Rejected(StoreError::Full(why) | StoreError::Unusable(why))) =
                 &result
             {
-                self.shared.view().note_refusal(first, why);
+                self.shared.view().note_rejection(first, why);
                 self.update_record_limit();
             }
             self.pipeline.written(number, &result, now);

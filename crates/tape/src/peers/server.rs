@@ -121,7 +121,7 @@ async fn dispatch(
             }
         }
         Topic::Transfer => Box::pin(transfer::pass_to(shared, &name(&body))).await.map(empty),
-        Topic::Claim => transfer::take_over(shared, body).await.map(empty),
+        Topic::Claim => transfer::claim_leadership(shared, body).await.map(empty),
         Topic::Forget => {
             lock(&shared.members).forget(&name(&body), shared.host.now());
             Ok(Bytes::new())

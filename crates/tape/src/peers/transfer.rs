@@ -45,7 +45,7 @@ pub(crate) async fn pass_to(shared: &Shared, name: &NodeName) -> Result<(), Stri
 }
 
 /// Claims the leadership, as its holder requests.
-pub(crate) async fn take_over(shared: &Shared, request: Bytes) -> Result<(), String> {
+pub(crate) async fn claim_leadership(shared: &Shared, request: Bytes) -> Result<(), String> {
     let ClaimRequest { term, place } = wire::decode(request)?;
     if !shared.is_ready() || shared.view().is_retired {
         return Err("it is starting or stopping".to_owned());

@@ -71,7 +71,7 @@ pub enum StoreError {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum StoreFailure {
     /// The call has changed nothing, and will not.
-    Refused(StoreError),
+    Rejected(StoreError),
     /// The call may have had its effect, or may still have it.
     Unknown(String),
 }
@@ -79,7 +79,7 @@ pub enum StoreFailure {
 impl From<StoreFailure> for StoreError {
     fn from(failure: StoreFailure) -> Self {
         match failure {
-            StoreFailure::Refused(error) => error,
+            StoreFailure::Rejected(error) => error,
             StoreFailure::Unknown(why) => Self::Unavailable(why),
         }
     }
@@ -88,7 +88,7 @@ impl From<StoreFailure> for StoreError {
 impl From<StoreFailure> for WriteError {
     fn from(failure: StoreFailure) -> Self {
         match failure {
-            StoreFailure::Refused(error) => Self::Refused(error),
+            StoreFailure::Rejected(error) => Self::Rejected(error),
             StoreFailure::Unknown(why) => Self::Unknown(why),
         }
     }

@@ -13,7 +13,7 @@ use crate::StoreError;
 /// 1. *Places* are 1, 2, 3 and so on, without gaps. Every reader gets the same bytes at a place.
 /// 2. *Compare-and-set.* [`write`](Self::write) stores a record only at its place, and only if that is the next
 ///    place. Otherwise the result is [`WriteError::Taken`].
-/// 3. *Refusal is definite.* After [`WriteError::Refused`] no record of the call is or will be stored. After any other
+/// 3. *Rejection is definite.* After [`WriteError::Rejected`] no record of the call is or will be stored. After any other
 ///    error, any of them may be stored, now or later, each at its own place and at no other.
 /// 4. *Reading.* [`read`](Self::read) yields each place once and in order. It ends with an error rather than skip a
 ///    place, and whenever its connection is lost, since the server may then have lost records.
@@ -102,7 +102,7 @@ pub enum WriteError {
     Taken,
     /// Nothing was stored, and nothing will be.
     #[error("{0}")]
-    Refused(StoreError),
+    Rejected(StoreError),
     /// The server did not answer.
     #[error("{0}")]
     Unknown(String),

@@ -32,7 +32,7 @@ impl Tape for SimulatedTape {
     ) -> BoxFuture<'static, Result<(), WriteError>> {
         let mut state = self.server.state();
         if let Err(error) = self.admit(&mut state, &records) {
-            return Box::pin(ready(Err(WriteError::Refused(error))));
+            return Box::pin(ready(Err(WriteError::Rejected(error))));
         }
         let (delay, repeat) = (state.delay(|it| it.delayed), state.delay(|it| it.repeated));
         let mut is_answered = !state.happens(|faults| faults.answer_lost);
@@ -113,7 +113,7 @@ impl SimulatedTape {
         if state.happens(|faults| faults.refused) {
             return Err(StoreError::Unavailable("the simulated server is busy".to_owned()));
         }
-        state.refusal.clone().map_or(Ok(()), Err)
+        state.rejection.clone().map_or(Ok(()), Err)
     }
 }
 
@@ -123,7 +123,7 @@ fn store(
     first: u64,
     records: &[Bytes],
 ) -> Result<(), WriteError> {
-    let tape = state.tape(incarnation).map_err(WriteError::Refused)?;
+    let tape = state.tape(incarnation).map_err(WriteError::Rejected)?;
     if first != tape.ends().last + 1 {
         state.counts.taken += 1;
         return Err(WriteError::Taken);

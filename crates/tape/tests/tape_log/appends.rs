@@ -114,14 +114,14 @@ fn append_without_a_connection_is_refused_and_the_log_is_unavailable() {
 fn full_store_refuses_at_once() {
     run(1, async |host| {
         let cluster = Cluster::new(1, 1).started().await;
-        cluster.server.refuse_writes(Some(StoreError::Full("no room".to_owned())));
+        cluster.server.reject_writes(Some(StoreError::Full("no room".to_owned())));
         let start = host.now();
         let refused = AppendError::Refused(AppendRejection::ServerFull("no room".to_owned()));
         assert_eq!(cluster.log(0).append("a".into()).await, Err(refused));
         assert!(host.now() - start < ms(10));
         host.sleep(ms(10_000)).await;
         assert!(cluster.log(0).degraded().is_some_and(|why| why.ends_with("no room")));
-        cluster.server.refuse_writes(None);
+        cluster.server.reject_writes(None);
         cluster.append(0, &["b"]).await;
         assert_eq!(cluster.log(0).degraded(), None);
         cluster.assert_entries(&["b"]).await;
@@ -173,9 +173,9 @@ fn node_whose_applier_is_behind_its_claim_refuses_entries() {
 fn append_does_not_name_an_error_that_has_passed() {
     run(1, async |host| {
         let cluster = Cluster::new(1, 1).started().await;
-        cluster.server.refuse_writes(Some(StoreError::Full("it is full".to_owned())));
+        cluster.server.reject_writes(Some(StoreError::Full("it is full".to_owned())));
         cluster.log(0).append(Bytes::from("refused")).await.unwrap_err();
-        cluster.server.refuse_writes(None);
+        cluster.server.reject_writes(None);
         host.sleep(ms(4500)).await;
         // The node waits for the record at a taken place, without an error.
         cluster.server.stall_reads(&name(0));

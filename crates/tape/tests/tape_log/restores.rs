@@ -77,9 +77,9 @@ fn interrupted_restore_leaves_a_directory_on_which_no_node_starts() {
         nodes.commit(1).await;
         nodes.journal(0).backup(Backups::new("/backups"), Offset(2)).await.unwrap();
         nodes.stop(0).await;
-        nodes.server.refuse_writes(Some(catga_tape::StoreError::Full("no room".into())));
+        nodes.server.reject_writes(Some(catga_tape::StoreError::Full("no room".into())));
         assert!(restore_into(&nodes, &in_new_dir(0)).await.is_err());
-        nodes.server.refuse_writes(None);
+        nodes.server.reject_writes(None);
         assert!(nodes.refusal(0, in_new_dir(0)).await.contains("was interrupted"));
         nodes.start(0).await;
         nodes.assert_events(1).await;

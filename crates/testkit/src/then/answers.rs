@@ -88,7 +88,7 @@ impl<R: fmt::Debug, E: DomainError> Then<R, E> {
     }
 
     fn rejection(&self) -> Option<&E> {
-        self.answer.as_ref().err().and_then(Failure::refusal)
+        self.answer.as_ref().err().and_then(Failure::rejection)
     }
 
     #[track_caller]

@@ -92,21 +92,21 @@ pub(crate) struct GetSales {}
 #[derive(DomainError, Debug, thiserror::Error, Serialize, Deserialize)]
 pub(crate) enum ShopError {
     #[error("the bank has declined the card")]
-    #[refusal(code = "order.declined")]
+    #[rejection(code = "order.declined")]
     Declined,
     #[error("the warehouse has too few pieces")]
-    #[refusal(code = "order.out-of-stock")]
+    #[rejection(code = "order.out-of-stock")]
     OutOfStock,
     #[error("order {0} exists already")]
-    #[refusal(code = "order.exists")]
+    #[rejection(code = "order.exists")]
     Exists(u64),
     #[error("there is no order {0}")]
-    #[refusal(code = "order.not-found", kind = NotFound)]
+    #[rejection(code = "order.not-found", kind = NotFound)]
     NotFound(u64),
     #[error("order {0} is paid already")]
-    #[refusal(code = "order.already-paid")]
+    #[rejection(code = "order.already-paid")]
     AlreadyPaid(u64),
     #[error("order {0} was cancelled before it was paid")]
-    #[refusal(code = "order.unpaid")]
+    #[rejection(code = "order.unpaid")]
     Unpaid(u64),
 }

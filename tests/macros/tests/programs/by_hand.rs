@@ -241,7 +241,7 @@ async fn compiles_and_runs() -> catga::Result<()> {
     assert_eq!(node.send(add(3)).await, Ok(5));
     assert_eq!(node.ask(Total).await, Ok(5));
     let refused = node.send(add(101)).await.expect_err("a refusal");
-    assert_eq!(refused.refusal(), Some(&TooMuch));
+    assert_eq!(refused.rejection(), Some(&TooMuch));
     node.shutdown().await;
     Ok(())
 }

@@ -2,7 +2,7 @@
 
 use catga::prelude::*;
 use catga::{
-    FieldFaults, Message, MessagePack, ReadLevel, RefusalKind, Stream, StreamKey, StreamName,
+    FieldFaults, Message, MessagePack, ReadLevel, RejectionKind, Stream, StreamKey, StreamName,
 };
 
 /// A re-export of the framework, as in a company's platform crate.
@@ -125,8 +125,11 @@ fn compiles_and_runs() {
     let codes = refusals.each_ref().map(|refusal| refusal.code());
     assert_eq!(codes, ["order.not-found", "out-of-stock", "bank-away"]);
     let kinds = refusals.each_ref().map(|refusal| refusal.kind());
-    assert_eq!(kinds, [RefusalKind::NotFound, RefusalKind::Conflict, RefusalKind::Unavailable]);
+    assert_eq!(
+        kinds,
+        [RejectionKind::NotFound, RejectionKind::Conflict, RejectionKind::Unavailable]
+    );
     assert_eq!(refusals.each_ref().map(|refusal| refusal.is_transient()), [false, false, true]);
     let invalid = NoQuantity(0);
-    assert_eq!((invalid.code(), invalid.kind()), ("no-quantity", RefusalKind::Invalid));
+    assert_eq!((invalid.code(), invalid.kind()), ("no-quantity", RejectionKind::Invalid));
 }

@@ -183,7 +183,7 @@ async fn compiles_and_runs() -> catga::Result<()> {
     let cancelled = node.send(cancel()).await.expect("an open order");
     assert!(matches!(cancelled.status, Status::Cancelled { .. }));
     let again = node.send(cancel()).await.expect_err("a closed order");
-    assert_eq!(again.refusal(), Some(&OrderError::Closed));
+    assert_eq!(again.rejection(), Some(&OrderError::Closed));
     node.shutdown().await;
     Ok(())
 }

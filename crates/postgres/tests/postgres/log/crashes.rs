@@ -34,7 +34,7 @@ async fn a_record_is_neither_acknowledged_nor_read_without_its_synchronous_stand
     let writes: Vec<_> = (0..12).map(|_| tape.write(1, vec![record(1)])).collect();
     let results = futures_util::future::join_all(writes).await;
     let unknown = results.iter().filter(|result| matches!(result, Err(WriteError::Unknown(_))));
-    let refused = results.iter().filter(|result| matches!(result, Err(WriteError::Refused(_))));
+    let refused = results.iter().filter(|result| matches!(result, Err(WriteError::Rejected(_))));
     assert_eq!((unknown.count(), refused.count()), (4, 8), "{results:?}");
     let sql = "select count(*) from pg_stat_activity where application_name = 'catga'";
     let connections: i64 = admin(&server).await.query_one(sql, &[]).await.expect("read").get(0);
