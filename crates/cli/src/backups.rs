@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use crate::client::Call;
 use crate::node::{NodeApi, expect};
 use crate::operator::Target;
-use crate::output::table;
+use crate::output::{quoted, table};
 use crate::{Done, Output, Program};
 
 /// How long a backup may take. The first one copies everything.
@@ -151,26 +151,4 @@ fn as_json(backup: &Backup) -> Value {
         "newPieces": backup.new_pieces,
         "newBytes": backup.new_bytes,
     })
-}
-
-/// Quotes a word for a shell if necessary.
-pub(crate) fn quoted(word: &str) -> String {
-    let is_plain = |char: char| char.is_alphanumeric() || "/._-".contains(char);
-    if word.chars().all(is_plain) {
-        word.to_owned()
-    } else {
-        format!("'{}'", word.replace('\'', r"'\''"))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_word_with_special_characters_is_quoted_for_a_shell() {
-        assert_eq!(quoted("data/node1"), "data/node1");
-        assert_eq!(quoted("node 1"), "'node 1'");
-        assert_eq!(quoted("ann's; node"), r"'ann'\''s; node'");
-    }
 }

@@ -1,13 +1,12 @@
-use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::pin::Pin;
 use std::process::ExitCode;
 
-use catga::VariableError;
 use catga::tools::Which;
 use clap::Subcommand;
 
 use crate::config::{self, ConfigCommand};
+use crate::data_dir::{data_dir, data_dirs};
 use crate::enroll::{self, Enroll};
 use crate::events::{self, EventsCommand};
 use crate::join_token::{self, TokenCommand};
@@ -20,10 +19,7 @@ use crate::people::{self, PeopleCommand};
 use crate::sagas::{self, SagasCommand};
 use crate::schedules::{self, SchedulesCommand};
 use crate::sends::{self, SendsCommand};
-use crate::{Done, Output, Program, backups, certificates, directory_of, inspect, status};
-
-/// Where nodes keep their data if `DATA_DIR` is not set.
-const DATA: &str = "data";
+use crate::{Done, Output, Program, backups, certificates, inspect, status};
 
 /// The commands of an operator.
 #[derive(Debug, Subcommand)]
@@ -294,29 +290,5 @@ impl Command {
             Self::Enroll(enroll) => enroll::run(program, enroll).await,
             Self::Completions { shell } => program.complete(shell),
         }
-    }
-}
-
-/// `DATA_DIR`: a data directory, or the parent of several.
-pub(crate) fn data_dirs() -> Result<PathBuf, VariableError> {
-    Ok(config::variables().path("DATA_DIR")?.unwrap_or_else(|| DATA.into()))
-}
-
-/// The data directory `given`, or that of the node which the environment describes.
-pub(crate) fn data_dir(given: Option<PathBuf>) -> Result<PathBuf, VariableError> {
-    let variables = config::variables();
-    if let Some(dir) = given.map_or_else(|| variables.path("DATA_DIR"), |dir| Ok(Some(dir)))? {
-        return Ok(dir);
-    }
-    if let Some(node) = variables.text("NODE_ID")? {
-        return Ok(directory_of(&node, DATA.as_ref()));
-    }
-    let first = Path::new(DATA).join("node1");
-    let others = fs::read_dir(DATA).into_iter().flatten().flatten().map(|entry| entry.path());
-    let mut nodes = others.filter(|dir| dir.join("identity").exists());
-    match (first.exists(), nodes.next(), nodes.next()) {
-        // The only node that has its data there.
-        (false, Some(only), None) => Ok(only),
-        _ => Ok(first),
     }
 }

@@ -5,7 +5,8 @@ use catga::tools::{check_backups, doctor};
 use catga::{Backups, Cluster, DataDir};
 use serde_json::json;
 
-use crate::{Done, Output, command};
+use crate::data_dir::data_dir;
+use crate::{Done, Output};
 
 /// Checks the machine for the node that the environment describes.
 pub(crate) async fn examine(output: Output) -> Done {
@@ -14,7 +15,7 @@ pub(crate) async fn examine(output: Output) -> Done {
         let cluster = Cluster::from_variables(&variables)?;
         (doctor(&cluster).await, MachineNeeds::from(&cluster).data_dir)
     } else {
-        let dir = command::data_dir(None)?;
+        let dir = data_dir(None)?;
         (doctor(&DataDir::new(&dir)).await, dir)
     };
     let backups = variables.path("BACKUP_DIR")?.map(Backups::new);

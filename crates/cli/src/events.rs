@@ -8,7 +8,7 @@ use catga::tools::{self, EventCheck, EventReaders, Rebuild, RebuiltView, Unreada
 use clap::Subcommand;
 use serde_json::{Value, json};
 
-use crate::command::data_dir;
+use crate::data_dir::data_dir;
 use crate::output::table;
 use crate::{Done, Output, OutputFormat, Program};
 

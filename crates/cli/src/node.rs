@@ -5,15 +5,16 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
 
+use catga::host::read_text;
 use hyper::StatusCode;
 use serde::Deserialize;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use crate::Status;
-use crate::admin_token::token_for;
+use crate::admin_token::{TOKEN_FILE, operator_token};
 use crate::client::{Answer, Call, Client, RequestError};
-use crate::command::data_dirs;
+use crate::data_dir::{data_dirs, directory_of};
 use crate::output::printable;
 
 /// The timeout of a connection attempt to one of several addresses of a node.
@@ -152,6 +153,25 @@ async fn first_accepting(addresses: &[SocketAddr]) -> SocketAddr {
         }
     }
     addresses[0]
+}
+
+/// The admin token of the node `api`: from `ADMIN_TOKEN`, or from its data directory, which is `dir` or the
+/// subdirectory with its name.
+async fn token_for(api: &mut NodeApi, dir: &Path) -> Result<String, String> {
+    if let Some(token) = operator_token()? {
+        return Ok(token);
+    }
+    let mut path = dir.join(TOKEN_FILE);
+    if !path.exists() {
+        path = directory_of(&api.name().await?, dir).join(TOKEN_FILE);
+    }
+    read_text(&path).map_err(|error| {
+        format!(
+            "cannot read the admin token in {}: {error}\nrun this command on the machine of the node and \
+             with its DATA_DIR, or set ADMIN_TOKEN",
+            path.display()
+        )
+    })
 }
 
 #[cfg(test)]

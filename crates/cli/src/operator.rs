@@ -12,11 +12,10 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use crate::backups::quoted;
 use crate::client::{Answer, Call};
-use crate::command::data_dirs;
+use crate::data_dir::data_dirs;
 use crate::node::{NodeApi, expect};
-use crate::output::{printable, table_of};
+use crate::output::{printable, quoted, table_of};
 use crate::{Done, Output};
 
 /// Longer than the deadlines of a node for a read and a write.

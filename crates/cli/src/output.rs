@@ -1,10 +1,12 @@
+use std::error::Error;
 use std::io::{self, Write};
 
 use clap::{Args, ValueEnum};
 use comfy_table::{Table, presets};
 use serde_json::Value;
 
-use crate::Done;
+/// The result of a command. False is a failure that the output already describes.
+pub(crate) type Done = Result<bool, Box<dyn Error>>;
 
 /// The output options of a command.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Args)]
@@ -93,4 +95,26 @@ pub(crate) fn printable(text: &str) -> String {
         }
     }
     printable
+}
+
+/// Quotes a word for a shell if necessary.
+pub(crate) fn quoted(word: &str) -> String {
+    let is_plain = |char: char| char.is_alphanumeric() || "/._-".contains(char);
+    if word.chars().all(is_plain) {
+        word.to_owned()
+    } else {
+        format!("'{}'", word.replace('\'', r"'\''"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_word_with_special_characters_is_quoted_for_a_shell() {
+        assert_eq!(quoted("data/node1"), "data/node1");
+        assert_eq!(quoted("node 1"), "'node 1'");
+        assert_eq!(quoted("ann's; node"), r"'ann'\''s; node'");
+    }
 }

@@ -12,10 +12,7 @@ use clap::{CommandFactory, Parser, Subcommand};
 
 use crate::output::printable;
 use crate::rehearsal::Rehearser;
-use crate::{Command, Output, doctor};
-
-/// The result of a command. False is a failure that the output already describes.
-pub(crate) type Done = Result<bool, Box<dyn Error>>;
+use crate::{Command, Done, Output, doctor};
 
 /// The program whose nodes the commands manage.
 #[derive(Clone, Debug)]

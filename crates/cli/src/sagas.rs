@@ -11,7 +11,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::client::Call;
-use crate::command::data_dir;
+use crate::data_dir::data_dir;
 use crate::node::{expect, rejection};
 use crate::operator::{Operator, Page, Paging, Target, encoded};
 use crate::output::{lines_of, table_of};

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::client::{Call, Client};
-use crate::command::data_dirs;
+use crate::data_dir::data_dirs;
 use crate::node::{NodeApi, rejection};
 use crate::output::table;
 use crate::{Done, Output, operator_token};

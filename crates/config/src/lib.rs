@@ -5,6 +5,7 @@
 
 mod config;
 mod error;
+mod listed_setting;
 mod loader;
 mod secret;
 
@@ -22,9 +23,10 @@ mod fuzz;
 #[cfg(test)]
 mod tests;
 
-pub use config::{Config, ListedSetting};
+pub use config::Config;
 pub use entry::Origin;
 pub use error::ConfigError;
 pub use kind::{parse_bytes, parse_duration};
+pub use listed_setting::ListedSetting;
 pub use loader::Loader;
 pub use secret::Secret;

@@ -2,9 +2,9 @@
 
 use std::fmt;
 
-use crate::config::HIDDEN;
 use crate::entry::{Entry, Key, Value, trimmed};
 use crate::kind::Kind;
+use crate::listed_setting::HIDDEN;
 use crate::settings::Setting;
 use crate::{ListedSetting, Origin, file};
 

@@ -7,8 +7,8 @@ use crate::lazy::Lazy;
 use crate::side_effects::{Tracked, is_command};
 use crate::{
     Answer, Call, Context, CurrentCall, Delivery, Envelope, Failure, Fault, FaultCode, FieldFaults,
-    Grants, Handle, Layer, Message, MessageId, Outcome, Plain, Position, Request, Scope, Service,
-    Slot, Subscriber, SubscriberError,
+    Grants, Handle, Layer, Message, Outcome, Plain, Request, Scope, Service, Slot, Subscriber,
+    SubscriberError,
 };
 
 /// An answer with the report on a durable command.
@@ -18,25 +18,6 @@ pub struct Replied<R, E> {
     pub answer: Answer<R, E>,
     /// None if the handler takes no [`Tx`](crate::Tx).
     pub report: Option<Report>,
-}
-
-/// The id and position of a durable command.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct Report {
-    /// The command's id, with which it can be retried.
-    pub message_id: MessageId,
-    /// The position of its effect; none if it is not known to be recorded.
-    pub position: Option<Position>,
-    /// True if the views of the called node show the effect.
-    pub visible: bool,
-}
-
-impl Report {
-    /// A report on a command that is not known to be recorded.
-    pub const fn new(message_id: MessageId) -> Self {
-        Self { message_id, position: None, visible: false }
-    }
 }
 
 /// Calls the handler of `M`, on this node or the leader.

@@ -9,6 +9,7 @@
 
 mod id;
 mod position;
+mod report;
 
 mod contract;
 mod digest;
@@ -65,7 +66,7 @@ pub use context::{Context, Envelope, TraceContext};
 pub use contract::{Contract, ContractList, Offers};
 pub use current_call::{CurrentCall, InCall};
 pub use dispatch::{
-    Dispatch, NO_CONTEXT, PlainDispatch, Replied, Report, check, deliver_recorded, handler_panicked,
+    Dispatch, NO_CONTEXT, PlainDispatch, Replied, check, deliver_recorded, handler_panicked,
 };
 pub use due::Due;
 pub use effect::{AttemptId, Condition, NewEvent};
@@ -96,6 +97,7 @@ pub use position::{Offset, ParsePositionError, Position};
 pub use projection::{Checkpointed, Projection, Quarantined, View, ViewCell};
 pub use read_back::{ReadBack, ReadBackError, read_back, read_back_encoded};
 pub use registry::{Registry, TypeMap};
+pub use report::Report;
 pub use service::{Registrar, Service};
 #[doc(hidden)]
 pub use side_effects::{count_call, count_side_effects};

@@ -2,6 +2,7 @@ mod assembly;
 mod axum_routes;
 mod callers;
 mod events;
+mod settings;
 
 use std::fmt;
 use std::sync::Arc;
@@ -14,10 +15,11 @@ use catga_runtime::Node;
 use serde::Serialize;
 use utoipa::ToSchema;
 
-pub(crate) use self::assembly::{Apps, Assembly, Settings};
+pub(crate) use self::assembly::{Apps, Assembly};
 use self::axum_routes::ApplyLayer;
 use self::callers::AccessOptions;
 pub(crate) use self::events::EventsOperation;
+pub(crate) use self::settings::Settings;
 use crate::access::Audience;
 use crate::admin::Aggregates;
 use crate::endpoint::Endpoint;

@@ -4,6 +4,7 @@ mod handler;
 mod methods;
 mod part;
 mod settings;
+mod signature;
 mod subscriber;
 
 use proc_macro2::{Ident, TokenStream};

@@ -5,7 +5,8 @@
 
 use std::sync::atomic::Ordering;
 
-use crate::shared::{Shared, lock};
+use crate::lock::lock;
+use crate::shared::Shared;
 use crate::{Ends, snapshots};
 
 /// The place up to which this node allows a cut; 0 for none.

@@ -38,6 +38,7 @@ mod cuts;
 mod driver;
 mod election;
 mod faults;
+mod lock;
 mod log;
 mod peers;
 mod read_index;

@@ -16,9 +16,10 @@ use crate::apply::ApplyThread;
 use crate::driver::{Command, Driver};
 use crate::format::bookmark::Bookmark;
 use crate::format::record::Point;
+use crate::lock::lock;
 use crate::peers::heartbeats;
 use crate::pipeline::Append;
-use crate::shared::{APPENDS_MAX, READS_MAX, Receivers, Shared, lock};
+use crate::shared::{APPENDS_MAX, READS_MAX, Receivers, Shared};
 use crate::tasks::OwnedTask;
 use crate::{
     Courier, DataDir, Options, Peers, Store, cuts, election, faults, open, read_index, snapshots,

@@ -12,10 +12,11 @@ use futures_util::future::join_all;
 
 use crate::format::birth::{Birth, PointerValue};
 use crate::incarnation::Setup;
+use crate::lock::lock;
 use crate::peers::heartbeats::{self, DISCOVER_WITHIN};
 use crate::peers::server::Server;
 use crate::peers::wire::Status;
-use crate::shared::{Receivers, Shared, lock};
+use crate::shared::{Receivers, Shared};
 use crate::tasks::on_thread;
 use crate::{Address, CallError, Courier, DataDir, Options, Peers, Store, TapeLog, faults};
 

@@ -23,7 +23,8 @@ use futures_util::future::join_all;
 use self::members::{Member, PROCESSES_MAX};
 use self::split::MESSAGES_MAX;
 use self::wire::Topic;
-use crate::shared::{Shared, lock};
+use crate::lock::lock;
+use crate::shared::Shared;
 use crate::{Address, CallError, faults};
 
 /// How often a transfer of the leadership is attempted.

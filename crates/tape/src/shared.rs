@@ -1,7 +1,7 @@
 //! The state that the tasks of one node share.
 
 use std::sync::atomic::{AtomicU64, AtomicUsize};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
 
 use catga_core::{Fault, FaultCode, NodeName};
@@ -14,6 +14,7 @@ use crate::apply::Work;
 use crate::chain::Cursor;
 use crate::driver::Command;
 use crate::format::birth::Birth;
+use crate::lock::lock;
 use crate::peers::members::Members;
 use crate::peers::split::SplitMessages;
 use crate::snapshots::Transfers;
@@ -248,9 +249,4 @@ impl std::fmt::Debug for Shared {
             .field("store", &self.store)
             .finish_non_exhaustive()
     }
-}
-
-/// Locks `mutex`. No update under these locks can stop halfway.
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -3,7 +3,7 @@ use std::sync::{Mutex, MutexGuard};
 
 use tokio::sync::Notify;
 
-use crate::shared::lock;
+use crate::lock::lock;
 
 /// A value for whose changes tasks wait. They are woken in the order in which they began to wait.
 /// tokio's `watch` wakes them in a random one, so a simulation would not follow from its seed.

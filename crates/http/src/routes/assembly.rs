@@ -3,57 +3,25 @@
 use std::cell::OnceCell;
 use std::collections::HashSet;
 use std::sync::Arc;
-use std::time::Duration;
 
 use axum::middleware::from_fn_with_state;
 use axum::{Extension, Router};
 use catga_host::BoxFuture;
 use catga_runtime::Node;
 
-use super::{ErasedRoute, Routes};
+use super::{ErasedRoute, Routes, Settings};
 use crate::access::{Access, Audience, Guard, NEEDS_CALLERS, guarded};
-use crate::admin::BackupDirectory;
-use crate::connections::{BODY_WAIT, Encryption, plain_router};
+use crate::connections::plain_router;
 use crate::document::BuiltIn;
-use crate::drain::{DrainGate, DrainState};
+use crate::drain::DrainGate;
 use crate::observer::{Observer, observe, observe_layers};
 use crate::operation::Operation;
-use crate::principal::PrincipalReader;
-use crate::rates::Proxies;
 use crate::saga_accepted::answer_path;
 use crate::streams::Streams;
 use crate::{
-    AdminToken, RoutesError, admin, cluster_status, connection_limiter, document, drain, fallback,
-    health, metrics_page, reconnect, swagger, upgrade,
+    RoutesError, admin, cluster_status, connection_limiter, document, drain, fallback, health,
+    metrics_page, reconnect, swagger, upgrade,
 };
-
-/// The settings of the server that its routes need.
-#[derive(Clone, Debug)]
-pub(crate) struct Settings {
-    pub(crate) body_wait: Duration,
-    pub(crate) admin: Option<AdminToken>,
-    pub(crate) operator_grant: Option<String>,
-    pub(crate) proxies: Proxies,
-    pub(crate) tls: Option<Arc<dyn Encryption>>,
-    pub(crate) backups: Option<BackupDirectory>,
-    pub(crate) drain: DrainState,
-    pub(crate) principal: Option<PrincipalReader>,
-}
-
-impl Default for Settings {
-    fn default() -> Self {
-        Self {
-            body_wait: BODY_WAIT,
-            admin: None,
-            operator_grant: None,
-            proxies: Proxies::default(),
-            tls: None,
-            backups: None,
-            drain: DrainState::default(),
-            principal: None,
-        }
-    }
-}
 
 /// What the routes of one server share.
 pub(crate) struct Assembly {

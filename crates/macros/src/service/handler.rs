@@ -3,7 +3,7 @@ use quote::{ToTokens, quote};
 use syn::{Attribute, GenericArgument, ImplItemFn, PathArguments, ReturnType, Type};
 
 use super::Block;
-use super::methods::{check_method, is_exclusive};
+use super::signature::{check_method, is_exclusive};
 use crate::block::{arguments, cfgs};
 use crate::errors::Errors;
 use crate::spans::relocated;

@@ -1,9 +1,8 @@
 use quote::ToTokens;
-use syn::spanned::Spanned;
-use syn::{ImplItem, ImplItemFn, ItemImpl, ReceiverKind, Type};
+use syn::{ImplItem, ItemImpl};
 
 use super::{Block, Handler, Subscriber};
-use crate::block::{check_not_generic, same_tokens};
+use crate::block::same_tokens;
 use crate::errors::Errors;
 
 /// Parses all methods of the block and removes their `#[subscriber]` attributes.
@@ -64,50 +63,4 @@ fn is_new_name(subscribers: &[Subscriber], new: &Subscriber, errors: &mut Errors
         );
     }
     same.is_none()
-}
-
-/// Reports methods that are generic, not async or without `&self`.
-pub(super) fn check_method(block: &Block, method: &ImplItemFn, errors: &mut Errors) -> bool {
-    let signature = &method.sig;
-    let name = &signature.ident;
-    let mut fine = check_not_generic(signature, errors);
-    match signature.receiver() {
-        None => {
-            errors.at(
-                name.span(),
-                format!(
-                    "each method of a `#[service]` block is a handler or a subscriber: take \
-                     `&self` first, or move `{name}` to an ordinary `impl {}` block",
-                    block.name
-                ),
-            );
-            fine = false;
-        }
-        Some(receiver) if !is_shared(&receiver.kind) => {
-            errors.on(receiver, "take `&self`: a service serves many calls at once");
-            fine = false;
-        }
-        Some(_) => {}
-    }
-    if signature.asyncness.is_none() {
-        errors.at(
-            signature.fn_token.span(),
-            format!(
-                "write `async fn {name}`: each method of a `#[service]` block is a handler or a \
-                 subscriber; or move it to an ordinary `impl {}` block",
-                block.name
-            ),
-        );
-        fine = false;
-    }
-    fine
-}
-
-fn is_shared(receiver: &ReceiverKind) -> bool {
-    matches!(receiver, ReceiverKind::Reference(_, _, None))
-}
-
-/// True for `&mut T`.
-pub(super) fn is_exclusive(ty: &Type) -> bool {
-    matches!(ty, Type::Reference(reference) if reference.mutability.is_some())
 }

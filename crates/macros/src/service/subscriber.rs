@@ -4,7 +4,7 @@ use syn::spanned::Spanned;
 use syn::{Attribute, ImplItemFn, LitStr, Meta, ReturnType, Type};
 
 use super::Block;
-use super::methods::{check_method, is_exclusive};
+use super::signature::{check_method, is_exclusive};
 use crate::block::{arguments, cfgs};
 use crate::errors::Errors;
 use crate::names::camel_case;

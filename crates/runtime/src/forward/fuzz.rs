@@ -10,8 +10,8 @@ use catga_engine::{Directive, Effect, InvalidEffect, Verdict};
 use catga_fuzz::{Choices, Counting, allocated};
 use catga_journal::{Committed, RecordedOutcome};
 
+use super::request::BATCH_REQUESTS_MAX;
 use super::request::{Incoming, ReadRequestError, Request, RequestBody, batch_request};
-use super::request_batcher::BATCH_REQUESTS_MAX;
 use super::response::{batch_response, responses_of};
 use super::{
     EncodedAnswer, ForwardResponse, ForwardedCommand, OnConflict, Order, Placement,

@@ -9,13 +9,19 @@ use catga_engine::{Directive, Effect, Entry};
 use prost::Message;
 
 use super::order::{ORDER_BYTES_MAX, Order};
-use super::request_batcher::{BATCH_BYTES_MAX, BATCH_REQUESTS_MAX};
 use super::wire::{self, Body, Placement, VERSION};
 use crate::agenda::is_of_agenda;
 use crate::balance::Announcement;
 use crate::commit::{PayloadHashes, is_of_person, key_retention_ms};
 use crate::releases::is_registration;
 use crate::session::{KEPT_MAX, SessionAcks};
+
+/// The most requests of a batch. The leader handles a batch in one task, so a larger one would leave its
+/// other threads idle.
+pub(super) const BATCH_REQUESTS_MAX: usize = 64;
+
+/// The most bytes of a batch, unless it has a single request.
+pub(super) const BATCH_BYTES_MAX: usize = 256 << 10;
 
 /// The most bytes of a request besides its payload: name, context and session acknowledgements.
 const FRAME_BYTES_MAX: usize = 64 << 10;

@@ -11,16 +11,9 @@ use catga_host::{BoxFuture, Host};
 use catga_journal::failpoints::Failpoint;
 use tokio::sync::oneshot;
 
-use super::request::batch_request;
+use super::request::{BATCH_BYTES_MAX, BATCH_REQUESTS_MAX, batch_request};
 use super::response::responses_of;
 use crate::{PeerCalls, PeerError};
-
-/// The most requests of a batch. The leader handles a batch in one task, so a larger one would leave its
-/// other threads idle.
-pub(super) const BATCH_REQUESTS_MAX: usize = 64;
-
-/// The most bytes of a batch, unless it has a single request.
-pub(super) const BATCH_BYTES_MAX: usize = 256 << 10;
 
 /// How often a batch yields to tasks that may add requests, as long as they do.
 const YIELDS_MAX: usize = 4;

@@ -8,8 +8,8 @@ use catga_core::{
 use catga_engine::{Directive, Effect};
 use catga_journal::RecordedOutcome;
 
+use super::request::BATCH_REQUESTS_MAX;
 use super::request::{Incoming, ReadRequestError, Request, RequestBody, batch_request};
-use super::request_batcher::BATCH_REQUESTS_MAX;
 use super::response::{batch_response, responses_of};
 use super::{
     EncodedAnswer, ForwardResponse, ForwardedCommand, Placement, command_request, effect_request,

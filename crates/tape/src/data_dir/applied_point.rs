@@ -15,7 +15,7 @@ use catga_journal::segment::{FileKind, SegmentError, SlotFile};
 use super::{DataDir, file_fault};
 use crate::faults;
 use crate::format::record::Point;
-use crate::shared::lock;
+use crate::lock::lock;
 
 pub(super) const APPLIED: &str = "applied";
 

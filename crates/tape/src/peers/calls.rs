@@ -5,7 +5,8 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::wire::{self, ENVELOPE_BYTES, Request, Response, Topic};
-use crate::shared::{Shared, lock};
+use crate::lock::lock;
+use crate::shared::Shared;
 use crate::{Address, CallError};
 
 /// The longest wait for one response. Couriers add it to their clocks, which must not overflow.

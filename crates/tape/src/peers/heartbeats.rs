@@ -11,7 +11,8 @@ use futures_util::stream::FuturesUnordered;
 
 use super::calls;
 use super::wire::{self, Phase, Status, Topic};
-use crate::shared::{Shared, lock};
+use crate::lock::lock;
+use crate::shared::Shared;
 use crate::{Address, CallError, cuts};
 
 /// How long a node waits for the processes that it looks for.

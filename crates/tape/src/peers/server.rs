@@ -10,7 +10,8 @@ use tokio::sync::oneshot;
 use super::wire::{self, Request, Response, Topic};
 use super::{calls, heartbeats, transfer};
 use crate::format::birth::IndexMessage;
-use crate::shared::{Shared, lock};
+use crate::lock::lock;
+use crate::shared::Shared;
 use crate::{Address, CourierHandler, Life, read_index, snapshots};
 
 /// The longest text of a rejection, so that it fits into any message.

@@ -12,7 +12,8 @@ use super::wire::{self, ClaimRequest, Topic};
 use crate::chain::ClaimReason;
 use crate::driver::Command;
 use crate::election;
-use crate::shared::{Shared, lock};
+use crate::lock::lock;
+use crate::shared::Shared;
 
 /// How long one attempt may take. Appends wait meanwhile, and must not time out.
 pub(crate) fn attempt_time(shared: &Shared) -> Duration {

@@ -9,7 +9,7 @@ use futures_util::stream::{self, StreamExt};
 use tokio::sync::oneshot;
 
 use super::{LATENCY, Server, State, Stored};
-use crate::shared::lock;
+use crate::lock::lock;
 use crate::{Ends, Records, StoreError, Tape, TapeProperties, WriteError};
 
 /// How long a client waits for the answer to a write.

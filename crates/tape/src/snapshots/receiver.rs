@@ -9,9 +9,10 @@ use tokio::sync::oneshot;
 
 use crate::apply::Work;
 use crate::format::bookmark::Bookmark;
+use crate::lock::lock;
 use crate::peers::wire::{self, Offer, SnapshotRead, Topic};
 use crate::peers::{calls, heartbeats};
-use crate::shared::{Shared, lock};
+use crate::shared::Shared;
 use crate::tasks::on_thread;
 use crate::{Address, CallError};
 

@@ -6,9 +6,10 @@ use bytes::Bytes;
 use catga_core::Fault;
 use catga_journal::{Outgoing, PieceOffset, SnapshotChunks};
 
+use crate::lock::lock;
 use crate::peers::calls;
 use crate::peers::wire::{self, Offer, SnapshotRead};
-use crate::shared::{Shared, lock};
+use crate::shared::Shared;
 use crate::tasks::on_thread;
 
 /// The most snapshots that a node holds open for its peers.

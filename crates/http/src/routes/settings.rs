@@ -1,0 +1,37 @@
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::AdminToken;
+use crate::admin::BackupDirectory;
+use crate::connections::{BODY_WAIT, Encryption};
+use crate::drain::DrainState;
+use crate::principal::PrincipalReader;
+use crate::rates::Proxies;
+
+/// The settings of the server that its routes need.
+#[derive(Clone, Debug)]
+pub(crate) struct Settings {
+    pub(crate) body_wait: Duration,
+    pub(crate) admin: Option<AdminToken>,
+    pub(crate) operator_grant: Option<String>,
+    pub(crate) proxies: Proxies,
+    pub(crate) tls: Option<Arc<dyn Encryption>>,
+    pub(crate) backups: Option<BackupDirectory>,
+    pub(crate) drain: DrainState,
+    pub(crate) principal: Option<PrincipalReader>,
+}
+
+impl Default for Settings {
+    fn default() -> Self {
+        Self {
+            body_wait: BODY_WAIT,
+            admin: None,
+            operator_grant: None,
+            proxies: Proxies::default(),
+            tls: None,
+            backups: None,
+            drain: DrainState::default(),
+            principal: None,
+        }
+    }
+}
