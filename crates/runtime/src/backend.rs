@@ -3,7 +3,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use catga_core::{Fault, NodeName};
-use catga_host::{Files, Host};
+use catga_host::{BoxFuture, Files, Host};
 use catga_journal::{Journal, LogLimits, MemoryLog, Replica, ReplicaOptions};
 
 use crate::{CursorStore, OpenListener, PeerCalls, ViewStore};
@@ -123,11 +123,18 @@ pub struct Memory;
 
 impl Backend for Memory {
     async fn open(self, host: Arc<dyn Host>, node: NodeName) -> Result<Parts, Fault> {
+        open_in_memory(host, node).await
+    }
+}
+
+fn open_in_memory(host: Arc<dyn Host>, node: NodeName) -> BoxFuture<'static, Result<Parts, Fault>> {
+    // Boxed, so that this crate compiles it, and not each program again.
+    Box::pin(async move {
         let options = ReplicaOptions::new(node.clone());
         let replica = Replica::open(host, options, async move |applier| {
             Ok(MemoryLog::open(node, applier, LogLimits::default()))
         })
         .await?;
         Ok(Parts::new(replica))
-    }
+    })
 }

@@ -63,6 +63,13 @@ enum Execution<R, E> {
 }
 
 impl<R, E> Execution<R, E> {
+    async fn recorded(committer: &Committer, offset: Offset) -> Self {
+        match committer.outcome(offset).await {
+            Ok(outcome) => Self::Recorded(offset, outcome),
+            Err(fault) => Self::Failed(fault),
+        }
+    }
+
     fn has_panicked(&self) -> bool {
         let Self::Completed(Err(Failure::Fault(fault)), _) = self else { return false };
         fault.code() == FaultCode::Panicked
@@ -146,6 +153,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
     where
         M: Request,
         S: Service + Handle<M, Scope = Durable>,
+        E: Layer,
         H: Layer,
     {
         let committer = &self.committer;

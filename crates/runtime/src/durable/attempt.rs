@@ -120,7 +120,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         }
         Ok(match verdict {
             Ok(Verdict::Counted { offset }) => Execution::Completed(answer, Some(offset)),
-            Ok(Verdict::Duplicate { of }) => self.recorded_execution(of).await,
+            Ok(Verdict::Duplicate { of }) => Execution::recorded(committer, of).await,
             Ok(Verdict::Conflict { condition, .. }) if condition as usize >= conditions.len() => {
                 Execution::Failed(changed_meanwhile())
             }
@@ -132,7 +132,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
             }
             Ok(Verdict::Invalid(InvalidEffect::PayloadMismatch)) => {
                 match committer.same_command(call, has_unordered_data).await {
-                    Ok(of) => self.recorded_execution(of).await,
+                    Ok(of) => Execution::recorded(committer, of).await,
                     Err(fault) => Execution::Failed(fault),
                 }
             }
@@ -141,13 +141,6 @@ impl<S, E, H> DurableDispatch<S, E, H> {
             }
             Err(fault) => Execution::Failed(fault),
         })
-    }
-
-    pub(super) async fn recorded_execution<R, X>(&self, offset: Offset) -> Execution<R, X> {
-        match self.committer.outcome(offset).await {
-            Ok(outcome) => Execution::Recorded(offset, outcome),
-            Err(fault) => Execution::Failed(fault),
-        }
     }
 
     /// Proposes the effect of an attempt; none if such an answer is not recorded.

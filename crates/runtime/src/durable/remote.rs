@@ -60,6 +60,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
     where
         M: Request,
         S: Service + Handle<M, Scope = Durable>,
+        E: Layer,
         H: Layer,
     {
         let committer = &self.committer;
@@ -85,8 +86,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         let execution = if is_routed {
             let is_queued_here = command.placement == Placement::Queue;
             let route = Route { may_be_retry, failed: None, is_queued_here };
-            match Box::pin(self.route::<M>(&mut message, payload, context, &mut call, route)).await
-            {
+            match self.route::<M>(&mut message, payload, context, &mut call, route).await {
                 Routed::Here(execution) => execution,
                 Routed::Elsewhere(answer) => return ForwardResponse::Completed(answer),
             }

@@ -5,10 +5,11 @@ use catga_core::{
     Answer, Context, Durable, Failure, Fault, FaultCode, Handle, Layer, NodeName, Report, Request,
     Service,
 };
+use catga_host::BoxFuture;
 
 use super::outcome::decode_outcome;
 use super::{DurableDispatch, Execution};
-use crate::commit::{AdmittedCommand, Orderer};
+use crate::commit::{AdmittedCommand, Committer, Orderer};
 use crate::forward::{
     EncodedAnswer, LeaderCall, OnConflict, Placement, Resolution, Target, is_retried_at_leader,
 };
@@ -43,6 +44,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
     where
         M: Request,
         S: Service + Handle<M, Scope = Durable>,
+        E: Layer,
         H: Layer,
     {
         match self.route(message, payload, context, &mut call, route).await {
@@ -70,14 +72,106 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         payload: &Bytes,
         context: &Context,
         call: &mut AdmittedCommand<'_>,
-        mut route: Route,
+        route: Route,
     ) -> Routed<M::Reply, M::Error>
     where
         M: Request,
         S: Service + Handle<M, Scope = Durable>,
+        E: Layer,
         H: Layer,
     {
-        let committer = &*self.committer;
+        let mut handler = TypedHandler { dispatch: self, message, payload, context, answer: None };
+        let command = (M::NAME, payload, context);
+        match Router(&self.committer).route(command, call, route, &mut handler).await {
+            Routed::Here(Execution::Completed(_, offset)) => {
+                let answer = handler.answer.expect("a completed handler has left its answer");
+                let answer = match offset {
+                    Some(_) => answer,
+                    None => answer.map_err(|failure| call.concluded(failure)),
+                };
+                Routed::Here(Execution::Completed(answer, offset))
+            }
+            Routed::Here(Execution::Recorded(at, outcome)) => {
+                Routed::Here(Execution::Recorded(at, outcome))
+            }
+            Routed::Here(Execution::Failed(fault)) => Routed::Here(Execution::Failed(fault)),
+            Routed::Elsewhere(answer) => Routed::Elsewhere(answer),
+        }
+    }
+}
+
+/// The handler of a command without its types, so that the [`Router`] is compiled once and not for each command.
+trait LocalHandler: Send {
+    /// Runs the handler on this node, and keeps the answer.
+    fn run<'a>(
+        &'a mut self,
+        call: &'a mut AdmittedCommand<'_>,
+        may_be_retry: bool,
+    ) -> BoxFuture<'a, Execution<(), ()>>;
+}
+
+struct TypedHandler<'a, M: Request, S, E, H> {
+    dispatch: &'a DurableDispatch<S, E, H>,
+    message: &'a mut Option<M>,
+    payload: &'a Bytes,
+    context: &'a Context,
+    answer: Option<Answer<M::Reply, M::Error>>,
+}
+
+impl<M, S, E, H> LocalHandler for TypedHandler<'_, M, S, E, H>
+where
+    M: Request,
+    S: Service + Handle<M, Scope = Durable>,
+    E: Layer,
+    H: Layer,
+{
+    fn run<'a>(
+        &'a mut self,
+        call: &'a mut AdmittedCommand<'_>,
+        may_be_retry: bool,
+    ) -> BoxFuture<'a, Execution<(), ()>> {
+        Box::pin(async move {
+            let (dispatch, payload, context) = (self.dispatch, self.payload, self.context);
+            match dispatch
+                .run_locally(&mut *self.message, payload, context, call, may_be_retry)
+                .await
+            {
+                Execution::Completed(answer, offset) => {
+                    self.answer = Some(answer);
+                    Execution::Completed(Ok(()), offset)
+                }
+                Execution::Recorded(offset, outcome) => Execution::Recorded(offset, outcome),
+                Execution::Failed(fault) => Execution::Failed(fault),
+            }
+        })
+    }
+}
+
+/// Chooses the node for each attempt at a command.
+#[derive(Clone, Copy)]
+struct Router<'a>(&'a Committer);
+
+impl<'a> Router<'a> {
+    fn route(
+        self,
+        command: (&'static str, &'a Bytes, &'a Context),
+        call: &'a mut AdmittedCommand<'_>,
+        route: Route,
+        handler: &'a mut dyn LocalHandler,
+    ) -> BoxFuture<'a, Routed<(), ()>> {
+        // Boxed, so that this crate compiles it, and not each program again.
+        Box::pin(async move { self.run_attempts(command, call, route, handler).await })
+    }
+
+    async fn run_attempts(
+        &self,
+        command: (&'static str, &Bytes, &Context),
+        call: &mut AdmittedCommand<'_>,
+        mut route: Route,
+        handler: &mut dyn LocalHandler,
+    ) -> Routed<(), ()> {
+        let (name, ..) = command;
+        let committer = self.0;
         let mut leader_call = committer.leader_call(call);
         if let Some(fault) = route.failed.take() {
             leader_call.failed_locally(&fault);
@@ -95,7 +189,6 @@ impl<S, E, H> DurableDispatch<S, E, H> {
             call.orderer = None;
             if let Some(leader) = remote_leader {
                 if let Some((to, placement)) = self.receiver(pass_to.take(), &leader, &mut route) {
-                    let command = (M::NAME, payload, context);
                     match committer.forward(&mut leader_call, call, command, &to, placement).await {
                         Ok(Some(answer)) => break Routed::Elsewhere(answer),
                         Ok(None) if to == leader || leader_call.is_running() => {
@@ -107,7 +200,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
                     route.may_be_retry = true;
                     continue;
                 }
-                match self.orderer(&mut leader_call, &leader, M::NAME, &route).await {
+                match self.orderer(&mut leader_call, &leader, name, &route).await {
                     Ok(Some(Some(orderer))) => call.orderer = Some(orderer),
                     Ok(Some(None)) => pass_to = Some((leader, Placement::Leader)),
                     Ok(None) => {}
@@ -117,8 +210,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
                     continue;
                 }
             }
-            let run = self.run_locally(message, payload, context, call, route.may_be_retry);
-            let fault = match run.await {
+            let fault = match handler.run(call, route.may_be_retry).await {
                 Execution::Failed(fault) => fault,
                 execution => break Routed::Here(execution),
             };
@@ -135,7 +227,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
                 }
                 Some(orderer)
                     if fault.code() == FaultCode::UpgradePending
-                        && let Some(older) = committer.older_handler(M::NAME, &orderer) =>
+                        && let Some(older) = committer.older_handler(name, &orderer) =>
                 {
                     // Until that node has announced itself, the handler runs here again.
                     if older.1 != Placement::Leader && !committer.takes_commands(&older.0) {
@@ -167,12 +259,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         };
         // An answer that is not recorded says nothing about earlier attempts.
         call.set_in_doubt(recorded_at.is_none() && leader_call.is_in_doubt());
-        match routed {
-            Routed::Here(Execution::Completed(answer, None)) => {
-                Routed::Here(Execution::Completed(answer.map_err(|it| call.concluded(it)), None))
-            }
-            routed => routed,
-        }
+        routed
     }
 
     /// The node to which the command is sent, if it does not run here.
@@ -182,8 +269,8 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         leader: &NodeName,
         route: &mut Route,
     ) -> Option<(NodeName, Placement)> {
-        let is_current = self.committer.releases.outdated().is_none();
-        let Some(balance) = self.committer.balance.as_ref().filter(|_| is_current) else {
+        let is_current = self.0.releases.outdated().is_none();
+        let Some(balance) = self.0.balance.as_ref().filter(|_| is_current) else {
             return Some((leader.clone(), Placement::Leader));
         };
         match pass_to? {
@@ -204,7 +291,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         command: &str,
         route: &Route,
     ) -> Result<Option<Option<Box<Orderer>>>, Resolution> {
-        let head = leader_call.head(&self.committer, leader, command).await?;
+        let head = leader_call.head(self.0, leader, command).await?;
         Ok(head.map(|head| {
             let head = head?;
             let on_conflict = match (head.has_handler, route.is_queued_here) {
@@ -216,10 +303,10 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         }))
     }
 
-    async fn resolved<R, X>(&self, resolution: Resolution) -> Routed<R, X> {
+    async fn resolved(&self, resolution: Resolution) -> Routed<(), ()> {
         Routed::Here(match resolution {
             Err(fault) => Execution::Failed(fault),
-            Ok(offset) => self.recorded_execution(offset).await,
+            Ok(offset) => Execution::recorded(self.0, offset).await,
         })
     }
 }
