@@ -1,12 +1,13 @@
-//! Checks docs/deploying.md and the files in deploy against the program.
+//! Checks the guides for operators and the files in deploy against the program.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use catga::logging::FILTER;
 use catga::{Environment, Limits};
 
-use crate::environment::VARIABLES;
 use crate::members::Members;
+use crate::options::VARIABLES;
 
 const PAGE: &str = include_str!("../../../docs/deploying.md");
 const MANIFEST: &str = include_str!("../../../deploy/kubernetes.yaml");
@@ -96,4 +97,22 @@ fn each_container_finds_itself_among_the_members() {
 fn the_image_has_the_compiler_of_the_workspace_and_the_user_of_the_pods() {
     assert!(DOCKERFILE.contains(concat!("FROM rust:", env!("CARGO_PKG_RUST_VERSION"), "-")));
     assert_eq!(number(DOCKERFILE, "USER "), number(MANIFEST, "runAsUser: "));
+}
+
+#[test]
+fn help_has_all_variables_of_the_operating_guides() {
+    let guides =
+        [include_str!("../../../docs/operating.md"), include_str!("../../../docs/deploying.md")]
+            .concat();
+    let words = guides.split(|char: char| !(char.is_ascii_uppercase() || char == '_'));
+    let variables: Vec<_> = words.filter(|word| word.trim_matches('_').contains('_')).collect();
+    assert!(variables.len() > 9, "{variables:?}");
+    for variable in variables {
+        assert!(VARIABLES.contains(variable), "{variable}");
+    }
+}
+
+#[test]
+fn help_has_the_default_log_filter() {
+    assert!(VARIABLES.contains(&format!("[{FILTER}]")));
 }

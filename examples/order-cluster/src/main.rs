@@ -1,14 +1,10 @@
 //! Starts the order service: a cluster of three processes ([`runner`]), or one node ([`node`]).
 
-mod demo;
 #[cfg(test)]
 mod deployments;
-mod environment;
-mod leader;
 mod members;
 mod node;
 mod options;
-mod output;
 mod runner;
 mod settings;
 
@@ -21,6 +17,7 @@ use catga::host::Severity;
 use catga::tools::doctor;
 use catga::{Catga, DataDir, Environment};
 use catga_cli::{Output, Program, print_checks};
+use catga_fleet::{crash_test, finish};
 use clap::{CommandFactory, Parser};
 use order_cluster::CLUSTER;
 use order_cluster::service::{Orders, readers};
@@ -32,19 +29,9 @@ use crate::runner::Runner;
 
 fn main() -> ExitCode {
     match runtime() {
-        Ok(runtime) => runtime.block_on(async { report(run().await) }),
-        Err(error) => report(Err(error)),
+        Ok(runtime) => runtime.block_on(async { finish(run().await) }),
+        Err(error) => finish(Err(error)),
     }
-}
-
-/// Prints the error if there is one, and returns the exit code.
-fn report(result: Result<ExitCode, Box<dyn Error>>) -> ExitCode {
-    let code = result.unwrap_or_else(|error| {
-        output::report(&*error);
-        ExitCode::FAILURE
-    });
-    output::finish();
-    code
 }
 
 /// Creates the same runtime as `#[tokio::main]`, which panics if TOKIO_WORKER_THREADS is blank.
@@ -68,7 +55,7 @@ async fn run() -> Result<ExitCode, Box<dyn Error>> {
         Task::Doctor(task, output) => check_machine(*task, output).await,
         Task::RunNode(options) => node::serve(options).await,
         Task::RunAll(runner) => runner::run(runner).await,
-        Task::Demo(demo) => demo::demo(demo).await,
+        Task::Demo(demo) => crash_test::demo(demo).await,
     }
 }
 

@@ -1,3 +1,5 @@
+use std::error::Error;
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -194,6 +196,27 @@ impl Member {
         let key = in_dir(certificates::CA_KEY).filter(|key| key.exists());
         let enrolment = ca.into_iter().fold(Enrolment::new(wiring, CLUSTER), Enrolment::ca);
         key.into_iter().fold(enrolment, Enrolment::ca_key).with_env()
+    }
+}
+
+/// Returns the address at which the members reach a node that joins them: `CLUSTER_ADDRESS`, or the
+/// single address in `BIND`, or localhost if all members are on this machine.
+pub(crate) fn own_address(
+    variables: &Environment,
+    port: u16,
+    members_are_local: bool,
+) -> Result<String, Box<dyn Error>> {
+    if let Some(address) = variables.text("CLUSTER_ADDRESS")? {
+        return Ok(address);
+    }
+    match variables.bind()?.filter(|ip| !ip.is_unspecified()) {
+        Some(ip) => Ok(format!("http://{}", SocketAddr::new(ip, port))),
+        None if members_are_local => Ok(format!("http://localhost:{port}")),
+        None => Err(format!(
+            "the members in CLUSTER_MEMBERS may be on other machines: set CLUSTER_ADDRESS to the address \
+             at which they reach this node, such as http://10.0.0.4:{port}"
+        )
+        .into()),
     }
 }
 

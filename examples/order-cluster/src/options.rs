@@ -3,15 +3,28 @@ use std::path::{Path, PathBuf};
 
 use catga::Environment;
 use catga_cli::{Output, directory_of};
+use catga_fleet::crash_test::Demo;
 use clap::error::ErrorKind;
 use clap::{Args, CommandFactory, Parser, Subcommand};
 
-use crate::demo::Demo;
-use crate::environment::{CLUSTER_VARIABLES, VARIABLES, own_address};
-use crate::members::Members;
+use crate::members::{Members, own_address};
 use crate::node::{Data, NodeOptions, Storage};
 use crate::runner::Runner;
 use crate::settings::Settings;
+
+/// The environment variables, for `--help`.
+pub(crate) const VARIABLES: &str = include_str!("variables.txt").trim_ascii_end();
+
+/// The variables that only a cluster uses.
+const CLUSTER_VARIABLES: [&str; 7] = [
+    "CLUSTER_ADDRESS",
+    "CLUSTER_MEMBERS",
+    "CLUSTER_SECRET",
+    "CLUSTER_TLS_CA",
+    "CLUSTER_TLS_CA_KEY",
+    "CLUSTER_TLS_CERT",
+    "CLUSTER_TLS_KEY",
+];
 
 /// The order service.
 ///
@@ -130,7 +143,8 @@ impl Options {
             let (kills, orders) = (self.kills.into(), self.orders as usize);
             return Ok(Task::Demo(Demo { is_standalone, dir: data_dir, kills, orders }));
         }
-        let settings = Box::new(Settings::read(self.with_parent)?);
+        let with_parent = self.with_parent;
+        let settings = Box::new(Settings::read(with_parent)?);
         let variables = settings.variables().clone();
         self.check_conflicts(is_standalone, &variables)?;
         let node = variables.text("NODE_ID")?;
@@ -160,7 +174,7 @@ impl Options {
                 name,
                 storage,
                 port: None,
-                with_parent: self.with_parent,
+                with_parent,
                 settings,
             }));
         }
@@ -194,17 +208,9 @@ impl Options {
         // The port of a member is in its address.
         let is_member = matches!(storage, Storage::Cluster(..));
         let port = (!is_member && !variables.is_set("PORT")).then_some(self.layout.port);
-        Ok(Task::RunNode(NodeOptions {
-            name,
-            storage,
-            port,
-            with_parent: self.with_parent,
-            settings,
-        }))
+        Ok(Task::RunNode(NodeOptions { name, storage, port, with_parent, settings }))
     }
-}
 
-impl Options {
     /// Exits if options conflict with each other.
     ///
     /// # Errors

@@ -2,15 +2,15 @@
 
 use std::error::Error;
 use std::ffi::OsString;
+use std::num::NonZeroUsize;
 use std::path::Path;
+use std::time::Duration;
 
-use catga::host::MachineCheck;
+use catga::host::{MachineCheck, visible_name};
 use catga::http::{AdminToken, backups_from_variables, check_environment};
-use catga::{Backups, Config, Environment, Limits, Routes};
+use catga::{Backups, Config, Environment, Limits, Routes, VariableError};
 use catga_cli::operator_token;
 use order_cluster::routes::{routes, routes_of_callers};
-
-use crate::environment::limits;
 
 /// The settings that the service cannot apply, and why.
 const UNSUPPORTED: [(&str, &str); 3] = [
@@ -92,7 +92,7 @@ impl Settings {
 /// other programs.
 fn own_variables(has_parent: bool) -> Vec<(String, OsString)> {
     let is_own = |(name, _): &(String, OsString)| {
-        let name = name.trim_start_matches('\u{feff}').trim().to_ascii_uppercase();
+        let name = visible_name(name).to_ascii_uppercase();
         let of_servers = ["JOURNAL__", "NATS__", "REDIS__", "POSTGRES__"];
         let is_parent_dir = has_parent && name.replace('_', "").ends_with("NODEDATADIR");
         name != "CLUSTER_ID" && !is_parent_dir && !of_servers.iter().any(|it| name.starts_with(it))
@@ -145,4 +145,16 @@ fn check_backup_dir(variables: &Environment) -> Result<(), String> {
 fn backup_dir_error(dir: &Path, why: &str) -> String {
     let must = "it must be a directory, or a path where one can be created";
     format!("`backup.dir` (BACKUP_DIR) is `{}`: {must}: {why}", dir.display())
+}
+
+/// Returns the default limits, with the number of keys from `KEYS_MAX`. A node waits for a majority without a
+/// time limit, because it may have no supervisor that restarts it.
+fn limits(variables: &Environment) -> Result<Limits, VariableError> {
+    let expected = "it must be a number of idempotency keys, such as 5000000";
+    let mut limits = Limits::default();
+    limits.start_wait = Duration::MAX;
+    if let Some(keys) = variables.parse::<NonZeroUsize>("KEYS_MAX", expected)? {
+        limits.keys = keys.get();
+    }
+    Ok(limits)
 }

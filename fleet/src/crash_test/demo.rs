@@ -5,26 +5,42 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use catga_fleet::crash_test::{Anomaly, KillTiming, Plan, Progress, Report, Target, run};
-use catga_fleet::{ServerOptions, Servers};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use tempfile::TempDir;
+
+use super::{Anomaly, KillTiming, Plan, Progress, Report, Target, run};
+use crate::{ServerOptions, Servers};
 
 /// How many clients place orders concurrently.
 const CLIENTS: usize = 16;
 
-/// The options of a demo.
-pub(crate) struct Demo {
+/// The options of a [`demo`].
+#[derive(Debug)]
+pub struct Demo {
     /// Runs a single node instead of a cluster.
-    pub(crate) is_standalone: bool,
+    pub is_standalone: bool,
     /// The data directory. By default a temporary one, which is removed after a passed test.
-    pub(crate) dir: Option<PathBuf>,
-    pub(crate) kills: usize,
-    pub(crate) orders: usize,
+    pub dir: Option<PathBuf>,
+    /// How often the leader is killed.
+    pub kills: usize,
+    /// The least number of orders to place.
+    pub orders: usize,
 }
 
-/// Runs a crash test and prints its report.
-pub(crate) async fn demo(demo: Demo) -> Result<ExitCode, Box<dyn Error>> {
+/// Runs a crash test on processes of the current program, and prints its report.
+///
+/// ```no_run
+/// use catga_fleet::crash_test::{Demo, demo};
+///
+/// let test = demo(Demo { is_standalone: false, dir: None, kills: 3, orders: 20_000 });
+/// ```
+///
+/// # Errors
+/// When the processes do not start, or the test cannot be executed.
+///
+/// # Cancel safety
+/// Dropping the future kills the processes.
+pub async fn demo(demo: Demo) -> Result<ExitCode, Box<dyn Error>> {
     let (temporary, dir) = match &demo.dir {
         Some(dir) => (None, dir.clone()),
         None => {

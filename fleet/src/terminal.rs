@@ -2,6 +2,7 @@
 
 use std::error::Error;
 use std::io::{self, Write};
+use std::process::ExitCode;
 use std::sync::OnceLock;
 use std::time::Duration;
 
@@ -21,18 +22,25 @@ pub(crate) fn print(text: &str) {
     }
 }
 
-/// Waits until pending output is written, at most [`LAST_WAIT`].
-pub(crate) fn finish() {
+/// Writes the error that ends the program to standard error, waits a limited time for pending output, and returns
+/// the exit code.
+///
+/// ```
+/// use std::process::ExitCode;
+///
+/// assert_eq!(catga_fleet::finish(Ok(ExitCode::SUCCESS)), ExitCode::SUCCESS);
+/// ```
+pub fn finish(result: Result<ExitCode, Box<dyn Error>>) -> ExitCode {
+    let code = result.unwrap_or_else(|error| {
+        // Without a standard error, only the exit code is left.
+        if let Ok(mut output) = BackgroundWriter::stderr() {
+            let _ = output.write_all(format!("error: {error}\n").as_bytes());
+            output.wait_until_written(LAST_WAIT);
+        }
+        ExitCode::FAILURE
+    });
     if let Some(Ok(output)) = OUTPUT.get() {
         output.wait_until_written(LAST_WAIT);
     }
-}
-
-/// Writes the error that ends the program to standard error.
-pub(crate) fn report(error: &dyn Error) {
-    // Without a standard error, only the exit code is left.
-    if let Ok(mut output) = BackgroundWriter::stderr() {
-        let _ = output.write_all(format!("error: {error}\n").as_bytes());
-        output.wait_until_written(LAST_WAIT);
-    }
+    code
 }

@@ -2,13 +2,24 @@
 
 use std::time::Duration;
 
+use catga::Environment;
 use catga::host::read_text;
 use catga_cli::client::{Call, Client};
 use catga_cli::{Status, TOKEN_FILE};
-use catga_fleet::{Server, ServerError, Servers};
 use tokio::time::{sleep, timeout};
 
-use crate::settings::Settings;
+use crate::{Server, ServerError, Servers};
+
+/// How the supervisor may read the status of the nodes, to name their leader.
+#[derive(Debug)]
+pub enum StatusAccess {
+    /// Every client may read it.
+    Open,
+    /// With the `ADMIN_TOKEN` of these variables, or with the token that a node has created.
+    Operator(Environment),
+    /// Not at all, as with a certificate that need not be for `localhost`.
+    Closed,
+}
 
 /// How long nodes with callers are asked for their leader.
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(10);
@@ -21,21 +32,19 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 ///
 /// # Errors
 /// When nodes without callers have no leader in time.
-pub(crate) async fn find(
+pub(super) async fn find(
     servers: &Servers,
-    settings: &Settings,
+    access: &StatusAccess,
 ) -> Result<Option<usize>, ServerError> {
-    // The certificate need not be for `localhost`.
-    if settings.has_https() {
-        return Ok(None);
-    }
-    if !settings.has_callers() {
-        return servers.leader().await.map(|(leader, _)| Some(leader));
-    }
+    let variables = match access {
+        StatusAccess::Open => return servers.leader().await.map(|(leader, _)| Some(leader)),
+        StatusAccess::Operator(variables) => variables,
+        StatusAccess::Closed => return Ok(None),
+    };
     let search = async {
         loop {
             for (index, server) in servers.all().iter().enumerate() {
-                if status(server, settings).await.is_some_and(|status| status.is_leader) {
+                if status(server, variables).await.is_some_and(|status| status.is_leader) {
                     return index;
                 }
             }
@@ -45,9 +54,9 @@ pub(crate) async fn find(
     Ok(timeout(SEARCH_TIMEOUT, search).await.ok())
 }
 
-/// Requests the status with the admin token of the settings, or with the one that the node has created.
-async fn status(server: &Server, settings: &Settings) -> Option<Status> {
-    let token = settings.variables().secret("ADMIN_TOKEN").ok()?;
+/// Requests the status with the admin token of the variables, or with the one that the node has created.
+async fn status(server: &Server, variables: &Environment) -> Option<Status> {
+    let token = variables.secret("ADMIN_TOKEN").ok()?;
     let token = token.or_else(|| read_text(&server.options().dir.join(TOKEN_FILE)).ok())?;
     let call =
         Call::get("/cluster/status").header("authorization", format!("Bearer {}", token.trim()));

@@ -1,0 +1,191 @@
+//! Keeps the processes of a cluster running in a terminal.
+
+mod leader;
+
+use std::error::Error;
+use std::net::TcpListener;
+use std::path::Path;
+use std::process::ExitCode;
+use std::time::Duration;
+
+use catga::host::StopSignals;
+
+pub use self::leader::StatusAccess;
+use crate::terminal::print;
+use crate::{ServerError, Servers};
+
+/// How often the processes are checked.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// How long a killed node stays down, so that the user can see the other nodes serve.
+const RESTART_DELAY: Duration = Duration::from_secs(2);
+
+/// What to do about a port that is taken.
+const FREE_PORTS: &str = "\nmove all nodes to free ports, for instance with --port 6001";
+
+/// Runs `servers`, whose data and logs are in `dir`, until a signal comes or the majority is lost, and shuts them
+/// down. Restarts the nodes that are killed. Once the nodes are ready, prints what `welcome` returns for them and the
+/// index of their leader.
+///
+/// ```no_run
+/// use catga_fleet::{ServerOptions, Servers, StatusAccess, supervise};
+///
+/// let dir = std::path::Path::new("data");
+/// let servers = Servers::new(ServerOptions::cluster("order-cluster", dir), 5001);
+/// let run = supervise(servers, dir, &StatusAccess::Open, |_, _| "ready\n".to_owned());
+/// ```
+///
+/// # Errors
+/// When a port is taken, the majority has exited, or a node does not stop.
+///
+/// # Cancel safety
+/// Dropping the future kills the processes.
+pub async fn supervise(
+    mut servers: Servers,
+    dir: &Path,
+    access: &StatusAccess,
+    welcome: impl FnOnce(&Servers, Option<usize>) -> String,
+) -> Result<ExitCode, Box<dyn Error>> {
+    let mut stop = StopSignals::listen()?;
+    // Otherwise the nodes of another cluster there would be taken for those of this one.
+    for server in servers.all() {
+        if let Err(error) = TcpListener::bind(server.address()) {
+            let (name, port) = (&server.options().node, server.address().port());
+            return Err(format!("{name} cannot listen on port {port}: {error}{FREE_PORTS}").into());
+        }
+    }
+    let count = servers.all().len();
+    print(&format!("Starting {count} nodes; their data and logs are in {}.\n\n", dir.display()));
+    let failures = tokio::select! {
+        failures = keep_running(&mut servers, access, welcome) => Some(failures),
+        () = stop.next() => None,
+    };
+    if failures.is_none() {
+        print("\nDraining all nodes; a second signal kills them.\n");
+        // One that was killed, and would have been restarted, is no failure.
+        for number in 0..count {
+            let server = servers.server_mut(number);
+            if server.check_running().is_err_and(|why| why.killed().is_some()) {
+                server.kill()?;
+            }
+        }
+    }
+    let stopped = tokio::select! {
+        stopped = servers.stop() => stopped,
+        // Dropping `servers` kills the processes.
+        () = stop.next() => match &failures {
+            Some(_) => Ok(()),
+            None => return Ok(ExitCode::FAILURE),
+        },
+    };
+    match failures {
+        Some(failures) => {
+            Err(failures.into_iter().map(with_advice).collect::<Vec<_>>().join("\n").into())
+        }
+        None => {
+            stopped?;
+            print("All nodes have stopped.\n");
+            Ok(ExitCode::SUCCESS)
+        }
+    }
+}
+
+/// Starts the nodes and restarts killed ones, until the cluster has lost its majority. Returns the failures.
+async fn keep_running(
+    servers: &mut Servers,
+    access: &StatusAccess,
+    welcome: impl FnOnce(&Servers, Option<usize>) -> String,
+) -> Vec<ServerError> {
+    let started = async {
+        servers.spawn()?;
+        servers.wait_until_rest_is_ready().await
+    };
+    let mut failed = match started.await {
+        Ok(failed) if failed.len() * 2 >= servers.all().len() => return failed,
+        Ok(failed) => failed,
+        Err(why) => return vec![why],
+    };
+    match leader::find(servers, access).await {
+        Ok(leader) => print(&welcome(servers, leader)),
+        Err(why) => return vec![why],
+    }
+    for why in &failed {
+        print(&format!("\n{why}; the other nodes continue.\n"));
+    }
+    loop {
+        if let Err(why) = check_nodes(servers, access, &mut failed).await {
+            failed.push(why);
+            return failed;
+        }
+        let running = servers.all().len() - failed.len();
+        if running * 2 <= servers.all().len() {
+            print("\nNo majority of the nodes is running: draining the others.\n");
+            return failed;
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Restarts killed nodes. A node that exited on its own would do so again: it is added to `failed`.
+async fn check_nodes(
+    servers: &mut Servers,
+    access: &StatusAccess,
+    failed: &mut Vec<ServerError>,
+) -> Result<(), ServerError> {
+    let mut killed = Vec::new();
+    for number in 0..servers.all().len() {
+        // A log that cannot be rotated grows, which is no reason to stop the nodes.
+        let _ = servers.server_mut(number).rotate_log();
+        let Err(why) = servers.server_mut(number).check_running() else { continue };
+        if let Some(node) = why.killed() {
+            print(&format!("\n{node} was killed; the other nodes continue.\n"));
+            killed.push(number);
+        } else {
+            print(&format!("\n{why}; the other nodes continue.\n"));
+            // Reaps the process, so that it is not reported again.
+            servers.server_mut(number).kill()?;
+            failed.push(why);
+        }
+    }
+    if killed.is_empty() { Ok(()) } else { restart(servers, access, &killed).await }
+}
+
+/// Starts all killed nodes before it waits for any: they may need each other for a quorum.
+async fn restart(
+    servers: &mut Servers,
+    access: &StatusAccess,
+    killed: &[usize],
+) -> Result<(), ServerError> {
+    tokio::time::sleep(RESTART_DELAY).await;
+    // Without a quorum there is no leader.
+    let found = tokio::time::timeout(RESTART_DELAY, leader::find(servers, access)).await;
+    if let Ok(Ok(Some(leader))) = found {
+        print(&format!("{} is the leader.\n", servers.all()[leader].options().node));
+    }
+    for number in killed {
+        let server = servers.server_mut(*number);
+        server.spawn()?;
+        print(&format!("{} is restarting.\n", server.options().node));
+    }
+    for number in killed {
+        let server = servers.server_mut(*number);
+        match server.wait_until_ready().await {
+            Ok(_) => {
+                let (node, pid) = (&server.options().node, server.pid().unwrap_or_default());
+                print(&format!("{node} is back as process {pid}, and has caught up.\n"));
+            }
+            // The next check reports it.
+            Err(ServerError::Exited { .. }) => {}
+            Err(why) => return Err(why),
+        }
+    }
+    Ok(())
+}
+
+fn with_advice(why: ServerError) -> String {
+    let advice = match why.is_port_taken() {
+        true => FREE_PORTS,
+        false => "",
+    };
+    format!("{why}{advice}")
+}
