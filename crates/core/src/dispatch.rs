@@ -7,8 +7,8 @@ use crate::lazy::Lazy;
 use crate::side_effects::{Tracked, is_command};
 use crate::{
     Answer, Call, Context, CurrentCall, Delivery, Envelope, Failure, Fault, FaultCode, FieldFaults,
-    Grants, Handle, Layer, Message, Outcome, Plain, Request, Scope, Service, Slot, Subscriber,
-    SubscriberError,
+    Grants, Handle, Layer, Message, Outcome, Plain, Report, Request, Scope, Service, Slot,
+    Subscriber, SubscriberError,
 };
 
 /// An answer with the report on a durable command.

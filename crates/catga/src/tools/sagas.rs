@@ -6,7 +6,7 @@ use std::{fs, io};
 
 use catga_cluster::{DataDir, DataDirError};
 use catga_core::{Fault, FaultCode, Layer, NodeName};
-use catga_host::{BoxFuture, Host, TokioHost};
+use catga_host::{Host, TokioHost};
 use catga_journal::{Backups, Which};
 use catga_runtime::{Backend, Builder, Rehearsal};
 
@@ -40,7 +40,7 @@ pub async fn check_sagas<B: Backend, E: Layer, H: Layer>(
     copy: impl AsRef<Path>,
 ) -> crate::Result<Rehearsal> {
     let (dir, copy) = (dir.as_ref(), copy.as_ref());
-    let name = make_copy_boxed(dir, which, copy).await?;
+    let name = Box::pin(make_copy(dir, which, copy)).await?;
     let rehearsal = Box::pin(builder.name(name.as_str()).data_dir(copy).rehearse()).await;
     rehearsal.map_err(|error| {
         // That error advises to start the copy as a member.
@@ -51,15 +51,6 @@ pub async fn check_sagas<B: Backend, E: Layer, H: Layer>(
         unreadable(format!("{dir} belongs to a member of a cluster; make a backup, and check that"))
             .into()
     })
-}
-
-fn make_copy_boxed<'a>(
-    dir: &'a Path,
-    which: Option<Which>,
-    copy: &'a Path,
-) -> BoxFuture<'a, Result<NodeName, Fault>> {
-    // Boxed, so that this crate compiles it, and not each program again.
-    Box::pin(make_copy(dir, which, copy))
 }
 
 /// Returns the name of the node that can open the copy.
