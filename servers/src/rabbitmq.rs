@@ -31,6 +31,7 @@ const ERLANG: &str = "+S 1:1 +sbwt none +sbwtdcpu none +sbwtdio none -start_epmd
                       -kernel inet_dist_use_interface {127,0,0,1}";
 
 const START_TIMEOUT: Duration = Duration::from_secs(240);
+const SAVE_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A private RabbitMQ server in a temporary directory, on a free port of 127.0.0.1. It takes some seconds to start, and
@@ -86,6 +87,32 @@ impl RabbitMq {
     /// The URL, with the user and the password.
     pub fn url(&self) -> String {
         format!("amqp://{}:{}@127.0.0.1:{}", Self::USER, Self::PASSWORD, self.ports[0].number())
+    }
+
+    /// Waits until a kill can no longer lose a quorum queue that was declared.
+    ///
+    /// RabbitMQ confirms a declaration seconds before it writes the queue's id to `names.dets`. A queue that is missing
+    /// there after a restart may never elect a leader: <https://github.com/rabbitmq/rabbitmq-server/issues/15725>.
+    ///
+    /// # Errors
+    /// When the files cannot be read, or a queue is not registered in time.
+    pub fn wait_until_queues_are_saved(&self) -> Result<()> {
+        let dir = self.dir.path().join("data/rabbit@localhost/quorum/rabbit@localhost");
+        let since = Instant::now();
+        for entry in fs::read_dir(&dir).with_context(|| dir.display().to_string())? {
+            let entry = entry?;
+            // The directory of a queue is named by its id.
+            let id = entry.file_name().into_encoded_bytes();
+            while entry.path().is_dir()
+                && !fs::read(dir.join("names.dets"))?.windows(id.len()).any(|bytes| bytes == id)
+            {
+                if since.elapsed() > SAVE_TIMEOUT {
+                    bail!("RabbitMQ has not registered the queue in {}", entry.path().display());
+                }
+                sleep(POLL_INTERVAL);
+            }
+        }
+        Ok(())
     }
 
     /// Kills the server, as `kill -9` does.

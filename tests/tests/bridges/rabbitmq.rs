@@ -105,6 +105,7 @@ async fn queues_conform_and_each_message_counts_once_although_the_server_is_kill
         .await;
     expect_outage(rabbit.exchange("none"), "no exchange 'none'").await;
     drop((channel, admin));
+    server.wait_until_queues_are_saved().expect("saved");
 
     let relay =
         Relay::start(rabbit.exchange("relay"), vec![(rabbit.queue("relay").into(), false)]).await;
