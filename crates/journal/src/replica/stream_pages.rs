@@ -22,10 +22,17 @@ pub(super) async fn page(
         }
         let after = after.max(before_kept(kept));
         let landmark = shared.stream_landmarks.after(stream, after);
-        let upto = landmark.unwrap_or(applied);
+        let mut upto = landmark.unwrap_or(applied);
         let mut walk = StreamWalk::new(stream, (after, upto), Keeps::Oldest, limit);
         let from = landmark.map_or(WalkFrom::Last, WalkFrom::Effect);
-        if run(shared, &mut walk, from).await? {
+        walk.may_skim = true;
+        let mut is_found = run(shared, &mut walk, from).await?;
+        if let Some(restart) = walk.restart().filter(|_| is_found) {
+            (upto, walk) =
+                (restart, StreamWalk::new(stream, (after, restart), Keeps::Oldest, limit));
+            is_found = run(shared, &mut walk, WalkFrom::Effect(restart)).await?;
+        }
+        if is_found {
             let (mut events, last) = walk.finish();
             events.retain(|event| event.meta.version >= kept.version);
             return Ok(Page { events, upto: last.unwrap_or(upto) });

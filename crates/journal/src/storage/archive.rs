@@ -9,6 +9,7 @@
 //! The checkpoint that holds its [manifest] decides which one is current.
 
 mod append;
+mod backward_reader;
 mod corrupt_segments;
 mod locations;
 mod manifest;
@@ -38,6 +39,7 @@ use self::segment_dir::SegmentDir;
 use self::tail::TailSegment;
 use crate::storage::segment::{FrameKind, SegmentError, frame_bytes};
 
+pub(crate) use self::backward_reader::BackwardReader;
 pub(crate) use self::corrupt_segments::CorruptSegments;
 pub(crate) use self::manifest::{ArchiveManifest, TailState};
 pub(crate) use self::records::read_segment;

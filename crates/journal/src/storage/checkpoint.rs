@@ -21,10 +21,11 @@ mod tests;
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use catga_core::{Fault, FaultCode, Offset, Position, RecordedEvent, StreamName};
 use catga_engine::{KeyHead, RecordHead, State, StreamHead};
 
-use crate::storage::archive::Archive;
+use crate::storage::archive::{Archive, BackwardReader};
 use crate::storage::heads::{Memtable, stream_head};
 use crate::storage::history::pages::SCAN_MAX;
 use crate::storage::index::Index;
@@ -47,7 +48,7 @@ pub(crate) use self::staging::Staging;
 pub(crate) use self::store::CheckpointStore;
 pub use self::verify::{FileReport, verify_history};
 
-/// The maximum number of events or effects that one call reads from the newest back: each record takes a
+/// The maximum number of events or effects that one call reads from the newest back: each record may take a
 /// read of its own.
 const RECORDS_MAX: usize = 2048;
 
@@ -66,6 +67,10 @@ impl DurableState {
 
     pub(crate) fn record(&self, offset: Offset) -> Result<Record, Fault> {
         decode(offset, self.archive.read(offset).map_err(|error| self.fault(error))?)
+    }
+
+    fn read_back(&self, reader: &mut BackwardReader<'_>, offset: Offset) -> Result<Bytes, Fault> {
+        reader.read(offset).map_err(|error| self.fault(error))
     }
 
     /// The answer of the effect at `offset`.
@@ -95,8 +100,9 @@ impl DurableState {
     ) -> Result<(), Fault> {
         let head = stream_head(&self.index, stream).map_err(storage_fault)?;
         let mut next = head.filter(|head| head.version > after).map(|head| head.offset);
+        let mut reader = BackwardReader::new(&self.archive);
         while let Some(offset) = next {
-            let record = self.record(offset)?;
+            let record = decode(offset, self.read_back(&mut reader, offset)?)?;
             next = record.before(stream);
             if next.is_some_and(|before| before >= offset) {
                 return Err(unreadable(offset));
@@ -150,9 +156,10 @@ impl DurableState {
     ) -> Result<Page, Fault> {
         let mut page = Page { events: Vec::new(), upto: last.next() };
         let (mut scanned, mut bytes) = (0, 0);
+        let mut reader = BackwardReader::new(&self.archive);
         while page.upto > Offset(1) {
             let offset = Offset(page.upto.0 - 1);
-            let record = self.record(offset)?;
+            let record = decode(offset, self.read_back(&mut reader, offset)?)?;
             scanned += record.links.len().max(1);
             let position = Position { incarnation, partition: 0, offset };
             let wanted = record.events(position).rev().filter(|event| filter.wants(&event.name));
@@ -180,6 +187,7 @@ impl DurableState {
             }
         };
         let turn_end = walk.passed + RECORDS_MAX;
+        let mut reader = BackwardReader::new(&self.archive);
         while let Some(offset) = next {
             if offset <= walk.after {
                 return Ok(WalkEnd::Complete);
@@ -187,7 +195,19 @@ impl DurableState {
             if walk.passed >= turn_end {
                 return Ok(WalkEnd::Paused(offset));
             }
-            let record = self.record(offset)?;
+            let bytes = self.read_back(&mut reader, offset)?;
+            // A link has led here, so a single event is that of the stream, and need not be decoded.
+            if !walk.wants(offset)
+                && from != WalkFrom::Effect(offset)
+                && let Some(link) = Record::single_link(&bytes).filter(|it| it.previous < offset)
+            {
+                next = Some(link.previous).filter(|previous| *previous != Offset::ZERO);
+                if !walk.pass(offset, 1, Vec::new()) {
+                    return Ok(WalkEnd::Complete);
+                }
+                continue;
+            }
+            let record = decode(offset, bytes)?;
             let own = record.effect.events.iter().filter(|event| event.stream == *walk.stream);
             let count = own.count();
             if count == 0 {
@@ -267,7 +287,7 @@ impl Memtable {
     }
 }
 
-pub(crate) fn decode(offset: Offset, bytes: bytes::Bytes) -> Result<Record, Fault> {
+pub(crate) fn decode(offset: Offset, bytes: Bytes) -> Result<Record, Fault> {
     Record::decode(bytes).ok_or_else(|| unreadable(offset))
 }
 

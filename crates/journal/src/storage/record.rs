@@ -84,6 +84,13 @@ impl Record {
         (effect.events.len() == count).then_some(Self { effect, links, key_expires_ms, removed })
     }
 
+    /// The link of an encoded record that was recorded with a single event and is not compacted; none for any other.
+    pub(crate) fn single_link(mut bytes: &[u8]) -> Option<StreamLink> {
+        bytes.try_get_u32_le().ok().filter(|head| *head == 1)?;
+        let version = bytes.try_get_u64_le().ok()?;
+        Some(StreamLink { version, previous: Offset(bytes.try_get_u64_le().ok()?) })
+    }
+
     /// Decodes a record of the file at `path`.
     pub(crate) fn decode_in(path: &Path, bytes: Bytes) -> Result<Self, SegmentError> {
         let what = "cannot decode one of its records";
@@ -162,6 +169,8 @@ mod tests {
                 .collect();
             let record = Record::new(effect, links);
             let bytes = record.clone().encode();
+            let single = record.links.first().copied().filter(|_| record.links.len() == 1);
+            assert_eq!(Record::single_link(&bytes), single);
             assert_eq!(Record::decode(bytes.clone()), Some(record));
             for len in 0..bytes.len() {
                 assert_eq!(Record::decode(bytes.slice(..len)), None, "cut to {len}");

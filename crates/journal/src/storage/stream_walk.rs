@@ -29,6 +29,8 @@ pub(crate) struct StreamWalk<'a> {
     since_landmark: usize,
     /// The events that were passed, wanted or not.
     pub(crate) passed: usize,
+    /// True if the walk may stop gathering, and only find its [`restart`](Self::restart).
+    pub(crate) may_skim: bool,
 }
 
 /// The end of the range at which a page begins.
@@ -87,12 +89,20 @@ impl<'a> StreamWalk<'a> {
             landmarks: Vec::new(),
             since_landmark: 0,
             passed: 0,
+            may_skim: false,
         }
     }
 
     /// True if the events at `offset` belong to the page, so far.
     pub(crate) fn wants(&self, offset: Offset) -> bool {
-        offset > self.after && offset <= self.upto
+        offset > self.after && offset <= self.upto && self.restart().is_none()
+    }
+
+    /// Some once the walk skims: it has passed more than a page of the oldest events needs, and gathers no more. Another
+    /// walk from this landmark then gathers the page.
+    pub(crate) fn restart(&self) -> Option<Offset> {
+        let below = self.limit.div_ceil(LANDMARK_EVENTS);
+        self.landmarks.iter().rev().nth(below).copied().filter(|_| self.may_skim)
     }
 
     /// Passes the effect at `offset`, which has `count` events of the stream. `events` are these, newest

@@ -87,6 +87,8 @@ fn each_page_of_a_long_stream_passes_few_events() {
         while after < journal.applied().get() {
             let before = reads();
             let page = journal.stream_page(&stream, after, 50).await.unwrap();
+            assert_eq!(page.events.first().map_or(events + 1, |it| it.meta.version), events + 1);
+            assert!(after > Offset::ZERO || page.events.len() == 50, "the first page is full");
             if after > Offset::ZERO {
                 most = most.max(reads() - before);
             }
@@ -94,14 +96,15 @@ fn each_page_of_a_long_stream_passes_few_events() {
             after = page.upto;
         }
         assert_eq!(events, EVENTS);
-        assert!((50..600).contains(&most), "a page took {most} reads");
+        // One read has many records.
+        assert!((5..20).contains(&most), "a page took {most} reads");
         let (mut before, mut most) = (Offset(u64::MAX), 0);
         while before > Offset(1) {
             let start = reads();
             before = journal.stream_page_before(&stream, before, 50).await.unwrap().upto;
             most = most.max(reads() - start);
         }
-        assert!((50..100).contains(&most), "a page back took {most} reads");
+        assert!((3..20).contains(&most), "a page back took {most} reads");
     });
 }
 

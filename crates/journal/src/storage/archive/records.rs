@@ -33,10 +33,8 @@ impl RecordIter {
                 (reader, at, end, sealed.last)
             }
             None => {
-                tail.check(dir)?;
-                let missing = || dir.foreign("there is no record at that offset");
-                let reader = tail.reader.clone().ok_or_else(missing)?;
-                let (at, _) = tail.locate(self.next).ok_or_else(missing)?;
+                let reader = tail.reader(dir)?.clone();
+                let (at, _) = tail.locate(self.next).ok_or_else(|| dir.no_record())?;
                 (reader, at, tail.end, tail.last())
             }
         };

@@ -147,6 +147,11 @@ impl SegmentDir {
     }
 
     #[cold]
+    pub(super) fn no_record(&self) -> SegmentError {
+        self.foreign("there is no record at that offset")
+    }
+
+    #[cold]
     pub(super) fn foreign(&self, what: &'static str) -> SegmentError {
         SegmentError::Foreign { path: self.path.clone(), what }
     }

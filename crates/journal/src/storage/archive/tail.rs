@@ -106,11 +106,15 @@ impl TailSegment {
     }
 
     pub(super) fn read(&self, dir: &SegmentDir, offset: u64) -> Result<Bytes, SegmentError> {
-        self.check(dir)?;
-        let (Some(reader), Some((at, end))) = (&self.reader, self.locate(offset)) else {
-            return Err(dir.foreign("there is no record at that offset"));
-        };
+        let reader = self.reader(dir)?;
+        let (at, end) = self.locate(offset).ok_or_else(|| dir.no_record())?;
         record(reader, reader.read_within(at, (end - at) as usize)?, offset)
+    }
+
+    /// Fails if it is corrupt or empty.
+    pub(super) fn reader(&self, dir: &SegmentDir) -> Result<&SegmentReader, SegmentError> {
+        self.check(dir)?;
+        self.reader.as_ref().ok_or_else(|| dir.no_record())
     }
 
     pub(super) fn check(&self, dir: &SegmentDir) -> Result<(), SegmentError> {

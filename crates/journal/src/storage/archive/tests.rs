@@ -8,7 +8,7 @@ use tempfile::TempDir;
 
 use super::manifest::ArchiveManifest;
 use super::verify::ReferencedSegments;
-use super::{Archive, ArchiveOptions, SegmentName};
+use super::{Archive, ArchiveOptions, BackwardReader, SegmentName};
 use crate::conformance::Random;
 use crate::storage::segment::SegmentError;
 use crate::tests::full_disk::FullDisk;
@@ -71,6 +71,19 @@ fn check(archive: &Archive, last: u64) {
     for offset in 1..=last {
         assert_eq!(archive.read(Offset(offset)).expect("a record"), record(offset), "{offset}");
     }
+    for step in [1, 7, 100] {
+        let mut reader = BackwardReader::new(archive);
+        for offset in (1..=last).rev().step_by(step) {
+            assert_eq!(reader.read(Offset(offset)).expect("a record"), record(offset), "{offset}");
+            assert!(step < 100 || reader.window_bytes() < 256, "far records are read alone");
+        }
+        assert_eq!(
+            reader.read(Offset(last)).ok(),
+            (last > 0).then(|| record(last)),
+            "out of order"
+        );
+        assert!(reader.read(Offset(0)).is_err() && reader.read(Offset(last + 1)).is_err());
+    }
     assert!(archive.read(Offset(0)).is_err() && archive.read(Offset(last + 1)).is_err());
 }
 
@@ -104,6 +117,17 @@ async fn every_version_of_an_archive_stays_readable() {
         check(&rig.open(&archive.manifest()).expect("opened"), last);
     }
     assert_eq!(rig.errors(&values[values.len() - 1]), [""; 0]);
+}
+
+#[tokio::test]
+async fn a_corrupt_record_in_a_window_fails_alone() {
+    let rig = Rig::new();
+    let archive = append(&rig.empty(), 300).await;
+    let (at, _) = archive.tail.locate(100).expect("it is in the tail");
+    flip(&SegmentName::original(1).path(&rig.dir()), at + 30);
+    let mut reader = BackwardReader::new(&archive);
+    let failed = (1..=300).rev().filter(|offset| reader.read(Offset(*offset)).is_err());
+    assert_eq!(Vec::from_iter(failed), [100]);
 }
 
 #[tokio::test]

@@ -111,7 +111,7 @@ impl SegmentReader {
     }
 
     /// Decodes the frame at the start of `bytes`, which are at `at` in the file.
-    pub(super) fn parse(&self, at: u64, bytes: &Bytes) -> Result<Frame, SegmentError> {
+    pub(crate) fn parse(&self, at: u64, bytes: &Bytes) -> Result<Frame, SegmentError> {
         let found = FrameHead::decode(bytes).filter(|head| head.is_at(at));
         let Some(head) = found else {
             return Err(self.corrupt(at, "there is no frame"));
@@ -163,7 +163,7 @@ impl SegmentReader {
         self.scan_between(at.max(self.start()), whole.max(self.start()))
     }
 
-    pub(super) fn fill(&self, bytes: &mut [u8], at: u64) -> Result<(), SegmentError> {
+    pub(crate) fn fill(&self, bytes: &mut [u8], at: u64) -> Result<(), SegmentError> {
         self.file.read_at(bytes, at).map_err(|error| match error.kind() {
             std::io::ErrorKind::UnexpectedEof => self.corrupt(at, "unexpected end of file"),
             _ => SegmentError::io(&self.path, error),
