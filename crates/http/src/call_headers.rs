@@ -104,6 +104,11 @@ impl CallHeaders {
         self.has_context = true;
     }
 
+    /// Sets how long the key is remembered, if there is one.
+    pub(crate) fn set_key_retention(&mut self, time: Option<Duration>) {
+        self.context.key_retention = time.filter(|_| self.context.key.is_some());
+    }
+
     /// Applies `respond-async`, which only a saga can do.
     pub(crate) fn allow_async(&mut self) {
         if self.prefers_async {

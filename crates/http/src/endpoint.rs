@@ -52,6 +52,7 @@ pub(crate) struct Endpoint<M: catga_core::Request> {
     guard: Arc<Guard>,
     caller_fields: CallerFields,
     is_paged: bool,
+    key_retention: Option<Duration>,
     /// Set if the query is live.
     streams: Option<Arc<Streams>>,
     /// Set if the handler is a saga.
@@ -113,6 +114,7 @@ impl<M: catga_core::Request> Endpoint<M> {
             guard: Arc::new(guard().limited_to(policy.rate)),
             caller_fields: policy.fields.clone(),
             is_paged: operation.is_paged,
+            key_retention: operation.key_retention,
             streams: operation.is_live.then(|| assembly.streams()),
             saga: operation.answer_path.clone().map(|path| AnswerRoute {
                 metrics: observer.route(&Method::GET, &path, StatusCode::ACCEPTED),
@@ -200,6 +202,7 @@ impl<M: catga_core::Request> Endpoint<M> {
         }
         let invalid = std::mem::take(&mut headers.invalid);
         let message = self.message::<D>(parts, &body, &admitted, invalid).await?;
+        headers.set_key_retention(self.key_retention);
         let replied = D::call(node, message, headers).await;
         *report = replied.report;
         if let (Some(route), Some(report)) = (&self.saga, report)

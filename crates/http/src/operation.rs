@@ -1,7 +1,8 @@
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::http::Method;
-use catga_runtime::Node;
+use catga_runtime::{Node, check_key_retention};
 use utoipa::ToSchema;
 use utoipa::openapi::RefOr;
 use utoipa::openapi::schema::Schema;
@@ -25,6 +26,7 @@ pub(crate) struct Operation {
     /// True if the reply is a `Paged`.
     pub(crate) is_paged: bool,
     pub(crate) policy: Policy,
+    pub(crate) key_retention: Option<Duration>,
     /// Where callers get the answer, if the node handles the message by a saga.
     pub(crate) answer_path: Option<String>,
     /// The name of the message.
@@ -70,6 +72,7 @@ impl Operation {
             is_command: route.is_command,
             creates: route.created.is_some(),
             policy: route.policy.clone(),
+            key_retention: route.key_retention,
             answer_path: None,
             message: M::NAME,
             is_handled_by: Node::handles::<M>,
@@ -102,6 +105,11 @@ impl Operation {
     pub(crate) fn faults(&self, faults: &mut Vec<String>) {
         let Self { method, path, message, .. } = self;
         path_faults(path, faults);
+        let why = self.key_retention.and_then(|time| match self.answer_path {
+            Some(_) => Some("the key of a saga lasts for good; remove `remembered`".to_owned()),
+            None => check_key_retention(time).err(),
+        });
+        faults.extend(why.map(|why| format!("{method} {path}: {why}")));
         if self.fields.by_name.is_empty() {
             return;
         }

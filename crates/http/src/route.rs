@@ -1,5 +1,6 @@
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::extract::Request;
 use axum::http::Method;
@@ -27,6 +28,7 @@ pub struct Route<M: catga_core::Request> {
     pub(crate) summary: Option<String>,
     pub(crate) policy: Policy,
     pub(crate) is_live: bool,
+    pub(crate) key_retention: Option<Duration>,
 }
 
 type Mount<M> = fn(Arc<Endpoint<M>>) -> MethodRouter;
@@ -83,6 +85,21 @@ impl<M: Query> Route<M> {
 }
 
 impl<M: Command> Route<M> {
+    /// Sets how long the `Idempotency-Key` of a request is remembered: a day by default, and 30 days at most. The route of a
+    /// saga is invalid with it, since a saga's key lasts for good.
+    ///
+    /// ```
+    /// # use std::time::Duration;
+    /// # use catga_http::{Route, post};
+    /// # fn route<Pay: catga_core::Command>() -> Route<Pay> {
+    /// post::<Pay>().remembered(Duration::from_hours(7 * 24))
+    /// # }
+    /// ```
+    pub fn remembered(mut self, time: Duration) -> Self {
+        self.key_retention = Some(time);
+        self
+    }
+
     fn command(method: Method, mount: Mount<M>) -> Self {
         Self { mount_answer: Some(serve_answer), ..Self::new(method, true, mount) }
     }
@@ -101,6 +118,7 @@ impl<M: catga_core::Request> Route<M> {
             summary,
             policy: Policy::default(),
             is_live: false,
+            key_retention: None,
         }
     }
 

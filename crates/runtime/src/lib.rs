@@ -82,6 +82,8 @@ pub use catga_journal::{
 };
 pub use certificate::CertificateStatus;
 pub use client::Client;
+#[doc(hidden)]
+pub use commit::check_key_retention;
 pub use events::{
     At, EventPage, Events, HistoryCursor, LiveEvents, ParseCursorError, PastState, StateError,
     StateHistory, payload_json,

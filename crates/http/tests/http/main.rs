@@ -10,6 +10,7 @@ mod configuration;
 mod fuzz;
 mod history;
 mod https;
+mod key_times;
 mod layers;
 mod logging;
 mod nested_live_query;

@@ -11,7 +11,7 @@ use super::Committer;
 const RETENTION_MAX: Duration = Duration::from_secs(30 * 24 * 60 * 60);
 
 /// Says why a key cannot be remembered for `time`.
-pub(crate) fn check_key_retention(time: Duration) -> Result<(), String> {
+pub fn check_key_retention(time: Duration) -> Result<(), String> {
     if (Duration::from_millis(1)..=RETENTION_MAX).contains(&time) {
         return Ok(());
     }
