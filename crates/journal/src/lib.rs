@@ -25,13 +25,14 @@ pub use port::compaction::Compaction;
 pub use port::entry_times::EntryTimes;
 pub use port::fill_level::FillLevel;
 pub use port::guarantees::{Guarantees, Survives};
-pub use port::journal::{Filter, Journal, PAGE_BYTES, Page, RecordedOutcome};
+pub use port::journal::{Filter, Journal, RecordedOutcome};
 pub use port::kept_from::KeptFrom;
 pub use port::log::{
     AppendError, AppendRejection, Applier, Delivered, Leadership, Log, LogIndex, LogSnapshot,
     PendingSnapshot, Role,
 };
 pub use port::members::{MemberState, MemberStatus, MembershipChange, MembershipError, PeerError};
+pub use port::page::{PAGE_BYTES, Page};
 pub use port::pending::{Committed, Counted, Pending};
 pub use port::pieces::{
     HistoryPart, HistorySegment, Incoming, Outgoing, PieceOffset, Repairable, SnapshotChunks,

@@ -9,6 +9,7 @@ pub(crate) mod journal;
 pub(crate) mod kept_from;
 pub(crate) mod log;
 pub(crate) mod members;
+pub(crate) mod page;
 pub(crate) mod pending;
 pub(crate) mod pieces;
 pub(crate) mod records;

@@ -13,6 +13,7 @@ mod compactor;
 mod disk;
 mod effect_waiters;
 mod faults;
+mod forgotten;
 mod install;
 mod journal;
 mod options;

@@ -63,6 +63,7 @@ use crate::balance::{Announcement, Balance, Reservations};
 use crate::forward::{ForwardContext, LeaderCall, RequestBatcher, catch_up, open_session};
 use crate::in_flight::InFlightCommands;
 use crate::releases::{Release, Releases};
+use crate::retention::Misses;
 use crate::sends::SendCount;
 use crate::session::{Session, SessionAcks};
 use crate::snapshots::Snapshots;
@@ -86,6 +87,7 @@ pub(crate) struct Committer {
     /// Some if this node runs handlers while another leads.
     pub(crate) balance: Option<Balance>,
     pub(crate) releases: Arc<Releases>,
+    pub(crate) misses: Misses,
     reservations: Reservations,
     session: Session,
     /// Set once another process has taken the name of this node.
@@ -149,6 +151,7 @@ impl Committer {
             tracer: NodeTracer::current(&host, &node).inspect(|_| journal.time_entries()),
             balance: balance.map(|(peers, own)| Balance::new(&host, peers, own)),
             releases,
+            misses: Misses::default(),
             reservations: Reservations::default(),
             deadlines,
             node,

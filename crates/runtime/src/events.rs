@@ -236,7 +236,8 @@ impl Events {
     /// Reads events live: first those that are recorded, then each one that comes, without gaps or repeats.
     ///
     /// A slow reader reads from disk, and nothing is buffered for it. Events that are read
-    /// [backwards](Self::backwards), or [before](Self::before) a place, end there.
+    /// [backwards](Self::backwards), or [before](Self::before) a place, end there. If events are forgotten before the
+    /// reader gets to them, it goes on without them, and the node logs and counts that.
     pub fn live(self) -> LiveEvents {
         LiveEvents::new(self)
     }

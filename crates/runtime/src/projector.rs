@@ -17,6 +17,7 @@ use catga_journal::{Filter, Journal, Watermark};
 
 use self::checkpointer::Checkpointer;
 use crate::releases::Releases;
+use crate::retention::Misses;
 use crate::{ProjectionStatus, ViewStore};
 
 /// The most events of one read from the journal.
@@ -149,8 +150,10 @@ impl Projector {
         host: Arc<dyn Host>,
         journal: Arc<dyn Journal>,
         releases: Arc<Releases>,
+        misses: Misses,
     ) {
         let filter = self.cell.filter();
+        let mut check = misses.check_of("projection", self.name());
         loop {
             // A restored projection may be ahead of the journal, and waits until that has caught up.
             let folded = self.folded.get();
@@ -159,6 +162,7 @@ impl Projector {
             }
             match releases.page(&*journal, folded, &filter, PAGE).await {
                 Ok(page) => {
+                    check.page(&*journal, (folded, page.upto), &filter).await;
                     if let Some(checkpointer) = self.checkpointer.get() {
                         checkpointer.folded(&page.events, page.upto.0 - folded.0);
                     }

@@ -7,6 +7,7 @@
 mod forgetting;
 #[cfg(test)]
 mod fuzz;
+mod misses;
 mod progress;
 mod queue;
 mod readers;
@@ -17,6 +18,7 @@ use std::time::Duration;
 
 use catga_core::{Fault, Offset};
 
+pub(crate) use self::misses::{MissCheck, Misses};
 use self::progress::REPORTS;
 pub(crate) use self::queue::Queue;
 use self::queue::{QUEUES, Queues};

@@ -11,6 +11,7 @@ mod forgetting;
 mod holds;
 mod ledger;
 mod long_lives;
+mod misses;
 mod past_schemas;
 mod random_functions;
 mod releases;

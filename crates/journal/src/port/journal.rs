@@ -13,7 +13,7 @@ use catga_host::BoxFuture;
 use super::default_reads;
 use crate::{
     Backup, BackupError, Backups, CheckpointStatus, Compaction, Counted, EngineVersions, FillLevel,
-    Guarantees, Leadership, LogIndex, Pending, RecordPage, RecordWatch, Search, Watermark,
+    Guarantees, Leadership, LogIndex, Page, Pending, RecordPage, RecordWatch, Search, Watermark,
 };
 
 /// The journal as the runtime uses it: effects in, verdicts and events out.
@@ -168,7 +168,7 @@ pub trait Journal: fmt::Debug + Send + Sync + 'static {
 
     /// Reads about `limit` events after `after` that match `filter`, up to the applied offset. The
     /// events of one effect are never split over pages. A page ends early with the effect by which
-    /// its payloads reach [`PAGE_BYTES`].
+    /// its payloads reach [`PAGE_BYTES`](crate::PAGE_BYTES).
     ///
     /// # Errors
     /// When they cannot be read.
@@ -234,6 +234,24 @@ pub trait Journal: fmt::Debug + Send + Sync + 'static {
     fn skip_before(&self, before: Offset, search: &Search) -> Offset {
         let _ = search;
         before
+    }
+
+    /// The last offset at which there may be a [forgotten](crate::KeptFrom) event; zero if nothing is forgotten.
+    fn forgotten_upto(&self) -> Offset {
+        Offset::ZERO
+    }
+
+    /// True if an event in `(after, upto]` is forgotten for which `wants` is true. An event that a compaction has removed
+    /// counts as wanted. Reads all effects up to the first such event.
+    ///
+    /// # Errors
+    /// When they cannot be read.
+    fn has_forgotten<'a>(
+        &'a self,
+        _range: (Offset, Offset),
+        _wants: &'a (dyn Fn(&RecordedEvent) -> bool + Sync),
+    ) -> BoxFuture<'a, Result<bool, Fault>> {
+        Box::pin(std::future::ready(Ok(false)))
     }
 
     /// Examines the sealed segment of the history that follows the offset `after`. None if there is no such segment, or if
@@ -375,17 +393,4 @@ impl Filter {
             Self::Names(names) => names.contains(&name),
         }
     }
-}
-
-/// The bytes of payloads by which a page ends, whatever its limit.
-pub const PAGE_BYTES: usize = 1 << 20;
-
-/// A page of events, in order.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Page {
-    /// The events that match the filter.
-    pub events: Vec<RecordedEvent>,
-    /// The last offset that was scanned. The next page starts there: after it, or before it if
-    /// events are read newest first.
-    pub upto: Offset,
 }

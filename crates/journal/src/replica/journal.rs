@@ -1,5 +1,6 @@
 use catga_core::{
-    Fault, MessageId, Offset, Position, ReadLevel, SessionId, StreamName, StreamSlice,
+    Fault, MessageId, Offset, Position, ReadLevel, RecordedEvent, SessionId, StreamName,
+    StreamSlice,
 };
 use catga_engine::{Effect, IdempotencyKey, Lookup, RecordHead, RememberedKeys};
 use catga_host::{BoxFuture, timeout};
@@ -13,7 +14,7 @@ use tokio::sync::oneshot;
 use super::batcher::Queued;
 use super::disk::Disk;
 use super::shared::State;
-use super::{Replica, backup, commands, compaction_plan, faults, reads, stream_pages};
+use super::{Replica, backup, commands, compaction_plan, faults, forgotten, reads, stream_pages};
 use crate::{
     Backup, BackupError, Backups, CheckpointStatus, Compaction, Counted, EngineVersions, FillLevel,
     Filter, Guarantees, Journal, Leadership, Log, LogIndex, Page, Pending, RecordPage, RecordWatch,
@@ -176,6 +177,18 @@ impl<L: Log> Journal for Replica<L> {
 
     fn skip_before(&self, before: Offset, search: &Search) -> Offset {
         self.shared.disk.as_ref().map_or(before, |disk| disk.summaries.skip_before(before, search))
+    }
+
+    fn forgotten_upto(&self) -> Offset {
+        self.shared.read(|state| state.engine.state().forgotten_upto()).unwrap_or_default()
+    }
+
+    fn has_forgotten<'a>(
+        &'a self,
+        (after, upto): (Offset, Offset),
+        wants: &'a (dyn Fn(&RecordedEvent) -> bool + Sync),
+    ) -> BoxFuture<'a, Result<bool, Fault>> {
+        Box::pin(forgotten::any(&self.shared, after, upto.min(self.forgotten_upto()), wants))
     }
 
     fn plan_compaction(&self, after: Offset) -> BoxFuture<'_, Result<Option<Compaction>, Fault>> {

@@ -105,6 +105,16 @@ pub(super) fn page(
     filter: &Filter,
     limit: usize,
 ) -> Result<Page, Fault> {
+    without_forgotten(shared, stored_page(shared, after, filter, limit)?)
+}
+
+/// A page with the forgotten events that no compaction has removed.
+pub(super) fn stored_page(
+    shared: &Shared,
+    after: Offset,
+    filter: &Filter,
+    limit: usize,
+) -> Result<Page, Fault> {
     /// Where the next effect is.
     enum PageSource {
         Memory(Page),
@@ -125,15 +135,14 @@ pub(super) fn page(
             },
         }
     })?;
-    let page = match at {
-        PageSource::Memory(page) => page,
-        PageSource::Frozen(history) => history.page(after, filter, limit),
-        PageSource::Disk(durable) => durable.page(shared.incarnation, after, filter, limit)?,
-    };
-    without_forgotten(shared, page)
+    match at {
+        PageSource::Memory(page) => Ok(page),
+        PageSource::Frozen(history) => Ok(history.page(after, filter, limit)),
+        PageSource::Disk(durable) => durable.page(shared.incarnation, after, filter, limit),
+    }
 }
 
-fn without_forgotten(shared: &Shared, mut page: Page) -> Result<Page, Fault> {
+pub(super) fn without_forgotten(shared: &Shared, mut page: Page) -> Result<Page, Fault> {
     let marks = shared.read(|state| MarkLookups::of(state.engine.state(), &page.events))?;
     marks.remove_forgotten(&mut page.events).map_err(storage_fault)?;
     Ok(page)

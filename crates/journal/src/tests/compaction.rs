@@ -79,6 +79,23 @@ fn catch_up(leader: &Scripted, follower: &Scripted) {
 }
 
 #[test]
+fn a_range_has_its_forgotten_events_before_and_after_a_compaction() {
+    catga_testkit::run(1, async |host: Arc<VirtualHost>| {
+        let (mut model, _) = forgetful(&host, on_disk(&host)).await;
+        let has = async |model: &Model, after, is_wanted: bool| {
+            let range = (after, model.journal.applied().get());
+            model.journal.has_forgotten(range, &|_| is_wanted).await.expect("readable")
+        };
+        let end = model.journal.forgotten_upto();
+        assert!(has(&model, Offset::ZERO, true).await);
+        assert!(!has(&model, Offset::ZERO, false).await && !has(&model, end, true).await);
+        assert!(compact(&host, &mut model).await > 0);
+        assert!(has(&model, Offset::ZERO, false).await, "a removed event may have been wanted");
+        assert!(!has(&model, end, true).await);
+    });
+}
+
+#[test]
 fn forgotten_events_leave_the_disk_and_their_tags_still_decide() {
     catga_testkit::run(1, async |host: Arc<VirtualHost>| {
         let (mut model, all) = forgetful(&host, on_disk(&host)).await;

@@ -190,6 +190,7 @@ impl Assembly {
     ) -> Node {
         let journal = committer.journal.clone();
         let metrics = Metrics::new(committer.tracer.clone());
+        metrics.register(|registry| committer.misses.register(registry));
         self.wiring.dependencies.start(&host, &metrics);
         let mut registry = self.registry;
         let mut remote_handlers = RemoteHandlers::new();
@@ -224,13 +225,13 @@ impl Assembly {
             tasks.push(host.spawn("engine-upgrade", Box::pin(upgrade.run())));
         }
         for projector in self.wiring.projectors.clone() {
-            tasks.push(host.spawn(
-                "projection",
-                Box::pin(projector.run(host.clone(), journal.clone(), committer.releases.clone())),
-            ));
+            let (releases, misses) = (committer.releases.clone(), committer.misses.clone());
+            let run = projector.run(host.clone(), journal.clone(), releases, misses);
+            tasks.push(host.spawn("projection", Box::pin(run)));
         }
         for folder in self.table_folders {
-            let run = folder.run(host.clone(), journal.clone(), committer.releases.clone());
+            let (releases, misses) = (committer.releases.clone(), committer.misses.clone());
+            let run = folder.run(host.clone(), journal.clone(), releases, misses);
             tasks.push(host.spawn_thread("table", Box::pin(run)));
         }
         tasks.extend(self.subscriptions.start(&committer, now));

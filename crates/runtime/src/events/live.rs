@@ -3,11 +3,12 @@ use std::fmt;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
-use catga_core::{Fault, RecordedEvent};
+use catga_core::{Fault, Offset, RecordedEvent};
 use futures_util::stream::{Stream, StreamExt, unfold};
 
-use super::Events;
+use super::{Events, HistoryCursor};
 use crate::projector::{HISTORY_RETRY_WAIT, is_retried_read};
+use crate::retention::MissCheck;
 
 /// The events that are read at once. No more are in memory for a reader, however slow it is.
 const PAGE: usize = 256;
@@ -24,12 +25,14 @@ struct Reader {
     /// All events up to now are read.
     is_at_end: bool,
     has_ended: bool,
+    miss_check: MissCheck,
 }
 
 impl LiveEvents {
     pub(super) fn new(events: Events) -> Self {
         let read = VecDeque::new();
-        let reader = Reader { events, read, is_at_end: false, has_ended: false };
+        let miss_check = events.node.0.committer.misses.check_of("live", "");
+        let reader = Reader { events, read, is_at_end: false, has_ended: false, miss_check };
         let next = async |mut reader: Box<Reader>| Some((reader.next().await?, reader));
         Self(Box::pin(unfold(Box::new(reader), next)))
     }
@@ -47,6 +50,17 @@ impl LiveEvents {
 }
 
 impl Reader {
+    /// Reports forgotten events in the page that ends at `next`.
+    async fn check_misses(&mut self, next: HistoryCursor) {
+        let events = &self.events;
+        if !events.is_back {
+            let after = events.after.map_or(Offset::ZERO, HistoryCursor::offset_after);
+            let (journal, stream) = (&*events.node.0.journal, events.selection.stream.as_ref());
+            let range = (after, next.position().offset);
+            self.miss_check.selected_page(journal, range, stream, &|event| events.has(event)).await;
+        }
+    }
+
     async fn next(&mut self) -> Option<Result<RecordedEvent, Fault>> {
         loop {
             if let Some(event) = self.read.pop_front() {
@@ -58,6 +72,7 @@ impl Reader {
             }
             match self.events.page(PAGE).await {
                 Ok(page) => {
+                    self.check_misses(page.next).await;
                     self.read = page.events.into();
                     self.is_at_end = !page.has_more;
                     self.events.go_on(page.next, self.is_at_end);

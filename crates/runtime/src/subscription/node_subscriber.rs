@@ -39,6 +39,7 @@ impl Subscription {
         let (host, journal) = (&*committer.host, &*committer.journal);
         let mut cursor = self.first_cursor(now).await?;
         let filter = Filter::Names(self.events);
+        let mut check = committer.misses.check_of("subscriber", self.name);
         loop {
             self.set(|status| status.cursor = cursor.upto);
             // After a loss of power the cursor of a follower may be ahead of its journal, until the leader has
@@ -48,6 +49,10 @@ impl Subscription {
             }
             match committer.releases.page(journal, cursor.upto, &filter, PAGE).await {
                 Ok(page) => {
+                    let wants = |event: &RecordedEvent| {
+                        filter.wants(&event.name) && !cursor.is_past(EventPosition::of(event))
+                    };
+                    check.selected_page(journal, (cursor.upto, page.upto), None, &wants).await;
                     for event in &page.events {
                         let position = EventPosition::of(event);
                         if cursor.is_past(position) {

@@ -21,6 +21,7 @@ use crate::SubscriberState;
 use crate::commit::Committer;
 use crate::forward::confirmed_head;
 use crate::projector::{HISTORY_RETRY_WAIT, is_retried_read};
+use crate::retention::MissCheck;
 
 /// The most effects without a matching event before the cursor is recorded. A new owner would read them
 /// again.
@@ -52,6 +53,7 @@ pub(super) struct OwnershipEpoch<'s> {
     pub(super) failures: RecentFailures,
     /// The connection of an outbox.
     pub(super) publisher: Option<Box<dyn Publisher>>,
+    miss_check: MissCheck,
 }
 
 impl<'s> OwnershipEpoch<'s> {
@@ -73,6 +75,7 @@ impl<'s> OwnershipEpoch<'s> {
             has_recorded: false,
             failures: RecentFailures::default(),
             publisher: None,
+            miss_check: committer.misses.check_of("subscriber", subscription.name),
         }
     }
 
@@ -185,6 +188,11 @@ impl<'s> OwnershipEpoch<'s> {
             }
             Err(fault) => return self.record_and_pause(fault.to_string()).await,
         };
+        let cursor = self.progress.cursor;
+        let wants = |event: &RecordedEvent| {
+            filter.wants(&event.name) && !cursor.is_past(EventPosition::of(event))
+        };
+        self.miss_check.selected_page(&**journal, (upto, page.upto), None, &wants).await;
         if let Target::Outbox(outbox) = target
             && !Box::pin(self.publish_page(outbox, &page.events)).await?
         {

@@ -11,6 +11,7 @@ use super::TableState;
 use super::batch::Batch;
 use crate::projector::{HISTORY_RETRY_WAIT, is_retried_read};
 use crate::releases::Releases;
+use crate::retention::{MissCheck, Misses};
 
 /// The most events of one read from the journal.
 const PAGE: usize = 1024;
@@ -72,7 +73,9 @@ impl TableFolder {
         host: Arc<dyn Host>,
         journal: Arc<dyn Journal>,
         releases: Arc<Releases>,
+        misses: Misses,
     ) {
+        let mut check = misses.check_of("table", self.table.definition.name);
         let mut folded = self.table.folded.get();
         loop {
             // A table may be ahead of the journal, and waits until that has caught up.
@@ -90,7 +93,7 @@ impl TableFolder {
                     continue;
                 }
             }
-            match self.next_batch(folded, &*journal, &releases).await {
+            match self.next_batch(folded, &*journal, &releases, &mut check).await {
                 Ok(batch) => match self.write(batch, &host, &*journal).await {
                     Some(upto) => folded = upto,
                     None => return,
@@ -108,6 +111,7 @@ impl TableFolder {
         folded: Offset,
         journal: &dyn Journal,
         releases: &Releases,
+        check: &mut MissCheck,
     ) -> Result<Batch, Fault> {
         let definition = &self.table.definition;
         let filter = Filter::Names(definition.events);
@@ -115,7 +119,10 @@ impl TableFolder {
         let mut batch = Batch::new(definition.name, after);
         loop {
             match releases.page(journal, batch.upto, &filter, PAGE).await {
-                Ok(page) => batch.fold(definition, &page.events, page.upto),
+                Ok(page) => {
+                    check.page(journal, (batch.upto, page.upto), &filter).await;
+                    batch.fold(definition, &page.events, page.upto);
+                }
                 // What was read is written first.
                 Err(_) if batch.upto > folded => return Ok(batch),
                 Err(fault) => return Err(fault),

@@ -12,6 +12,7 @@ use crate::agenda::stored::unreadable;
 use crate::agenda::time::Now;
 use crate::race::yield_now;
 use crate::saga::event::{Change, EventCursor};
+use crate::saga::event_waits::wait_key;
 use crate::saga::instance::Instance;
 use crate::saga::{EventWaits, SagaId};
 
@@ -70,6 +71,10 @@ impl Machine<'_> {
                 self.stream_ends.insert(wait.step, at);
                 // After the last event, which another step may wait for.
                 signals.push(((offset, u32::MAX), wait.step, Ok(StepResult::Fault(fault))));
+                continue;
+            }
+            if wait.began_too_late(journal, &self.saga.id).await? {
+                self.agenda.committer.misses.report_saga(&self.saga.id.to_string(), &wait.stream);
             }
         }
         signals.sort_by_key(|(place, ..)| *place);
@@ -159,16 +164,32 @@ impl EventWait {
         let last = page.events.iter().find(|event| event.boundary() == Some(Boundary::End));
         let last = last.map(|event| (event.meta.position.offset, event.meta.at));
         let Some((offset, at)) = last.filter(|(offset, _)| *offset <= end) else { return Ok(None) };
-        let mark = journal.record(&KeptFrom::key(stream)).await?;
-        let may_have_counted =
-            mark.and_then(|mark| KeptFrom::decode(&mark.value)).is_some_and(|kept| {
-                kept.offset.0 >= self.cursor.offset && kept.version > self.cursor.version + 1
-            });
-        let (code, what) = match may_have_counted {
+        let (code, what) = match self.forgotten_at(journal).await?.is_some() {
             true => (FaultCode::Forgotten, "has ended, and its earlier events are forgotten"),
             false => (FaultCode::StreamEnded, "has ended without the awaited event"),
         };
         Ok(Some((offset, at, Fault::new(code, format!("stream {stream} {what}")))))
+    }
+
+    /// The offset at which events were forgotten that may have counted for this wait.
+    async fn forgotten_at(&self, journal: &dyn Journal) -> Result<Option<Offset>, Fault> {
+        let Some(mark) = journal.record(&KeptFrom::key(&self.stream)).await? else {
+            return Ok(None);
+        };
+        let may_have_counted = KeptFrom::decode(&mark.value).is_some_and(|kept| {
+            kept.offset.0 >= self.cursor.offset && kept.version > self.cursor.version + 1
+        });
+        Ok(may_have_counted.then_some(mark.offset))
+    }
+
+    /// True if such events were forgotten before the wait was recorded. From then on it holds its events.
+    async fn began_too_late(&self, journal: &dyn Journal, saga: &SagaId) -> Result<bool, Fault> {
+        if journal.forgotten_upto().0 < self.cursor.offset.max(1) {
+            return Ok(false);
+        }
+        let Some(forgotten) = self.forgotten_at(journal).await? else { return Ok(false) };
+        let wait = journal.record(&wait_key(self.stream.as_str(), self.step, saga)).await?;
+        Ok(wait.is_none_or(|wait| wait.offset > forgotten))
     }
 
     async fn find(

@@ -1,0 +1,14 @@
+use catga_core::{Offset, RecordedEvent};
+
+/// The bytes of payloads by which a page ends, whatever its limit.
+pub const PAGE_BYTES: usize = 1 << 20;
+
+/// A page of events, in order.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Page {
+    /// The events that match the filter.
+    pub events: Vec<RecordedEvent>,
+    /// The last offset that was scanned. The next page starts there: after it, or before it if
+    /// events are read newest first.
+    pub upto: Offset,
+}

@@ -1,0 +1,60 @@
+//! Finds out whether a range of the history had events that reads now leave out.
+
+use catga_core::{Fault, Offset, RecordedEvent};
+
+use super::reads::{stored_page, without_forgotten};
+use super::shared::Shared;
+use crate::Filter;
+use crate::storage::checkpoint::{DurableState, decode};
+
+/// The events that are read at once.
+const PAGE: u64 = 1000;
+
+/// See [`Journal::has_forgotten`](crate::Journal::has_forgotten).
+pub(super) async fn any(
+    shared: &Shared,
+    mut after: Offset,
+    upto: Offset,
+    wants: &(dyn Fn(&RecordedEvent) -> bool + Sync),
+) -> Result<bool, Fault> {
+    while after < upto {
+        let limit = PAGE.min(upto.0 - after.0) as usize;
+        let mut page = stored_page(shared, after, &Filter::All, limit)?;
+        page.events.retain(|event| event.meta.position.offset <= upto && wants(event));
+        let (stored, end) = (page.events.len(), page.upto.min(upto));
+        if without_forgotten(shared, page)?.events.len() < stored {
+            return Ok(true);
+        }
+        // After the page, since a compaction may have ended before that was read.
+        if let Some(durable) = shared.read(|state| state.durable.clone())?
+            && has_removed_events(&durable, after, end)?
+        {
+            return Ok(true);
+        }
+        if end <= after {
+            break;
+        }
+        after = end;
+        tokio::task::yield_now().await;
+    }
+    Ok(false)
+}
+
+fn has_removed_events(
+    durable: &DurableState,
+    mut after: Offset,
+    upto: Offset,
+) -> Result<bool, Fault> {
+    while let Some(sealed) = durable.archive.sealed_with(after.0 + 1).filter(|_| after < upto) {
+        let end = Offset(sealed.last).min(upto);
+        let count = if sealed.generation > 0 { end.0 - after.0 } else { 0 };
+        for next in durable.archive.records_after(after).take(count as usize) {
+            let (offset, bytes) = next.map_err(|error| durable.fault(error))?;
+            if !decode(offset, bytes)?.removed.events.is_empty() {
+                return Ok(true);
+            }
+        }
+        after = end;
+    }
+    Ok(false)
+}
