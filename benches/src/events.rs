@@ -1,13 +1,18 @@
-//! The journal as an event store: appends, hot and long streams, the history, keys of callers and of people.
+//! The journal as an event store: appends, hot and long streams, the history, keys of callers and of people,
+//! forgetting and compaction.
 
 mod accounts;
 pub(crate) mod appends;
+mod carts;
+mod compaction;
 mod deposits;
+pub(crate) mod ended;
 mod history;
 pub(crate) mod keys;
 mod long_stream;
 mod people;
 mod read_back;
+mod skipping_host;
 mod snapshot;
 
 use std::ops::Range;
@@ -45,6 +50,8 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         history::measure,
         keys::measure,
         people::measure,
+        compaction::measure,
+        ended::measure,
     ] {
         let Results { rows, bars, notes } = measure(options)?;
         report.notes.extend(notes.into_iter().filter(|_| !rows.is_empty()));

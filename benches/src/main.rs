@@ -74,6 +74,9 @@ enum Bench {
     /// A node for the keys of `events`, which runs until its input closes
     #[command(hide = true)]
     Deposits(events::keys::DepositorArgs),
+    /// A node for the ended streams of `events`
+    #[command(hide = true)]
+    Ended(events::ended::EndedArgs),
     /// An instance of a serverless function for `start`, which runs until its input closes
     #[cfg(feature = "backends")]
     #[command(hide = true)]
@@ -107,6 +110,7 @@ fn main() -> Result<()> {
         Bench::Function => start::function::serve(),
         Bench::Streams(args) => events::appends::serve(&args),
         Bench::Deposits(args) => events::keys::deposit(&args),
+        Bench::Ended(args) => events::ended::run(&args),
         Bench::Node(args) => trio::run_node(&args),
         Bench::Serve { subject } => edge::serve(subject),
     }
