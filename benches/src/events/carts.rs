@@ -162,7 +162,7 @@ impl Shop {
     /// True if each of `sealed` has a file that is compacted.
     pub(super) fn has_compacted(&self, sealed: &Sealed) -> Result<bool> {
         let segments = self.segments()?;
-        let has = |first| segments.iter().any(|it| it.is_compacted && it.first == *first);
+        let has = |first: &String| segments.iter().any(|it| it.is_compacted && it.first == *first);
         Ok(sealed.keys().all(has))
     }
 
@@ -198,7 +198,7 @@ impl Shop {
     }
 
     fn segments(&self) -> Result<Vec<Segment>> {
-        let (dir, mut segments) = (self.history_dir(), Vec::new());
+        let (dir, mut segments) = (self.history_dir(), Vec::<Segment>::new());
         for entry in fs::read_dir(&dir).with_context(|| format!("list {}", dir.display()))? {
             let entry = entry?;
             let name = entry.file_name().to_string_lossy().into_owned();

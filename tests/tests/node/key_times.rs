@@ -16,7 +16,10 @@ fn a_time_without_a_key_is_refused_before_the_handler_runs() {
         let before = node.position();
         let refused = send().await.expect_err("it has no key");
         let fault = refused.fault().expect("a fault");
-        assert_eq!((fault.code(), fault.outcome()), (FaultCode::Invalid, Outcome::NotExecuted));
+        assert_eq!(
+            (fault.code(), fault.outcome()),
+            (FaultCode::InvalidMessage, Outcome::NotExecuted)
+        );
         assert!(fault.message().contains("add `.key("), "{fault}");
         assert_eq!(node.position(), before);
         send().key("k").await.expect("the key may come second");
