@@ -2,7 +2,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{self, Poll};
 
-use catga_core::{Answer, Context, CurrentCall, Envelope, Fault, ReadLevel, Request, Slot};
+use catga_core::{Answer, Context, CurrentCall, Envelope, ReadLevel, Request, Slot};
 
 use crate::node::Inner;
 
@@ -55,7 +55,7 @@ impl<'a, M: Request> CallFuture<'a, M> {
         level: ReadLevel,
     ) -> Poll<Answer<M::Reply, M::Error>> {
         let seen = self.context().is_some_and(|context| context.after.is_some());
-        if level == ReadLevel::Local && !seen || self.context().is_some_and(lacks_key) {
+        if level == ReadLevel::Local && !seen {
             return self.poll(cx);
         }
         let this = self.project();
@@ -84,9 +84,6 @@ impl<M: Request> Future for CallFuture<'_, M> {
             Some(message) if this.envelope.is_none() && !CurrentCall::is_set() => {
                 this.node.start(message, None, this.slot, cx)
             }
-            Some(_) if this.envelope.as_ref().is_some_and(|it| lacks_key(&it.context)) => {
-                Poll::Ready(Err(remembered_without_key(M::NAME).into()))
-            }
             Some(message) => {
                 let envelope = inherit(this.envelope.take());
                 *this.current = current_call(this.node, &envelope.context);
@@ -97,18 +94,6 @@ impl<M: Request> Future for CallFuture<'_, M> {
         catga_core::count_call::<M>(is_first_poll, &polled);
         polled
     }
-}
-
-/// True if the call sets the time of an idempotency key, and has none.
-fn lacks_key(context: &Context) -> bool {
-    context.key_retention.is_some() && context.key.is_none()
-}
-
-#[cold]
-fn remembered_without_key(name: &str) -> Fault {
-    Fault::invalid(format!(
-        "`{name}`: `remembered` sets the time of an idempotency key, and the call has none; add `.key(…)`"
-    ))
 }
 
 /// Completes the context of a call from that of the handler which makes it.

@@ -25,7 +25,7 @@ pub trait CallOptions: Sized {
     }
 
     /// Sets how long the [`key`](Self::key) is remembered: a day by default, and 30 days at most. The time of the call that
-    /// takes effect counts, and passes only while a node runs. A call without a key is invalid.
+    /// takes effect counts, and passes only while a node runs. It has no effect on a call without a key.
     ///
     /// ```
     /// # use std::time::Duration;

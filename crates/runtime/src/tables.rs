@@ -98,12 +98,11 @@ impl TableState {
         needed: Offset,
         journal: &dyn Journal,
     ) -> Result<Offset, Fault> {
-        let TableDefinition { events, fold, .. } = self.definition;
+        let TableDefinition { events, .. } = self.definition;
         // The position is stored rarely while events have no rows. It goes back if the database loses transactions.
         let folded = self.folded.get();
         let has_no_rows = |event: &RecordedEvent| {
-            event.meta.position.offset <= folded
-                && fold(event).is_ok_and(|rows| rows.statements().is_empty())
+            event.meta.position.offset <= folded && batch::has_no_rows(&self.definition, event)
         };
         let upto = read_upto(journal, (self.stored(), needed), &Filter::Names(events), has_no_rows)
             .await?;

@@ -9,7 +9,6 @@ mod durable;
 mod former_names;
 mod history;
 mod hot_streams;
-mod key_times;
 mod large_views;
 mod layers;
 mod lifecycle;

@@ -13,6 +13,9 @@ use crate::retention::MissCheck;
 /// The events that are read at once. No more are in memory for a reader, however slow it is.
 const PAGE: usize = 256;
 
+/// The most effects of a page that are searched for forgotten events. A page of one stream may pass millions.
+const CHECKED_MAX: u64 = 16_384;
+
 /// Recorded events, and then those that come, as [`Events::live`] returns them.
 ///
 /// It is a `Stream` of the futures crates, and has a [`next`](Self::next) of its own.
@@ -56,7 +59,8 @@ impl Reader {
         if !events.is_back {
             let after = events.after.map_or(Offset::ZERO, HistoryCursor::offset_after);
             let (journal, stream) = (&*events.node.0.journal, events.selection.stream.as_ref());
-            let range = (after, next.position().offset);
+            let range =
+                (after, next.position().offset.min(Offset(after.0.saturating_add(CHECKED_MAX))));
             self.miss_check.selected_page(journal, range, stream, &|event| events.has(event)).await;
         }
     }

@@ -92,8 +92,8 @@ impl MissCheck {
                 name,
                 stream = stream.map(StreamName::as_str),
                 %after,
-                "the reader may have missed events that were forgotten before it read them; give a projection or a \
-                 table a new version, and choose a longer `ended`"
+                "the reader may have missed events that were forgotten before it read them; check what it has made of \
+                 the ended streams, and choose a longer `ended`"
             );
         }
     }

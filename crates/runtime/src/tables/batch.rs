@@ -118,6 +118,12 @@ impl Batch {
     }
 }
 
+/// True if the fold of `event` succeeds without a statement.
+pub(super) fn has_no_rows(definition: &TableDefinition, event: &RecordedEvent) -> bool {
+    let folded = catch_unwind(AssertUnwindSafe(|| (definition.fold)(event)));
+    matches!(folded, Ok(Ok(rows)) if rows.statements().is_empty())
+}
+
 #[cfg(test)]
 mod tests {
     use catga_core::{EventMeta, FoldError, Rows, StreamName, Timestamp, rows};

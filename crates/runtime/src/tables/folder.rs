@@ -3,12 +3,12 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
-use catga_core::{Fault, Offset, Position, Quarantined, TableError, TableStore};
+use catga_core::{Fault, Offset, Position, Quarantined, RecordedEvent, TableError, TableStore};
 use catga_host::{Host, timeout};
 use catga_journal::{Filter, Journal};
 
 use super::TableState;
-use super::batch::Batch;
+use super::batch::{Batch, has_no_rows};
 use crate::projector::{HISTORY_RETRY_WAIT, is_retried_read};
 use crate::releases::Releases;
 use crate::retention::{MissCheck, Misses};
@@ -120,7 +120,11 @@ impl TableFolder {
         loop {
             match releases.page(journal, batch.upto, &filter, PAGE).await {
                 Ok(page) => {
-                    check.page(journal, (batch.upto, page.upto), &filter).await;
+                    // Events without rows are forgotten although the stored position is before them.
+                    let wants = |event: &RecordedEvent| {
+                        filter.wants(&event.name) && !has_no_rows(definition, event)
+                    };
+                    check.selected_page(journal, (batch.upto, page.upto), None, &wants).await;
                     batch.fold(definition, &page.events, page.upto);
                 }
                 // What was read is written first.
