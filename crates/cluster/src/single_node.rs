@@ -13,7 +13,7 @@ use catga_journal::{Journal, Replica};
 pub use self::committer::SingleNodeError;
 pub use self::log::SingleNodeLog;
 use crate::storage::open::{open_journal, run_on_thread};
-use crate::{BootstrapError, DataDir, DataOptions, InitialMembership, Node, Options};
+use crate::{BootstrapError, DataDir, DataOptions, InitialMembership, Node, Options, Peer};
 
 /// How long a start may take until the node leads and has applied its log: many times what the log
 /// behind a checkpoint needs. The first entry of its term may wait for disk space.
@@ -55,12 +55,12 @@ async fn open_on_this_thread(
 ) -> Result<SingleNode, Fault> {
     let dir = DataDir::open(&host, &options.dir, &options.replica.node).await?;
     let identity = dir.identity();
+    let me = Peer { name: identity.name.clone(), id: identity.id, store: identity.store };
     let initial = InitialMembership::read(&*dir.files(), &dir.initial_membership())
         .map_err(BootstrapError::from);
     let incarnation = match initial.inspect_err(|_| dir.release())? {
-        Some(initial)
-            if initial.members.len() > 1 || initial.initializer() != Some(&identity.name) =>
-        {
+        // A node that replaces the first one has its name, and an empty log.
+        Some(initial) if initial.members.len() > 1 || !initial.is_initialized_by(&me) => {
             let names: Vec<_> = initial.members.keys().map(ToString::to_string).collect();
             dir.release();
             return Err(belongs_to_cluster(&dir, &names.join(", ")));
@@ -100,4 +100,27 @@ fn belongs_to_cluster(dir: &DataDir, members: &str) -> Fault {
         dir.path().display(),
     );
     Fault::new(FaultCode::LogUnavailable, message)
+}
+
+#[cfg(test)]
+mod tests {
+    use catga_core::NodeName;
+
+    use super::*;
+    use crate::StoreId;
+
+    #[test]
+    fn node_that_replaces_the_first_member_does_not_start_alone() {
+        catga_testkit::run(1, async |machine| {
+            let (host, name) = (machine as Arc<dyn Host>, NodeName::new("a"));
+            let dir = DataDir::open(&host, "/data".as_ref(), &name).await.expect("a new directory");
+            let first = Peer { name: name.clone(), id: 1, store: StoreId(1) };
+            let adopted = InitialMembership::single("shop", 7, &first, "a:5001", 1);
+            adopted.write(&*dir.files(), &dir.initial_membership()).await.expect("written");
+            dir.release();
+            let opened = open_single_node(host, DataOptions::new(name, "/data")).await;
+            let fault = opened.expect_err("its journal is elsewhere");
+            assert!(fault.message().contains("a node in a cluster of a"), "{fault}");
+        });
+    }
 }

@@ -230,6 +230,16 @@ impl RaftLog {
         Ok(())
     }
 
+    /// Waits until the storage fails, which Raft notices only at its next write. Waits forever if the log was stopped
+    /// on purpose.
+    async fn storage_failed(&self) -> Fault {
+        let error = self.disk_space.storage.ended().await;
+        if self.stopped.load(Ordering::Acquire) {
+            return std::future::pending().await;
+        }
+        Fault::new(FaultCode::LogUnavailable, format!("the log has stopped: {error}"))
+    }
+
     /// Waits until Raft fails; the reason. Waits forever if the log was stopped on purpose.
     async fn core_failed(&self) -> Fault {
         let mut metrics = self.raft.server_metrics();

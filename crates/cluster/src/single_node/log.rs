@@ -182,6 +182,7 @@ impl Log for SingleNodeLog {
         tokio::select! {
             biased;
             _ = failure.wait_for(Option::is_some) => {}
+            error = self.store.log.ended() => self.status.fail(stopped(error)),
             () = self.requests.closed() => {}
         }
         if self.is_stopped.load(Ordering::Acquire) {

@@ -53,6 +53,11 @@ pub trait StorageContext: Send + Sync + 'static {
     /// When the log failed.
     fn flushed(&self) -> BoxFuture<'_, io::Result<()>>;
 
+    /// Waits until the log can no longer be written, although no write may have noticed that yet; the reason.
+    fn ended(&self) -> BoxFuture<'_, io::Error> {
+        Box::pin(std::future::pending())
+    }
+
     /// Flushes pending writes and releases all resources. The log is not used afterwards.
     fn close(&self) -> BoxFuture<'_, ()> {
         Box::pin(std::future::ready(()))

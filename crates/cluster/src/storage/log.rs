@@ -26,7 +26,7 @@ use std::io;
 use std::ops::{Bound, RangeBounds};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use catga_host::{BoxFuture, Files, Host};
@@ -98,6 +98,8 @@ struct Shared {
     too_many_open_files: AtomicBool,
     /// Writes fail instead of waiting for disk space.
     is_stopping: AtomicBool,
+    /// The error that has ended the writer.
+    failure: OnceLock<String>,
     sync_times: SyncTimes,
     slow_syncs: SlowSyncs,
 }
@@ -167,6 +169,7 @@ impl LogStorage {
             is_full: AtomicBool::new(false),
             too_many_open_files: AtomicBool::new(false),
             is_stopping: AtomicBool::new(false),
+            failure: OnceLock::new(),
             sync_times: SyncTimes::default(),
             slow_syncs: SlowSyncs::default(),
         });
@@ -244,6 +247,12 @@ impl LogStorage {
         wait.await.map_err(|_| io::Error::other("the log stopped before it was flushed"))?
     }
 
+    /// Waits until the writer has failed or stopped; the reason.
+    pub async fn ended(&self) -> io::Error {
+        self.0.jobs.closed().await;
+        self.ended_error()
+    }
+
     /// Flushes everything and stops.
     pub async fn shutdown(&self) {
         let (done, stopped) = oneshot::channel();
@@ -258,12 +267,16 @@ impl LogStorage {
     }
 
     fn send(&self, job: Job) -> io::Result<()> {
-        self.0.jobs.send(job).map_err(|_| {
-            let dir = self.0.dir.display();
-            io::Error::other(format!(
-                "the log in {dir} has failed and accepts no more writes; restart the node"
-            ))
-        })
+        self.0.jobs.send(job).map_err(|_| self.ended_error())
+    }
+
+    #[cold]
+    fn ended_error(&self) -> io::Error {
+        let dir = self.0.dir.display();
+        let why = self.0.shared.failure.get().map(|why| format!(" ({why})")).unwrap_or_default();
+        io::Error::other(format!(
+            "the log in {dir} has failed and accepts no more writes{why}; restart the node"
+        ))
     }
 }
 
@@ -339,9 +352,12 @@ impl RaftLogStorage<TypeConfig> for LogStorage {
         self.send(Job::Append(new, Waiter::Append(flushed)))
     }
 
+    /// Returns when the truncation is synced. openraft may install a snapshot next, and does not start from one that
+    /// is older by its index and newer by its term than the end of the log.
     async fn truncate_after(&mut self, kept: Option<LogId>) -> Result<(), io::Error> {
         self.lock().truncate_after(kept.map(|kept| kept.index));
-        self.send(Job::Truncate(kept.map(|kept| kept.index)))
+        self.send(Job::Truncate(kept.map(|kept| kept.index)))?;
+        self.flushed().await
     }
 
     async fn purge(&mut self, upto: LogId) -> Result<(), io::Error> {

@@ -158,6 +158,10 @@ impl StorageContext for DiskStorage {
         Box::pin(self.log.flushed())
     }
 
+    fn ended(&self) -> BoxFuture<'_, io::Error> {
+        Box::pin(self.log.ended())
+    }
+
     fn close(&self) -> BoxFuture<'_, ()> {
         Box::pin(async {
             self.log.shutdown().await;

@@ -74,7 +74,7 @@ impl Model {
             8 if self.end() > self.first + 1 => {
                 let kept = self.rng.u64(self.first..self.end());
                 let term = self.terms[(kept - self.first) as usize];
-                log.truncate_after(Some(id(term, kept))).await.expect("queued");
+                log.truncate_after(Some(id(term, kept))).await.expect("truncated");
                 self.terms.truncate((kept - self.first) as usize + 1);
                 self.durable = self.durable.min(self.end());
             }

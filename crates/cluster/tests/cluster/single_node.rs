@@ -218,3 +218,22 @@ fn failed_sync_stops_the_log_and_applies_nothing() {
         assert_eq!(next, Err(AppendError::Refused(AppendRejection::Stopped)));
     });
 }
+
+#[test]
+fn failure_of_an_idle_writer_stops_both_logs() {
+    async fn check(log: &impl Log, machine: &VirtualHost) {
+        log.append(Bytes::from("order")).await.expect("acknowledged");
+        // The next sync is that of the mark, which no caller waits for.
+        machine.disk().fail(Fault::of(Call::Sync).nth(1));
+        let fault = tokio::time::timeout(ms(1000), log.failed()).await.expect("it is reported");
+        assert!(fault.to_string().contains("/data/log"), "{fault}");
+    }
+    simulate(1, async {
+        let (harness, recorder) = (Harness::new(1), Recorder::default());
+        let log = open(&harness.machine, &recorder).await.expect("it opens");
+        let (cluster, _) = Cluster::started(1, 1).await;
+        harness.machine.advance(ms(1000)).await;
+        check(&log, &harness.machine).await;
+        check(&*cluster.at(0), &cluster.hosts[0]).await;
+    });
+}

@@ -92,7 +92,7 @@ fn flushed_data_survives_restart() {
         let mut storage = open(dir).await.expect("an empty log");
         append(&mut storage, 1, 0..100).await;
         storage.save_vote(&Vote::new_committed(1, 1)).await.expect("durable");
-        storage.truncate_after(Some(id(1, 79))).await.expect("queued");
+        storage.truncate_after(Some(id(1, 79))).await.expect("truncated");
         append(&mut storage, 2, 80..90).await;
         storage.purge(id(1, 49)).await.expect("queued");
         storage.save_vote(&Vote::new(3, 1)).await.expect("durable");
@@ -361,5 +361,23 @@ fn append_with_gap_is_rejected() {
         append(&mut storage, 1, 0..3).await;
         let hole = storage.append([entry(1, 5)], IOFlushed::<TypeConfig>::noop()).await;
         assert!(hole.is_err());
+    });
+}
+
+#[test]
+fn truncation_is_durable_when_it_returns() {
+    catga_testkit::run(1, async |machine| {
+        machine.disk().set_sync_time(Duration::from_millis(5)..=Duration::from_millis(5));
+        let host: Arc<dyn Host> = machine.clone();
+        let open = async || {
+            let storage = LogStorage::open(&host, host.files(), Path::new("/log"), small()).await;
+            storage.expect("a valid log")
+        };
+        let mut storage = open().await;
+        append(&mut storage, 1, 0..3).await;
+        storage.truncate_after(Some(id(1, 0))).await.expect("truncated");
+        machine.crash().await;
+        machine.disk().crash_losing(catga_testkit::disk::Lost::All);
+        assert_eq!(terms(&mut open().await).await.len(), 1);
     });
 }

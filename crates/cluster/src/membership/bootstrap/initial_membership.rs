@@ -64,7 +64,7 @@ pub(super) struct FirstMemberRecord {
 
 impl InitialMembership {
     /// The member that initializes the cluster: the one with the lowest name.
-    pub(crate) fn initializer(&self) -> Option<&NodeName> {
+    fn initializer(&self) -> Option<&NodeName> {
         self.members.keys().next()
     }
 
@@ -121,7 +121,7 @@ impl InitialMembership {
     }
 
     /// Writes the file at `path`; durable when this returns.
-    pub(super) async fn write(&self, files: &dyn Files, path: &Path) -> Result<(), SegmentError> {
+    pub(crate) async fn write(&self, files: &dyn Files, path: &Path) -> Result<(), SegmentError> {
         let payload = self.record().encode_to_vec();
         write_whole(files, path, FileKind::InitialMembership, LAYOUT, &payload).await
     }

@@ -5,7 +5,7 @@ use catga_core::Fault;
 use catga_journal::{
     AppendError, AppendRejection, Guarantees, Leadership, Log, LogIndex, Role, Survives,
 };
-use openraft::async_runtime::{Instant, Select2, Select3, WatchReceiver};
+use openraft::async_runtime::{Instant, Select3, WatchReceiver};
 use openraft::{AsyncRuntime, ServerState};
 
 use super::RaftLog;
@@ -146,8 +146,8 @@ impl Log for RaftLog {
                 None => std::future::pending().await,
             }
         };
-        match Rt::select2(rejected, self.core_failed()).await {
-            Select2::First(fault) | Select2::Second(fault) => fault,
+        match Rt::select3(rejected, self.core_failed(), self.storage_failed()).await {
+            Select3::First(fault) | Select3::Second(fault) | Select3::Third(fault) => fault,
         }
     }
 

@@ -104,7 +104,7 @@ impl LogWriter {
         mut queue: mpsc::UnboundedReceiver<Job>,
     ) {
         if let Err(error) = self.prepare_next(&shared).await {
-            return self.fail(&error, &mut queue);
+            return fail(&error, &shared, &mut queue);
         }
         let mut jobs = Vec::new();
         let mut needs_mark = false;
@@ -131,7 +131,7 @@ impl LogWriter {
                 Some(_) => {
                     let stopped = match self.process(&mut jobs, &shared).await {
                         Ok(stopped) => stopped,
-                        Err(error) => return self.fail(&error, &mut queue),
+                        Err(error) => return fail(&error, &shared, &mut queue),
                     };
                     needs_mark = true;
                     if let Some(stopped) = stopped {
@@ -146,13 +146,13 @@ impl LogWriter {
                 None if needs_mark => {
                     needs_mark = false;
                     if let Err(error) = self.mark().await {
-                        return self.fail(&error, &mut queue);
+                        return fail(&error, &shared, &mut queue);
                     }
                 }
                 None => {}
             }
             if let Err(error) = self.prepare_next(&shared).await {
-                return self.fail(&error, &mut queue);
+                return fail(&error, &shared, &mut queue);
             }
         }
     }
@@ -321,20 +321,21 @@ impl LogWriter {
         }
         Ok(self.segment.push(kind, position, parts))
     }
+}
 
-    /// Stops the log after a write error: it is unknown which of the last writes are durable.
-    fn fail(&self, error: &SegmentError, queue: &mut mpsc::UnboundedReceiver<Job>) {
-        tracing::error!(%error, "the log has failed: the last writes may not be durable");
-        queue.close();
-        while let Ok(job) = queue.try_recv() {
-            let error = io::Error::other(error.to_string());
-            match job {
-                Job::Append(_, waiter) => waiter.answer(Err(error)),
-                Job::Vote(_, flushed) | Job::Flush(flushed) => {
-                    Waiter::Other(flushed).answer(Err(error));
-                }
-                Job::Truncate(_) | Job::Purge(_) | Job::Stop(_) => {}
+/// Stops the log after a write error: it is unknown which of the last writes are durable.
+fn fail(error: &SegmentError, shared: &Shared, queue: &mut mpsc::UnboundedReceiver<Job>) {
+    tracing::error!(%error, "the log has failed: the last writes may not be durable");
+    _ = shared.failure.set(error.to_string());
+    queue.close();
+    while let Ok(job) = queue.try_recv() {
+        let error = io::Error::other(error.to_string());
+        match job {
+            Job::Append(_, waiter) => waiter.answer(Err(error)),
+            Job::Vote(_, flushed) | Job::Flush(flushed) => {
+                Waiter::Other(flushed).answer(Err(error));
             }
+            Job::Truncate(_) | Job::Purge(_) | Job::Stop(_) => {}
         }
     }
 }

@@ -185,6 +185,10 @@ impl StorageContext for OnDisk {
         Box::pin(self.0.flushed())
     }
 
+    fn ended(&self) -> BoxFuture<'_, io::Error> {
+        Box::pin(self.0.ended())
+    }
+
     fn close(&self) -> BoxFuture<'_, ()> {
         Box::pin(self.0.shutdown())
     }

@@ -35,7 +35,7 @@ async fn write_log(host: &Arc<dyn Host>, files: Arc<dyn Files>) -> Vec<Delivered
     };
     log.save_vote(&Vote::new(1, 1)).await.expect("durable");
     log.blocking_append((0..12).map(|index| entry(1, index))).await.expect("durable");
-    log.truncate_after(Some(id_of(1, 1, 8))).await.expect("queued");
+    log.truncate_after(Some(id_of(1, 1, 8))).await.expect("truncated");
     log.save_vote(&Vote::new_committed(2, 1)).await.expect("durable");
     for index in 9..40 {
         log.blocking_append([entry(2, index)]).await.expect("durable");
