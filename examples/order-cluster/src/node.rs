@@ -1,5 +1,4 @@
 use std::error::Error;
-use std::net::{IpAddr, Ipv4Addr};
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -7,7 +6,6 @@ use std::time::Duration;
 
 use catga::enrolment::Enrolment;
 use catga::host::{Host, Severity, StopSignals};
-use catga::http::{AdminToken, Server};
 use catga::prelude::*;
 use catga::{Backend, DataDir, Memory, NodeName, Parts};
 use catga_fleet::end_with_parent;
@@ -16,15 +14,10 @@ use order_cluster::{owned::OwnOrders, service::Orders};
 use crate::members::Member;
 use crate::settings::Settings;
 
-/// The default port.
-const PORT: u16 = 5001;
-
 /// The options of a node.
 pub(crate) struct NodeOptions {
     pub(crate) name: String,
     pub(crate) storage: Storage,
-    /// The port of a single node, unless a setting has one.
-    pub(crate) port: Option<u16>,
     /// Exits when standard input closes.
     pub(crate) with_parent: bool,
     pub(crate) settings: Box<Settings>,
@@ -103,16 +96,7 @@ pub(crate) async fn serve(options: NodeOptions) -> Result<ExitCode, Box<dyn Erro
     {
         tracing::warn!("{check}");
     }
-    let token = settings.token.clone().or_else(|| AdminToken::of_node(&node));
-    let mut server = Server::new(node, routes);
-    if let Some(port) = options.port.filter(|port| *port != PORT) {
-        let ip = variables.bind()?.unwrap_or(IpAddr::V4(Ipv4Addr::LOCALHOST));
-        server = server.listen((ip, port).into());
-    }
-    if let Some(token) = token {
-        server = server.admin(token);
-    }
-    server.run().await?;
+    catga::serve(node, routes).await?;
     Ok(ExitCode::SUCCESS)
 }
 

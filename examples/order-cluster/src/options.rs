@@ -144,7 +144,9 @@ impl Options {
             return Ok(Task::Demo(Demo { is_standalone, dir: data_dir, kills, orders }));
         }
         let with_parent = self.with_parent;
-        let settings = Box::new(Settings::read(with_parent)?);
+        // The port of a member is in its address.
+        let default_port = is_standalone.then_some(self.layout.port);
+        let settings = Box::new(Settings::read(with_parent, default_port)?);
         let variables = settings.variables().clone();
         self.check_conflicts(is_standalone, &variables)?;
         let node = variables.text("NODE_ID")?;
@@ -170,13 +172,7 @@ impl Options {
             member.tls = self.layout.tls.clone();
             let (name, dir) = (member.name.clone(), self.data(dir(&member.name)));
             let storage = Storage::Cluster(member, dir);
-            return Ok(Task::RunNode(NodeOptions {
-                name,
-                storage,
-                port: None,
-                with_parent,
-                settings,
-            }));
+            return Ok(Task::RunNode(NodeOptions { name, storage, with_parent, settings }));
         }
         // PORT is where the node listens. Behind another address, only its name identifies the member.
         let has_own_address = variables.is_set("CLUSTER_ADDRESS");
@@ -205,10 +201,7 @@ impl Options {
                 (member.name.clone(), Storage::Cluster(member, dir))
             }
         };
-        // The port of a member is in its address.
-        let is_member = matches!(storage, Storage::Cluster(..));
-        let port = (!is_member && !variables.is_set("PORT")).then_some(self.layout.port);
-        Ok(Task::RunNode(NodeOptions { name, storage, port, with_parent, settings }))
+        Ok(Task::RunNode(NodeOptions { name, storage, with_parent, settings }))
     }
 
     /// Exits if options conflict with each other.

@@ -23,18 +23,25 @@ const UNSUPPORTED: [(&str, &str); 3] = [
 pub(crate) struct Settings {
     pub(crate) config: Config,
     pub(crate) limits: Limits,
-    pub(crate) token: Option<AdminToken>,
     backups: Option<Backups>,
 }
 
 impl Settings {
-    /// Reads all sources. If the node `has_parent`, that process has chosen its data directory.
+    /// Reads all sources. If the node `has_parent`, that process has chosen its data directory. A single
+    /// node listens on `default_port`, unless a setting has another.
     ///
     /// # Errors
     /// When settings are invalid: their variables or lines are named.
-    pub(crate) fn read(has_parent: bool) -> Result<Self, Box<dyn Error>> {
+    pub(crate) fn read(
+        has_parent: bool,
+        default_port: Option<u16>,
+    ) -> Result<Self, Box<dyn Error>> {
         check_variables()?;
-        let config = Config::loader().variables(own_variables(has_parent)).load()?;
+        let mut loader = Config::loader().variables(own_variables(has_parent));
+        if let Some(port) = default_port {
+            loader = loader.set("http.port", port);
+        }
+        let config = loader.load()?;
         for setting in config.settings() {
             let unsupported = UNSUPPORTED.iter().find(|(path, _)| *path == setting.path);
             if let (Some((path, why)), Some(origin)) = (unsupported, &setting.origin) {
@@ -47,10 +54,8 @@ impl Settings {
         let variables = config.variables();
         routes().check_settings(variables)?;
         check_backup_dir(variables)?;
-        let token = variables.secret("ADMIN_TOKEN")?;
-        let token = token.as_deref().map(AdminToken::new).transpose()?;
         let (limits, backups) = (limits(variables)?, backups_from_variables(variables)?);
-        Ok(Self { config, limits, token, backups })
+        Ok(Self { config, limits, backups })
     }
 
     /// The environment, with each setting under the name of its variable.
