@@ -2,7 +2,7 @@
 
 use std::fs::OpenOptions;
 use std::io::Write;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
@@ -13,14 +13,6 @@ use hyper::StatusCode;
 use serde::Deserialize;
 
 use crate::cluster::{Cluster, OPERATOR_TOKEN};
-
-/// Number of backups that the nodes retain.
-pub(crate) const KEPT: u64 = 8;
-
-/// Directory of the backups, outside of the simulated disks.
-pub(crate) fn dir(run: &Path) -> PathBuf {
-    run.join("backups")
-}
 
 /// Requests backups until the time is over, and records and returns them.
 ///

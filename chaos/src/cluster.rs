@@ -1,6 +1,6 @@
 use std::ffi::OsString;
 use std::net::{Ipv4Addr, SocketAddr};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::{Mutex as Lock, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -8,7 +8,6 @@ use anyhow::{Context, Result, anyhow};
 use catga_fleet::{Server, ServerError, ServerOptions, Servers, Status, free_port};
 use tokio::sync::{Mutex, MutexGuard};
 
-use crate::backups;
 use crate::disk::Disk;
 use crate::interconnect::{Interconnect, PORT};
 use crate::name_servers::{NameServers, NameService, Zone};
@@ -40,6 +39,14 @@ pub(crate) struct Node {
 }
 
 pub(crate) const OPERATOR_TOKEN: &str = "the token of the operators of a chaos run";
+
+/// Number of backups that the nodes retain.
+pub(crate) const BACKUPS_KEPT: u64 = 8;
+
+/// Directory of the backups, outside of the simulated disks.
+pub(crate) fn backup_dir(run: &Path) -> PathBuf {
+    run.join("backups")
+}
 
 /// Interval between checks for unexpected exits.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -79,8 +86,8 @@ impl Cluster {
             let options = options.dir(data).short_log();
             let options = options
                 .variable("ADMIN_TOKEN", OPERATOR_TOKEN)
-                .variable("BACKUP_DIR", backups::dir(&plan.dir).display().to_string())
-                .variable("BACKUP_KEEP", backups::KEPT.to_string());
+                .variable("BACKUP_DIR", backup_dir(&plan.dir).display().to_string())
+                .variable("BACKUP_KEEP", BACKUPS_KEPT.to_string());
             interconnect.configure(number, options)
         });
         let mut servers = Servers::new(options.collect(), first);

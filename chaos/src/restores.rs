@@ -10,7 +10,7 @@ use catga_check::{Action, Backup, History, Operation, Recorder, Restored};
 use catga_cli::client::Client as Connection;
 use catga_fleet::{ServerError, ServerOptions, Servers, free_port};
 
-use crate::backups::{self, KEPT};
+use crate::cluster::{BACKUPS_KEPT, backup_dir};
 use crate::command::call;
 use crate::plan::Plan;
 use crate::recovery::read_back;
@@ -35,7 +35,7 @@ pub(crate) async fn restore(
     asked: &[Backup],
     history: &History,
 ) -> Result<(u64, Vec<String>)> {
-    let (from, mut failures) = (backups::dir(&plan.dir), Vec::new());
+    let (from, mut failures) = (backup_dir(&plan.dir), Vec::new());
     let made: Vec<_> = asked.iter().filter_map(|backup| Some((backup.number?, backup))).collect();
     if made.is_empty() {
         return Ok((0, failures));
@@ -69,7 +69,8 @@ fn newest(dir: &Path) -> u64 {
 
 /// Selects the last retained backup and the one in the middle.
 fn select<'a>(made: &[(u64, &'a Backup)], newest: u64) -> Vec<(u64, &'a Backup)> {
-    let kept: Vec<_> = made.iter().copied().filter(|(number, _)| number + KEPT > newest).collect();
+    let kept: Vec<_> =
+        made.iter().copied().filter(|(number, _)| number + BACKUPS_KEPT > newest).collect();
     let Some((last, earlier)) = kept.split_last() else { return Vec::new() };
     [Some(last), earlier.get(earlier.len() / 2)].into_iter().flatten().copied().collect()
 }
@@ -83,7 +84,7 @@ async fn restore_one(
     backup: &Backup,
     history: &History,
 ) -> Result<Result<Vec<String>, String>> {
-    let (from, dir) = (backups::dir(&plan.dir), dir(&plan.dir).join(number.to_string()));
+    let (from, dir) = (backup_dir(&plan.dir), dir(&plan.dir).join(number.to_string()));
     let options = ServerOptions::cluster_of(nodes, &plan.program, &dir);
     let (which, into) = (number.to_string(), &options[0].dir);
     let words = ["restore".as_ref(), from.as_os_str(), "--which".as_ref(), which.as_ref()];

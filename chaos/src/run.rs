@@ -6,9 +6,8 @@ use anyhow::{Context, Result, bail};
 use catga_check::{HISTORY, History, Recorder, RunData};
 use fastrand::Rng;
 
-use crate::backups;
 use crate::clients::Clients;
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, backup_dir};
 use crate::counts::Counts;
 use crate::disk;
 use crate::false_acknowledgement;
@@ -66,7 +65,7 @@ pub async fn run(plan: &Plan) -> Result<Report> {
     if report.is_success() {
         // Keep the disks of failed runs only; the journals are stored separately.
         disks.into_iter().flatten().for_each(disk::Disk::discard);
-        for dir in [backups::dir(&plan.dir), restores::dir(&plan.dir)] {
+        for dir in [backup_dir(&plan.dir), restores::dir(&plan.dir)] {
             // Missing if no backup was made.
             let _ = fs::remove_dir_all(dir);
         }

@@ -1,30 +1,10 @@
 use std::env;
-use std::path::PathBuf;
 use std::process::Command;
 
 use anyhow::{Context, Result, bail};
 
-use crate::program::{ALL, Program};
+use crate::program::{Program, private_directory};
 use crate::user;
-
-/// Installs the servers that tests need and this machine lacks. It says what it does.
-///
-/// Packages of Debian need root. Other users and systems get those of conda-forge by `micromamba`, in a directory of
-/// their own. For all users, NATS is installed by pip and Tansu by cargo.
-///
-/// # Errors
-/// When one can be installed by neither, with what to do.
-pub fn install_missing() -> Result<()> {
-    let missing: Vec<_> = ALL.iter().filter(|program| program.directory().is_err()).collect();
-    for program in missing {
-        install(program)?;
-        // It is found now, or the error says where it was looked for.
-        program.directory()?;
-    }
-    crate::rabbitmq::install_if_missing()?;
-    crate::tansu::install_if_missing()?;
-    crate::nats::install::install_if_missing()
-}
 
 /// Installs Debian packages without starting their services.
 ///
@@ -57,16 +37,6 @@ pub(crate) fn install(program: &Program) -> Result<()> {
         "the tests need {name}: install the package `{debian}`, or micromamba and run this again, or set {variable} \
          to the directory with its programs"
     )
-}
-
-/// Where `micromamba` installs servers. PostgreSQL runs as another user than root, who must be able to read it.
-pub(crate) fn private_directory() -> PathBuf {
-    let cache = env::var_os("XDG_CACHE_HOME").map(PathBuf::from);
-    let cache = cache.or_else(|| Some(PathBuf::from(env::var_os("HOME")?).join(".cache")));
-    match cache {
-        Some(cache) if !user::is_root() => cache.join("catga-servers"),
-        _ => PathBuf::from("/var/cache/catga-servers"),
-    }
 }
 
 fn apt_get(arguments: &[&str]) -> Result<()> {

@@ -4,6 +4,7 @@
 //! private server on a free port, which ends with the test, also if that is killed.
 
 mod install;
+mod missing;
 mod nats;
 mod pgbouncer;
 mod port;
@@ -15,7 +16,8 @@ mod redis;
 mod tansu;
 mod user;
 
-pub use install::{install_missing, install_packages};
+pub use install::install_packages;
+pub use missing::install_missing;
 pub use nats::{Nats, NatsCluster};
 pub use pgbouncer::PgBouncer;
 pub use port::Port;

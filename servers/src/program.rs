@@ -6,7 +6,7 @@ use std::process::{Command, Stdio};
 
 use anyhow::{Result, bail};
 
-use crate::install::private_directory;
+use crate::user;
 
 /// A server, and where to find it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -118,6 +118,16 @@ fn matching(pattern: &str) -> Vec<PathBuf> {
         .collect();
     found.sort();
     found.into_iter().rev().map(|(_, path)| path).collect()
+}
+
+/// Where `micromamba` installs servers. PostgreSQL runs as another user than root, who must be able to read it.
+pub(crate) fn private_directory() -> PathBuf {
+    let cache = env::var_os("XDG_CACHE_HOME").map(PathBuf::from);
+    let cache = cache.or_else(|| Some(PathBuf::from(env::var_os("HOME")?).join(".cache")));
+    match cache {
+        Some(cache) if !user::is_root() => cache.join("catga-servers"),
+        _ => PathBuf::from("/var/cache/catga-servers"),
+    }
 }
 
 #[cfg(test)]

@@ -11,8 +11,9 @@ use anyhow::{Context, Result, bail};
 use rustix::process::Signal;
 use tempfile::TempDir;
 
-use crate::install::{install, private_directory};
+use crate::install::install;
 use crate::process::Process;
+use crate::program::private_directory;
 use crate::{Port, Program};
 
 /// Not in `ALL`: its script has no `--version`, and would start a server.

@@ -8,8 +8,9 @@ use rustix::process::Signal;
 use tempfile::TempDir;
 
 use crate::Port;
-use crate::install::{private_directory, run, say};
+use crate::install::{run, say};
 use crate::process::Process;
+use crate::program::private_directory;
 use crate::rabbitmq::wait_until_listening;
 
 const PROGRAM: &str = "tansu";

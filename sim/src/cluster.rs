@@ -33,8 +33,8 @@ use crate::faulty_service::{FaultyServiceClient, Observations};
 use crate::invariants::eventually;
 use crate::late_retries::LateRetries;
 use crate::monitor::Monitor;
-use crate::oracle::Oracle;
-use crate::run::{Nodes, Plan, Run, VIOLATION};
+use crate::oracle::{Oracle, VIOLATION};
+use crate::run::{Nodes, Plan, Run};
 use crate::tuning::Tuning;
 use crate::{Coverage, Violation};
 

@@ -6,8 +6,10 @@ use catga_testkit::Trace;
 use fastrand::Rng;
 use order_cluster::order::{Order, Status};
 
-use crate::run::VIOLATION;
 use crate::{Coverage, Violation};
+
+/// The trace line that marks a violation.
+pub(crate) const VIOLATION: &str = "an invariant is violated";
 
 /// The expected state of all orders, from what clients sent and were answered, with the coverage
 /// and the first violation.

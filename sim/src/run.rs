@@ -25,7 +25,7 @@ use crate::invariants::{
 use crate::late_retries::LateRetries;
 use crate::monitor::Monitor;
 use crate::nemesis::{End, inject_faults};
-use crate::oracle::Oracle;
+use crate::oracle::{Oracle, VIOLATION};
 use crate::single_node::{self, Handle};
 use crate::tuning::Tuning;
 use crate::{Coverage, Invariant, Violation, cluster};
@@ -93,9 +93,6 @@ impl Run {
         self
     }
 }
-
-/// The trace line that marks a violation.
-pub(crate) const VIOLATION: &str = "an invariant is violated";
 
 /// Simulates nodes.
 ///

@@ -1,7 +1,6 @@
-use std::fmt;
 use std::time::Duration;
 
-use crate::{DecodeError, Event, EventMeta, EventVisitor, RecordedEvent, SnapshotCodec, Stream};
+use crate::{Event, EventMeta, EventVisitor, FoldError, RecordedEvent, SnapshotCodec, Stream};
 
 /// The state of one stream, folded from its events.
 ///
@@ -52,66 +51,3 @@ pub trait Folds<E: Event>: Sized {
     /// When the event cannot be the first of its stream, and is.
     fn fold_event(state: Option<Self>, event: &E, meta: &EventMeta) -> Result<Self, FoldError>;
 }
-
-/// A recorded event could not be folded.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct FoldError {
-    event: String,
-    location: String,
-    reason: String,
-}
-
-impl FoldError {
-    /// No method folds events of this name.
-    pub fn unknown(event: &RecordedEvent) -> Self {
-        Self::at(event, "no method folds events of this name")
-    }
-
-    /// The payload cannot be decoded.
-    pub fn unreadable(event: &RecordedEvent, error: DecodeError) -> Self {
-        Self::at(event, error)
-    }
-
-    /// The event cannot be the first of its stream.
-    pub fn not_first(name: &str, meta: &EventMeta) -> Self {
-        Self {
-            event: name.to_owned(),
-            location: location(meta),
-            reason: "it cannot be the first event of its stream".to_owned(),
-        }
-    }
-
-    /// The event can only be the first of its stream, and is not.
-    pub fn not_again(name: &str, meta: &EventMeta) -> Self {
-        Self {
-            event: name.to_owned(),
-            location: location(meta),
-            reason: "it can only be the first event of its stream".to_owned(),
-        }
-    }
-
-    fn at(event: &RecordedEvent, reason: impl fmt::Display) -> Self {
-        Self {
-            event: event.name.to_string(),
-            location: location(&event.meta),
-            reason: reason.to_string(),
-        }
-    }
-
-    /// The reason alone, without the event and its position.
-    pub fn reason(&self) -> &str {
-        &self.reason
-    }
-}
-
-fn location(meta: &EventMeta) -> String {
-    format!("version {} of stream {}, position {}", meta.version, meta.stream, meta.position)
-}
-
-impl fmt::Display for FoldError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "cannot fold event `{}` ({}): {}", self.event, self.location, self.reason)
-    }
-}
-
-impl std::error::Error for FoldError {}

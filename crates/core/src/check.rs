@@ -1,23 +1,4 @@
-use std::fmt;
-
-use serde::{Deserialize, Serialize};
-
-use crate::Fault;
-
-/// An invalid field of a message.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct FieldFault {
-    /// The path of the field in the message, such as `quantity` or `items[2].unitPrice`.
-    pub field: String,
-    /// Why it is invalid, such as `must be at least 1`.
-    pub what: String,
-}
-
-impl fmt::Display for FieldFault {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: {}", self.field, self.what)
-    }
-}
+use crate::{Fault, FieldFault};
 
 /// All invalid fields that [`Message::check`](crate::Message::check) has found.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -1,7 +1,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use crate::FieldFault;
+use serde::{Deserialize, Serialize};
 
 /// An error of the framework, not of the domain.
 ///
@@ -289,3 +289,18 @@ impl fmt::Debug for Fault {
 }
 
 impl std::error::Error for Fault {}
+
+/// An invalid field of a message.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct FieldFault {
+    /// The path of the field in the message, such as `quantity` or `items[2].unitPrice`.
+    pub field: String,
+    /// Why it is invalid, such as `must be at least 1`.
+    pub what: String,
+}
+
+impl fmt::Display for FieldFault {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {}", self.field, self.what)
+    }
+}

@@ -63,6 +63,13 @@ trait Verifier: Send + Sync + 'static {
     }
 }
 
+/// What an [`Authentication`] was made of.
+enum Options {
+    ApiKeys(ApiKeys),
+    #[cfg(feature = "tokens")]
+    Tokens(Box<Tokens>),
+}
+
 /// What a verifier has found in a request.
 enum Found {
     Caller(Principal),

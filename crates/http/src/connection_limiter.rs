@@ -12,7 +12,7 @@ use catga_core::{Fault, FaultCode};
 use catga_host::Host;
 use tokio::sync::oneshot;
 
-use crate::connections;
+use crate::closing::close_after;
 use crate::log_interval::LogInterval;
 use crate::observer::{new_trace, trace_of};
 use crate::problem::Problem;
@@ -158,7 +158,7 @@ pub(crate) fn router(host: &Arc<dyn Host>, always: Router) -> Router {
         .method_not_allowed_fallback(async move |request: Request| {
             overloaded(&*other_method, &request)
         })
-        .layer(map_response(async |response| connections::close_after(response)))
+        .layer(map_response(async |response| close_after(response)))
 }
 
 fn overloaded(host: &dyn Host, request: &Request) -> Response {

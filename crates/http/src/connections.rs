@@ -12,8 +12,7 @@ use std::time::Duration;
 
 use axum::Router;
 use axum::extract::ConnectInfo;
-use axum::http::header::CONNECTION;
-use axum::http::{Extensions, HeaderValue, Request, StatusCode};
+use axum::http::{Extensions, Request};
 use axum::response::Response;
 use axum::routing::future::RouteFuture;
 use catga_host::{Connection, Host, Listener};
@@ -299,15 +298,6 @@ impl Service<Request<Incoming>> for ConnectionService {
         // A router is always ready.
         tower::Service::call(&mut self.app.clone(), self.bodies.wrap(request))
     }
-}
-
-/// Has the client open another connection for its next request. If the server closed this one without
-/// notice, the next request could be lost.
-pub(crate) fn close_after(mut response: Response) -> Response {
-    if response.status() != StatusCode::SWITCHING_PROTOCOLS {
-        response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
-    }
-    response
 }
 
 /// True if only this connection failed, and not the listener.

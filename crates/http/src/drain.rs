@@ -13,7 +13,7 @@ use tower::layer::layer_fn;
 use tower::util::MapResponseLayer;
 use tower::{Service, service_fn};
 
-use crate::connections;
+use crate::closing::close_after;
 use crate::observer::{Observer, trace_of};
 use crate::problem::Problem;
 
@@ -92,6 +92,6 @@ impl DrainGate {
 /// Lets `router` close the connection after a response while the server drains.
 pub(crate) fn close_connections(router: Router, state: DrainState) -> Router {
     router.layer(MapResponseLayer::new(move |response: Response| {
-        if state.is_draining() { connections::close_after(response) } else { response }
+        if state.is_draining() { close_after(response) } else { response }
     }))
 }

@@ -6,6 +6,10 @@ use catga_host::VariableError;
 
 use crate::AdminTokenError;
 
+/// What a valid CORS origin looks like.
+pub(crate) const ORIGIN_EXPECTED: &str = "it must be in full, as browsers name it, such as \
+                                          https://shop.example or http://localhost:3000, or `*` for all";
+
 /// Why a server did not start, or failed.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
@@ -38,7 +42,7 @@ pub enum ServeError {
     #[error(transparent)]
     AdminToken(AdminTokenError),
     /// A CORS origin is invalid.
-    #[error("`{0}` is not a valid CORS origin: {expected}", expected = crate::origins::EXPECTED)]
+    #[error("`{0}` is not a valid CORS origin: {expected}", expected = ORIGIN_EXPECTED)]
     Origin(String),
     /// The address of a trusted proxy is invalid.
     #[error("`{0}` is not a valid proxy: {expected}", expected = crate::rates::EXPECTED_PROXY)]

@@ -8,7 +8,8 @@ use std::time::Duration;
 use catga_host::Environment;
 use catga_runtime::Backups;
 
-use crate::origins::{self, Origin};
+use crate::error::ORIGIN_EXPECTED;
+use crate::origins::Origin;
 use crate::rates::{EXPECTED_PROXY, Network};
 use crate::{AdminToken, ServeError};
 
@@ -117,7 +118,7 @@ pub(crate) fn drain_wait(variables: &Environment) -> Result<Option<Duration>, Se
 /// The allowed CORS origins: `CORS_ORIGINS`, separated by commas.
 pub(crate) fn cors_origins(variables: &Environment) -> Result<Vec<Origin>, ServeError> {
     let read = |value: String| {
-        let (name, expected) = ("CORS_ORIGINS", origins::EXPECTED);
+        let (name, expected) = ("CORS_ORIGINS", ORIGIN_EXPECTED);
         value.parse().map_err(|()| ServeError::Environment { name, value, expected })
     };
     variables.list("CORS_ORIGINS")?.into_iter().map(read).collect()

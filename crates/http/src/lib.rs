@@ -89,6 +89,7 @@ mod swagger;
 
 mod body_discarder;
 mod client_stream;
+mod closing;
 mod connection_limiter;
 mod connections;
 mod drain;
@@ -100,6 +101,7 @@ mod log_interval;
 mod origins;
 mod request_phase;
 mod server;
+mod setting_origins;
 mod settings;
 mod shutdown_signal;
 mod startup_listener;

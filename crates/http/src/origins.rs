@@ -19,9 +19,6 @@ use crate::reply::{POSITION, VISIBLE};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Origin(HeaderValue);
 
-pub(crate) const EXPECTED: &str = "it must be in full, as browsers name it, such as https://shop.example \
-                                   or http://localhost:3000, or `*` for all";
-
 /// How long a browser may cache the answer to a preflight request.
 const MAX_AGE: Duration = Duration::from_secs(3600);
 

@@ -1,10 +1,9 @@
-//! Checks the settings of `http`, and names their origins in errors.
-
-use std::fmt::Display;
+//! Checks the settings of `http`.
 
 use catga_host::Environment;
 use catga_runtime::StartFault;
 
+use crate::setting_origins::with_origins;
 use crate::{AdminTokenError, ServeError, from_env, rates};
 
 /// The errors in the settings of a server that do not depend on its routes.
@@ -30,18 +29,4 @@ pub fn setting_faults(variables: &Environment) -> Vec<StartFault> {
         Some(StartFault::BadOption { option, value, why })
     });
     invalid.chain(rates::contradictions(variables)).collect()
-}
-
-/// Appends the lines or the variables that set `paths`. A configuration has the origin of a setting under its path.
-pub(crate) fn with_origins(
-    text: impl Display,
-    variables: &Environment,
-    paths: &[&'static str],
-) -> String {
-    let mut origins: Vec<_> = paths.iter().filter_map(|path| variables.text(path).ok()?).collect();
-    origins.dedup();
-    match origins.is_empty() {
-        true => text.to_string(),
-        false => format!("{text} ({})", origins.join(", ")),
-    }
 }

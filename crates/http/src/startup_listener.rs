@@ -11,10 +11,11 @@ use catga_host::{BoxFuture, Connection, Environment, Host, Listener};
 use catga_runtime::OpenListener;
 use tokio::sync::oneshot;
 
+use crate::closing::close_after;
 use crate::connections::{ClientLimits, Connections, HEADER_WAIT};
 use crate::observer::{new_trace, trace_of};
 use crate::problem::Problem;
-use crate::{connections, from_env, health, origins, reconnect, upgrade};
+use crate::{from_env, health, origins, reconnect, upgrade};
 
 tokio::task_local! {
     /// The configuration of the node whose backend is being opened.
@@ -118,8 +119,7 @@ fn router(host: &Arc<dyn Host>, peers: upgrade::AcceptPeer) -> Router {
         .method_not_allowed_fallback(async move |request: Request| {
             starting(&*other_method, &request)
         });
-    reconnect::allow(router)
-        .layer(map_response(async |response| connections::close_after(response)))
+    reconnect::allow(router).layer(map_response(async |response| close_after(response)))
 }
 
 fn starting(host: &dyn Host, request: &Request) -> Response {

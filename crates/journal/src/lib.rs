@@ -28,9 +28,10 @@ pub use port::guarantees::{Guarantees, Survives};
 pub use port::journal::{Filter, Journal, RecordedOutcome};
 pub use port::kept_from::KeptFrom;
 pub use port::log::{
-    AppendError, AppendRejection, Applier, Delivered, Leadership, Log, LogIndex, LogSnapshot,
-    PendingSnapshot, Role,
+    AppendError, AppendRejection, Applier, Delivered, Leadership, Log, PendingSnapshot, Role,
 };
+pub use port::log_index::LogIndex;
+pub use port::log_snapshot::LogSnapshot;
 pub use port::members::{MemberState, MemberStatus, MembershipChange, MembershipError, PeerError};
 pub use port::page::{PAGE_BYTES, Page};
 pub use port::pending::{Committed, Counted, Pending};

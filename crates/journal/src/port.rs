@@ -8,6 +8,8 @@ pub(crate) mod guarantees;
 pub(crate) mod journal;
 pub(crate) mod kept_from;
 pub(crate) mod log;
+pub(crate) mod log_index;
+pub(crate) mod log_snapshot;
 pub(crate) mod members;
 pub(crate) mod page;
 pub(crate) mod pending;

@@ -2,6 +2,7 @@
 //! they are applied, and the history stores those that count.
 
 mod applier;
+mod background;
 mod backup;
 mod batcher;
 mod checkpoint;
@@ -10,6 +11,7 @@ mod clock;
 mod commands;
 mod compaction_plan;
 mod compactor;
+mod compactor_status;
 mod disk;
 mod effect_waiters;
 mod faults;
@@ -24,6 +26,7 @@ mod record_watches;
 mod repair;
 mod shared;
 mod snapshot;
+mod state;
 mod stream_landmarks;
 mod stream_pages;
 mod summarizer;

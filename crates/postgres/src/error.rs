@@ -1,12 +1,10 @@
-use std::error::Error as _;
-
 use catga_core::TableError;
 use tokio_postgres::Error;
-use tokio_postgres::error::{DbError, Severity, SqlState};
+use tokio_postgres::error::{Severity, SqlState};
 
 use crate::location::Location;
+use crate::reason::{reason, value_error};
 use crate::session::Session;
-use crate::tables::values::ValueError;
 
 /// What a failure means for a table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -54,25 +52,6 @@ pub(crate) fn not_connected(error: &Error, location: &Location) -> TableError {
     TableError::Unavailable(format!("{location}: {}", reason(error)))
 }
 
-/// The message of PostgreSQL with its hint, or the cause of another failure. It never has the detail, which quotes
-/// values of rows.
-pub(crate) fn reason(error: &Error) -> String {
-    if let Some(error) = error.as_db_error() {
-        let hint = hint(error).map_or_else(String::new, |hint| format!("; {hint}"));
-        return format!("{}{hint}", error.message());
-    }
-    if let Some(error) = value_error(error) {
-        return error.to_string();
-    }
-    let mut text = error.to_string();
-    let mut source = error.source();
-    while let Some(error) = source {
-        text = format!("{text}: {error}");
-        source = error.source();
-    }
-    text
-}
-
 /// True if the server has ended the connection, or no answer has come.
 pub(crate) fn is_disconnected(error: &Error) -> bool {
     match error.as_db_error() {
@@ -81,21 +60,6 @@ pub(crate) fn is_disconnected(error: &Error) -> bool {
                 || error.code() == &SqlState::ADMIN_SHUTDOWN
         }
         None => value_error(error).is_none(),
-    }
-}
-
-fn value_error(error: &Error) -> Option<&ValueError> {
-    error.source()?.downcast_ref()
-}
-
-fn hint(error: &DbError) -> Option<&str> {
-    match error.code().code() {
-        "26000" | "42P05" => Some(
-            "a connection pooler may be in between: connect to the server itself, or let the pooler assign a \
-             connection to each session",
-        ),
-        "42P18" => Some("write its type, as in `$1::text`"),
-        _ => error.hint(),
     }
 }
 

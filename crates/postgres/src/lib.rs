@@ -7,6 +7,7 @@
 mod backend;
 mod error;
 mod location;
+mod reason;
 mod server;
 mod session;
 mod tls;

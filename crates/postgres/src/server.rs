@@ -9,8 +9,9 @@ use tokio::time::{Timeout, timeout};
 use tokio_postgres::Config;
 
 use self::hosts::Hosts;
-use crate::error::{not_connected, reason};
+use crate::error::not_connected;
 use crate::location::Location;
+use crate::reason::reason;
 use crate::session::Session;
 use crate::tls::Tls;
 

@@ -7,7 +7,7 @@ use std::task::Poll;
 use futures_util::future::{MaybeDone, maybe_done};
 use tokio_postgres::{Client, Error, Statement};
 
-use crate::error::reason;
+use crate::reason::reason;
 
 /// The statements that a connection keeps prepared.
 const STATEMENTS_MAX: usize = 256;

@@ -2,6 +2,7 @@
 
 pub(crate) mod readers;
 pub(crate) mod store;
+pub(crate) mod value_error;
 pub(crate) mod values;
 
 mod numeric;

@@ -9,6 +9,7 @@ pub(crate) mod store;
 
 mod connections;
 mod error;
+mod info;
 mod names;
 mod reader;
 mod settings;

@@ -10,6 +10,7 @@ mod fuzz;
 mod misses;
 mod progress;
 mod queue;
+mod read_upto;
 mod readers;
 
 use std::sync::Arc;
@@ -22,7 +23,8 @@ pub(crate) use self::misses::{MissCheck, Misses};
 use self::progress::REPORTS;
 pub(crate) use self::queue::Queue;
 use self::queue::{QUEUES, Queues};
-pub(crate) use self::readers::{Readers, read_upto};
+pub(crate) use self::read_upto::read_upto;
+pub(crate) use self::readers::Readers;
 use crate::agenda::Agenda;
 use crate::race::unless;
 

@@ -29,14 +29,14 @@ pub(crate) use self::dispatch::{SagaDispatch, call_saga};
 pub(crate) use self::event_waits::{EventWaits, WAIT_PREFIX};
 pub use self::handle::{SagaHandle, Sagas};
 pub(crate) use self::handover::Handovers;
+pub use self::history::CompensationState;
 pub(crate) use self::id::{CANCEL_PREFIX, PREFIX, SagaId};
 pub(crate) use self::instance::begin_by_send;
 pub(crate) use self::record::SagaRecord;
+pub use self::record::SagaState;
 pub use self::rehearsal::Rehearsal;
 pub(crate) use self::rehearsal::{rehearse, rehearse_at_start};
 pub(crate) use self::repair::retry_blocked_by_code;
-pub use self::status::{
-    CompensationState, SagaAnswer, SagaState, SagaStatus, SagaSummary, StepState, StepStatus,
-};
+pub use self::status::{SagaAnswer, SagaStatus, SagaSummary, StepState, StepStatus};
 pub(crate) use self::unread_events::saga_needing;
 pub(crate) use self::worker::run;

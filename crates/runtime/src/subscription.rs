@@ -12,6 +12,7 @@ mod node_cursor;
 mod node_cursors;
 mod node_subscriber;
 mod outage;
+mod outcome;
 mod owner;
 mod ownership_epoch;
 mod progress;
@@ -51,6 +52,9 @@ use crate::{SubscriberState, SubscriberStatus};
 
 /// The most events of one read from the journal.
 const PAGE: usize = 128;
+
+/// The most events between the cursor of an outbox and its last message in flight.
+const WINDOW: usize = 256;
 
 /// How long a start waits for the cursors of new subscribers.
 const CURSOR_TIMEOUT: Duration = Duration::from_secs(60);

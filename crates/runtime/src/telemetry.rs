@@ -2,13 +2,15 @@
 //! [`NodeTracer`](catga_telemetry::NodeTracer).
 
 mod command_observer;
+mod finished;
 mod jobs;
 mod ledger;
 mod metrics;
 mod stages;
 
 pub(crate) use command_observer::CommandObserver;
+pub(crate) use finished::Origin;
 pub(crate) use jobs::job_span;
-pub(crate) use ledger::{Ledger, Origin};
+pub(crate) use ledger::Ledger;
 pub(crate) use metrics::TelemetryMetrics;
 pub(crate) use stages::{PeerStages, Stage};

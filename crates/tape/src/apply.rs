@@ -5,46 +5,16 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use catga_core::{Fault, Offset};
-use catga_journal::{Applier, Delivered, Leadership, LogIndex, LogSnapshot, PendingSnapshot, Role};
-use tokio::sync::{mpsc, oneshot};
+use catga_journal::{Applier, LogSnapshot, PendingSnapshot, Role};
+use tokio::sync::mpsc;
 
-use crate::driver::Command;
 use crate::format::bookmark::Bookmark;
-use crate::pipeline::AppendReply;
+use crate::messages::{Batch, Command, Work};
 use crate::shared::Shared;
 use crate::{DataDir, faults};
 
 /// The driver reads and builds no records while this many bytes wait for the applier.
 pub(crate) const BACKLOG_BYTES_MAX: usize = 16 << 20;
-
-#[derive(Debug)]
-pub(crate) enum Work {
-    Apply(Box<Batch>),
-    /// Published here, so that a leader has applied the entries of all earlier terms.
-    Leadership(Leadership),
-    Ready,
-    /// The reply has the bookmark for a peer that installs the snapshot.
-    Snapshot(oneshot::Sender<Result<(PendingSnapshot, Bookmark), Fault>>),
-    Install(Box<(LogSnapshot, Bookmark)>, oneshot::Sender<()>),
-    Stop(Option<Fault>),
-}
-
-/// What the driver has read in one turn.
-#[derive(Debug, Default)]
-pub(crate) struct Batch {
-    pub(crate) entries: Vec<Delivered>,
-    pub(crate) replies: Vec<(AppendReply, LogIndex)>,
-    /// The last place that was read.
-    pub(crate) place: u64,
-    /// The bookmark at the last entry.
-    pub(crate) at_entry: Option<Bookmark>,
-    /// The bookmark at `place`.
-    pub(crate) latest: Option<Bookmark>,
-    /// The share of the backlog.
-    pub(crate) bytes: usize,
-    pub(crate) is_due: bool,
-    pub(crate) has_counted: bool,
-}
 
 pub(crate) struct ApplyThread {
     pub(crate) shared: Arc<Shared>,

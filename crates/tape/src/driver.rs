@@ -17,46 +17,16 @@ use tokio::sync::{mpsc, oneshot};
 
 use self::reading::Reader;
 use self::writing::{Drain, Written};
-use crate::apply::{Batch, Work};
-use crate::chain::{Chain, ClaimReason};
+use crate::chain::Chain;
 use crate::format::bookmark::Bookmark;
 use crate::format::record::Point;
-use crate::pipeline::{Append, Pipeline, Read};
+use crate::messages::{Batch, Claim, Command, Work};
+use crate::pipeline::Pipeline;
 use crate::shared::Shared;
 use crate::window::Window;
 
 /// How often the driver repeats its steps before it yields to other tasks.
 const TURNS_MAX: usize = 8;
-
-#[derive(Debug)]
-pub(crate) enum Command {
-    Append(Append),
-    Read(Read),
-    Claim(Claim),
-    /// Builds no records until this time or the next claim, so that another node can get a place.
-    /// The reply is the last place, once all own records have counted.
-    Hold(Duration, oneshot::Sender<u64>),
-    /// Compares the tape with the window again, for this reason.
-    Recheck(&'static str),
-    /// The apply thread has room again.
-    Wake,
-    Fail(Fault),
-    Stop,
-}
-
-/// The decision to claim the leadership.
-#[derive(Debug)]
-pub(crate) struct Claim {
-    pub(crate) reason: ClaimReason,
-    /// The term to end. A later one cancels the claim.
-    pub(crate) term: u64,
-    /// The last counted record, where another one would be a sign of life that cancels the claim.
-    pub(crate) last_counted: Option<u64>,
-    /// The place up to which the node reads first.
-    pub(crate) end: u64,
-    /// Dropped when the attempt is over.
-    pub(crate) _done: oneshot::Sender<()>,
-}
 
 pub(crate) struct Driver {
     shared: Arc<Shared>,

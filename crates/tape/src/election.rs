@@ -9,7 +9,7 @@ use catga_journal::failpoints::Failpoint;
 use tokio::sync::oneshot;
 
 use crate::chain::ClaimReason;
-use crate::driver::{Claim, Command};
+use crate::messages::{Claim, Command};
 use crate::peers::heartbeats;
 use crate::shared::{Shared, View};
 

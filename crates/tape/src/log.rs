@@ -13,10 +13,11 @@ use catga_journal::{
 use tokio::sync::oneshot;
 
 use crate::apply::ApplyThread;
-use crate::driver::{Command, Driver};
+use crate::driver::Driver;
 use crate::format::bookmark::Bookmark;
 use crate::format::record::Point;
 use crate::lock::lock;
+use crate::messages::Command;
 use crate::peers::heartbeats;
 use crate::pipeline::Append;
 use crate::shared::{APPENDS_MAX, READS_MAX, Receivers, Shared};

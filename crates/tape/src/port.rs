@@ -1,6 +1,7 @@
 //! The traits that adapters implement.
 
 pub(crate) mod courier;
+pub(crate) mod error;
 pub(crate) mod read_pace;
 pub(crate) mod store;
 pub(crate) mod tape;

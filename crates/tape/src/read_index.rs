@@ -10,9 +10,9 @@ use catga_journal::LogIndex;
 use prost::Message;
 use tokio::sync::oneshot;
 
-use crate::driver::Command;
 use crate::faults;
 use crate::format::birth::IndexMessage;
+use crate::messages::Command;
 use crate::peers::calls;
 use crate::peers::wire::Topic;
 use crate::pipeline::Read;

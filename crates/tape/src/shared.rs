@@ -10,11 +10,10 @@ use catga_journal::failpoints::Failpoint;
 use catga_journal::{Delivered, Leadership, Role, Watermark};
 use tokio::sync::{Notify, Semaphore, mpsc};
 
-use crate::apply::Work;
 use crate::chain::Cursor;
-use crate::driver::Command;
 use crate::format::birth::Birth;
 use crate::lock::lock;
+use crate::messages::{Command, Work};
 use crate::peers::members::Members;
 use crate::peers::split::SplitMessages;
 use crate::snapshots::Transfers;

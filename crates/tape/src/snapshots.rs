@@ -7,8 +7,8 @@ use catga_core::Fault;
 use catga_journal::LogSnapshot;
 use tokio::sync::oneshot;
 
-use crate::apply::Work;
 use crate::format::bookmark::Bookmark;
+use crate::messages::Work;
 use crate::shared::Shared;
 
 pub(crate) use self::receiver::install;

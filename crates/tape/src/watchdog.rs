@@ -3,8 +3,8 @@
 
 use std::sync::Arc;
 
-use crate::driver::Command;
 use crate::format::birth::PointerValue;
+use crate::messages::Command;
 use crate::shared::Shared;
 use crate::{cuts, faults};
 

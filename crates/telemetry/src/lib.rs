@@ -7,6 +7,7 @@
 //! This crate knows no nodes, journals or requests.
 
 mod budget;
+mod exporter;
 mod node_tracer;
 mod sampler;
 mod span;

@@ -20,7 +20,7 @@ use catga_host::Environment;
 use self::client::{Client, ExportError};
 use self::queue::SpanQueue;
 use self::settings::Settings;
-use crate::tracer::Exporter;
+use crate::exporter::Exporter;
 
 /// The waits before the second and the third attempt to send a batch.
 const RETRY_WAITS: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(2)];

@@ -1,4 +1,3 @@
-use std::fmt;
 use std::hash::{BuildHasher, RandomState};
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -7,7 +6,7 @@ use std::time::Duration;
 
 use catga_host::Environment;
 
-use crate::Span;
+use crate::exporter::Exporter;
 use crate::sampler::Sampler;
 
 const SLOW_THRESHOLD: Duration = Duration::from_millis(250);
@@ -30,18 +29,6 @@ pub(crate) struct Shared {
     /// Ids are hashes of a counter under a random key: `Host::random` is a system call.
     id_key: RandomState,
     ids: AtomicU64,
-}
-
-/// Sends spans to a collector.
-pub(crate) trait Exporter: fmt::Debug + Send + Sync {
-    /// Queues all of `spans`, or drops all of them. It never waits for the collector.
-    fn export(&self, spans: Vec<Span>);
-
-    /// How many spans were dropped.
-    fn lost_spans(&self) -> u64;
-
-    /// Sends what is queued, for at most `wait`, and stops.
-    fn shut_down(&self, wait: Duration);
 }
 
 impl Tracer {

@@ -4,13 +4,7 @@ use catga::prelude::*;
 use utoipa::ToSchema;
 
 use crate::order::Order;
-
-/// The id of an order.
-#[derive(
-    Id, Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, ToSchema,
-)]
-#[serde(transparent)]
-pub struct OrderId(Uuid);
+pub use crate::order::{OrderError, OrderId};
 
 /// Places an order.
 #[derive(Command, Debug, Serialize, Deserialize, ToSchema)]
@@ -93,21 +87,4 @@ pub struct CustomerOrders {
     /// Set if there are older orders: pass it as `before` to get them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub next: Option<u64>,
-}
-
-/// The rejections of the order service.
-#[derive(DomainError, Clone, Debug, PartialEq, thiserror::Error, Serialize, Deserialize)]
-pub enum OrderError {
-    /// There is no such order.
-    #[error("there is no order {0}")]
-    #[rejection(code = "order.not-found", kind = NotFound)]
-    NotFound(OrderId),
-    /// The customer has never ordered.
-    #[error("customer {0} has no orders")]
-    #[rejection(code = "order.no-customer", kind = NotFound)]
-    NoCustomer(String),
-    /// The order is already cancelled.
-    #[error("order {0} is cancelled already")]
-    #[rejection(code = "order.cancelled")]
-    AlreadyCancelled(OrderId),
 }

@@ -1,9 +1,14 @@
-//! An order: its events, and the state that they fold to.
+//! An order: its id, its events, the state that they fold to, and its rejections.
 
 use catga::prelude::*;
 use utoipa::ToSchema;
 
-use crate::messages::{OrderError, OrderId};
+/// The id of an order.
+#[derive(
+    Id, Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, ToSchema,
+)]
+#[serde(transparent)]
+pub struct OrderId(Uuid);
 
 /// An order was placed.
 #[derive(Event, Debug, Serialize, Deserialize)]
@@ -89,4 +94,21 @@ impl Order {
             Status::Cancelled => Err(OrderError::AlreadyCancelled(self.order_id)),
         }
     }
+}
+
+/// The rejections of the order service.
+#[derive(DomainError, Clone, Debug, PartialEq, thiserror::Error, Serialize, Deserialize)]
+pub enum OrderError {
+    /// There is no such order.
+    #[error("there is no order {0}")]
+    #[rejection(code = "order.not-found", kind = NotFound)]
+    NotFound(OrderId),
+    /// The customer has never ordered.
+    #[error("customer {0} has no orders")]
+    #[rejection(code = "order.no-customer", kind = NotFound)]
+    NoCustomer(String),
+    /// The order is already cancelled.
+    #[error("order {0} is cancelled already")]
+    #[rejection(code = "order.cancelled")]
+    AlreadyCancelled(OrderId),
 }

@@ -7,7 +7,8 @@ use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, bail, ensure};
 
-use crate::install::{install_packages, private_directory, run, say};
+use crate::install::{install_packages, run, say};
+use crate::program::private_directory;
 use crate::user;
 
 const PROGRAM: &str = "nats-server";

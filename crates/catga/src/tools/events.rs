@@ -6,6 +6,7 @@ mod sample;
 #[cfg(feature = "sqlite")]
 mod table_fold;
 mod view_fold;
+mod view_type;
 mod without_ended;
 
 use std::path::Path;

@@ -13,9 +13,8 @@ use sha2::{Digest, Sha256};
 use utoipa::openapi::security::{ApiKey, ApiKeyValue, SecurityScheme};
 
 use self::file::KeyTable;
-use super::configured::Options;
 use super::{
-    Authentication, Found, Principal, STALE_KEYS_MAX, Tenants, Throttle, Verifier, bearer,
+    Authentication, Found, Options, Principal, STALE_KEYS_MAX, Tenants, Throttle, Verifier, bearer,
 };
 use crate::access::AccessError;
 use crate::watched_files::WatchedFiles;

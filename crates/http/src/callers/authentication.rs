@@ -4,8 +4,7 @@ use std::sync::Arc;
 use catga_host::Host;
 
 use super::authenticator::ProgramVerifier;
-use super::configured::Options;
-use super::{Authenticator, Verifier};
+use super::{Authenticator, Options, Verifier};
 
 /// Makes the verifier of a running server, or says what is wrong with its options.
 type Start = Box<dyn FnOnce(&Arc<dyn Host>) -> Result<Box<dyn Verifier>, String> + Send>;

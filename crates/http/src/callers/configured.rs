@@ -4,8 +4,8 @@ use std::error::Error;
 
 use catga_host::Environment;
 
-use super::{ApiKeys, Authentication, check_given_prefixes};
-use crate::settings::with_origins;
+use super::{ApiKeys, Authentication, Options, check_given_prefixes};
+use crate::setting_origins::with_origins;
 
 /// The variables of the settings `http.tokens`.
 pub(super) mod of_tokens {
@@ -36,13 +36,6 @@ pub(super) mod of_tokens {
 const KEYS_FILE: &str = "CATGA__HTTP__API_KEYS__FILE";
 const KEYS_PREFIX: &str = "CATGA__HTTP__API_KEYS__PREFIX";
 const KEYS_PATHS: [&str; 2] = ["http.api_keys.file", "http.api_keys.prefix"];
-
-/// What an [`Authentication`] was made of.
-pub(super) enum Options {
-    ApiKeys(ApiKeys),
-    #[cfg(feature = "tokens")]
-    Tokens(Box<super::Tokens>),
-}
 
 /// Changes the tokens and the API keys among `callers`, or adds them. Returns why settings are incomplete or ambiguous.
 pub(crate) fn configure(callers: &mut Vec<Authentication>, variables: &Environment) -> Vec<String> {

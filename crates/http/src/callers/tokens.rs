@@ -22,8 +22,7 @@ use self::claims::ClaimRules;
 use self::jwt::Jwt;
 use self::key_source::{KeyLocation, KeySource};
 use self::key_store::KeyStore;
-use super::configured::Options;
-use super::{Authentication, Found, Tenants, Throttle, Verifier, bearer};
+use super::{Authentication, Found, Options, Tenants, Throttle, Verifier, bearer};
 use crate::access::AccessError;
 
 /// Authenticates callers by the JSON Web Tokens (RFC 7519) of one issuer, sent as `Authorization: Bearer TOKEN`.

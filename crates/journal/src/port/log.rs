@@ -6,7 +6,7 @@ use bytes::Bytes;
 use catga_core::{Fault, NodeName};
 use catga_host::BoxFuture;
 
-use crate::{Repairable, SnapshotChunks};
+use crate::{LogIndex, LogSnapshot, Repairable, SnapshotChunks};
 
 /// A durable total order of entries. An entry is opaque bytes.
 ///
@@ -174,15 +174,6 @@ pub trait Applier: Send + 'static {
     }
 }
 
-/// The position of an entry in a log.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct LogIndex {
-    /// The term of the leader that appended the entry.
-    pub term: u64,
-    /// The number of the entry. There are gaps where the log keeps internal records.
-    pub index: u64,
-}
-
 /// An entry as it is delivered to the applier.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Delivered {
@@ -190,15 +181,6 @@ pub struct Delivered {
     pub index: LogIndex,
     /// The bytes as appended.
     pub entry: Bytes,
-}
-
-/// A state that replaces all entries up to an index.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct LogSnapshot {
-    /// The last entry in the state; none for the initial state.
-    pub upto: Option<LogIndex>,
-    /// The encoded state, or the list of its [pieces](SnapshotChunks).
-    pub data: Bytes,
 }
 
 /// A snapshot whose state is frozen and is being written.

@@ -9,7 +9,8 @@ use catga_host::BoxFuture;
 
 use super::effect_waiters::EffectWaiter;
 use super::pieces::ReplicaChunks;
-use super::shared::{Shared, State};
+use super::shared::Shared;
+use super::state::State;
 use super::{checkpoint, install, proposals, snapshot};
 use crate::failpoints::Failpoint;
 use crate::observed;

@@ -12,7 +12,8 @@ use tokio::sync::oneshot;
 
 use super::disk::Disk;
 use super::faults;
-use super::shared::{Shared, State};
+use super::shared::Shared;
+use super::state::State;
 use crate::observed;
 use crate::storage::checkpoint::{DurableState, Manifest, storage_fault};
 use crate::storage::heads::{Memtable, is_expired_key, stream_head};

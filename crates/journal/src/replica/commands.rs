@@ -3,7 +3,8 @@
 use catga_core::{Fault, MessageId, Offset};
 use catga_engine::{IdempotencyKey, KeyHead, Lookup};
 
-use super::shared::{Shared, State};
+use super::shared::Shared;
+use super::state::State;
 use crate::storage::checkpoint::storage_fault;
 use crate::storage::heads::key_head;
 use crate::storage::index::Index;

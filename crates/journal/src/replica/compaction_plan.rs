@@ -6,10 +6,10 @@ use bytes::Bytes;
 use catga_core::{Condition, Fault, FaultCode, Offset, Timestamp};
 use catga_engine::{FORGETS_EVENTS, RecordWrite, RecordedAnswer};
 
+use super::background::behind;
 use super::disk::Disk;
-use super::shared::Shared;
-use super::upkeep::behind;
-use super::{reads, repair};
+use super::reads;
+use super::shared::{Shared, durable_state};
 use crate::Compaction;
 use crate::storage::archive::SealedSegment;
 use crate::storage::checkpoint::{DurableState, decode, storage_fault};
@@ -59,8 +59,7 @@ impl<'a> Planner<'a> {
         let now_ms = wall.as_millis().min(disk.host.wall_ms());
         // Records do not have the keys of former engine versions, so any answer may belong to one.
         let from_ms = if former_keys > 0 { 0 } else { now_ms.saturating_sub(ANSWERS_KEPT_MS) };
-        let (durable, answers_from) =
-            (repair::durable_state(shared)?, Timestamp::from_millis(from_ms));
+        let (durable, answers_from) = (durable_state(shared)?, Timestamp::from_millis(from_ms));
         Ok(Self { shared, disk, durable, time_ms, answers_from })
     }
 

@@ -3,19 +3,17 @@
 //! The requests are records, so a node that was down, or has installed a snapshot, finds them as any other. A rewritten
 //! segment is durable with the next checkpoint. Its former file is removed once no checkpoint lists it.
 
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use catga_core::{Fault, FaultCode, Offset};
 use catga_host::{Backoff, timeout};
 
+use super::background::behind;
 use super::disk::Disk;
 use super::pieces::disk;
 use super::reads;
-use super::repair::durable_state;
-use super::shared::Shared;
-use super::upkeep::behind;
+use super::shared::{Shared, durable_state};
 use crate::Log;
 use crate::storage::archive::{RewrittenSegment, SealedSegment, SegmentName};
 use crate::storage::checkpoint::storage_fault;
@@ -34,28 +32,6 @@ const RETRY: Backoff = Backoff::new(Duration::from_secs(5), Duration::from_secs(
 
 /// The requests that are read at a time.
 const PAGE: usize = 1000;
-
-#[derive(Debug, Default)]
-pub(super) struct CompactorStatus {
-    compacted: AtomicU64,
-    fault: Mutex<Option<Fault>>,
-}
-
-impl CompactorStatus {
-    /// The number of segments that were rewritten since the process started.
-    pub(super) fn compacted(&self) -> u64 {
-        self.compacted.load(Ordering::Relaxed)
-    }
-
-    /// Why the last round failed.
-    pub(super) fn fault(&self) -> Option<Fault> {
-        self.fault.lock().unwrap_or_else(PoisonError::into_inner).clone()
-    }
-
-    fn set_fault(&self, fault: Option<Fault>) {
-        *self.fault.lock().unwrap_or_else(PoisonError::into_inner) = fault;
-    }
-}
 
 pub(super) async fn run<L: Log>(log: Weak<L>, shared: Arc<Shared>) {
     let Ok(disk) = disk(&shared) else { return };
@@ -219,7 +195,7 @@ async fn compact(
         archive.discard(&rewritten);
         return replaced;
     }
-    disk.compactor.compacted.fetch_add(1, Ordering::Relaxed);
+    disk.compactor.count_segment();
     let (Request { first, last, .. }, bytes) = (request, rewritten.sealed.length);
     let former_bytes = source.length;
     tracing::info!(node = %shared.node, first, last, former_bytes, bytes, "compacted a history segment");

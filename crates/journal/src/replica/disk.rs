@@ -8,8 +8,8 @@ use catga_engine::{Engine, Limits, MemoryState};
 use catga_host::Host;
 use tokio::sync::Notify;
 
-use super::compactor::CompactorStatus;
-use super::shared::State;
+use super::compactor_status::CompactorStatus;
+use super::state::State;
 use super::{DiskOptions, ReplicaOptions};
 use crate::storage::archive::Archive;
 use crate::storage::checkpoint::{

@@ -8,7 +8,8 @@ use catga_engine::Engine;
 
 use super::checkpoint::RETRY_INTERVAL;
 use super::disk::Disk;
-use super::shared::{Shared, State};
+use super::shared::Shared;
+use super::state::State;
 use crate::LogSnapshot;
 use crate::storage::checkpoint::{DurableState, InstalledPieces, Manifest, storage_fault};
 use crate::storage::segment::SegmentError;

@@ -13,7 +13,7 @@ use tokio::sync::oneshot;
 
 use super::batcher::Queued;
 use super::disk::Disk;
-use super::shared::State;
+use super::state::State;
 use super::{Replica, backup, commands, compaction_plan, faults, forgotten, reads, stream_pages};
 use crate::{
     Backup, BackupError, Backups, CheckpointStatus, Compaction, Counted, EngineVersions, FillLevel,

@@ -7,7 +7,7 @@ use catga_host::BoxFuture;
 
 use super::compactor;
 use super::pieces::{ReplicaChunks, disk};
-use super::shared::Shared;
+use super::shared::{Shared, durable_state};
 use crate::storage::archive::{Archive, SealedSegment};
 use crate::storage::checkpoint::{DurableState, ReplacementSegment, storage_fault};
 use crate::{HistoryPart, HistorySegment, Incoming, PieceOffset, Repairable};
@@ -142,9 +142,4 @@ impl Incoming for SegmentRepair {
 /// The later generation that is requested for the sealed segment with the first offset `first`.
 fn requested(shared: &Shared, archive: &Archive, first: u64) -> Option<SealedSegment> {
     compactor::requested(shared, &archive.sealed_with(first)?)
-}
-
-pub(super) fn durable_state(shared: &Shared) -> Result<DurableState, Fault> {
-    let durable = shared.read(|state| state.durable.clone())?;
-    durable.ok_or_else(|| Fault::internal("this replica has no history on disk"))
 }

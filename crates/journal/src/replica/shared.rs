@@ -2,7 +2,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, PoisonError, RwLock, RwLockWriteGuard};
 
 use catga_core::{Fault, NodeName, Offset};
-use catga_engine::{Engine, Lookup, MemoryState};
+use catga_engine::Lookup;
 use catga_host::Host;
 use tokio::sync::SetOnce;
 
@@ -11,12 +11,11 @@ use super::disk::{Disk, InitialState};
 use super::effect_waiters::EffectWaiters;
 use super::proposals::Proposals;
 use super::record_watches::RecordWatches;
+use super::state::State;
 use super::stream_landmarks::StreamLandmarks;
 use super::{ReplicaOptions, commands, faults};
+use crate::Watermark;
 use crate::storage::checkpoint::DurableState;
-use crate::storage::heads::{Heads, Memtable};
-use crate::storage::history::History;
-use crate::{LogIndex, Watermark};
 
 /// The state that commits, the applier and readers share.
 #[derive(Debug)]
@@ -43,39 +42,6 @@ pub(super) struct Shared {
     pub(super) stream_landmarks: StreamLandmarks,
     /// Set before the lock of a partially applied state is released.
     pub(super) failure: SetOnce<Fault>,
-}
-
-#[derive(Debug)]
-pub(super) struct State {
-    pub(super) engine: Engine<Heads>,
-    /// The effects since the last checkpoint began, or all.
-    pub(super) history: History,
-    /// The effects that pending checkpoints write, oldest first.
-    pub(super) frozen: Vec<Arc<History>>,
-    pub(super) frozen_memtables: Vec<Arc<Memtable>>,
-    /// The effects below; none for a replica in memory.
-    pub(super) durable: Option<DurableState>,
-    /// The log index of the last applied entry.
-    pub(super) index: Option<LogIndex>,
-}
-
-impl State {
-    pub(super) fn from_checkpoint(
-        incarnation: u64,
-        index: LogIndex,
-        engine: Engine<MemoryState>,
-        durable: DurableState,
-    ) -> Self {
-        let heads = Heads::on_disk(durable.index.clone());
-        Self {
-            engine: engine.with_state(|_| heads),
-            history: History::new(incarnation, durable.offset()),
-            frozen: Vec::new(),
-            frozen_memtables: Vec::new(),
-            durable: Some(durable),
-            index: Some(index),
-        }
-    }
 }
 
 impl Shared {
@@ -183,4 +149,9 @@ impl Shared {
         self.applied.close();
         self.proposals.end();
     }
+}
+
+pub(super) fn durable_state(shared: &Shared) -> Result<DurableState, Fault> {
+    let durable = shared.read(|state| state.durable.clone())?;
+    durable.ok_or_else(|| Fault::internal("this replica has no history on disk"))
 }

@@ -4,11 +4,10 @@ use std::sync::Arc;
 
 use catga_core::{Fault, FaultCode};
 
+use super::background::behind;
 use super::disk::Disk;
 use super::pieces::disk;
-use super::repair::durable_state;
-use super::shared::Shared;
-use super::upkeep::behind;
+use super::shared::{Shared, durable_state};
 use crate::storage::checkpoint::{decode, storage_fault};
 use crate::storage::summaries::SummaryBuilder;
 

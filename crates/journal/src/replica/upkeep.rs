@@ -3,14 +3,10 @@
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use catga_core::Fault;
-use catga_host::{BoxFuture, Host, Task};
-use tokio::sync::oneshot;
+use catga_host::{Host, Task};
 
-use super::disk::Disk;
-use super::pieces::disk;
 use super::shared::Shared;
-use super::{compactor, faults, summarizer};
+use super::{compactor, summarizer};
 use crate::Log;
 
 /// The tasks that wait for such work.
@@ -51,36 +47,5 @@ impl Upkeep {
 impl Drop for Upkeep {
     fn drop(&mut self) {
         self.abort();
-    }
-}
-
-/// Runs `work` on a thread of low priority, where it may block. It calls [`Disk::check_open`] often.
-pub(super) async fn behind<T: Send + 'static>(
-    shared: &Arc<Shared>,
-    name: &'static str,
-    work: impl for<'a> FnOnce(&'a Shared, &'a Disk) -> BoxFuture<'a, Result<T, Fault>> + Send + 'static,
-) -> Result<T, Fault> {
-    let (done, result) = oneshot::channel();
-    let (host, shared) = (Arc::clone(&disk(shared)?.host), Arc::clone(shared));
-    let task = async move {
-        let worked = async {
-            let disk = disk(&shared)?;
-            let _running = disk.upkeep.read().await;
-            disk.check_open()?;
-            work(&shared, disk).await
-        };
-        let worked = worked.await;
-        drop(shared);
-        // The receiver is gone if the replica has shut down.
-        let _ = done.send(worked);
-    };
-    drop(host.spawn_behind(name, Box::pin(task)));
-    result.await.unwrap_or_else(|_| Err(Fault::internal(format!("the task {name} was cancelled"))))
-}
-
-impl Disk {
-    /// Fails once background work shall end.
-    pub(super) fn check_open(&self) -> Result<(), Fault> {
-        if self.is_closing.load(Ordering::Relaxed) { Err(faults::shutting_down()) } else { Ok(()) }
     }
 }

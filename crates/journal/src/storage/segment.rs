@@ -33,6 +33,9 @@ pub use single_frame::{read_whole, remove_unfinished, write_whole};
 pub use slot_file::SlotFile;
 pub use writer::SegmentWriter;
 
+/// The format version of headers and frames.
+const FORMAT: u32 = 1;
+
 /// The bytes per sync of background writes: few enough not to delay the log's own syncs on the same
 /// disk, and enough to keep the number of syncs low.
 pub(crate) const SYNC_BYTES: u64 = 512 << 10;

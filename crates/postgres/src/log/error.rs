@@ -6,8 +6,9 @@ use tokio_postgres::Error;
 use tokio_postgres::error::SqlState;
 
 use super::names::Names;
-use crate::error::{is_disconnected, reason};
+use crate::error::is_disconnected;
 use crate::location::Location;
+use crate::reason::reason;
 use crate::server::ConnectError;
 
 /// Sorts the error of a statement by its code (<https://www.postgresql.org/docs/current/errcodes-appendix.html>).

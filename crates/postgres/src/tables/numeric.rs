@@ -5,7 +5,7 @@ use std::error::Error;
 
 use catga_core::SqlValue;
 
-use crate::tables::values::{ValueError, cast};
+use crate::tables::value_error::{ValueError, cast};
 
 const NEGATIVE: u16 = 0x4000;
 const NAN: u16 = 0xc000;

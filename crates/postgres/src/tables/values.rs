@@ -8,6 +8,7 @@ use tokio_postgres::types::{Format, FromSql, IsNull, Kind, ToSql, Type, to_sql_c
 use uuid::Uuid;
 
 use crate::tables::numeric;
+use crate::tables::value_error::{ValueError, cast};
 
 /// Microseconds from 1970 to 2000, where PostgreSQL's times begin.
 const EPOCH_MICROS: i64 = 946_684_800_000_000;
@@ -25,10 +26,6 @@ pub(crate) struct Param<'a> {
     number: usize,
     value: &'a SqlValue,
 }
-
-/// A value that PostgreSQL cannot store.
-#[derive(Debug)]
-pub(crate) struct ValueError(String);
 
 impl<'a> Param<'a> {
     /// The parameters of a statement.
@@ -188,19 +185,6 @@ fn date(days: i32) -> Result<SqlValue, ValueError> {
     let text = midnight.to_string();
     Ok(SqlValue::Text(text.split('T').next().unwrap_or_default().to_owned()))
 }
-
-/// The error of a value that has a text, and no [`SqlValue`].
-pub(crate) fn cast<E: From<ValueError>>(problem: impl fmt::Display) -> E {
-    ValueError(format!("{problem}: cast it, as in `column::text`")).into()
-}
-
-impl fmt::Display for ValueError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
-
-impl Error for ValueError {}
 
 #[cfg(test)]
 mod tests {

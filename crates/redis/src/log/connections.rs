@@ -8,8 +8,8 @@ use tokio::sync::Mutex;
 use tokio::time::timeout;
 
 use super::error::{failed, not_connected};
+use super::info::Info;
 use super::names::Names;
-use super::settings::Info;
 use crate::server::Server;
 use crate::session::{ANSWER_TIMEOUT, Session};
 
@@ -105,4 +105,9 @@ impl Connections {
             _ => Ok(shared.insert(Arc::new(self.connect().await?)).clone()),
         }
     }
+}
+
+/// Runs `source` on `key`. It is sent each time: `EVALSHA` would need a second round trip after a restart.
+pub(super) fn script(source: &str, key: &str) -> Cmd {
+    cmd("EVAL").arg(source).arg(1).arg(key).take()
 }

@@ -8,9 +8,8 @@ use futures_util::stream;
 use redis::cmd;
 use tokio::time::timeout;
 
-use super::connections::Connections;
+use super::connections::{Connections, script};
 use super::error::{failed, not_a_journal};
-use super::tape::script;
 use crate::session::Session;
 
 /// How long one read waits for a record. Its answer shows that the connection and the stream still exist.

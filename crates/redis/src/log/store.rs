@@ -8,11 +8,11 @@ use catga_host::BoxFuture;
 use catga_tape::{Pointer, Store, StoreError, Tape};
 use redis::cmd;
 
-use super::connections::Connections;
+use super::connections::{Connections, script};
 use super::error::not_a_journal;
 use super::names::Names;
 use super::settings::Settings;
-use super::tape::{RedisTape, script};
+use super::tape::RedisTape;
 use crate::server::Server;
 
 /// The version of the keys. The records have a version of their own.

@@ -5,11 +5,11 @@ use bytes::Bytes;
 use catga_host::BoxFuture;
 use catga_journal::{Guarantees, Survives};
 use catga_tape::{Ends, ReadPace, Records, Space, StoreError, Tape, TapeProperties, WriteError};
-use redis::{Cmd, cmd};
+use redis::cmd;
 
-use super::connections::Connections;
+use super::connections::{Connections, script};
+use super::info::Info;
 use super::reader::Reader;
-use super::settings::Info;
 
 /// Small, because `XREAD` limits only the number of the records in a page.
 const RECORD_BYTES_MAX: usize = 256 << 10;
@@ -52,11 +52,6 @@ const CUT: &str = with_last_place!(
     "
     return redis.call('XTRIM', KEYS[1], 'MINID', string.format('%.0f', math.min(tonumber(ARGV[1]), last)))"
 );
-
-/// Runs `source` on `key`. It is sent each time: `EVALSHA` would need a second round trip after a restart.
-pub(super) fn script(source: &str, key: &str) -> Cmd {
-    cmd("EVAL").arg(source).arg(1).arg(key).take()
-}
 
 /// A stream with one entry for each record.
 pub(super) struct RedisTape {

@@ -7,8 +7,7 @@ use catga_core::{NodeName, Offset};
 use catga_engine::{Effect, Entry, InvalidEffect, Verdict};
 use catga_journal::Committed;
 
-use super::request::encode;
-use super::wire::{self, Body, OnConflict, VerdictKind};
+use super::wire::{self, Body, OnConflict, VerdictKind, encode};
 
 /// The most bytes of such a request: those of the largest entry, and a frame.
 pub(super) const ORDER_BYTES_MAX: usize = 17 << 20;

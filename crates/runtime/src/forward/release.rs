@@ -7,8 +7,7 @@ use catga_core::NodeName;
 use prost::Message;
 
 use super::ForwardResponse;
-use super::request::encode;
-use super::wire::{Body, Command, Id, ReleaseResponse};
+use super::wire::{Body, Command, Id, ReleaseResponse, encode};
 use crate::PeerCalls;
 use crate::releases::Release;
 

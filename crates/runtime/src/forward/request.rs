@@ -9,7 +9,7 @@ use catga_engine::{Directive, Effect, Entry};
 use prost::Message;
 
 use super::order::{ORDER_BYTES_MAX, Order};
-use super::wire::{self, Body, Placement, VERSION};
+use super::wire::{self, Body, Placement, VERSION, encode};
 use crate::agenda::is_of_agenda;
 use crate::balance::Announcement;
 use crate::commit::{PayloadHashes, is_of_person, key_retention_ms};
@@ -151,11 +151,6 @@ pub(super) fn batch_request(
 ) -> Bytes {
     let parts = requests.into_iter().collect();
     encode(Body::Batch(wire::Batch { parts }), remaining)
-}
-
-pub(super) fn encode(body: Body, remaining: Duration) -> Bytes {
-    let remaining_us = u64::try_from(remaining.as_micros()).unwrap_or(u64::MAX);
-    wire::Request { version: VERSION, remaining_us, body: Some(body) }.encode_to_vec().into()
 }
 
 impl Incoming {

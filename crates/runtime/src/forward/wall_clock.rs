@@ -4,8 +4,7 @@ use bytes::Bytes;
 use catga_core::NodeName;
 use prost::Message;
 
-use super::request::encode;
-use super::wire::{Body, WallClock};
+use super::wire::{Body, WallClock, encode};
 use crate::PeerCalls;
 
 const WAIT: Duration = Duration::from_secs(1);

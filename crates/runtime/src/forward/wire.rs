@@ -1,6 +1,8 @@
 //! The protobuf messages between nodes. A reader skips unknown fields; a field that must not be skipped
 //! needs a new [`VERSION`].
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use prost::{Enumeration, Message, Oneof};
 
@@ -313,4 +315,9 @@ pub(super) struct ReleaseResponse {
 pub(super) struct WallClock {
     #[prost(uint64, optional, tag = "7")]
     pub(super) ms: Option<u64>,
+}
+
+pub(super) fn encode(body: Body, remaining: Duration) -> Bytes {
+    let remaining_us = u64::try_from(remaining.as_micros()).unwrap_or(u64::MAX);
+    Request { version: VERSION, remaining_us, body: Some(body) }.encode_to_vec().into()
 }

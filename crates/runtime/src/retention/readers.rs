@@ -1,18 +1,13 @@
 use std::sync::Arc;
 
-use catga_core::{Fault, Offset, RecordedEvent};
-use catga_journal::{Filter, Journal};
+use catga_core::{Fault, Offset};
 
 use super::Demand;
 use super::progress::Progress;
 use crate::commit::Committer;
 use crate::projector::Projector;
-use crate::race::yield_now;
 use crate::subscription::Subscription;
 use crate::tables::TableState;
-
-/// The events that are read at once to find the first one that a reader needs.
-const PAGE: usize = 16;
 
 /// Everything on this node that follows the journal.
 pub(crate) struct Readers {
@@ -50,29 +45,4 @@ impl Readers {
         progress.subscribers = cluster_wide.map(|it| it.name().to_owned()).collect();
         Ok(progress)
     }
-}
-
-/// The offset up to which a reader that is at `stored` needs no event, or at least `needed`.
-///
-/// Readers store their position rarely while no event matches their `filter`. `is_read` is true for the events after
-/// `stored` that the reader has processed.
-pub(crate) async fn read_upto(
-    journal: &dyn Journal,
-    (stored, needed): (Offset, Offset),
-    filter: &Filter,
-    is_read: impl Fn(&RecordedEvent) -> bool,
-) -> Result<Offset, Fault> {
-    let mut upto = stored;
-    while upto < needed {
-        let page = journal.page(upto, filter, PAGE).await?;
-        if let Some(event) = page.events.iter().find(|event| !is_read(event)) {
-            return Ok(Offset(event.meta.position.offset.0 - 1));
-        }
-        if page.upto <= upto {
-            break;
-        }
-        upto = page.upto;
-        yield_now().await;
-    }
-    Ok(upto)
 }

@@ -3,11 +3,11 @@ use std::collections::BTreeSet;
 use catga_core::Timestamp;
 use catga_journal::failpoints::Failpoint;
 use prost::Message;
+use serde::Serialize;
 
 use super::event::{
     Began, Change, EventCursor, Plan, ResultKind, SagaEvent, StepKind, StoredResult,
 };
-use super::status::CompensationState;
 use crate::agenda::stored::StoredCommand;
 use crate::agenda::time::Time;
 
@@ -213,4 +213,21 @@ impl RecordedStep {
     pub(super) fn is_open(&self) -> bool {
         self.plan.kind().has_result() && self.completion.is_none() && !self.is_abandoned
     }
+}
+
+/// The state of the compensation of a step.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum CompensationState {
+    /// The outcome of the saga decides whether it runs.
+    Recorded,
+    /// It has to run.
+    Due,
+    /// It has run.
+    Done,
+    /// An operator has skipped it.
+    Skipped,
+    /// It never runs.
+    NotNeeded,
 }

@@ -1,8 +1,8 @@
 use std::collections::BTreeMap;
 
 use prost::Message;
+use serde::{Deserialize, Serialize};
 
-use super::SagaState;
 use crate::agenda::failures::{Failures, shortened};
 use crate::agenda::time::{Clock, Time};
 
@@ -80,6 +80,39 @@ impl SagaRecord {
             (false, true) => SagaState::Compensating,
             (false, false) if self.is_running() => SagaState::Running,
             (false, false) => SagaState::Waiting,
+        }
+    }
+}
+
+/// The state of a saga.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum SagaState {
+    /// A step runs or is due.
+    Running,
+    /// It waits for a timer, an event, a child or a retry.
+    Waiting,
+    /// Its function cannot go on until an operator or a new release helps.
+    Paused,
+    /// Its function has ended, and children or compensations are left.
+    Compensating,
+    /// A compensation cannot go on until an operator helps.
+    Stuck,
+    /// Nothing is left to do.
+    Ended,
+}
+
+impl SagaState {
+    /// The state in metrics, logs and JSON.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Running => "running",
+            Self::Waiting => "waiting",
+            Self::Paused => "paused",
+            Self::Compensating => "compensating",
+            Self::Stuck => "stuck",
+            Self::Ended => "ended",
         }
     }
 }

@@ -3,35 +3,16 @@
 use bytes::Bytes;
 use catga_core::saga::StepResult;
 use catga_core::{Answer, Fault, FaultCode, Format, Request, Timestamp};
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 use serde_json::Value;
 
 use super::event::{ResultKind, StepKind, StoredResult};
-use super::history::RecordedStep;
+use super::history::{CompensationState, RecordedStep};
 use super::instance::Instance;
 use super::upcast::decode_answer;
-use super::{SagaId, SagaRecord};
+use super::{SagaId, SagaRecord, SagaState};
 use crate::agenda::time::Now;
 use crate::payload_json;
-
-/// The state of a saga.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
-pub enum SagaState {
-    /// A step runs or is due.
-    Running,
-    /// It waits for a timer, an event, a child or a retry.
-    Waiting,
-    /// Its function cannot go on until an operator or a new release helps.
-    Paused,
-    /// Its function has ended, and children or compensations are left.
-    Compensating,
-    /// A compensation cannot go on until an operator helps.
-    Stuck,
-    /// Nothing is left to do.
-    Ended,
-}
 
 /// The state of a step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -48,23 +29,6 @@ pub enum StepState {
     Faulted,
     /// The function has dropped it or has ended.
     Abandoned,
-}
-
-/// The state of the compensation of a step.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
-pub enum CompensationState {
-    /// The outcome of the saga decides whether it runs.
-    Recorded,
-    /// It has to run.
-    Due,
-    /// It has run.
-    Done,
-    /// An operator has skipped it.
-    Skipped,
-    /// It never runs.
-    NotNeeded,
 }
 
 /// A saga in a listing.
@@ -153,20 +117,6 @@ pub struct StepStatus {
     pub compensation: Option<String>,
     /// The state of that command.
     pub compensation_state: Option<CompensationState>,
-}
-
-impl SagaState {
-    /// The state in metrics, logs and JSON.
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Running => "running",
-            Self::Waiting => "waiting",
-            Self::Paused => "paused",
-            Self::Compensating => "compensating",
-            Self::Stuck => "stuck",
-            Self::Ended => "ended",
-        }
-    }
 }
 
 impl StepState {

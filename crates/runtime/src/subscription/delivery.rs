@@ -3,26 +3,12 @@ use std::sync::Arc;
 use catga_core::{Offset, RecordedEvent, Source, SubscriberError, Tx};
 
 use super::delivery_target::{BACKOFF, DeliveryError, DeliveryTarget, Target};
-use super::owner::StopReason;
+use super::outcome::{DeliveryOutcome, StopReason};
 use super::ownership_epoch::OwnershipEpoch;
 use super::progress::Progress;
 use crate::SubscriberState;
 use crate::commit::{InternalEffect, not_ended, people_added};
 use crate::sends::Sender;
-
-/// The result of all attempts to deliver an event.
-#[derive(Debug)]
-pub(super) enum DeliveryOutcome {
-    Delivered,
-    /// All attempts failed.
-    Failed {
-        /// Includes the attempts of earlier deliveries.
-        attempts: u32,
-        error: String,
-    },
-    /// The event cannot be decoded.
-    Unreadable(String),
-}
 
 impl OwnershipEpoch<'_> {
     /// Delivers an event and adopts `next` as the progress. Retries with backoff, in at most `attempts_max`

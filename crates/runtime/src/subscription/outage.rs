@@ -11,8 +11,7 @@ use catga_host::Backoff;
 use super::cause::cause;
 use super::cursor::EventPosition;
 use super::dead_letter_queue::DeadLetterQueue;
-use super::delivery::DeliveryOutcome;
-use super::owner::StopReason;
+use super::outcome::{DeliveryOutcome, StopReason};
 use super::ownership_epoch::OwnershipEpoch;
 use crate::SubscriberState;
 

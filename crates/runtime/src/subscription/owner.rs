@@ -5,29 +5,16 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::task::Poll;
 
-use catga_core::{Fault, Offset};
+use catga_core::Offset;
 use catga_host::timeout;
 
 use super::delivery_target::{BACKOFF, Target};
+use super::outcome::StopReason;
 use super::ownership_epoch::OwnershipEpoch;
 use super::{SIGNALLED, Subscription};
 use crate::SubscriberState;
 use crate::balance::Duty;
 use crate::commit::Committer;
-
-/// Why an owner stops delivering.
-#[derive(Debug)]
-pub(super) enum StopReason {
-    /// The node drains.
-    Draining,
-    LeadershipChanged,
-    /// The cursor's record has changed since it was read: by another owner, or by an effect of this owner
-    /// that was in doubt.
-    Fenced,
-    JournalClosed,
-    /// An effect failed, or its outcome is unknown.
-    Failed(Fault),
-}
 
 impl Subscription {
     /// Delivers events while this node owns the subscriber. `now` is the head of the journal when the node started.

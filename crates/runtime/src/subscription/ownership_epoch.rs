@@ -9,14 +9,12 @@ use catga_journal::failpoints::Failpoint;
 
 use super::cursor::{Cursor, EventPosition};
 use super::dead_letter_queue::{DeadLetterLimits, FailedEvent};
-use super::delivery::DeliveryOutcome;
 use super::delivery_target::Target;
 use super::outage::{RecentFailures, Recovery};
-use super::owner::StopReason;
+use super::outcome::{DeliveryOutcome, StopReason};
 use super::progress::Progress;
-use super::publishing::WINDOW;
 use super::records::RecordKeys;
-use super::{PAGE, SIGNALLED, Subscription};
+use super::{PAGE, SIGNALLED, Subscription, WINDOW};
 use crate::SubscriberState;
 use crate::commit::Committer;
 use crate::forward::confirmed_head;

@@ -8,15 +8,12 @@ use std::collections::{BTreeSet, VecDeque};
 use catga_broker::{BrokerMessage, PublishError};
 use catga_core::RecordedEvent;
 
+use super::WINDOW;
 use super::cursor::EventPosition;
-use super::delivery::DeliveryOutcome;
-use super::owner::StopReason;
+use super::outcome::{DeliveryOutcome, StopReason};
 use super::ownership_epoch::OwnershipEpoch;
 use super::progress::Progress;
 use crate::bridge::{OutboxTarget, Unpublishable};
-
-/// The most events between the cursor and the last message in flight.
-pub(super) const WINDOW: usize = 256;
 
 /// The state of an event in the window.
 enum State {

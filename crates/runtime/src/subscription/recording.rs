@@ -3,7 +3,7 @@ use std::time::Duration;
 use catga_core::{Condition, Context, Fault, Offset};
 use catga_engine::Verdict;
 
-use super::owner::StopReason;
+use super::outcome::StopReason;
 use super::ownership_epoch::OwnershipEpoch;
 use super::progress::Progress;
 use crate::commit::{InternalEffect, rejected};

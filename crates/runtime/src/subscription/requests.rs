@@ -6,8 +6,7 @@ use catga_journal::Filter;
 
 use super::PAGE;
 use super::cursor::EventPosition;
-use super::delivery::DeliveryOutcome;
-use super::owner::StopReason;
+use super::outcome::{DeliveryOutcome, StopReason};
 use super::ownership_epoch::OwnershipEpoch;
 use super::progress::Progress;
 use super::records::{CATEGORY, decode_position, encode_position};

@@ -10,8 +10,7 @@ use futures_util::future::join;
 
 use super::SIGNALLED;
 use super::cursor::EventPosition;
-use super::delivery::DeliveryOutcome;
-use super::owner::StopReason;
+use super::outcome::{DeliveryOutcome, StopReason};
 use super::ownership_epoch::OwnershipEpoch;
 use super::progress::Progress;
 use crate::SubscriberState;

@@ -5,8 +5,7 @@ use catga_core::{Context, NodeName};
 use catga_telemetry::{NodeTracer, OpenSpan, Span, SpanKind, Work};
 use prometheus_client::metrics::counter::Counter;
 
-use super::Origin;
-use super::ledger::{Ending, Finished};
+use super::finished::{Ending, Finished, Origin};
 use super::stages::{STAGE_NAMES, Stage, Stages};
 
 /// The target of the lines about slow commands, so that a filter can exclude them.

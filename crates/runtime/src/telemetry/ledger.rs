@@ -2,13 +2,14 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use catga_core::{
-    Answer, Context, CurrentCall, DomainError, Failure, Fault, FaultCode, MessageId, NodeName,
+    Answer, Context, CurrentCall, DomainError, Failure, FaultCode, MessageId, NodeName,
 };
 use catga_journal::{Committed, Journal};
 use catga_telemetry::OpenSpan;
 
 use super::CommandObserver;
-use super::stages::{PeerStages, Stage, StageClock, Stages};
+use super::finished::{Ending, Finished, Origin};
+use super::stages::{PeerStages, Stage, StageClock};
 use crate::forward::ForwardResponse;
 
 /// Notes the stages of one command on one node. A command that is dropped before its answer is reported too.
@@ -23,15 +24,6 @@ pub(crate) struct Ledger {
     state: Mutex<State>,
 }
 
-/// Where a command comes from.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Origin {
-    /// A caller, a send or a saga on this node.
-    Local,
-    /// A peer has forwarded it.
-    Peer,
-}
-
 #[derive(Debug)]
 struct State {
     clock: StageClock,
@@ -40,29 +32,6 @@ struct State {
     has_run: bool,
     is_saga: bool,
     is_reported: bool,
-}
-
-/// How a command has ended.
-#[derive(Clone, Copy, Debug)]
-pub(super) enum Ending<'a> {
-    Done,
-    /// The code of the rejection, unless it is encoded already.
-    Rejected(Option<&'a str>),
-    Failed(&'a Fault),
-    /// Its caller has stopped waiting.
-    Dropped,
-}
-
-/// A command that has ended.
-pub(super) struct Finished<'a> {
-    pub(super) origin: Origin,
-    pub(super) id: Option<MessageId>,
-    pub(super) ending: Ending<'a>,
-    pub(super) span: Option<OpenSpan>,
-    pub(super) started: Duration,
-    pub(super) stages: Stages,
-    pub(super) peer: Option<(NodeName, Box<PeerStages>)>,
-    pub(super) is_saga: bool,
 }
 
 impl Ledger {

@@ -13,11 +13,12 @@ use catga_journal::{AppendRejection, Delivered, LogIndex, Survives};
 use futures_util::StreamExt;
 
 use super::Driver;
-use crate::apply::{BACKLOG_BYTES_MAX, Work};
+use crate::apply::BACKLOG_BYTES_MAX;
 use crate::attach::{AttachError, Attached, Attachment};
 use crate::chain::{Chain, ClaimReason, Outcome};
 use crate::format::bookmark::Bookmark;
 use crate::format::record::Record;
+use crate::messages::Work;
 use crate::pipeline::WriteSlot;
 use crate::window::Window;
 use crate::{Records, election, faults, snapshots};

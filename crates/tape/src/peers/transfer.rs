@@ -10,9 +10,9 @@ use tokio::sync::oneshot;
 use super::calls;
 use super::wire::{self, ClaimRequest, Topic};
 use crate::chain::ClaimReason;
-use crate::driver::Command;
 use crate::election;
 use crate::lock::lock;
+use crate::messages::Command;
 use crate::shared::Shared;
 
 /// How long one attempt may take. Appends wait meanwhile, and must not time out.

@@ -5,7 +5,7 @@ use catga_host::BoxFuture;
 use catga_journal::Guarantees;
 use futures_util::stream::BoxStream;
 
-use crate::StoreError;
+use crate::{StoreError, WriteError};
 
 /// A sequence of records on a server, which takes a record only at the place that its writer names.
 ///
@@ -92,18 +92,4 @@ pub struct TapeProperties {
     pub record_bytes_max: usize,
     /// How many calls of [`Tape::write`] may be in flight.
     pub writes_in_flight_max: usize,
-}
-
-/// The reason why a write was not acknowledged.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum WriteError {
-    /// A record's place was not the next one. An earlier attempt may have stored the same record there.
-    #[error("the place is not the next one")]
-    Taken,
-    /// Nothing was stored, and nothing will be.
-    #[error("{0}")]
-    Rejected(StoreError),
-    /// The server did not answer.
-    #[error("{0}")]
-    Unknown(String),
 }

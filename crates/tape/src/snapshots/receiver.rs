@@ -7,9 +7,9 @@ use catga_host::BoxFuture;
 use catga_journal::{LogIndex, LogSnapshot};
 use tokio::sync::oneshot;
 
-use crate::apply::Work;
 use crate::format::bookmark::Bookmark;
 use crate::lock::lock;
+use crate::messages::Work;
 use crate::peers::wire::{self, Offer, SnapshotRead, Topic};
 use crate::peers::{calls, heartbeats};
 use crate::shared::Shared;

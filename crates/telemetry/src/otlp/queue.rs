@@ -4,7 +4,7 @@ use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use crate::Span;
-use crate::tracer::Exporter;
+use crate::exporter::Exporter;
 
 /// How spans wait for their request.
 #[derive(Clone, Copy, Debug)]

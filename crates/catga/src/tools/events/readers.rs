@@ -10,7 +10,7 @@ use catga_core::{
     TableProjection, panic_message,
 };
 
-use super::view_fold::ViewType;
+use super::view_type::ViewType;
 
 /// The types with which a program reads its recorded events, for [`check_events`](super::check_events).
 ///

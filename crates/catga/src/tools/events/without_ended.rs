@@ -5,7 +5,8 @@ use std::path::Path;
 use catga_core::{RecordedEvent, panic_message};
 use catga_journal::Which;
 
-use super::view_fold::{ViewFold, ViewType};
+use super::view_fold::ViewFold;
+use super::view_type::ViewType;
 use super::{EventReaders, read_events};
 use crate::Error;
 

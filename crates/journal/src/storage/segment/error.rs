@@ -27,7 +27,7 @@ pub enum SegmentError {
     #[error(
         "{} has format {found}, and this build reads format {}; run the build that wrote it",
         path.display(),
-        super::head::FORMAT
+        super::FORMAT
     )]
     Format {
         /// The file.

@@ -3,10 +3,7 @@ use std::path::Path;
 use catga_host::File;
 use crc32c::crc32c;
 
-use super::SegmentError;
-
-/// The format version of headers and frames.
-pub(super) const FORMAT: u32 = 1;
+use super::{FORMAT, SegmentError};
 
 /// The size of a header.
 pub(super) const HEAD_BYTES: usize = 64;

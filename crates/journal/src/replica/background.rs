@@ -1,0 +1,44 @@
+//! Runs blocking work on the history until the replica shuts down.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use catga_core::Fault;
+use catga_host::BoxFuture;
+use tokio::sync::oneshot;
+
+use super::disk::Disk;
+use super::faults;
+use super::pieces::disk;
+use super::shared::Shared;
+
+/// Runs `work` on a thread of low priority, where it may block. It calls [`Disk::check_open`] often.
+pub(super) async fn behind<T: Send + 'static>(
+    shared: &Arc<Shared>,
+    name: &'static str,
+    work: impl for<'a> FnOnce(&'a Shared, &'a Disk) -> BoxFuture<'a, Result<T, Fault>> + Send + 'static,
+) -> Result<T, Fault> {
+    let (done, result) = oneshot::channel();
+    let (host, shared) = (Arc::clone(&disk(shared)?.host), Arc::clone(shared));
+    let task = async move {
+        let worked = async {
+            let disk = disk(&shared)?;
+            let _running = disk.upkeep.read().await;
+            disk.check_open()?;
+            work(&shared, disk).await
+        };
+        let worked = worked.await;
+        drop(shared);
+        // The receiver is gone if the replica has shut down.
+        let _ = done.send(worked);
+    };
+    drop(host.spawn_behind(name, Box::pin(task)));
+    result.await.unwrap_or_else(|_| Err(Fault::internal(format!("the task {name} was cancelled"))))
+}
+
+impl Disk {
+    /// Fails once background work shall end.
+    pub(super) fn check_open(&self) -> Result<(), Fault> {
+        if self.is_closing.load(Ordering::Relaxed) { Err(faults::shutting_down()) } else { Ok(()) }
+    }
+}

@@ -1,0 +1,72 @@
+//! What the tasks of a node send to the driver and to the apply thread.
+
+use std::time::Duration;
+
+use catga_core::Fault;
+use catga_journal::{Delivered, Leadership, LogIndex, LogSnapshot, PendingSnapshot};
+use tokio::sync::oneshot;
+
+use crate::chain::ClaimReason;
+use crate::format::bookmark::Bookmark;
+use crate::pipeline::{Append, AppendReply, Read};
+
+/// A message to the driver.
+#[derive(Debug)]
+pub(crate) enum Command {
+    Append(Append),
+    Read(Read),
+    Claim(Claim),
+    /// Builds no records until this time or the next claim, so that another node can get a place.
+    /// The reply is the last place, once all own records have counted.
+    Hold(Duration, oneshot::Sender<u64>),
+    /// Compares the tape with the window again, for this reason.
+    Recheck(&'static str),
+    /// The apply thread has room again.
+    Wake,
+    Fail(Fault),
+    Stop,
+}
+
+/// The decision to claim the leadership.
+#[derive(Debug)]
+pub(crate) struct Claim {
+    pub(crate) reason: ClaimReason,
+    /// The term to end. A later one cancels the claim.
+    pub(crate) term: u64,
+    /// The last counted record, where another one would be a sign of life that cancels the claim.
+    pub(crate) last_counted: Option<u64>,
+    /// The place up to which the node reads first.
+    pub(crate) end: u64,
+    /// Dropped when the attempt is over.
+    pub(crate) _done: oneshot::Sender<()>,
+}
+
+/// A message to the apply thread.
+#[derive(Debug)]
+pub(crate) enum Work {
+    Apply(Box<Batch>),
+    /// Published here, so that a leader has applied the entries of all earlier terms.
+    Leadership(Leadership),
+    Ready,
+    /// The reply has the bookmark for a peer that installs the snapshot.
+    Snapshot(oneshot::Sender<Result<(PendingSnapshot, Bookmark), Fault>>),
+    Install(Box<(LogSnapshot, Bookmark)>, oneshot::Sender<()>),
+    Stop(Option<Fault>),
+}
+
+/// What the driver has read in one turn.
+#[derive(Debug, Default)]
+pub(crate) struct Batch {
+    pub(crate) entries: Vec<Delivered>,
+    pub(crate) replies: Vec<(AppendReply, LogIndex)>,
+    /// The last place that was read.
+    pub(crate) place: u64,
+    /// The bookmark at the last entry.
+    pub(crate) at_entry: Option<Bookmark>,
+    /// The bookmark at `place`.
+    pub(crate) latest: Option<Bookmark>,
+    /// The share of the backlog.
+    pub(crate) bytes: usize,
+    pub(crate) is_due: bool,
+    pub(crate) has_counted: bool,
+}
