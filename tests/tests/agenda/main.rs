@@ -13,6 +13,7 @@ mod ledger;
 mod long_lives;
 mod misses;
 mod past_schemas;
+mod pauses;
 mod random_functions;
 mod releases;
 mod rules;
