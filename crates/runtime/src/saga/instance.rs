@@ -8,7 +8,7 @@ use super::{SagaId, SagaRecord};
 use crate::agenda::pointer::JobKind;
 use crate::agenda::stored::{StoredCommand, decode, encode, read, unreadable};
 use crate::agenda::time::{Clock, Now, Time};
-use crate::commit::{Committer, Writes};
+use crate::commit::{Committer, Writes, changed_meanwhile};
 use crate::sends::SendRecord;
 
 /// The most steps of a run.
@@ -235,12 +235,17 @@ impl Instance {
         draft.take_writes()
     }
 
-    /// Notes that a [`draft`](Self::draft) was committed, whose event has been pushed since.
-    pub(super) fn draft_committed(&mut self, offset: Offset) {
+    /// Notes that a [`draft`](Self::draft) was committed, whose event has been pushed since. Fails if other events
+    /// were pushed than it had: the record would get another version than the stream, so the saga must be loaded again.
+    pub(super) fn draft_committed(&mut self, offset: Offset, has_event: bool) -> Result<(), Fault> {
+        if self.pending.events.len() != usize::from(has_event) {
+            return Err(changed_meanwhile());
+        }
         self.pending.events.clear();
         self.pending_bytes = 0;
         if let Some((at, stored)) = &mut self.stored {
             (*at, stored.version) = (offset, self.record.version);
         }
+        Ok(())
     }
 }

@@ -2,6 +2,7 @@
 
 use std::future::{pending, poll_fn};
 use std::pin::{Pin, pin};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::task::Poll;
 use std::time::Duration;
@@ -198,7 +199,7 @@ impl<'a> Worker<'a> {
             (self.may_run_ahead && self.machine().is_idle(), self.machine().span(step));
         let saga = &self.machine().saga;
         let origin = saga.origin(step, saga.history.step(step).identity);
-        let last = Mutex::new(None);
+        let (last, has_event) = (Mutex::new(None), AtomicBool::new(false));
         let joined = |answer: StepResult| {
             let is_rerun = lock(&last).replace(answer.clone()).is_some();
             let mut machine = lock(&self.machine);
@@ -206,12 +207,13 @@ impl<'a> Worker<'a> {
             if !runs_ahead {
                 let change = machine.change_for(step, answer).ok();
                 let event = change.map(|change| SagaEvent::new(machine.now.wall, step, change));
+                has_event.store(event.is_some(), Ordering::Relaxed);
                 return Ok(machine.saga.draft(event.as_ref()));
             }
             if is_rerun {
                 return Err(changed_meanwhile());
             }
-            machine.finish(step, Ok(answer));
+            machine.finish_command(step, answer);
             machine.advance();
             Ok(machine.saga.take_writes())
         };
@@ -222,8 +224,8 @@ impl<'a> Worker<'a> {
         match (committed, last.into_inner().unwrap_or_else(PoisonError::into_inner)) {
             (Ok(offset), Some(_)) if runs_ahead => self.committed(offset),
             (Ok(offset), Some(answer)) => {
-                self.machine().finish(step, Ok(answer));
-                self.machine().saga.draft_committed(offset);
+                self.machine().finish_command(step, answer);
+                self.machine().saga.draft_committed(offset, has_event.load(Ordering::Relaxed))?;
             }
             (Err(_), Some(_)) if runs_ahead => return Err(Stop::RanAhead),
             // If the effect counts after all, the record of this failure conflicts, and the other way round.

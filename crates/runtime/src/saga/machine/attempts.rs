@@ -205,6 +205,15 @@ impl Machine<'_> {
         }
     }
 
+    /// Records the answer of a command with a `Tx`. Its effect counts even if the function has dropped the step
+    /// meanwhile, as a panic does.
+    pub(in crate::saga) fn finish_command(&mut self, step: u32, answer: StepResult) {
+        match self.change_for(step, answer) {
+            Ok(change) => self.complete(step, change),
+            Err(block) => self.block(block),
+        }
+    }
+
     /// Keeps a result from a step that the function does not await. A success that it never sees must be compensated,
     /// and an event must not be used up. Only the answer of an attempt is recorded: all else is found again.
     fn defer(&mut self, step: u32, result: StepResult) {
