@@ -38,3 +38,80 @@ fn a_command_beside_a_call_that_panics_is_compensated() {
         assert_eq!(rig.notes().await, ["slow", "undo"]);
     });
 }
+
+async fn charge_and_ship(saga: &Saga, partner: &Partner) -> Reply {
+    saga.send(note("charge")).compensate(note("refund")).await?;
+    saga.run("ship", || partner.call("ship")).await
+}
+
+fn keep_and_compensate(saga: &Saga) {
+    saga.keep();
+    saga.compensate(note("sorry"));
+}
+
+/// The function pauses after [`keep_and_compensate`]. A retry adds no step, and a cancel refunds nothing.
+fn assert_keeps(why: &str, function: Function) {
+    run(1, async |host| {
+        let rig = Rig::start(&host, function).await;
+        rig.begin().await;
+        rig.assert_blocked(SagaState::Paused, why).await;
+        rig.saga().retry().await.expect("paused");
+        rig.assert_blocked(SagaState::Paused, why).await;
+        rig.saga().cancel("called").await.expect("open");
+        let steps = rig.reach(SagaState::Ended).await.steps;
+        assert_eq!(rig.notes().await, ["charge", "sorry"]);
+        assert_eq!(steps.len(), 4, "{steps:#?}");
+    });
+}
+
+#[test]
+fn keep_stands_before_a_panic() {
+    let function = function!(|saga, partner, _| {
+        charge_and_ship(saga, partner).await?;
+        keep_and_compensate(saga);
+        panic!("oops")
+    });
+    assert_keeps("oops", function);
+}
+
+#[test]
+fn keep_stands_before_an_await_of_no_step() {
+    let function = function!(|saga, partner, _| {
+        charge_and_ship(saga, partner).await?;
+        keep_and_compensate(saga);
+        std::future::pending().await
+    });
+    assert_keeps("something that is no step", function);
+}
+
+#[test]
+fn keep_stands_before_a_repeated_name() {
+    let function = function!(|saga, partner, _| {
+        charge_and_ship(saga, partner).await?;
+        keep_and_compensate(saga);
+        saga.run("ship", || partner.call("never")).await
+    });
+    assert_keeps("two steps are called `ship`", function);
+}
+
+#[test]
+fn keep_stands_beside_a_step_that_cannot_be_planned() {
+    let function = function!(|saga, partner, _| {
+        charge_and_ship(saga, partner).await?;
+        let too_large = saga.send(tell(&"x".repeat(2 << 20)));
+        join(too_large, async { keep_and_compensate(saga) }).await.0
+    });
+    assert_keeps("`limits.command_bytes`", function);
+}
+
+#[test]
+fn a_deadline_stands_before_a_panic() {
+    run(1, async |host| {
+        let function = function!(|saga, _, _| {
+            saga.deadline(MINUTE);
+            panic!("oops")
+        });
+        let rig = Rig::start(&host, function).await;
+        assert_eq!(code(&rig.answer().await), Some(FaultCode::SagaCancelled));
+    });
+}

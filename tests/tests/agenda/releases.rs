@@ -223,3 +223,20 @@ fn the_rehearsal_warns_of_a_renamed_step_and_of_a_renamed_id() {
         }
     });
 }
+
+#[test]
+fn a_release_that_does_not_match_the_recorded_steps_keeps_nothing() {
+    run(1, async |host| {
+        let mut rig = asleep(&host).await;
+        let function = function!(|saga, partner, _| {
+            saga.run("a", || partner.call("a")).compensate(note("undo a")).await?;
+            saga.keep();
+            saga.send(note("B")).await
+        });
+        rig.release(function).await;
+        rig.reach(SagaState::Paused).await;
+        rig.saga().cancel("obsolete").await.expect("open");
+        rig.reach(SagaState::Ended).await;
+        assert_eq!(rig.notes().await, ["b", "undo a"]);
+    });
+}
