@@ -69,21 +69,23 @@ impl Function {
     }
 
     /// Gives the function the recorded results that it asks for, one at a time and in their order. Returns its answer,
-    /// if it has one then.
+    /// if it has one then. Also after a failure, [`new`](Self::new) has the requests that it has made.
     pub(super) fn replay(
         &mut self,
         catalog: &Catalog,
         history: &History,
     ) -> Result<Option<StepResult>, Block> {
         loop {
-            let answer = self.driver.poll().cloned().transpose().map_err(Block::by_code)?;
+            let end = self.driver.poll().cloned().transpose();
             for id in self.driver.take_dropped() {
                 self.new.remove(&id);
                 let number = self.numbers.get(&id);
                 self.dropped.extend(number.filter(|number| self.open.remove(number).is_some()));
             }
             self.ids.ask(self.driver.take_ids());
-            self.match_requests(history)?;
+            let matched = self.match_requests(history);
+            let answer = end.map_err(Block::by_code)?;
+            matched?;
             let Some((_, (id, number))) = self.undelivered.pop_first().filter(|_| answer.is_none())
             else {
                 return self.check_unclaimed(catalog, history).map(|()| answer);
@@ -94,6 +96,11 @@ impl Function {
                 current_result(catalog, &step.plan, &completion.result).map_err(Block::by_code)?;
             self.driver.deliver(id, result, completion.at);
         }
+    }
+
+    /// True if the function has asked for each recorded step.
+    pub(super) fn has_claimed_all(&self) -> bool {
+        self.unclaimed.first().is_none()
     }
 
     /// Connects a request with the step `number`.
@@ -156,18 +163,20 @@ impl Function {
         steps.chain(id).collect()
     }
 
+    /// Matches all requests, and returns the first failure.
     fn match_requests(&mut self, history: &History) -> Result<(), Block> {
-        let mut others = Vec::new();
+        let (mut others, mut matched) = (Vec::new(), Ok(()));
         for (id, request) in self.driver.take_boxed_requests() {
             if let Some(name) =
                 request.name.as_ref().filter(|name| !self.names.insert((*name).clone()))
             {
-                return Err(Block::by_code(format!(
+                matched = matched.and(Err(Block::by_code(format!(
                     "two steps are called `{name}`; give each its own name: `saga.run(&(\"{name}\", number), …)`"
-                )));
+                ))));
+                continue;
             }
             match self.unclaimed.same(&request) {
-                Some(number) => self.claim(id, request, number, history)?,
+                Some(number) => matched = matched.and(self.claim(id, request, number, history)),
                 None => others.push((id, request)),
             }
         }
@@ -179,11 +188,11 @@ impl Function {
                     Action::Timer(_) | Action::Deadline(_) | Action::Compensation(_)
                 );
             match self.unclaimed.similar(&request).filter(|_| stands) {
-                Some(number) => self.claim(id, request, number, history)?,
+                Some(number) => matched = matched.and(self.claim(id, request, number, history)),
                 None => _ = self.new.insert(id, request),
             }
         }
-        Ok(())
+        matched
     }
 
     fn claim(

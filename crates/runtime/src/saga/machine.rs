@@ -131,14 +131,21 @@ impl<'a> Machine<'a> {
 
     /// Replays the function and plans what it asks for. Returns true if it has ended.
     fn run_function(&mut self) -> Result<bool, Block> {
+        let has_run = self.function.is_some();
         let mut function = match self.function.take() {
             Some(function) => function,
             None => {
                 Box::new(Function::start(&self.agenda.catalog, &self.saga, self.is_same_build())?)
             }
         };
-        let answer = function.replay(&self.agenda.catalog, &self.saga.history)?;
-        let next_run = self.plan_requests(&mut function)?;
+        let replayed = function.replay(&self.agenda.catalog, &self.saga.history);
+        // A release that fails amid the recorded steps may be taken back, and a `keep` cannot.
+        let fits_history = has_run || replayed.is_ok() || function.has_claimed_all();
+        let planned = replayed.and_then(|answer| Ok((answer, self.plan_requests(&mut function)?)));
+        if planned.is_err() && fits_history {
+            self.plan_before_pause(&mut function);
+        }
+        let (answer, next_run) = planned?;
         self.function = Some(function);
         match (answer, next_run) {
             (Some(answer), _) => self.answer(answer)?,

@@ -1,5 +1,5 @@
 use catga_core::Due;
-use catga_core::saga::{Action, StepRequest};
+use catga_core::saga::{Action, RequestId, StepRequest};
 use catga_journal::failpoints::Failpoint;
 
 use super::Machine;
@@ -48,15 +48,36 @@ impl Machine<'_> {
             if let Action::Again(input) = &request.action {
                 return self.next_input(input.into()).map(Some).map_err(Block::by_code);
             }
-            let mut plan = self.new_plan(&request, function).map_err(Block::by_code)?;
-            plan.ids = function.ids.take_new();
-            let step = self.saga.history.steps.len() as u32;
-            let build = self.agenda.committer.host.build_id();
-            self.saga.record.build = build.filter(|_| step == 0 || self.is_same_build());
-            self.record_plan(step, plan, &request);
-            function.bind(id, request, step, &self.saga.history);
+            self.plan_request(function, id, request).map_err(Block::by_code)?;
         }
         Ok(None)
+    }
+
+    /// Records the requests without a result of a function that cannot go on. A paused saga is cancelled without its
+    /// function, so only its history says what to compensate.
+    pub(super) fn plan_before_pause(&mut self, function: &mut Function) {
+        while let Some((id, request)) = function.new.pop_first() {
+            if kind_of(&request).is_some_and(|kind| !kind.has_result()) {
+                // The saga pauses with the first reason, and the next replay finds this one again.
+                let _ = self.plan_request(function, id, request);
+            }
+        }
+    }
+
+    fn plan_request(
+        &mut self,
+        function: &mut Function,
+        id: RequestId,
+        request: Box<StepRequest>,
+    ) -> Result<(), String> {
+        let mut plan = self.new_plan(&request, function)?;
+        plan.ids = function.ids.take_new();
+        let step = self.saga.history.steps.len() as u32;
+        let build = self.agenda.committer.host.build_id();
+        self.saga.record.build = build.filter(|_| step == 0 || self.is_same_build());
+        self.record_plan(step, plan, &request);
+        function.bind(id, request, step, &self.saga.history);
+        Ok(())
     }
 
     /// Ends what an open step has under way.
@@ -76,7 +97,16 @@ impl Machine<'_> {
     }
 
     fn new_plan(&self, request: &StepRequest, function: &Function) -> Result<Plan, String> {
-        self.check_room()?;
+        let may_be_compensated = |step: &u32| {
+            let step = self.saga.history.step(*step);
+            step.plan.compensation.is_some() && step.compensation.is_none()
+        };
+        // A full run must not lose a `keep` that has an effect. There is at most one for each compensation.
+        let removes_compensation = matches!(&request.action, Action::Keep(kept)
+            if kept.iter().filter_map(|id| function.numbers.get(id)).any(may_be_compensated));
+        if !removes_compensation {
+            self.check_room()?;
+        }
         let mut plan = Plan {
             kind: self.kind_of(request)?.into(),
             operation: request.operation.to_owned(),
