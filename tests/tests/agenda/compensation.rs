@@ -150,3 +150,25 @@ fn a_cancel_during_the_pivot_step_compensates_nothing() {
         assert_eq!(rig.notes().await, ["charge"]);
     });
 }
+
+#[test]
+fn a_cancel_gives_the_function_the_result_of_a_step_that_it_has_held() {
+    run(1, async |host| {
+        let function = function!(|saga, partner, _| {
+            saga.send(note("charge")).compensate(note("refund")).await?;
+            let first = select(saga.send(tell("slow ship")), saga.sleep(SECOND)).await;
+            let Either::Right(((), ship)) = first else { return REFUSED };
+            saga.run("x", || partner.call("slow x")).await?;
+            ship.await?;
+            saga.keep();
+            saga.send(note("never")).await
+        });
+        let rig = Rig::start(&host, function).await;
+        rig.begin().await;
+        rig.pass(2 * SECOND).await;
+        assert_eq!(rig.partner.calls(), ["slow ship", "slow x"]);
+        rig.saga().cancel("called").await.expect("open");
+        rig.reach(SagaState::Ended).await;
+        assert_eq!(rig.notes().await, ["charge"]);
+    });
+}
