@@ -13,7 +13,6 @@ use crate::agenda::stored::StoredCommand;
 use crate::agenda::time::Time;
 use crate::saga::StepState;
 use crate::saga::event::{Change, StepKind, StoredResult};
-use crate::saga::function::Function;
 use crate::saga::record::Block;
 use crate::saga::upcast::{current_result, stored_result};
 
@@ -159,20 +158,23 @@ impl Machine<'_> {
         {
             return Some((function.numbers[&id], attempted));
         }
-        let deferred = |function: &Function| {
-            function.open.keys().find_map(|step| {
-                let result = self.saga.history.step(*step).deferred.as_ref()?;
-                function.awaits(*step).then(|| (*step, self.recorded(*step, result)))
-            })
-        };
-        if let Some(deferred) = self.function.as_deref().and_then(deferred) {
-            return Some(deferred);
+        if let Some((step, result)) = self.next_deferred() {
+            return Some((step, self.recorded(step, result)));
         }
         self.results.pop_front().or_else(|| {
             let is_late =
                 |step: &u32| self.attempts[step].timeout.is_some_and(|at| self.now.has_reached(at));
             let step = self.running().find(is_late)?;
             Some((step, Err(AttemptError::Transient(attempt_timed_out(&self.agenda.committer)))))
+        })
+    }
+
+    /// The first deferred result that the function awaits.
+    pub(super) fn next_deferred(&self) -> Option<(u32, &StoredResult)> {
+        let function = self.function.as_ref()?;
+        function.open.keys().find_map(|step| {
+            let result = self.saga.history.step(*step).deferred.as_ref()?;
+            function.awaits(*step).then_some((*step, result))
         })
     }
 

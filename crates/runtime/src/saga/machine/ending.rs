@@ -36,9 +36,9 @@ impl Machine<'_> {
         Ok(())
     }
 
-    /// Answers a cancelled saga once its running attempts have ended.
+    /// Answers a cancelled saga once its running attempts have ended, and the function has the results that it awaits.
     pub(super) fn cancel_if_idle(&mut self) -> bool {
-        if self.is_calling() {
+        if self.is_calling() || self.next_deferred().is_some() {
             return false;
         }
         let message = format!(
