@@ -118,3 +118,18 @@ fn an_overdue_schedule_is_named_and_waits_also_after_its_command_has_changed() {
         assert_eq!(rig.node().health().degraded, [""; 0]);
     });
 }
+
+#[test]
+fn a_time_in_a_gap_that_ends_on_the_next_day_runs_at_its_end() {
+    run(1, async |host| {
+        // In Nuuk, this Saturday ends at 23:00.
+        host.set_wall("2026-03-28T22:00Z".parse().expect("a time"));
+        let rig = Rig::start_with(&host, NO_SAGA, |node| {
+            let cron = "30 23 * * SAT America/Nuuk";
+            node.schedule_with(Schedule::new("weekly", cron, |at| note(&at.to_string()[5..16])))
+        })
+        .await;
+        rig.pass(5 * HOUR).await;
+        assert_eq!(rig.notes().await, ["03-29T01:00"]);
+    });
+}
