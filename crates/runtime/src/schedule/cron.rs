@@ -1,4 +1,5 @@
 use catga_core::Timestamp;
+use croner::JobType;
 use croner::parser::{CronParser, FixedTimeRule, Seconds, Year};
 use jiff::ZonedDateTime;
 use jiff::tz::{TimeZone, TimeZoneDatabase};
@@ -41,7 +42,25 @@ impl Cron {
 
     /// The first occurrence after `time`.
     pub(super) fn after(&self, time: Timestamp) -> Option<Timestamp> {
-        timestamp(&self.pattern.find_next_occurrence(&self.zoned(time)?, false).ok()?)
+        let from = self.zoned(time)?;
+        let next = self.pattern.find_next_occurrence(&from, false).ok()?.timestamp();
+        // croner drops a skipped time if its gap ends on a day that does not match, as in America/Nuuk.
+        let changes = self.zone.following(from.timestamp()).map(|change| change.timestamp());
+        let gap_end = changes.take_while(|at| *at < next).find(|at| self.is_skipped_by(*at));
+        u64::try_from(gap_end.unwrap_or(next).as_millisecond()).ok().map(Timestamp::from_millis)
+    }
+
+    /// True if the zone skips a fixed time of the expression when its offset changes at `change`.
+    fn is_skipped_by(&self, change: jiff::Timestamp) -> bool {
+        let Ok(before) = jiff::Timestamp::from_second(change.as_second() - 1) else { return false };
+        let former = self.zone.to_offset(before);
+        let gap = i64::from(self.zone.to_offset(change).seconds() - former.seconds());
+        if gap <= 0 || self.pattern.determine_job_type() != JobType::FixedTime {
+            return false;
+        }
+        let unchanged = before.to_zoned_datetime(TimeZone::fixed(former));
+        let next = self.pattern.find_next_occurrence(&unchanged, false);
+        next.is_ok_and(|next| next.timestamp().as_second() < change.as_second() + gap)
     }
 
     /// The last `count` occurrences after `from` and up to `to`, oldest first.
@@ -68,10 +87,6 @@ impl Cron {
         let second = jiff::Timestamp::from_second((time.as_millis() / 1000).cast_signed()).ok()?;
         Some(second.to_zoned_datetime(self.zone.clone()))
     }
-}
-
-fn timestamp(time: &ZonedDateTime) -> Option<Timestamp> {
-    u64::try_from(time.timestamp().as_millisecond()).ok().map(Timestamp::from_millis)
 }
 
 #[cfg(test)]
