@@ -15,7 +15,7 @@ mod transport;
 
 pub use membership::bootstrap::{BootstrapError, FirstMember, InitialMembership};
 pub use membership::member::{Member, MemberOptions};
-pub use raft::config::{LogId, Membership, Raft, TypeConfig, Vote};
+pub use raft::config::{LogId, Membership, TypeConfig, Vote};
 pub use raft::entry::Entry;
 pub use raft::leadership_transfer::TransferOutcome;
 pub use raft::log::{OpenError, RaftLog};
@@ -23,7 +23,7 @@ pub use raft::node::{Node, NodeId, StoreId};
 pub use raft::options::Options;
 pub use raft::progress::Progress;
 pub use raft::runtime::Rt;
-pub use raft::state_machine::{SnapshotBuilder, StateMachine};
+pub use raft::state_machine::{Raft, SnapshotBuilder, StateMachine};
 pub use raft::tasks::Tasks;
 pub use raft::watch::{FifoWatch, Receiver, Sender};
 pub use single_node::{SingleNode, SingleNodeError, SingleNodeLog, open_single_node};

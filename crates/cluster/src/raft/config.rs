@@ -1,7 +1,7 @@
 use catga_journal::failpoints::Failpoint;
 use openraft::{Config, ConfigError, SnapshotPolicy, alias};
 
-use crate::{Entry, Node, NodeId, Options, Rt, StateMachine};
+use crate::{Entry, Node, NodeId, Options, Rt};
 
 openraft::declare_raft_types!(
     /// The types that openraft is instantiated with.
@@ -14,9 +14,6 @@ openraft::declare_raft_types!(
         Node = Node,
         AsyncRuntime = Rt,
 );
-
-/// A handle to openraft on one node.
-pub type Raft = openraft::Raft<TypeConfig, StateMachine>;
 
 /// The index of an entry, with the term and id of its leader.
 pub type LogId = alias::LogIdOf<TypeConfig>;

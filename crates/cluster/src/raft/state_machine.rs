@@ -13,6 +13,9 @@ use crate::raft::apply::ApplierThread;
 use crate::raft::batch::{Batch, log_index};
 use crate::{LogId, Membership, Snapshot, SnapshotStore, TypeConfig};
 
+/// A handle to openraft on one node.
+pub type Raft = openraft::Raft<TypeConfig, StateMachine>;
+
 /// openraft's state machine over an [`Applier`].
 ///
 /// The applier gets the application's entries only. The last applied log id and the membership are

@@ -189,7 +189,7 @@ impl SagaStatus {
     /// The input of the run as the command `C`.
     ///
     /// # Errors
-    /// `unreadable` if it is another command, and `forgotten` if it is not kept any more.
+    /// `unreadable` if it does not decode as `C`, and `forgotten` if it is not kept any more.
     pub fn input_of<C: Request>(&self) -> Result<C, Fault> {
         if self.forgotten {
             let message =
