@@ -331,7 +331,7 @@ fn name_servers(network: &Network, plan: &Plan) -> Result<NameServers, String> {
 /// Creates a disk for each node, or returns why that is impossible.
 fn disks(plan: &Plan) -> (Vec<Option<Disk>>, Option<String>) {
     let names = (1..=plan.nodes).map(|number| plan.dir.join(format!("node{number}")));
-    let made: Result<Vec<_>, String> = names.map(|at: std::path::PathBuf| disk(&at)).collect();
+    let made: Result<Vec<_>, String> = names.map(|at: PathBuf| disk(&at)).collect();
     match made {
         Ok(disks) => (disks.into_iter().map(Some).collect(), None),
         Err(why) => ((0..plan.nodes).map(|_| None).collect(), Some(why)),
