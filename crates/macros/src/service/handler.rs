@@ -38,6 +38,17 @@ impl Handler {
                     block.name
                 ),
             ),
+            Some(Type::Reference(reference))
+                if is_saga(&reference.elem) || is_named(&reference.elem, "Tx") =>
+            {
+                let second = if is_saga(&reference.elem) { "saga: &Saga" } else { "tx: &mut Tx" };
+                errors.on(
+                    reference,
+                    format!("the message comes first: write `{name}(&self, message: …, {second})`"),
+                );
+                // Errors about the other arguments would mislead.
+                return None;
+            }
             Some(Type::Reference(reference)) => {
                 let by_value = reference.elem.to_token_stream();
                 errors.on(
@@ -162,10 +173,15 @@ impl Handler {
 
 /// True for `Saga` and references to it.
 fn is_saga(ty: &Type) -> bool {
+    is_named(ty, "Saga")
+}
+
+/// True for a type called `name` and references to it.
+pub(super) fn is_named(ty: &Type, name: &str) -> bool {
     match ty {
-        Type::Reference(reference) => is_saga(&reference.elem),
-        Type::Group(group) => is_saga(&group.elem),
-        Type::Path(path) => path.path.segments.last().is_some_and(|last| last.ident == "Saga"),
+        Type::Reference(reference) => is_named(&reference.elem, name),
+        Type::Group(group) => is_named(&group.elem, name),
+        Type::Path(path) => path.path.segments.last().is_some_and(|last| last.ident == name),
         _ => false,
     }
 }

@@ -4,6 +4,7 @@ use syn::spanned::Spanned;
 use syn::{Attribute, ImplItemFn, LitStr, Meta, ReturnType, Type};
 
 use super::Block;
+use super::handler::is_named;
 use super::signature::{check_method, is_exclusive};
 use crate::block::{arguments, cfgs};
 use crate::errors::Errors;
@@ -72,6 +73,14 @@ impl Subscriber {
         let arguments = arguments(signature);
         let event = match arguments.first() {
             Some(Type::Reference(event)) if event.mutability.is_none() => Some(&event.elem),
+            Some(Type::Reference(tx)) if is_named(&tx.elem, "Tx") => {
+                errors.on(
+                    tx,
+                    format!("the event comes first: write `{name}(&self, event: &…, tx: &mut Tx)`"),
+                );
+                // Errors about the other arguments would mislead.
+                return None;
+            }
             Some(Type::Reference(event)) => {
                 errors.on(event, "what has happened cannot be changed: take `&`, not `&mut`");
                 None

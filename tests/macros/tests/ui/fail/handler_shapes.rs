@@ -39,6 +39,14 @@ impl Orders {
     async fn tx_by_value(&self, _cmd: CreateOrder, _tx: Tx) -> Answer<Order, OrderError> {
         Err(OrderError::NotFound.into())
     }
+
+    async fn tx_first(&self, _tx: &mut Tx, _cmd: CreateOrder) -> Answer<Order, OrderError> {
+        Err(OrderError::NotFound.into())
+    }
+
+    async fn saga_first(&self, _saga: &Saga, _cmd: CreateOrder) -> Answer<Order, OrderError> {
+        Err(OrderError::NotFound.into())
+    }
 }
 
 fn main() {}

@@ -57,6 +57,11 @@ impl Orders {
 
     #[subscriber(name = "without-result", each = "node", from = "start")]
     async fn without_result(&self, _event: &OrderCreated) {}
+
+    #[subscriber(name = "tx-first", each = "cluster", from = "now")]
+    async fn tx_first(&self, _tx: &mut Tx, _event: &OrderCreated) -> Result<(), OrderError> {
+        Ok(())
+    }
 }
 
 fn main() {}
