@@ -129,6 +129,16 @@ pub(crate) fn path_faults(path: &str, faults: &mut Vec<String>) {
     if !path.starts_with('/') {
         faults.push(format!("the path `{path}` must start with `/`"));
     }
+    for segment in path.split('/') {
+        let meant = match segment.split_at_checked(1) {
+            Some((":", "")) => "{name}".to_owned(),
+            Some(("*", "")) => "{*rest}".to_owned(),
+            Some((":", name)) => format!("{{{name}}}"),
+            Some(("*", name)) => format!("{{*{name}}}"),
+            _ => continue,
+        };
+        faults.push(format!("the path `{path}` has the segment `{segment}`: write `{meant}`"));
+    }
     let is_below = |reserved: &&str| path == *reserved || path.starts_with(&format!("{reserved}/"));
     if BUILT_IN.iter().any(is_below) {
         faults.push(format!("the path `{path}` is reserved for the server"));

@@ -57,6 +57,34 @@ pub(super) fn warn_of_invisible_characters() {
     }
 }
 
+/// Warns of variables that were meant to choose the backend, in a program that has chosen another itself.
+pub(super) fn warn_of_backend_variables(node: &Node) {
+    // A configuration applies them, or warns.
+    if node.configured_variables().is_some() {
+        return;
+    }
+    let variables = Environment::of_process();
+    let warn = |name: &str, instead: &str| {
+        tracing::warn!(
+            "the variable {name} has no effect, and the node {instead}: add `.config(&Config::load()?)` to the \
+             builder of the node, or unset it"
+        );
+    };
+    if let Ok(Some(given)) = variables.path("DATA_DIR") {
+        let real = |dir: &Path| dir.canonicalize().unwrap_or_else(|_| dir.to_owned());
+        match node.data_dir() {
+            // The program has read the variable itself.
+            Some(dir)
+                if dir.starts_with(&given) || real(dir).starts_with(real(given.as_path())) => {}
+            Some(dir) => warn("DATA_DIR", &format!("keeps its data in {}", dir.display())),
+            None => warn("DATA_DIR", "has no data directory"),
+        }
+    }
+    if variables.is_set("CLUSTER_MEMBERS") && !node.has_peers() {
+        warn("CLUSTER_MEMBERS", "has no peers");
+    }
+}
+
 fn names() -> impl Iterator<Item = String> {
     env::vars_os().map(|(name, _)| name.to_string_lossy().into_owned())
 }

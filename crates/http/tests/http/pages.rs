@@ -217,3 +217,20 @@ async fn all_invalid_routes_are_reported_together() {
         ]
     );
 }
+
+#[tokio::test]
+async fn a_parameter_without_braces_is_reported_with_what_to_write() {
+    let (node, _) = node(Limits::default()).await;
+    let error = Routes::new("Shop")
+        .route("/orders/:orderId", get::<GetOrder>())
+        .route("/new/*rest", post::<CreateOrder>())
+        .into_router(node)
+        .expect_err("both routes are invalid");
+    assert_eq!(
+        error.reasons(),
+        [
+            "the path `/orders/:orderId` has the segment `:orderId`: write `{orderId}`",
+            "the path `/new/*rest` has the segment `*rest`: write `{*rest}`",
+        ]
+    );
+}

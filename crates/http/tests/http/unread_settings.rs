@@ -108,3 +108,15 @@ fn similar_variables_of_the_program_do_not_stop_the_server() {
         assert!(log.contains("serving"), "{variables:?}: {log}");
     }
 }
+
+#[test]
+fn an_unread_variable_of_the_backend_is_a_warning() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let data = ("DATA_DIR", "elsewhere");
+    let log = run_in(dir.path(), &[data, ("CLUSTER_MEMBERS", "http://localhost:1")]);
+    for part in ["DATA_DIR has no effect", "CLUSTER_MEMBERS has no effect", "serving"] {
+        assert!(log.contains(part), "no {part}: {log}");
+    }
+    let log = run_in(dir.path(), &[data, CONFIGURED]);
+    assert!(!log.contains("DATA_DIR has no effect") && log.contains("serving"), "{log}");
+}
