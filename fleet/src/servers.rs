@@ -1,4 +1,6 @@
+use std::fs::{File, TryLockError};
 use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -7,6 +9,9 @@ use super::{Server, ServerError, ServerOptions, Status};
 
 /// How long the rest of the servers may take to become ready after one has exited.
 const REST_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// How long a process that is exiting may take to unlock its data directory.
+const UNLOCK_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The processes of one service: a single node, or the members of a cluster.
 #[derive(Debug)]
@@ -89,6 +94,27 @@ impl Servers {
     /// If the index is out of bounds.
     pub fn server_mut(&mut self, index: usize) -> &mut Server {
         &mut self.0[index]
+    }
+
+    /// Returns the data directories of these servers that a process has locked, and does not unlock within half a
+    /// second.
+    ///
+    /// # Cancel safety
+    /// Nothing is lost.
+    pub async fn dirs_in_use(&self) -> Vec<PathBuf> {
+        let is_locked = |dir: &Path| {
+            File::open(dir.join("lock"))
+                .is_ok_and(|lock| matches!(lock.try_lock(), Err(TryLockError::WouldBlock)))
+        };
+        let mut dirs: Vec<_> = self.0.iter().map(|server| server.options().dir.clone()).collect();
+        let since = Instant::now();
+        loop {
+            dirs.retain(|dir| is_locked(dir.as_path()));
+            if dirs.is_empty() || since.elapsed() >= UNLOCK_TIMEOUT {
+                return dirs;
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
     }
 
     /// Starts all processes without waiting until they are ready.

@@ -21,7 +21,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const RESTART_DELAY: Duration = Duration::from_secs(2);
 
 /// What to do about a port that is taken.
-const FREE_PORTS: &str = "\nmove all nodes to free ports, for instance with --port 6001";
+const FREE_PORTS: &str = "\nmove all nodes to free ports, for instance with --port 6001; a second cluster also \
+                          needs a directory of its own, for instance DATA_DIR=data2";
 
 /// Runs `servers`, whose data and logs are in `dir`, until a signal comes or the majority is lost, and shuts them
 /// down. Restarts the nodes that are killed. Once the nodes are ready, prints what `welcome` returns for them and the
@@ -36,7 +37,7 @@ const FREE_PORTS: &str = "\nmove all nodes to free ports, for instance with --po
 /// ```
 ///
 /// # Errors
-/// When a port is taken, the majority has exited, or a node does not stop.
+/// When a port or the data directories are in use, the majority has exited, or a node does not stop.
 ///
 /// # Cancel safety
 /// Dropping the future kills the processes.
@@ -55,6 +56,20 @@ pub async fn supervise(
         }
     }
     let count = servers.all().len();
+    // Otherwise the nodes would write their errors into the logs of the running ones. A majority can start without
+    // the others.
+    let in_use = servers.dirs_in_use().await;
+    if let Some(first) = in_use.first() {
+        let why = format!(
+            "the data directory {} is in use by another process: stop that process, or give this cluster a \
+             directory of its own, for instance with DATA_DIR=data2",
+            first.display()
+        );
+        if in_use.len() * 2 >= count {
+            return Err(why.into());
+        }
+        print(&format!("warning: {why}\n"));
+    }
     print(&format!("Starting {count} nodes; their data and logs are in {}.\n\n", dir.display()));
     let failures = tokio::select! {
         failures = keep_running(&mut servers, access, welcome) => Some(failures),

@@ -14,6 +14,7 @@ const NODES: [(&str, &str); 3] = [("api1", "api"), ("api2", "api"), ("worker", "
 
 /// Fails if a port of a node is taken. Otherwise the program there would be taken for the node.
 pub(crate) fn check_ports(first: u16) -> Result<()> {
+    let advice = "choose others with --port, and for a second run also --dir";
     for port in (first..=u16::MAX).take(NODES.len()) {
         // A node also listens on ::1, if the machine has that address.
         let in_use = TcpListener::bind((Ipv6Addr::LOCALHOST, port))
@@ -21,7 +22,7 @@ pub(crate) fn check_ports(first: u16) -> Result<()> {
             .filter(|error| error.kind() == ErrorKind::AddrInUse);
         in_use
             .map_or_else(|| TcpListener::bind((Ipv4Addr::LOCALHOST, port)), Err)
-            .with_context(|| format!("cannot listen on port {port}; choose others with --port"))?;
+            .with_context(|| format!("cannot listen on port {port}; {advice}"))?;
     }
     Ok(())
 }

@@ -5,7 +5,7 @@ use std::net::{Ipv4Addr, TcpListener};
 use std::path::Path;
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, bail};
 use catga::host::StopSignals;
 use catga_fleet::{Server, ServerOptions, Servers};
 use tokio::time::sleep;
@@ -28,7 +28,10 @@ impl Processes {
         // Otherwise another program there would be taken for one of these.
         for port in (0..PORTS).map(|number| first + number) {
             TcpListener::bind((Ipv4Addr::LOCALHOST, port)).with_context(|| {
-                format!("cannot listen on port {port}; choose others with --port")
+                format!(
+                    "cannot listen on port {port}; choose others with --port, \
+                     and for a second run also --dir"
+                )
             })?;
         }
         let program = std::env::current_exe()?;
@@ -45,6 +48,12 @@ impl Processes {
                 .variable("WAREHOUSE", warehouse.address().to_string())
         });
         let mut shop = Servers::new(nodes.into(), first);
+        if let Some(dir) = shop.dirs_in_use().await.first() {
+            bail!(
+                "{} is in use by another process; choose another directory with --dir",
+                dir.display()
+            );
+        }
         bank.spawn()?;
         warehouse.spawn()?;
         shop.spawn()?;

@@ -10,7 +10,7 @@ fn errors_name_a_port_in_use() {
     let _listener = TcpListener::bind((Ipv4Addr::LOCALHOST, taken)).expect("a port");
     let (code, output) = run(&["--port", &first.to_string()], &[], dir.path());
     assert_eq!(code, 1, "{output}");
-    for part in ["node2", &taken.to_string(), "--port"] {
+    for part in ["node2", &taken.to_string(), "--port", "DATA_DIR"] {
         assert!(output.contains(part), "no {part}: {output}");
     }
     let (first, taken) = (first.to_string(), taken.to_string());
@@ -21,6 +21,20 @@ fn errors_name_a_port_in_use() {
         output.contains(&taken) && output.contains("another program listens there"),
         "{output}"
     );
+}
+
+#[test]
+fn directories_in_use_are_noticed_before_a_node_starts() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let _locks = ["node1", "node2", "node3"].map(|node| {
+        fs::create_dir(dir.path().join(node)).expect("a directory");
+        let lock = fs::File::create(dir.path().join(node).join("lock")).expect("a file");
+        lock.try_lock().expect("it is new");
+        lock
+    });
+    let (code, output) = run(&["--port", &free_port(3).to_string()], &[], dir.path());
+    assert!(code == 1 && output.contains("in use") && output.contains("DATA_DIR="), "{output}");
+    assert!(!dir.path().join("node1.log").exists(), "a node was started: {output}");
 }
 
 #[test]
