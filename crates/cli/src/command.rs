@@ -223,6 +223,7 @@ pub enum Command {
         command: ConfigCommand,
     },
     /// Print a script that completes these commands in a shell.
+    #[command(after_help = crate::completions::INSTALLING)]
     Completions {
         /// The shell.
         shell: clap_complete::Shell,

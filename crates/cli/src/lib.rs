@@ -18,10 +18,12 @@
 //! A program with a clap parser flattens [`Command`] into its own commands instead.
 
 mod admin_token;
+mod arguments;
 mod backups;
 pub mod certificates;
 pub mod client;
 mod command;
+mod completions;
 mod config;
 mod data_dir;
 mod doctor;
@@ -47,6 +49,7 @@ mod sends;
 mod status;
 
 pub use admin_token::{TOKEN_FILE, operator_token};
+pub use arguments::parse_arguments;
 pub use command::Command;
 pub use data_dir::directory_of;
 pub use doctor::print_checks;

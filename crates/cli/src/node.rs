@@ -12,7 +12,7 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use crate::Status;
-use crate::admin_token::{TOKEN_FILE, operator_token};
+use crate::admin_token::{TOKEN_FILE, TokenSource, operator_token};
 use crate::client::{Answer, Call, Client, RequestError};
 use crate::data_dir::{data_dirs, directory_of};
 use crate::output::printable;
@@ -41,6 +41,9 @@ impl NodeApi {
     pub(crate) async fn send(&mut self, call: &Call) -> Result<Answer, String> {
         let answer = self.client.send(call).await;
         answer.map_err(|error| match error {
+            RequestError::NotConnected(error) if is_not_tls(&error) => {
+                format!("{}: the server there does not use TLS; use http:// in place of https://", self.at)
+            }
             // How rustls reports a failed handshake.
             RequestError::NotConnected(error) if error.kind() == io::ErrorKind::InvalidData => format!(
                 "{}: {error}; check that the node serves HTTPS, and set SSL_CERT_FILE to the file of its CA",
@@ -56,14 +59,19 @@ impl NodeApi {
         })
     }
 
-    /// Sends `call` with the admin token of the node, which [`token_for`] finds from `dir`.
+    /// Sends `call` with the admin token of the node, which [`token_for`] finds from `dir`. A rejected token is
+    /// an error.
     pub(crate) async fn send_as_operator(
         &mut self,
         call: Call,
         dir: &Path,
     ) -> Result<Answer, String> {
-        let token = token_for(self, dir).await?;
-        self.send(&call.header("authorization", format!("Bearer {token}"))).await
+        let (token, source) = token_for(self, dir).await?;
+        let answer = self.send(&call.header("authorization", format!("Bearer {token}"))).await?;
+        if answer.status == StatusCode::UNAUTHORIZED {
+            return Err(format!("{}: {}\n{}", self.at, rejection(&answer), source.advice()));
+        }
+        Ok(answer)
     }
 
     pub(crate) async fn status(&mut self) -> Result<Status, String> {
@@ -97,6 +105,14 @@ impl NodeApi {
             None => Err(rejection(&answer)),
         }
     }
+}
+
+/// True if the answer to a TLS handshake was not TLS.
+fn is_not_tls(error: &io::Error) -> bool {
+    matches!(
+        error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>()),
+        Some(rustls::Error::InvalidMessage(rustls::InvalidMessage::InvalidContentType))
+    )
 }
 
 /// Returns the reason of the node as an error, unless the response has `status`.
@@ -157,21 +173,22 @@ async fn first_accepting(addresses: &[SocketAddr]) -> SocketAddr {
 
 /// The admin token of the node `api`: from `ADMIN_TOKEN`, or from its data directory, which is `dir` or the
 /// subdirectory with its name.
-async fn token_for(api: &mut NodeApi, dir: &Path) -> Result<String, String> {
+async fn token_for(api: &mut NodeApi, dir: &Path) -> Result<(String, TokenSource), String> {
     if let Some(token) = operator_token()? {
-        return Ok(token);
+        return Ok((token, TokenSource::Variable));
     }
     let mut path = dir.join(TOKEN_FILE);
     if !path.exists() {
         path = directory_of(&api.name().await?, dir).join(TOKEN_FILE);
     }
-    read_text(&path).map_err(|error| {
+    let token = read_text(&path).map_err(|error| {
         format!(
             "cannot read the admin token in {}: {error}\nrun this command on the machine of the node and \
              with its DATA_DIR, or set ADMIN_TOKEN",
             path.display()
         )
-    })
+    })?;
+    Ok((token, TokenSource::File(path)))
 }
 
 #[cfg(test)]

@@ -12,7 +12,7 @@ use clap::{CommandFactory, Parser, Subcommand};
 
 use crate::output::printable;
 use crate::rehearsal::Rehearser;
-use crate::{Command, Done, Output, doctor};
+use crate::{Command, Done, Output, completions, doctor, parse_arguments};
 
 /// The program whose nodes the commands manage.
 #[derive(Clone, Debug)]
@@ -172,7 +172,7 @@ impl Program {
     fn perform(&self) -> Pin<Box<dyn Future<Output = bool> + '_>> {
         // Boxed, so that this crate compiles it, and not each program again.
         Box::pin(async {
-            let done = match Arguments::parse().command {
+            let done = match parse_arguments::<Arguments>().command {
                 AnyCommand::Operator(command) => command.perform(self).await,
                 AnyCommand::Doctor { output } => match self.load_variables() {
                     Ok(()) => doctor::examine(output).await,
@@ -199,9 +199,8 @@ impl Program {
 
     /// Writes the completions of `shell` to standard output.
     pub(crate) fn complete(&self, shell: clap_complete::Shell) -> Done {
-        let mut script = Vec::new();
-        clap_complete::generate(shell, &mut self.command.clone(), &*self.name, &mut script);
-        io::stdout().write_all(&script)?;
+        let script = completions::script(shell, self.command.clone(), &self.name);
+        io::stdout().write_all(script.as_bytes())?;
         Ok(true)
     }
 }

@@ -112,6 +112,7 @@ pub(crate) async fn show(at: &str, output: Output) -> Done {
     output.write(&json!({ "status": json, "health": health }), || {
         let mut table = table(["node", &status.node_id]);
         let available = status.members.iter().filter(|member| member.status == "available").count();
+        table.add_row(["address", at]);
         table.add_row(["role", json["status"].as_str().unwrap_or_default()]);
         table.add_row(["leader", status.leader_id.as_deref().unwrap_or("none")]);
         table.add_row(["members", &format!("{available} of {} available", status.members.len())]);

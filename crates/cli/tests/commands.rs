@@ -59,7 +59,13 @@ async fn an_operator_looks_after_a_node_and_its_data() -> Result<(), Box<dyn Err
         (Some("node1"), Some(1))
     );
     let text = catga(&[&["status"], &at[..]].concat(), &data);
-    assert!(String::from_utf8(text.stdout)?.contains("Healthy"));
+    let text = String::from_utf8(text.stdout)?;
+    assert!(text.contains("Healthy") && text.contains(at[1]), "{text}");
+    let https = catga(&["status", "--at", &at[1].replace("http:", "https:")], &data);
+    assert!(String::from_utf8(https.stderr)?.contains("use http://"));
+    let mut wrong = Command::new(env!("CARGO_BIN_EXE_catga"));
+    wrong.env_clear().env("ADMIN_TOKEN", "that of another node").args(["sagas", "list"]).args(at);
+    assert!(String::from_utf8(wrong.output()?.stderr)?.contains("is from ADMIN_TOKEN"));
     let rejected = catga(&[&["members", "remove", "node1"], &at[..]].concat(), &data);
     assert!(!rejected.status.success() && rejected.stdout.is_empty(), "{rejected:?}");
     assert!(String::from_utf8(rejected.stderr)?.starts_with("error: "));
@@ -328,5 +334,16 @@ fn a_key_is_added_to_the_file_of_the_settings() -> Result<(), Box<dyn Error>> {
     assert!(add(&[], None) && exists("file.toml"));
     assert!(add(&[], Some("variable.toml")) && exists("variable.toml"));
     assert!(add(&["--file", "option.toml"], None) && exists("option.toml"));
+    Ok(())
+}
+
+#[test]
+fn the_command_line_says_where_options_and_scripts_belong() -> Result<(), Box<dyn Error>> {
+    let dir = tempfile::tempdir()?;
+    let misplaced = catga(&["-o", "json", "status"], dir.path());
+    assert_eq!(misplaced.status.code(), Some(2));
+    assert!(String::from_utf8(misplaced.stderr)?.contains("'-o' comes after the command"));
+    let help = catga(&["completions", "--help"], dir.path());
+    assert!(String::from_utf8(help.stdout)?.contains("~/.bashrc"));
     Ok(())
 }

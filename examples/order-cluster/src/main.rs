@@ -16,9 +16,9 @@ use std::thread::available_parallelism;
 use catga::host::Severity;
 use catga::tools::doctor;
 use catga::{Catga, DataDir, Environment};
-use catga_cli::{Output, Program, print_checks};
+use catga_cli::{Output, Program, parse_arguments, print_checks};
 use catga_fleet::{crash_test, finish};
-use clap::{CommandFactory, Parser};
+use clap::CommandFactory;
 use order_cluster::CLUSTER;
 use order_cluster::service::{Orders, readers};
 use tokio::runtime::{Builder, Runtime};
@@ -44,7 +44,7 @@ fn runtime() -> Result<Runtime, Box<dyn Error>> {
 }
 
 async fn run() -> Result<ExitCode, Box<dyn Error>> {
-    match Options::parse().task()? {
+    match parse_arguments::<Options>().task()? {
         Task::Operate(command) => {
             let program = Program::new("order-cluster", CLUSTER).completing(Options::command());
             let program = program

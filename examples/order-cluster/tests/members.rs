@@ -219,6 +219,7 @@ async fn errors_of_membership_changes_say_what_to_do() {
     };
     let why = output(&["remove", "node3"], &two.options().dir);
     assert!(why.contains("not the admin token of this node"), "{why}");
+    assert!(why.contains("node2/admin-token") && why.contains("DATA_DIR="), "{why}");
     let why = output(&["promote", "node3"], &dir.path().join("none"));
     assert!(why.contains("none/node1/admin-token") && why.contains("ADMIN_TOKEN"), "{why}");
     wait_until(one, "all are there", |status| voters(status) == 3).await;

@@ -1,0 +1,38 @@
+//! Parses the arguments of the process.
+
+use std::env;
+
+use clap::Parser;
+use clap::builder::StyledStr;
+use clap::error::{ContextKind, ContextValue, ErrorKind};
+
+/// The options that many commands have, each with a value as an example.
+const OF_COMMANDS: [(&str, &str); 3] =
+    [("-o", "json"), ("--output", "json"), ("--at", "localhost:5001")];
+
+/// Does the same as [`Parser::parse`]. If `-o` or `--at` comes before the command, the error says where it belongs.
+///
+/// ```no_run
+/// #[derive(clap::Parser)]
+/// struct Options {
+///     #[command(subcommand)]
+///     command: catga_cli::Command,
+/// }
+///
+/// let options: Options = catga_cli::parse_arguments();
+/// ```
+pub fn parse_arguments<P: Parser>() -> P {
+    P::try_parse().unwrap_or_else(|error| with_tip(error).exit())
+}
+
+fn with_tip(mut error: clap::Error) -> clap::Error {
+    let first = env::args_os().nth(1).unwrap_or_default().to_string_lossy().into_owned();
+    let misplaced = OF_COMMANDS.into_iter().find(|(option, _)| first.starts_with(*option));
+    if let Some((option, value)) = misplaced
+        && error.kind() == ErrorKind::UnknownArgument
+    {
+        let tip = format!("'{option}' comes after the command, as in 'status {option} {value}'");
+        error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![StyledStr::from(tip)]));
+    }
+    error
+}
