@@ -1,3 +1,5 @@
+//! Folds the events of a saga into the state of its current run.
+
 use std::collections::BTreeSet;
 
 use catga_core::Timestamp;
