@@ -174,7 +174,7 @@ impl Log for SingleNodeLog {
     }
 
     fn degraded(&self) -> Option<String> {
-        self.store.context.blocked().map(|(_, why)| why.to_owned())
+        self.store.context.degraded()
     }
 
     async fn failed(&self) -> Fault {

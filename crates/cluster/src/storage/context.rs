@@ -44,6 +44,16 @@ pub trait StorageContext: Send + Sync + 'static {
         Vec::new()
     }
 
+    /// How long the last sync of records took.
+    fn last_sync_time(&self) -> Duration {
+        Duration::ZERO
+    }
+
+    /// How long the writer of the log has been waiting for the disk; zero if it is idle.
+    fn busy_time(&self) -> Duration {
+        Duration::ZERO
+    }
+
     /// Fails all writes that wait for disk space: the node is about to stop.
     fn stop_waiting(&self) {}
 
@@ -64,7 +74,23 @@ pub trait StorageContext: Send + Sync + 'static {
     }
 }
 
+/// A write that takes longer degrades the health of the node.
+const STALL: Duration = Duration::from_secs(2);
+
 impl dyn StorageContext {
+    /// What an operator should know about the storage, if anything.
+    pub(crate) fn degraded(&self) -> Option<String> {
+        if let Some((_, why)) = self.blocked() {
+            return Some(why.to_owned());
+        }
+        (self.busy_time() >= STALL).then(|| {
+            format!(
+                "the disk is stalled: a write or sync of the log has not returned within {STALL:?}. This node \
+                 applies no entries until it does"
+            )
+        })
+    }
+
     /// Why the storage takes no entries at present, for callers and for operators.
     pub(crate) fn blocked(&self) -> Option<(AppendRejection, &'static str)> {
         if self.is_full() {

@@ -73,6 +73,7 @@ impl Default for StorageOptions {
 pub struct LogStorage(Arc<Inner>);
 
 struct Inner {
+    host: Arc<dyn Host>,
     dir: PathBuf,
     shared: Arc<Shared>,
     /// Processed in order. Bounded by what openraft has in flight.
@@ -100,6 +101,8 @@ struct Shared {
     is_stopping: AtomicBool,
     /// The error that has ended the writer.
     failure: OnceLock<String>,
+    /// When the writer woke up last; none while it waits for jobs.
+    busy_since: Mutex<Option<Duration>>,
     sync_times: SyncTimes,
     slow_syncs: SlowSyncs,
 }
@@ -130,6 +133,10 @@ impl Shared {
         }
     }
 
+    fn set_busy_since(&self, time: Option<Duration>) {
+        *self.busy_since.lock().unwrap_or_else(PoisonError::into_inner) = time;
+    }
+
     fn lock(&self) -> MutexGuard<'_, Entries> {
         self.entries.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -138,7 +145,7 @@ impl Shared {
 impl LogStorage {
     /// Opens the log in `dir`, which is created if it does not exist. Blocks the current thread.
     ///
-    /// Truncates an incomplete last write, which was never acknowledged.
+    /// Truncates an incomplete last write.
     ///
     /// # Errors
     /// When durable data is missing or corrupted, or an I/O operation fails. The files are
@@ -170,6 +177,7 @@ impl LogStorage {
             too_many_open_files: AtomicBool::new(false),
             is_stopping: AtomicBool::new(false),
             failure: OnceLock::new(),
+            busy_since: Mutex::default(),
             sync_times: SyncTimes::default(),
             slow_syncs: SlowSyncs::default(),
         });
@@ -178,7 +186,7 @@ impl LogStorage {
         let (beside_writer, task) = oneshot::channel();
         drop(host.spawn_thread("log-flush", Box::pin(run_with_task(Box::pin(writer), task))));
         let (dir, beside_writer) = (dir.to_owned(), Mutex::new(Some(beside_writer)));
-        Ok(Self(Arc::new(Inner { dir, shared, jobs, beside_writer })))
+        Ok(Self(Arc::new(Inner { host: Arc::clone(host), dir, shared, jobs, beside_writer })))
     }
 
     /// Runs `task` on the thread of the writer, so that its writes wake no other thread. Drops it if the writer has
@@ -225,6 +233,17 @@ impl LogStorage {
     /// Rising thresholds, each with the number of syncs that took at least as long.
     pub fn slow_syncs(&self) -> Vec<(Duration, u64)> {
         self.0.shared.slow_syncs.counts()
+    }
+
+    /// How long the last sync of records took.
+    pub fn last_sync_time(&self) -> Duration {
+        self.0.shared.slow_syncs.last()
+    }
+
+    /// How long the writer has been working without a pause or an answer; zero if it is idle.
+    pub fn busy_time(&self) -> Duration {
+        let since = *self.0.shared.busy_since.lock().unwrap_or_else(PoisonError::into_inner);
+        since.map_or(Duration::ZERO, |since| self.0.host.now().saturating_sub(since))
     }
 
     /// The last purged log id.

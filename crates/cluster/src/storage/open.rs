@@ -154,6 +154,14 @@ impl StorageContext for DiskStorage {
         }
     }
 
+    fn last_sync_time(&self) -> std::time::Duration {
+        self.log.last_sync_time()
+    }
+
+    fn busy_time(&self) -> std::time::Duration {
+        self.log.busy_time()
+    }
+
     fn flushed(&self) -> BoxFuture<'_, io::Result<()>> {
         Box::pin(self.log.flushed())
     }

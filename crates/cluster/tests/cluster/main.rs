@@ -12,6 +12,7 @@ mod raft_over_transport;
 mod random_faults;
 mod reads;
 mod single_node;
+mod slow_disks;
 mod snapshots;
 mod storage;
 mod support;

@@ -124,15 +124,9 @@ impl Log for RaftLog {
     }
 
     fn degraded(&self) -> Option<String> {
-        let why = if let Some((_, why)) = self.disk_space.storage.blocked() {
-            why
-        } else if self.lacks_quorum_space() {
-            "the disks of a majority of the nodes are full: commands are rejected until there is \
-             space"
-        } else {
-            return None;
-        };
-        Some(why.to_owned())
+        let why = "the disks of a majority of the nodes are full: commands are rejected until there is space";
+        let own = self.disk_space.storage.degraded();
+        own.or_else(|| self.lacks_quorum_space().then(|| why.to_owned()))
     }
 
     async fn failed(&self) -> Fault {

@@ -106,7 +106,7 @@ async fn resume(
     let mut writer = SegmentWriter::resume(files, &read.reader, end)?;
     if matches!(read.tail, Tail::Torn { .. }) {
         let path = read.reader.path().display();
-        tracing::warn!(%path, end, "truncating an incomplete write that was never acknowledged");
+        tracing::warn!(%path, end, "truncating an incomplete write: it was never acknowledged, unless the disk has lost synced data");
     }
     loop {
         match write_end(&mut writer, read).await {

@@ -62,7 +62,8 @@ impl ScannedSegment {
             Tail::Damaged { at } => Err(format!("corrupted at byte {at}")),
             _ if self.is_cut_short => Err(format!("at byte {}: {CUT_SHORT}", self.end())),
             Tail::Torn { end } => Ok(format!(
-                "{summary}; an incomplete write after byte {end} was never acknowledged"
+                "{summary}; an incomplete write after byte {end} was never acknowledged, unless the disk has \
+                 lost synced data"
             )),
             _ => Ok(summary),
         }

@@ -20,6 +20,8 @@ pub(super) struct SlowSyncs(Mutex<State>);
 
 #[derive(Debug, Default)]
 struct State {
+    /// How long the last sync took, slow or not.
+    last: Duration,
     counts: [u64; THRESHOLDS.len()],
     logged_at: Option<Duration>,
     /// The syncs since the last line that would have been logged without its interval.
@@ -30,10 +32,8 @@ impl SlowSyncs {
     /// Notes a write and sync of the file at `path` from `start` to `end`.
     pub(super) fn record(&self, path: &Path, start: Duration, end: Duration) {
         let took = end.saturating_sub(start);
-        if took < THRESHOLDS[0] {
-            return;
-        }
         let mut state = self.lock();
+        state.last = took;
         for (count, threshold) in state.counts.iter_mut().zip(THRESHOLDS) {
             *count += u64::from(took >= threshold);
         }
@@ -53,6 +53,10 @@ impl SlowSyncs {
             suppressed,
             "slow sync of the log: commands wait for it. Check the load and the limits of the disk"
         );
+    }
+
+    pub(super) fn last(&self) -> Duration {
+        self.lock().last
     }
 
     /// Each threshold, and the number of syncs that took at least as long.

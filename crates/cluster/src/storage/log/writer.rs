@@ -121,11 +121,13 @@ impl LogWriter {
                     wait => host.sleep(wait).await,
                 }
             };
+            shared.set_busy_since(None);
             let taken = tokio::select! {
                 biased;
                 taken = queue.recv_many(&mut jobs, JOBS_MAX) => Some(taken),
                 () = idle => None,
             };
+            shared.set_busy_since(Some(self.host.now()));
             match taken {
                 Some(0) => return,
                 Some(_) => {

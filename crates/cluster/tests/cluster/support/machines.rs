@@ -181,6 +181,14 @@ impl StorageContext for OnDisk {
         self.0.is_full()
     }
 
+    fn last_sync_time(&self) -> std::time::Duration {
+        self.0.last_sync_time()
+    }
+
+    fn busy_time(&self) -> std::time::Duration {
+        self.0.busy_time()
+    }
+
     fn flushed(&self) -> BoxFuture<'_, io::Result<()>> {
         Box::pin(self.0.flushed())
     }

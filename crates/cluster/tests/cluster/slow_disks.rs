@@ -1,0 +1,45 @@
+//! Elections and health while syncs are slow or hang.
+
+use bytes::Bytes;
+use catga_journal::Log;
+use catga_journal::conformance::LogHarness;
+
+use crate::support::{Cluster, Tally, ms, simulate};
+
+#[test]
+fn leader_is_replaced_although_syncs_are_slow() {
+    for (seed, sync_ms) in (1..).zip([100, 150, 150, 200, 200, 250, 300, 400]) {
+        simulate(seed, async {
+            let (mut cluster, recorder) = Cluster::started(3, seed).await;
+            let mut tally = Tally::default();
+            (0..3).for_each(|node| cluster.set_sync_time(node, ms(sync_ms)));
+            cluster.write(&mut tally, "before").await;
+            let (old, term) = (cluster.leader().expect("it has led"), cluster.term());
+            cluster.crash(old).await;
+            cluster.wait_for("new leader", || cluster.leader().is_some()).await;
+            cluster.write(&mut tally, "after").await;
+            let elections = cluster.term() - term;
+            assert!(elections <= 4, "{elections} elections with syncs of {sync_ms} ms");
+            (0..3).for_each(|node| cluster.set_sync_time(node, ms(1)));
+            cluster.restart(old, &recorder).await;
+            cluster.wait_and_check(&recorder, &tally).await;
+        });
+    }
+}
+
+#[test]
+fn node_is_degraded_while_a_sync_hangs() {
+    simulate(1, async {
+        let (cluster, _) = Cluster::started(3, 1).await;
+        let leader = cluster.leader().expect("it has one");
+        let follower = cluster.at((leader + 1) % 3);
+        tokio::time::sleep(ms(5000)).await;
+        assert_eq!(follower.degraded(), None, "an idle writer is not stalled");
+        cluster.set_sync_time((leader + 1) % 3, ms(10_000));
+        cluster.at(leader).append(Bytes::from("order")).await.expect("the others are a quorum");
+        tokio::time::sleep(ms(2500)).await;
+        assert!(follower.degraded().is_some_and(|why| why.contains("the disk is stalled")));
+        cluster.set_sync_time((leader + 1) % 3, ms(1));
+        cluster.wait_for("recovery", || follower.degraded().is_none()).await;
+    });
+}
