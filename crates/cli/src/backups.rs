@@ -111,10 +111,12 @@ pub(crate) async fn restore(
         "node": name,
         "dataDir": into,
         "position": restored.position.to_string(),
+        "erasedPeople": restored.erased_people,
+        "otherJournalBackups": restored.other_journal_backups,
     });
     output.write(&json, || {
         format!(
-            "{} contains a new node with the data of backup {} of {}, up to position {}.\n\
+            "{} contains a new node with the data of backup {} of {}, up to position {}.\n{}\
              Start this node first, and then the others with empty directories:\n\n  \
              NODE_ID={} DATA_DIR={} {}\n\n\
              Erase again the people who were erased after the newest backup.\n\
@@ -123,12 +125,41 @@ pub(crate) async fn restore(
             backup.number,
             backup.at,
             restored.position,
+            notes(restored.erased_people.len(), &restored.other_journal_backups, into),
             quoted(name),
             quoted(&into.display().to_string()),
             program.start_command(),
             program.name,
         )
     })
+}
+
+/// The lines about the `erased` people and the backups of `other` journals, for a restore into `into`.
+fn notes(erased: usize, other: &[u64], into: &Path) -> String {
+    let mut lines = Vec::new();
+    if erased > 0 {
+        let people = if erased == 1 { "person" } else { "people" };
+        lines.push(format!(
+            "At its start it erases {erased} {people} whom the backups list as erased.\n"
+        ));
+    }
+    if !other.is_empty() {
+        let numbers: Vec<_> = other.iter().map(ToString::to_string).collect();
+        lines.push(format!(
+            "WARNING: these backups in the directory are of another journal: {}.\n\
+             That is expected after an earlier restore. Otherwise check that this is the right backup; \
+             `--which` selects another.\n",
+            numbers.join(", ")
+        ));
+        if erased > 0 {
+            lines.push(format!(
+                "The list includes the people erased in that journal. If it is unrelated, delete {} before the \
+                 start, and erase this journal's people again yourself.\n",
+                into.join("erased-people").display()
+            ));
+        }
+    }
+    lines.concat()
 }
 
 /// Lets the jobs of a restored backup run.
@@ -151,4 +182,22 @@ fn as_json(backup: &Backup) -> Value {
         "newPieces": backup.new_pieces,
         "newBytes": backup.new_bytes,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn restore_reports_erasures_and_other_journals() {
+        let into = Path::new("new");
+        assert_eq!(notes(0, &[], into), "");
+        let own = notes(1, &[], into);
+        assert!(own.contains("erases 1 person ") && !own.contains("WARNING"), "{own}");
+        let mixed = notes(2, &[3, 4], into);
+        assert!(
+            mixed.contains("another journal: 3, 4.") && mixed.contains("erased-people"),
+            "{mixed}"
+        );
+    }
 }

@@ -139,7 +139,8 @@ async fn an_erased_person_stays_erased_after_a_restore() -> Result<(), Box<dyn E
     node.shutdown().await;
 
     let restored = temp.path().join("restored");
-    restore(&backups, Which::Number(before.number), &restored, "node1").await?;
+    let made = restore(&backups, Which::Number(before.number), &restored, "node1").await?;
+    assert_eq!(made.erased_people, ["1"]);
     let node = start(&restored, OLD).await?;
     assert_eq!(node.people().decrypt(&ann).await?, None, "the backup had the key");
     assert_eq!(node.ask(GetNames {}).await, Ok(vec![None, Some("Bob".to_owned())]));

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use catga_cluster::RestoreError;
 use catga_core::{NodeName, Position};
 use catga_host::{Host, TokioHost};
-use catga_journal::{Backup, Backups, Which};
+use catga_journal::{Backup, BackupError, Backups, Which, WholeBackup};
 
 /// The result of a restore.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -17,6 +17,34 @@ pub struct Restored {
     pub node: NodeName,
     /// The position of its journal: that of the backup, in a new incarnation.
     pub position: Position,
+    /// The ids of the people who are erased once the node has started: all whom any backup in the directory knew as
+    /// erased.
+    pub erased_people: Vec<String>,
+    /// The numbers of the backups in the directory that are of another journal, such as one from before a restore or
+    /// that of another service. The people erased in those journals are among the `erased_people`.
+    pub other_journal_backups: Vec<u64>,
+}
+
+impl Restored {
+    /// Describes the restore of `verified` as the journal `incarnation` of `node`.
+    pub(super) fn new(
+        verified: &WholeBackup,
+        node: NodeName,
+        incarnation: u64,
+    ) -> Result<Self, BackupError> {
+        let backup = verified.backup();
+        let position = Position { incarnation, ..backup.position };
+        let erased_people: Vec<_> = verified.erased_people()?.ids().map(str::to_owned).collect();
+        let other_journal_backups = verified.of_other_journals().to_vec();
+        tracing::info!(
+            number = backup.number,
+            %node,
+            erased_people = erased_people.len(),
+            other_journal_backups = other_journal_backups.len(),
+            "restored a backup"
+        );
+        Ok(Self { backup, node, position, erased_people, other_journal_backups })
+    }
 }
 
 /// Restores a backup from the directory `backups` into the data directory `into` of the new node `name`. The whole
@@ -71,10 +99,7 @@ pub async fn restore_on(
         .map_err(|source| RestoreError::Machine { dir: into.as_ref().to_owned(), source })?;
     let verified = backups.whole(&host.files(), which)?;
     let identity = catga_cluster::restore(host, &verified, into.as_ref(), &name).await?;
-    let backup = verified.backup();
-    let position = Position { incarnation: identity.incarnation, ..backup.position };
-    tracing::info!(number = backup.number, node = %name, "restored a backup");
-    Ok(Restored { backup, node: identity.name, position })
+    Ok(Restored::new(&verified, identity.name, identity.incarnation)?)
 }
 
 /// Rejects names with which the node could not start, or that its peers would reject.

@@ -4,7 +4,7 @@ use std::io::Write;
 use std::path::Path;
 use std::sync::Arc;
 
-use catga_core::{Fault, FaultCode, NewEvent, NodeName, Position};
+use catga_core::{Fault, FaultCode, NewEvent, NodeName};
 use catga_engine::{Effect, Entry};
 use catga_host::{Disk, Files, Host, TokioHost};
 use catga_journal::{Backup, Backups, Which};
@@ -70,9 +70,9 @@ pub async fn restore_to_on(
     let verified =
         verified.map_err(|error| Fault::new(FaultCode::BackupFailed, error.to_string()))?;
     let restored = servers.restore(host, &verified, DataDir::new(into.as_ref()), node.clone());
-    let (incarnation, backup) = (Box::pin(restored).await?, verified.backup());
-    tracing::info!(number = backup.number, %node, "restored a backup");
-    Ok(Restored { position: Position { incarnation, ..backup.position }, backup, node })
+    let incarnation = Box::pin(restored).await?;
+    Restored::new(&verified, node, incarnation)
+        .map_err(|error| Fault::new(FaultCode::BackupFailed, error.to_string()))
 }
 
 /// Adds the last checkpoint in the data directory `dir` to `into`, for a stopped node whose journal is on servers. It

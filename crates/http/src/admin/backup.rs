@@ -70,6 +70,7 @@ impl BackupDirectory {
             tracing::warn!(dir = %backups.dir().display(), %error, "no backups can be made");
             false
         });
+        backups.warn_of_other_journals(&node.host().files(), node.position().incarnation);
         Self { backups, had_backups: Arc::new(had_backups.into()) }
     }
 

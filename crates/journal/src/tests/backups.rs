@@ -1,7 +1,9 @@
 //! Backups and restores of a replica, on simulated disks.
 
 mod corruption;
+mod erasures;
 mod interruptions;
+mod journals;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};

@@ -17,6 +17,7 @@ mod cleanup;
 mod effects;
 mod erased_people;
 mod error;
+mod journals;
 mod manifest;
 mod restore;
 mod store;
@@ -63,6 +64,9 @@ impl Backups {
 
     /// Keeps only the newest `newest` readable backups, at least one. Older ones are removed after
     /// each new backup. By default all are kept.
+    ///
+    /// Backups of another journal, such as those from before a restore, are neither counted nor
+    /// removed.
     #[must_use]
     pub fn keep(mut self, newest: usize) -> Self {
         self.keep = Some(newest.max(1));
@@ -111,6 +115,14 @@ impl Backups {
         Ok(are_in.map_err(|error| SegmentError::io(&self.dir, error))?)
     }
 
+    /// Logs a warning if the directory has backups that are not of the journal `incarnation`.
+    #[doc(hidden)]
+    pub fn warn_of_other_journals(&self, files: &Arc<dyn Files>, incarnation: u64) {
+        if let Ok(store) = BackupStore::open(files, &self.dir) {
+            store.warn_of_other_journals(incarnation);
+        }
+    }
+
     /// Lists the backups by number, oldest first, with an error for each manifest that cannot be
     /// read. Reads only the manifests; use [`verify`](Self::verify) for the pieces.
     ///
@@ -140,7 +152,7 @@ impl Backups {
     ///
     /// # Errors
     /// When the backup does not exist, or any of its files is missing or corrupt; the error lists
-    /// them all.
+    /// them all. Also when the list of erased people lacks some who were erased after the backup.
     pub fn whole(&self, files: &Arc<dyn Files>, which: Which) -> Result<WholeBackup, BackupError> {
         WholeBackup::read(BackupStore::open(files, &self.dir)?, which)
     }

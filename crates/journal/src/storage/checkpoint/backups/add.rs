@@ -77,12 +77,14 @@ impl BackupStore {
         self.files.sync_dir(&dir).await.map_err(io)?;
         let BackupOrigin { cluster, node, at } = origin.clone();
         let number = self.numbers()?.last().map_or(1, |last| last + 1);
-        let backup_manifest =
-            BackupManifest { number, cluster, node, at, new, manifest: manifest.clone(), stored };
         // First, so that a complete backup has the list.
-        self.erased.clone().merge_into(&*self.files, &self.dir).await?;
+        let erased = self.erased.clone().merge_into(&*self.files, &self.dir).await?;
+        let (incarnation, manifest) = (manifest.incarnation, manifest.clone());
+        let backup_manifest =
+            BackupManifest { number, cluster, node, at, new, manifest, stored, erased };
         self.write(&backup_manifest).await?;
-        self.clean_up().await;
+        self.clean_up(incarnation).await;
+        self.warn_of_other_journals(incarnation);
         Ok(backup_manifest)
     }
 

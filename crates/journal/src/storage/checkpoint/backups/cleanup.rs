@@ -8,18 +8,18 @@ use crate::storage::segment::SegmentError;
 pub(super) const PART: &str = ".part";
 
 impl BackupStore {
-    /// Removes old backups, and files that no backup needs. The caller holds the lock, and no
-    /// backup is in progress.
-    pub(super) async fn clean_up(&self) {
-        if let Err(error) = self.try_clean_up().await {
+    /// Removes old backups of the journal `incarnation`, and files that no backup needs. The caller
+    /// holds the lock, and no backup is in progress.
+    pub(super) async fn clean_up(&self, incarnation: u64) {
+        if let Err(error) = self.try_clean_up(incarnation).await {
             // Only disk space is wasted. The next backup tries again.
             let dir = self.dir.display();
             tracing::warn!(%error, %dir, "cannot remove old backups; retrying later");
         }
     }
 
-    async fn try_clean_up(&self) -> Result<(), SegmentError> {
-        self.remove_old().await?;
+    async fn try_clean_up(&self, incarnation: u64) -> Result<(), SegmentError> {
+        self.remove_old(incarnation).await?;
         let records = self.numbers()?.into_iter().map(|number| self.read(number));
         // An unreadable manifest may list any piece, so none is removed.
         let Ok(records) = records.collect::<Result<Vec<_>, _>>() else { return Ok(()) };
@@ -43,13 +43,24 @@ impl BackupStore {
     }
 
     /// Removes the manifests of old backups durably, before any of their pieces.
-    async fn remove_old(&self) -> Result<(), SegmentError> {
+    async fn remove_old(&self, incarnation: u64) -> Result<(), SegmentError> {
         let Some(keep) = self.keep else { return Ok(()) };
-        let numbers = self.numbers()?;
-        let mut newest = numbers.iter().rev().filter(|number| self.read(**number).is_ok());
-        let Some(oldest) = newest.nth(keep - 1).copied() else { return Ok(()) };
-        for old in numbers.into_iter().take_while(|number| *number < oldest) {
-            self.remove(&self.path(old))?;
+        let (mut kept, mut old) = (0, Vec::new());
+        for number in self.numbers()?.into_iter().rev() {
+            match self.read(number) {
+                Ok(backup) if backup.manifest.incarnation != incarnation => {}
+                Ok(_) if kept < keep => kept += 1,
+                Ok(_) => old.push(number),
+                Err(error) if kept == keep && error.is_corruption() => old.push(number),
+                // After another error it may be an intact backup of another journal.
+                Err(_) => {}
+            }
+        }
+        if kept < keep {
+            return Ok(());
+        }
+        for number in old.into_iter().rev() {
+            self.remove(&self.path(number))?;
         }
         let synced = self.files.sync_dir(&self.dir).await;
         synced.map_err(|error| SegmentError::io(&self.dir, error))

@@ -104,6 +104,11 @@ impl ErasedPeople {
         self.ids.iter().map(String::as_str)
     }
 
+    /// The number of people.
+    pub(super) fn count(&self) -> u64 {
+        self.ids.len() as u64
+    }
+
     /// The offset in the journal `incarnation` up to which the list has all erasures.
     pub fn upto(&self, incarnation: u64) -> Offset {
         if self.position.0 == incarnation { self.position.1 } else { Offset::ZERO }
@@ -120,17 +125,22 @@ impl ErasedPeople {
     }
 
     /// Adds the people of this list to the one in `dir`, unless it is empty. The directory must be locked.
+    /// Returns the number of people in the list there.
     pub(super) async fn merge_into(
         mut self,
         files: &dyn Files,
         dir: &Path,
-    ) -> Result<(), SegmentError> {
+    ) -> Result<u64, SegmentError> {
         if self.is_empty() {
-            return Ok(());
+            // `verify` and a restore report a list that cannot be read.
+            return Ok(Self::read(files, dir).map_or(0, |list| list.count()));
         }
         let former = Self::read_or_rebuild(files, dir)?;
         self.ids.extend(former.ids.iter().cloned());
-        if self == former { Ok(()) } else { self.write(files, dir).await }
+        if self != former {
+            self.write(files, dir).await?;
+        }
+        Ok(self.count())
     }
 }
 

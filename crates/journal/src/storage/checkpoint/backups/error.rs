@@ -81,6 +81,20 @@ pub enum BackupError {
         /// Each missing or corrupt file.
         faults: Vec<FileReport>,
     },
+    /// The list of erased people is missing, or is older than a backup.
+    #[error(
+        "backup {number} was not restored, since it could bring back people who were erased before \
+         backup {later}: {} is missing or incomplete; copy it again, or restore backup {later}",
+        path.display()
+    )]
+    ErasuresMissing {
+        /// The file of the list.
+        path: PathBuf,
+        /// The number of the requested backup.
+        number: u64,
+        /// The number of a later backup, at which the list had more people.
+        later: u64,
+    },
     /// The journal failed.
     #[error(transparent)]
     Journal(#[from] Fault),

@@ -21,6 +21,9 @@ pub(crate) struct BackupManifest {
     pub(super) manifest: Manifest,
     /// The files of the manifest's pieces, in the same order.
     pub(super) stored: Vec<StoredPiece>,
+    /// The number of people in the list of erased people when the backup was made. It is 0 in the
+    /// backups of builds that did not record it.
+    pub(super) erased: u64,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -39,6 +42,8 @@ struct BackupMessage {
     manifest: Bytes,
     #[prost(message, repeated, tag = "7")]
     pieces: Vec<PieceMessage>,
+    #[prost(uint64, tag = "8")]
+    erased: u64,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -91,6 +96,7 @@ impl BackupManifest {
             new_bytes: self.new.1,
             manifest: self.manifest.encode(),
             pieces: self.stored.iter().map(stored).collect(),
+            erased: self.erased,
         };
         message.encode_to_vec()
     }
@@ -116,6 +122,7 @@ impl BackupManifest {
             new: (message.new_pieces, message.new_bytes),
             manifest,
             stored,
+            erased: message.erased,
         })
     }
 }

@@ -5,6 +5,7 @@ use bytes::Bytes;
 use catga_host::{Files, Lock, Open};
 use sha2::{Digest, Sha256};
 
+use super::erased_people::ERASED_PEOPLE;
 use super::manifest::BackupManifest;
 use super::store::BackupStore;
 use super::stored_piece::{READ, StoredPiece};
@@ -23,6 +24,8 @@ pub struct WholeBackup {
     store: BackupStore,
     backup_manifest: BackupManifest,
     engine: Bytes,
+    erased: ErasedPeople,
+    of_other_journals: Vec<u64>,
     _lock: Option<Lock>,
 }
 
@@ -41,7 +44,9 @@ impl WholeBackup {
             return Err(corrupt(faults));
         }
         let engine = engine(&store, &backup_manifest).map_err(|error| one(&path, error))?;
-        Ok(Self { store, backup_manifest, engine, _lock: lock })
+        let erased = erased_people(&store, &backup_manifest)?;
+        let of_other_journals = store.of_other_journals(backup_manifest.manifest.incarnation)?;
+        Ok(Self { store, backup_manifest, engine, erased, of_other_journals, _lock: lock })
     }
 
     /// The description of the backup.
@@ -52,9 +57,15 @@ impl WholeBackup {
     /// The people who were erased up to the newest backup in the directory.
     ///
     /// # Errors
-    /// When the list cannot be read, or is corrupt.
+    /// None: the list was read when the backup was verified.
     pub fn erased_people(&self) -> Result<ErasedPeople, BackupError> {
-        Ok(ErasedPeople::read(&*self.store.files, &self.store.dir)?)
+        Ok(self.erased.clone())
+    }
+
+    /// The numbers of the backups in the directory that are of another journal than this one,
+    /// oldest first. The [erased people](Self::erased_people) include those of their journals.
+    pub fn of_other_journals(&self) -> &[u64] {
+        &self.of_other_journals
     }
 
     /// Restores the backup as the files of a replica in the empty directory `dir`. The
@@ -142,5 +153,22 @@ impl WholeBackup {
             index::table_check::rename(&*file, path, name)?;
         }
         file.sync().await.map_err(io)
+    }
+}
+
+/// Reads the list of erased people, and checks that it has those who were erased after `backup`.
+fn erased_people(
+    store: &BackupStore,
+    backup: &BackupManifest,
+) -> Result<ErasedPeople, BackupError> {
+    let list = ErasedPeople::read(&*store.files, &store.dir)?;
+    // A backup has the erasures before it, so the newest one is restored also without the list.
+    let (number, known) = (backup.number, list.count().max(backup.erased));
+    let mut later = store.numbers()?.into_iter().rev().take_while(|later| *later > number);
+    match later.find(|later| store.read(*later).is_ok_and(|later| later.erased > known)) {
+        Some(later) => {
+            Err(BackupError::ErasuresMissing { path: store.dir.join(ERASED_PEOPLE), number, later })
+        }
+        None => Ok(list),
     }
 }

@@ -22,12 +22,6 @@ pub(super) fn verify(store: &BackupStore) -> Vec<FileReport> {
     let mut reports = Vec::new();
     let mut references = PieceReferences::new();
     let names = store.list(&store.dir).unwrap_or_default();
-    if names.iter().any(|name| name == ERASED_PEOPLE) {
-        let list = ErasedPeople::read(&*store.files, &store.dir);
-        let described =
-            |list: ErasedPeople| counted_noun(list.ids().count() as u64, "erased person");
-        reports.push(FileReport::new(store.dir.join(ERASED_PEOPLE), list.map(described)));
-    }
     let mut records = Vec::new();
     for name in names.iter().filter(|name| !is_neutral(name)) {
         let path = store.dir.join(name);
@@ -40,6 +34,9 @@ pub(super) fn verify(store: &BackupStore) -> Vec<FileReport> {
             Err(error) => reports.push(FileReport::new(path, Err(error))),
         }
     }
+    let is_listed = names.iter().any(|name| name == ERASED_PEOPLE);
+    let most_erased = records.iter().map(|(_, backup)| (backup.erased, backup.number)).max();
+    reports.extend(erased_people(store, is_listed, most_erased.unwrap_or_default()));
     for (_, backup_manifest) in &records {
         for (piece, stored) in backup_manifest.pieces() {
             references.entry(stored).or_default().push((backup_manifest.number, piece));
@@ -60,6 +57,28 @@ pub(super) fn verify(store: &BackupStore) -> Vec<FileReport> {
     }
     reports.extend(pieces);
     reports
+}
+
+/// Verifies the list of erased people, which had `expected` people at the backup `number`. None if
+/// there is no list and none is needed.
+fn erased_people(
+    store: &BackupStore,
+    is_listed: bool,
+    (expected, number): (u64, u64),
+) -> Option<FileReport> {
+    if !is_listed && expected == 0 {
+        return None;
+    }
+    let found = match ErasedPeople::read(&*store.files, &store.dir).map(|list| list.count()) {
+        Ok(count) if count >= expected => Ok(counted_noun(count, "erased person")),
+        Ok(_) => Err(format!(
+            "is {}; it had {} at backup {number}, and earlier backups need it",
+            if is_listed { "incomplete" } else { "missing" },
+            counted_noun(expected, "erased person"),
+        )),
+        Err(error) => Err(error.to_string()),
+    };
+    Some(FileReport::new(store.dir.join(ERASED_PEOPLE), found))
 }
 
 /// The missing and corrupt pieces of one backup.
