@@ -240,3 +240,21 @@ fn a_release_that_does_not_match_the_recorded_steps_keeps_nothing() {
         assert_eq!(rig.notes().await, ["b", "undo a"]);
     });
 }
+
+#[test]
+fn a_release_that_runs_a_new_step_before_it_does_not_match_keeps_nothing() {
+    run(1, async |host| {
+        let mut rig = asleep(&host).await;
+        let function = function!(|saga, partner, _| {
+            saga.run("new", || partner.call("new")).await?;
+            saga.run("a", || partner.call("a")).compensate(note("undo a")).await?;
+            saga.keep();
+            saga.send(note("B")).await
+        });
+        rig.release(function).await;
+        rig.reach(SagaState::Paused).await;
+        rig.saga().cancel("obsolete").await.expect("open");
+        rig.reach(SagaState::Ended).await;
+        assert_eq!(rig.notes().await, ["b", "undo a"]);
+    });
+}

@@ -140,7 +140,9 @@ impl<'a> Machine<'a> {
         };
         let replayed = function.replay(&self.agenda.catalog, &self.saga.history);
         // A release that fails amid the recorded steps may be taken back, and a `keep` cannot.
-        let fits_history = has_run || replayed.is_ok() || function.has_claimed_all();
+        let is_mismatch = replayed.as_ref().is_err_and(|block| block.step.is_some());
+        let fits_history =
+            has_run && !is_mismatch || replayed.is_ok() || function.has_claimed_all();
         let planned = replayed.and_then(|answer| Ok((answer, self.plan_requests(&mut function)?)));
         if planned.is_err() && fits_history {
             self.plan_before_pause(&mut function);

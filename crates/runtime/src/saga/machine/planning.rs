@@ -58,8 +58,14 @@ impl Machine<'_> {
     pub(super) fn plan_before_pause(&mut self, function: &mut Function) {
         while let Some((id, request)) = function.new.pop_first() {
             if kind_of(&request).is_some_and(|kind| !kind.has_result()) {
+                let is_partial = matches!(&request.action, Action::Keep(kept)
+                    if kept.iter().any(|id| !function.numbers.contains_key(id)));
                 // The saga pauses with the first reason, and the next replay finds this one again.
                 let _ = self.plan_request(function, id, request);
+                if is_partial {
+                    // The next replay records it again with all its steps. That must not count as nondeterminism.
+                    self.saga.record.build = None;
+                }
             }
         }
     }
