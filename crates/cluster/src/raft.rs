@@ -4,7 +4,6 @@ pub(crate) mod apply;
 pub(crate) mod batch;
 pub(crate) mod config;
 pub(crate) mod early_election;
-pub(crate) mod election_pause;
 pub(crate) mod entry;
 pub(crate) mod errors;
 pub(crate) mod leader_retry;

@@ -6,11 +6,11 @@ use openraft::storage::RaftLogStorage;
 use openraft::{AsyncRuntime, Config};
 use tokio::sync::mpsc;
 
+use crate::raft::early_election;
 use crate::raft::network::{OwnLog, PeerNetwork};
 use crate::raft::quorum::QuorumMonitor;
 use crate::raft::read_index::ReadIndexer;
 use crate::raft::serve::{RaftRequestContext, RaftRequestHandler};
-use crate::raft::{early_election, election_pause};
 use crate::snapshots::SnapshotTransfer;
 use crate::storage::full_peers::PeersWithoutSpace;
 use crate::storage::repair::HistoryRepair;
@@ -57,7 +57,6 @@ pub(crate) async fn start<S: RaftLogStorage<TypeConfig>>(
     let (leader_reports, reports) = mpsc::channel(early_election::REPORTS_MAX);
     let (watched, timeout) = (raft.clone(), options.election_timeout);
     drop(Rt::spawn(early_election::watch(watched, me, Arc::clone(&peers), reports, timeout)));
-    drop(Rt::spawn(election_pause::run(raft.clone(), Arc::clone(&storage))));
     if let Some(repair) = &repair {
         repair.start(&raft, Arc::clone(&peers));
     }

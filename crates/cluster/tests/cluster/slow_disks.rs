@@ -7,24 +7,37 @@ use catga_journal::conformance::LogHarness;
 use crate::support::{Cluster, Tally, ms, simulate};
 
 #[test]
-fn leader_is_replaced_although_syncs_are_slow() {
+fn leader_is_replaced_while_syncs_are_shorter_than_the_election_timeout() {
     for (seed, sync_ms) in (1..).zip([100, 150, 150, 200, 200, 250, 300, 400]) {
         simulate(seed, async {
             let (mut cluster, recorder) = Cluster::started(3, seed).await;
             let mut tally = Tally::default();
             (0..3).for_each(|node| cluster.set_sync_time(node, ms(sync_ms)));
             cluster.write(&mut tally, "before").await;
-            let (old, term) = (cluster.leader().expect("it has led"), cluster.term());
+            let old = cluster.leader().expect("it has led");
             cluster.crash(old).await;
             cluster.wait_for("new leader", || cluster.leader().is_some()).await;
             cluster.write(&mut tally, "after").await;
-            let elections = cluster.term() - term;
-            assert!(elections <= 4, "{elections} elections with syncs of {sync_ms} ms");
             (0..3).for_each(|node| cluster.set_sync_time(node, ms(1)));
             cluster.restart(old, &recorder).await;
             cluster.wait_and_check(&recorder, &tally).await;
         });
     }
+}
+
+#[test]
+fn node_without_quorum_names_syncs_that_are_too_slow_for_a_vote() {
+    simulate(1, async {
+        let (mut cluster, _) = Cluster::started(3, 1).await;
+        let old = cluster.leader().expect("it has one");
+        (0..3).for_each(|node| cluster.set_sync_time(node, ms(700)));
+        cluster.crash(old).await;
+        let survivor = cluster.at((old + 1) % 3);
+        let advises = || survivor.unavailable().is_some_and(|why| why.contains("election_timeout"));
+        cluster.wait_for("advice", advises).await;
+        (0..3).for_each(|node| cluster.set_sync_time(node, ms(1)));
+        cluster.wait_for("quorum", || survivor.unavailable().is_none()).await;
+    });
 }
 
 #[test]

@@ -120,7 +120,19 @@ impl Log for RaftLog {
     }
 
     fn unavailable(&self) -> Option<String> {
-        self.quorum.is_lost().then(|| self.no_quorum_message())
+        self.quorum.is_lost().then(|| {
+            let (sync, timeout) = (self.disk_space.storage.last_sync_time(), self.options.election_timeout);
+            let mut why = self.no_quorum_message();
+            // openraft waits one election timeout for the answer to a vote, which the voter syncs first.
+            if sync >= timeout / 2 {
+                why += &format!(
+                    "; the last sync of its log took {} ms, and a vote must be synced within {timeout:?}: check the \
+                     disks, or raise `cluster.election_timeout`",
+                    sync.as_millis()
+                );
+            }
+            why
+        })
     }
 
     fn degraded(&self) -> Option<String> {
