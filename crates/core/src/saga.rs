@@ -171,7 +171,8 @@ impl<F: Format> Saga<F> {
         self.link.lock().keep();
     }
 
-    /// Cancels the saga if this run has not answered within `duration` from now.
+    /// Cancels the saga if this run has not answered within `duration` from now. Of several deadlines the earliest
+    /// counts.
     ///
     /// ```
     /// # fn example(saga: &catga::Saga) {
