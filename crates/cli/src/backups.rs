@@ -119,6 +119,7 @@ pub(crate) async fn restore(
             "{} contains a new node with the data of backup {} of {}, up to position {}.\n{}\
              Start this node first, and then the others with empty directories:\n\n  \
              NODE_ID={} DATA_DIR={} {}\n\n\
+             A program with a fixed `.data_dir(…)` ignores DATA_DIR: move the directory there.\n\
              Erase again the people who were erased after the newest backup.\n\
              Its sagas, sends and schedules are held until you run `{} resume`.",
             into.display(),

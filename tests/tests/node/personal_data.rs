@@ -139,6 +139,8 @@ async fn an_erased_person_stays_erased_after_a_restore() -> Result<(), Box<dyn E
     node.shutdown().await;
 
     let restored = temp.path().join("restored");
+    let misplaced = restore(&backups, Which::Number(before.number), &backups, "node1").await;
+    assert!(misplaced.is_err_and(|error| error.to_string().contains("restore into another")));
     let made = restore(&backups, Which::Number(before.number), &restored, "node1").await?;
     assert_eq!(made.erased_people, ["1"]);
     let node = start(&restored, OLD).await?;

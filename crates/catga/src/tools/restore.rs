@@ -96,10 +96,21 @@ pub async fn restore_on(
 ) -> Result<Restored, RestoreError> {
     let (name, backups) = (NodeName::new(name), Backups::new(backups.as_ref()));
     check_name(&name)
+        .and_then(|()| check_target(backups.dir(), into.as_ref()))
         .map_err(|source| RestoreError::Machine { dir: into.as_ref().to_owned(), source })?;
     let verified = backups.whole(&host.files(), which)?;
     let identity = catga_cluster::restore(host, &verified, into.as_ref(), &name).await?;
     Ok(Restored::new(&verified, identity.name, identity.incarnation)?)
+}
+
+/// Rejects the directory of the backups as the data directory: both have a file `lock`.
+pub(super) fn check_target(backups: &Path, into: &Path) -> io::Result<()> {
+    let real = |dir: &Path| dir.canonicalize().unwrap_or_else(|_| dir.to_owned());
+    if real(backups) != real(into) {
+        return Ok(());
+    }
+    let why = "it is the directory of the backups: restore into another one";
+    Err(io::Error::new(io::ErrorKind::InvalidInput, why))
 }
 
 /// Rejects names with which the node could not start, or that its peers would reject.

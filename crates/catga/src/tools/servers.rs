@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 
 use super::Restored;
 use super::dump::{answer_json, write_line};
-use super::restore::check_name;
+use super::restore::{check_name, check_target};
 use crate::{DataDir, Error, Servers};
 
 /// Restores a backup from the directory `backups` into the data directory `into` of the node `name`, and makes it the
@@ -65,7 +65,8 @@ pub async fn restore_to_on(
     name: impl Into<Arc<str>>,
 ) -> Result<Restored, Fault> {
     let node = NodeName::new(name);
-    check_name(&node).map_err(|error| Fault::invalid(error.to_string()))?;
+    let checked = check_name(&node).and_then(|()| check_target(backups.as_ref(), into.as_ref()));
+    checked.map_err(|error| Fault::invalid(error.to_string()))?;
     let verified = Backups::new(backups.as_ref()).whole(&host.files(), which);
     let verified =
         verified.map_err(|error| Fault::new(FaultCode::BackupFailed, error.to_string()))?;
