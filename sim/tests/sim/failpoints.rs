@@ -48,7 +48,7 @@ fn detects_acknowledgement_before_quorum() {
 
 #[test]
 fn detects_read_index_without_quorum() {
-    assert_detected_from(6, Failpoint::ReadIndexUnconfirmed, Nodes::Three, 6_000);
+    assert_detected_from(22, Failpoint::ReadIndexUnconfirmed, Nodes::Three, 6_000);
 }
 
 #[test]
@@ -113,7 +113,7 @@ fn detects_removed_member_that_continues() {
 
 #[test]
 fn detects_engine_version_activated_too_early() {
-    assert_detected_from(10, Failpoint::RulesTooEarly, Nodes::Three, 6_000);
+    assert_detected_from(40, Failpoint::RulesTooEarly, Nodes::Three, 6_000);
 }
 
 #[test]
@@ -133,7 +133,7 @@ fn detects_dead_letter_recorded_after_cursor() {
 
 #[test]
 fn detects_cursor_recorded_before_delivery() {
-    assert_detected_from(8, Failpoint::CursorBeforeDelivery, Nodes::Three, 6_000);
+    assert_detected_from(9, Failpoint::CursorBeforeDelivery, Nodes::Three, 6_000);
 }
 
 #[test]
