@@ -2,6 +2,7 @@
 
 mod answers;
 pub mod certificates;
+mod files;
 pub mod machines;
 pub mod orders;
 pub mod parcels;
@@ -12,4 +13,5 @@ pub mod tallies;
 mod wait;
 
 pub use answers::fault;
+pub use files::copy_dir;
 pub use wait::{ms, wait_until};

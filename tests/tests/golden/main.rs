@@ -15,6 +15,7 @@ use std::time::Duration;
 use catga::prelude::*;
 use catga::tools;
 use catga::{DataDir, OnDisk, TraceContext};
+use catga_tests::copy_dir;
 use catga_tests::orders::*;
 
 use self::tape::Tape;
@@ -56,8 +57,10 @@ async fn start(dir: &Path, tape: Option<&Tape>, is_writing: bool) -> Node {
 /// Returns the stored data directories.
 fn golden() -> Vec<PathBuf> {
     let golden = Path::new(env!("CARGO_MANIFEST_DIR")).join("golden");
-    let found: Vec<_> =
+    let mut found: Vec<_> =
         fs::read_dir(golden).expect("they are there").map(|it| it.expect("one").path()).collect();
+    // No data directory; `node/personal_data.rs` restores it.
+    found.retain(|path| !path.ends_with("backups"));
     assert!(!found.is_empty(), "there is none");
     found
 }
@@ -74,18 +77,6 @@ fn refusal(answer: Answer<Order, OrderError>) -> OrderError {
     match answer.expect_err("it is refused") {
         Failure::Domain(error) => error,
         Failure::Fault(fault) => panic!("{fault}"),
-    }
-}
-
-fn copy(from: &Path, to: &Path) {
-    fs::create_dir_all(to).expect("a directory");
-    for entry in fs::read_dir(from).expect("a directory") {
-        let entry = entry.expect("an entry");
-        let to = to.join(entry.file_name());
-        match entry.file_type().expect("a kind").is_dir() {
-            true => copy(&entry.path(), &to),
-            false => drop(fs::copy(entry.path(), to).expect("copied")),
-        }
     }
 }
 
@@ -137,7 +128,7 @@ async fn expect_whole(path: &Path) {
     let written: Seen = serde_json::from_slice(&written).expect("it is read");
     let dir = tempfile::tempdir().expect("a directory");
     let data = dir.path().join("data");
-    copy(&path.join("data"), &data);
+    copy_dir(&path.join("data"), &data);
     for file in tools::verify(&data).expect("it is a data directory") {
         assert!(file.found.is_ok(), "{}: {:?}", file.path.display(), file.found);
     }

@@ -7,6 +7,7 @@ use std::path::Path;
 use catga::prelude::*;
 use catga::tools::{Which, restore};
 use catga::{FaultCode, People, Personal, RootKeys};
+use catga_tests::copy_dir;
 use catga_tests::machines::Machines;
 
 const OLD: &str = "a00102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f";
@@ -137,6 +138,9 @@ async fn an_erased_person_stays_erased_after_a_restore() -> Result<(), Box<dyn E
     assert_eq!(fault.code(), FaultCode::PersonErased);
     node.backup(&*backups).await?;
     node.shutdown().await;
+    if let Some(golden) = std::env::var_os("GOLDEN_BACKUPS") {
+        copy_dir(&backups, golden.as_ref());
+    }
 
     let restored = temp.path().join("restored");
     let misplaced = restore(&backups, Which::Number(before.number), &backups, "node1").await;
@@ -151,6 +155,22 @@ async fn an_erased_person_stays_erased_after_a_restore() -> Result<(), Box<dyn E
     assert_eq!(node.people().decrypt(&ann).await?, None);
     node.shutdown().await;
     assert_eq!(files_with_name(temp.path()), [""; 0]);
+    Ok(())
+}
+
+/// The test above has written the directory, with `GOLDEN_BACKUPS` set to it.
+#[tokio::test]
+async fn backups_of_an_earlier_release_keep_their_erasures() -> Result<(), Box<dyn Error>> {
+    let temp = tempfile::tempdir()?;
+    let (backups, restored) = (temp.path().join("backups"), temp.path().join("restored"));
+    copy_dir(&Path::new(env!("CARGO_MANIFEST_DIR")).join("golden/backups"), &backups);
+    restore(&backups, Which::Number(1), &restored, "node1").await?;
+    let node = start(&restored, OLD).await?;
+    assert_eq!(node.ask(GetNames {}).await, Ok(vec![None, Some("Bob".to_owned())]));
+    node.shutdown().await;
+    fs::remove_file(backups.join("erased-people"))?;
+    let lost = restore(&backups, Which::Number(1), temp.path().join("again"), "node1").await;
+    assert!(lost.is_err_and(|error| error.to_string().contains("missing or incomplete")));
     Ok(())
 }
 
