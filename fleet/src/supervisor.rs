@@ -77,7 +77,7 @@ pub async fn supervise(
     };
     if failures.is_none() {
         print("\nDraining all nodes; a second signal kills them.\n");
-        // One that was killed, and would have been restarted, is no failure.
+        // A killed node that would have been restarted is no failure.
         for number in 0..count {
             let server = servers.server_mut(number);
             if server.check_running().is_err_and(|why| why.killed().is_some()) {

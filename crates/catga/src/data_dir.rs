@@ -11,7 +11,7 @@ use crate::cluster::check_engine_version;
 
 /// A single node with its data on disk. What it acknowledges survives a power failure.
 ///
-/// It is a Raft cluster with one member, so that more can join later. A data directory belongs to one
+/// It has the files of a Raft cluster of one, so that more can join later. A data directory belongs to one
 /// node name, and only one process can use it at a time.
 ///
 /// ```no_run

@@ -43,7 +43,7 @@ pub(crate) fn data_dir(given: Option<PathBuf>) -> Result<PathBuf, VariableError>
 /// assert_eq!(catga_cli::directory_of("..", Path::new("data")), Path::new("data/__"));
 /// ```
 pub fn directory_of(node: &str, dir: &Path) -> PathBuf {
-    // A name with a separator, or one that consists of dots, could be a path outside of `dir`.
+    // A node name with a separator, or of dots only, could be a path outside of `dir`.
     let mut name = node.replace(std::path::is_separator, "_");
     if name.chars().all(|char| char == '.') {
         name = name.replace('.', "_");

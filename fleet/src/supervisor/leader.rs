@@ -54,7 +54,7 @@ pub(super) async fn find(
     Ok(timeout(SEARCH_TIMEOUT, search).await.ok())
 }
 
-/// Requests the status with the admin token of the variables, or with the one that the node has created.
+/// Requests the status with the admin token of the variables, or with the token that the node has created.
 async fn status(server: &Server, variables: &Environment) -> Option<Status> {
     let token = variables.secret("ADMIN_TOKEN").ok()?;
     let token = token.or_else(|| read_text(&server.options().dir.join(TOKEN_FILE)).ok())?;

@@ -1,4 +1,4 @@
-//! The Raft log for openraft, in segment files.
+//! The Raft log in segment files, for openraft and for a node without peers.
 //!
 //! One task writes everything in one order: entries, votes, truncations and purges. It writes all
 //! queued jobs together, syncs once, and then answers them. So a vote never becomes durable before
@@ -371,8 +371,8 @@ impl RaftLogStorage<TypeConfig> for LogStorage {
         self.send(Job::Append(new, Waiter::Append(flushed)))
     }
 
-    /// Returns when the truncation is synced. openraft may install a snapshot next, and does not start from one that
-    /// is older by its index and newer by its term than the end of the log.
+    /// Returns when the truncation is synced. openraft may install a snapshot next. It rejects a start at which the
+    /// snapshot has a newer term and a lower index than the last entry of the log.
     async fn truncate_after(&mut self, kept: Option<LogId>) -> Result<(), io::Error> {
         self.lock().truncate_after(kept.map(|kept| kept.index));
         self.send(Job::Truncate(kept.map(|kept| kept.index)))?;

@@ -3,7 +3,7 @@ use catga_journal::{Filter, Journal};
 
 use crate::race::yield_now;
 
-/// The events that are read at once to find the first one that a reader needs.
+/// The page size of the search for the first event that a reader needs.
 const PAGE: usize = 16;
 
 /// The offset up to which a reader that is at `stored` needs no event, or at least `needed`.

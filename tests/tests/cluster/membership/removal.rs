@@ -76,7 +76,7 @@ fn removed_initial_member_is_not_contacted_after_a_restart() {
         let left = ["node2", "node3", "node4"];
         machines.wait_until("all know it", || nodes[1..].iter().all(|it| voters(it) == left)).await;
         let dials = dials(&machines, 0).await;
-        // An initial member, and one that has joined.
+        // An initial member, and a member that has joined.
         for number in [1, 3] {
             machines.power_cycle(number).await;
             let cluster =
