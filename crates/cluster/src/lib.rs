@@ -21,7 +21,7 @@ pub use raft::leadership_transfer::TransferOutcome;
 pub use raft::log::{OpenError, RaftLog};
 pub use raft::node::{Node, NodeId, StoreId};
 pub use raft::options::Options;
-pub use raft::progress::Progress;
+pub use raft::progress::LogProgress;
 pub use raft::runtime::Rt;
 pub use raft::state_machine::{Raft, SnapshotBuilder, StateMachine};
 pub use raft::tasks::Tasks;

@@ -21,7 +21,7 @@ use openraft::errors::{ClientWriteError, RaftError};
 use openraft::metrics::RaftMetrics;
 use openraft::{AsyncRuntime, ChangeMembers};
 
-pub(crate) use self::client::{JoinClient, Joined};
+pub(crate) use self::client::{JoinClient, JoinedRole};
 use self::messages::{JoinAnswer, JoinRequest};
 use crate::raft::leader_retry::STEP_TIMEOUT;
 use crate::raft::leadership::leadership_confirmed;

@@ -14,7 +14,7 @@ use catga_journal::{Journal, Log, Replica};
 pub use self::options::MemberOptions;
 use self::peer_request_router::PeerRequestRouter;
 use crate::membership::bootstrap::{Bootstrap, agree_on_membership};
-use crate::membership::join::{JoinClient, JoinHandler, Joined};
+use crate::membership::join::{JoinClient, JoinHandler, JoinedRole};
 use crate::membership::monitor::MembershipMonitor;
 use crate::storage::open::{open_journal, run_on_thread};
 #[cfg(feature = "tls")]
@@ -263,8 +263,8 @@ impl Member {
             tracing::warn!("{message}; still waiting");
         };
         match joined {
-            Joined::Voter => tracing::info!("joined the cluster as a voter"),
-            Joined::Learner => tracing::info!("joined the cluster as a learner"),
+            JoinedRole::Voter => tracing::info!("joined the cluster as a voter"),
+            JoinedRole::Learner => tracing::info!("joined the cluster as a learner"),
         }
         Ok(())
     }

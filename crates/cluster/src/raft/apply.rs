@@ -5,7 +5,7 @@ use catga_host::{Host, Task};
 use catga_journal::{Applier, LogIndex, LogSnapshot, PendingSnapshot};
 use tokio::sync::{mpsc, oneshot};
 
-use crate::raft::batch::Batch;
+use crate::raft::batch::ApplyBatch;
 
 /// How many calls may wait for the applier; openraft makes one at a time.
 const WAITING_MAX: usize = 4;
@@ -19,7 +19,7 @@ pub(crate) struct ApplierThread {
 }
 
 enum Call {
-    Apply(Batch, oneshot::Sender<io::Result<()>>),
+    Apply(ApplyBatch, oneshot::Sender<io::Result<()>>),
     Applied(oneshot::Sender<Option<LogIndex>>),
     Snapshot(oneshot::Sender<io::Result<PendingSnapshot>>),
     Install(LogSnapshot, oneshot::Sender<io::Result<()>>),
@@ -33,7 +33,7 @@ impl ApplierThread {
     }
 
     /// Applies the entries of the batch, then answers their callers.
-    pub(crate) async fn apply(&self, batch: Batch) -> io::Result<()> {
+    pub(crate) async fn apply(&self, batch: ApplyBatch) -> io::Result<()> {
         self.ask(|answer| Call::Apply(batch, answer)).await?
     }
 

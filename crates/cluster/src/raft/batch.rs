@@ -13,13 +13,13 @@ const BYTES_MAX: usize = 4 << 20;
 
 /// Committed entries to apply, with the callers that wait for them.
 #[derive(Default)]
-pub(crate) struct Batch {
+pub(crate) struct ApplyBatch {
     entries: Vec<Delivered>,
     answers: Vec<ApplyResponder<TypeConfig>>,
     bytes: usize,
 }
 
-impl Batch {
+impl ApplyBatch {
     pub(crate) fn push(&mut self, id: &LogId, entry: Bytes) {
         self.bytes += entry.len();
         let index = log_index(id);

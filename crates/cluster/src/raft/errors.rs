@@ -9,7 +9,7 @@ use openraft::errors::{
 use crate::TypeConfig;
 
 /// Whether a failed call to openraft is worth another attempt.
-pub(crate) enum Failed<E> {
+pub(crate) enum AttemptError<E> {
     /// The node leads, and its lease has expired: the same call may succeed in a moment.
     Retry(E),
     Final(E),
@@ -23,30 +23,30 @@ pub(crate) enum Failed<E> {
 pub(crate) fn append_error(
     error: RaftError<TypeConfig, ClientWriteError<TypeConfig>>,
     term: u64,
-) -> Failed<AppendError> {
+) -> AttemptError<AppendError> {
     match error {
         RaftError::APIError(ClientWriteError::ForwardToLeader(forward)) => {
             forwarded(&forward, AppendError::Refused(not_leader(&forward, term)))
         }
         RaftError::APIError(ClientWriteError::LogEntryDiscarded(_)) => {
-            Failed::Final(AppendError::InDoubt(
+            AttemptError::Final(AppendError::InDoubt(
                 "another leader's entry replaced it in this node's log".to_owned(),
             ))
         }
-        error => Failed::Final(AppendError::InDoubt(error.to_string())),
+        error => AttemptError::Final(AppendError::InDoubt(error.to_string())),
     }
 }
 
 /// The error of a read index that this node as leader could not confirm.
 pub(crate) fn read_error(
     error: RaftError<TypeConfig, LinearizableReadError<TypeConfig>>,
-) -> Failed<Fault> {
+) -> AttemptError<Fault> {
     let fault = unconfirmed(&error);
     match error {
         RaftError::APIError(LinearizableReadError::ForwardToLeader(forward)) => {
             forwarded(&forward, fault)
         }
-        _ => Failed::Final(fault),
+        _ => AttemptError::Final(fault),
     }
 }
 
@@ -63,10 +63,10 @@ pub(crate) fn no_read_index(why: impl std::fmt::Display) -> Fault {
     Fault::new(FaultCode::LogUnavailable, format!("the leader returned no read index: {why}"))
 }
 
-fn forwarded<E>(forward: &ForwardToLeader<TypeConfig>, error: E) -> Failed<E> {
+fn forwarded<E>(forward: &ForwardToLeader<TypeConfig>, error: E) -> AttemptError<E> {
     match forward.reason {
-        ForwardReason::LeaseExpired => Failed::Retry(error),
-        _ => Failed::Final(error),
+        ForwardReason::LeaseExpired => AttemptError::Retry(error),
+        _ => AttemptError::Final(error),
     }
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use openraft::AsyncRuntime;
 use openraft::async_runtime::{Instant, WatchReceiver};
 
-use crate::raft::errors::Failed;
+use crate::raft::errors::AttemptError;
 use crate::{Raft, Recipient, Rt};
 
 /// How soon a leader with an expired lease tries again: about one round trip.
@@ -36,14 +36,16 @@ pub(crate) async fn retry_with_lease<T, E, F>(
     mut attempt: impl FnMut() -> F,
 ) -> Result<T, E>
 where
-    F: Future<Output = Result<T, Failed<E>>>,
+    F: Future<Output = Result<T, AttemptError<E>>>,
 {
     let start = <Rt as AsyncRuntime>::Instant::now();
     loop {
         match attempt().await {
             Ok(done) => return Ok(done),
-            Err(Failed::Retry(_)) if start.elapsed() < lease => Rt::sleep(LEASE_INTERVAL).await,
-            Err(Failed::Retry(error) | Failed::Final(error)) => return Err(error),
+            Err(AttemptError::Retry(_)) if start.elapsed() < lease => {
+                Rt::sleep(LEASE_INTERVAL).await
+            }
+            Err(AttemptError::Retry(error) | AttemptError::Final(error)) => return Err(error),
         }
     }
 }

@@ -21,7 +21,7 @@ use crate::raft::config::raft_config;
 use crate::raft::quorum::QuorumMonitor;
 use crate::raft::read_index::ReadIndexer;
 use crate::raft::serve::RaftRequestHandler;
-use crate::raft::start::{AbortOnDrop, RunningRaft, start};
+use crate::raft::start::{RaftStopGuard, RunningRaft, start};
 use crate::snapshots::{self, SnapshotTransfer};
 use crate::storage::disk_space::DiskSpace;
 use crate::storage::repair::HistoryRepair;
@@ -102,7 +102,7 @@ impl RaftLog {
             let storage = Arc::clone(&context);
             async move {
                 // Aborts all tasks of the node however the thread ends.
-                let tasks = AbortOnDrop(tasks, Arc::clone(&snapshot_transfer));
+                let tasks = RaftStopGuard(tasks, Arc::clone(&snapshot_transfer));
                 let start = start(
                     config,
                     options,

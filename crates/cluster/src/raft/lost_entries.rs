@@ -11,9 +11,9 @@ use crate::{LogId, Raft, TypeConfig, Vote};
 
 /// The last entry that one follower has acknowledged to one leader.
 #[derive(Debug, Default)]
-pub(crate) struct Acknowledged(Option<(Vote, LogId)>);
+pub(crate) struct FollowerAck(Option<(Vote, LogId)>);
 
-impl Acknowledged {
+impl FollowerAck {
     /// Notes the `answer` to an append of the entries after `prev`, up to `last`. True if it shows that the follower
     /// lacks an entry that it has acknowledged.
     pub(crate) fn is_contradicted_by(

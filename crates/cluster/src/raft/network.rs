@@ -24,7 +24,7 @@ use openraft::{AsyncRuntime, OptionalSend};
 
 pub(crate) use self::pipeline::OwnLog;
 use self::pipeline::StreamAnswer;
-use crate::raft::lost_entries::Acknowledged;
+use crate::raft::lost_entries::FollowerAck;
 use crate::snapshots::{SnapshotSendError, SnapshotTransfer};
 use crate::storage::full_peers::PeersWithoutSpace;
 use crate::transport::wire::{self, AppendOutcome, WireError};
@@ -53,7 +53,7 @@ impl PeerNetwork {
             append_timeout: self.append_timeout,
             full_peers: self.full_peers.clone(),
             own_log: self.own_log.clone(),
-            acknowledged: Acknowledged::default(),
+            acknowledged: FollowerAck::default(),
         }
     }
 }
@@ -83,7 +83,7 @@ pub(crate) struct PeerClient {
     append_timeout: Duration,
     full_peers: PeersWithoutSpace,
     own_log: OwnLog,
-    acknowledged: Acknowledged,
+    acknowledged: FollowerAck,
 }
 
 impl PeerClient {

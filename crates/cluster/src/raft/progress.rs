@@ -5,7 +5,7 @@ use crate::RaftLog;
 /// The progress of a node's log, as entry indexes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct Progress {
+pub struct LogProgress {
     /// The last entry.
     pub last: Option<u64>,
     /// The last applied entry.
@@ -18,11 +18,11 @@ pub struct Progress {
 
 impl RaftLog {
     /// The progress of the log.
-    pub fn progress(&self) -> Progress {
+    pub fn progress(&self) -> LogProgress {
         let metrics = self.raft.data_metrics();
         let metrics = metrics.borrow_watched();
         let index = |id: Option<crate::LogId>| id.map(|id| id.index);
-        Progress {
+        LogProgress {
             last: index(metrics.last_log),
             applied: index(metrics.last_applied),
             snapshot: index(metrics.snapshot),

@@ -19,7 +19,7 @@ use crate::raft::lost_entries;
 use crate::raft::read_index::ReadIndexer;
 use crate::snapshots::{SnapshotInstaller, SnapshotTransfer};
 use crate::storage::repair::HistoryRepair;
-use crate::transport::wire::{self, AppendOutcome, Kind, LeaderLostResponse, WireError};
+use crate::transport::wire::{self, AppendOutcome, LeaderLostResponse, MessageKind, WireError};
 use crate::{NodeId, Peer, Peers, Raft, Rt, Serve, StorageContext, Topic, TypeConfig, Vote};
 
 /// Handles the peers' requests to the Raft log.
@@ -63,22 +63,26 @@ impl Serve for RaftRequestHandler {
     ) -> BoxFuture<'static, Result<Bytes, String>> {
         let (context, from) = (Arc::clone(&self.0), from.id);
         let serving = Box::pin(async move {
-            let kind = Kind::of(&request).map_err(wire_error)?;
+            let kind = MessageKind::of(&request).map_err(wire_error)?;
             match (topic, kind) {
-                (Topic::Append | Topic::Raft, Kind::Append) => context.append(from, request).await,
-                (Topic::Raft, Kind::Vote | Kind::PreVote) => {
+                (Topic::Append | Topic::Raft, MessageKind::Append) => {
+                    context.append(from, request).await
+                }
+                (Topic::Raft, MessageKind::Vote | MessageKind::PreVote) => {
                     context.vote(from, kind, request).await
                 }
-                (Topic::Raft, Kind::Transfer) => context.transfer(from, request).await,
-                (Topic::EarlyElection, Kind::LeaderLost) => {
+                (Topic::Raft, MessageKind::Transfer) => context.transfer(from, request).await,
+                (Topic::EarlyElection, MessageKind::LeaderLost) => {
                     context.leader_lost(from, request).await
                 }
-                (Topic::Log, Kind::ReadIndex) => context.read_index(request).await,
+                (Topic::Log, MessageKind::ReadIndex) => context.read_index(request).await,
                 (
                     Topic::Snapshot,
-                    Kind::SnapshotPart | Kind::SnapshotOffer | Kind::SnapshotChunk,
+                    MessageKind::SnapshotPart
+                    | MessageKind::SnapshotOffer
+                    | MessageKind::SnapshotChunk,
                 ) => context.snapshot(from, request).await,
-                (Topic::Snapshot, Kind::HistoryRequest) => match &context.repair {
+                (Topic::Snapshot, MessageKind::HistoryRequest) => match &context.repair {
                     Some(repair) => repair.serve(request).await,
                     None => Err("this node has no history on disk".to_owned()),
                 },
@@ -129,8 +133,8 @@ impl RaftRequestContext {
         Ok(wire::encode_append_response(&AppendOutcome::Processed(answer)))
     }
 
-    async fn vote(&self, from: NodeId, kind: Kind, request: Bytes) -> Result<Bytes, String> {
-        let pre = kind == Kind::PreVote;
+    async fn vote(&self, from: NodeId, kind: MessageKind, request: Bytes) -> Result<Bytes, String> {
+        let pre = kind == MessageKind::PreVote;
         let read = if pre { wire::decode_pre_vote } else { wire::decode_vote };
         let request = read(request).map_err(wire_error)?;
         check_sender(from, &request.vote)?;

@@ -76,9 +76,9 @@ pub(crate) async fn start<S: RaftLogStorage<TypeConfig>>(
 }
 
 /// Aborts the tasks and the snapshot transfers of a node when dropped.
-pub(crate) struct AbortOnDrop(pub(crate) Tasks, pub(crate) Arc<dyn SnapshotTransfer>);
+pub(crate) struct RaftStopGuard(pub(crate) Tasks, pub(crate) Arc<dyn SnapshotTransfer>);
 
-impl Drop for AbortOnDrop {
+impl Drop for RaftStopGuard {
     fn drop(&mut self) {
         self.0.abort();
         self.1.stop();

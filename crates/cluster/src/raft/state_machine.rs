@@ -10,7 +10,7 @@ use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, RaftSnapshotBuilder, SnapshotMeta};
 
 use crate::raft::apply::ApplierThread;
-use crate::raft::batch::{Batch, log_index};
+use crate::raft::batch::{ApplyBatch, log_index};
 use crate::{LogId, Membership, Snapshot, SnapshotStore, TypeConfig};
 
 /// A handle to openraft on one node.
@@ -25,7 +25,7 @@ pub struct StateMachine {
     snapshots: Arc<dyn SnapshotStore>,
     applied: Option<LogId>,
     membership: Membership,
-    batch: Batch,
+    batch: ApplyBatch,
 }
 
 impl StateMachine {
@@ -40,7 +40,7 @@ impl StateMachine {
             snapshots,
             applied: None,
             membership: Membership::default(),
-            batch: Batch::default(),
+            batch: ApplyBatch::default(),
         }
     }
 

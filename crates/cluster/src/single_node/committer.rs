@@ -34,24 +34,24 @@ pub enum SingleNodeError {
 }
 
 /// A state that is frozen for a snapshot.
-pub(super) type Frozen = (SnapshotMetaOf<TypeConfig>, PendingSnapshot);
+pub(super) type FrozenState = (SnapshotMetaOf<TypeConfig>, PendingSnapshot);
 
-pub(super) enum Request {
+pub(super) enum CommitterRequest {
     /// Answered once the entry is synced and applied.
     Append(Bytes, oneshot::Sender<LogIndex>),
-    Freeze(oneshot::Sender<Result<Frozen, Fault>>),
+    Freeze(oneshot::Sender<Result<FrozenState, Fault>>),
     /// Ends the loop after the requests that are queued. The sender is dropped then.
     Stop(oneshot::Sender<()>),
 }
 
 /// What the loop tells the callers of the log.
 #[derive(Debug, Default)]
-pub(super) struct Status {
+pub(super) struct CommitterStatus {
     applied: Mutex<Option<LogId>>,
     pub(super) failure: watch::Sender<Option<Fault>>,
 }
 
-impl Status {
+impl CommitterStatus {
     pub(super) fn applied(&self) -> Option<LogId> {
         *self.applied.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -70,7 +70,7 @@ pub(super) struct Committer {
     /// The last entry of the log. Between two batches it is also applied.
     last: Option<LogId>,
     membership: Membership,
-    status: Arc<Status>,
+    status: Arc<CommitterStatus>,
 }
 
 impl Committer {
@@ -78,7 +78,7 @@ impl Committer {
         me: NodeId,
         store: Store<LogStorage>,
         applier: Box<dyn Applier>,
-        status: Arc<Status>,
+        status: Arc<CommitterStatus>,
     ) -> Self {
         Self { me, term: 0, store, applier, last: None, membership: Membership::default(), status }
     }
@@ -178,21 +178,21 @@ impl Committer {
 
     /// Serves the queue until it is stopped, has no senders, or a request has failed. The callers that are not
     /// answered then are in doubt.
-    pub(super) async fn run(mut self, mut queue: mpsc::Receiver<Request>) {
+    pub(super) async fn run(mut self, mut queue: mpsc::Receiver<CommitterRequest>) {
         let (mut requests, mut delivered, mut answers) = (Vec::new(), Vec::new(), Vec::new());
         let mut stops = Vec::new();
         while queue.recv_many(&mut requests, REQUESTS_MAX).await > 0 {
             let (mut entries, mut freezes) = (Vec::new(), Vec::new());
             for request in requests.drain(..) {
                 match request {
-                    Request::Append(entry, answer) => {
+                    CommitterRequest::Append(entry, answer) => {
                         let next = self.next_entry(EntryPayload::Normal(Entry(entry.clone())));
                         delivered.push(Delivered { index: log_index(&next.log_id), entry });
                         entries.push(next);
                         answers.push(answer);
                     }
-                    Request::Freeze(answer) => freezes.push(answer),
-                    Request::Stop(running) => {
+                    CommitterRequest::Freeze(answer) => freezes.push(answer),
+                    CommitterRequest::Stop(running) => {
                         queue.close();
                         stops.push(running);
                     }
@@ -222,7 +222,7 @@ impl Committer {
         self.apply(delivered)
     }
 
-    fn freeze(&mut self) -> Result<Frozen, Fault> {
+    fn freeze(&mut self) -> Result<FrozenState, Fault> {
         let meta =
             SnapshotMeta { last_log_id: self.last, last_membership: self.membership.clone() };
         Ok((meta, self.applier.snapshot()?))

@@ -14,9 +14,9 @@ use openraft::storage::RaftLogStorage;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{Mutex, mpsc, oneshot};
 
-use super::committer::{Committer, Request, SingleNodeError, Status, stopped};
+use super::committer::{Committer, CommitterRequest, CommitterStatus, SingleNodeError, stopped};
 use crate::raft::batch::log_index;
-use crate::{LogStorage, Node, Options, Progress, Snapshot, Store};
+use crate::{LogProgress, LogStorage, Node, Options, Snapshot, Store};
 
 /// The log of a node without peers. It leads from its start to its stop.
 ///
@@ -27,8 +27,8 @@ pub struct SingleNodeLog {
     options: Options,
     leadership: Leadership,
     store: Store<LogStorage>,
-    requests: mpsc::Sender<Request>,
-    status: Arc<Status>,
+    requests: mpsc::Sender<CommitterRequest>,
+    status: Arc<CommitterStatus>,
     is_stopped: AtomicBool,
     /// Held while a snapshot is made.
     snapshot_lock: Mutex<()>,
@@ -51,7 +51,7 @@ impl SingleNodeLog {
         applier: Box<dyn Applier>,
     ) -> Result<Self, SingleNodeError> {
         let (requests, queue) = mpsc::channel(options.pending_max);
-        let status = Arc::<Status>::default();
+        let status = Arc::<CommitterStatus>::default();
         let mut committer = Committer::new(options.id, store.clone(), applier, Arc::clone(&status));
         let mut log = Self {
             host: Arc::clone(host),
@@ -76,9 +76,9 @@ impl SingleNodeLog {
     }
 
     /// The progress of the log.
-    pub async fn progress(&self) -> Progress {
+    pub async fn progress(&self) -> LogProgress {
         let snapshot = self.store.snapshots.load().await.ok().flatten();
-        Progress {
+        LogProgress {
             last: self.store.log.last().index(),
             applied: self.status.applied().index(),
             snapshot: snapshot.and_then(|snapshot| snapshot.meta.last_log_id.index()),
@@ -105,7 +105,10 @@ impl SingleNodeLog {
             return Ok(());
         }
         let (answer, frozen) = oneshot::channel();
-        self.requests.send(Request::Freeze(answer)).await.map_err(|_| self.why_stopped())?;
+        self.requests
+            .send(CommitterRequest::Freeze(answer))
+            .await
+            .map_err(|_| self.why_stopped())?;
         let frozen = frozen.await.map_err(|_| self.why_stopped())?;
         let saved = async {
             let (meta, pending) = frozen?;
@@ -130,7 +133,7 @@ impl Log for SingleNodeLog {
             return reject(why);
         }
         let (answer, applied) = oneshot::channel();
-        match self.requests.try_send(Request::Append(entry, answer)) {
+        match self.requests.try_send(CommitterRequest::Append(entry, answer)) {
             Ok(()) => {}
             Err(TrySendError::Full(_)) => return reject(AppendRejection::Overloaded),
             Err(TrySendError::Closed(_)) => return reject(AppendRejection::Stopped),
@@ -207,7 +210,7 @@ impl Log for SingleNodeLog {
         self.is_stopped.store(true, Ordering::Release);
         self.store.context.stop_waiting();
         let (running, ended) = oneshot::channel();
-        if self.requests.send(Request::Stop(running)).await.is_ok() {
+        if self.requests.send(CommitterRequest::Stop(running)).await.is_ok() {
             _ = ended.await;
         }
         self.store.context.close().await;

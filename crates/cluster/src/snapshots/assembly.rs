@@ -34,7 +34,7 @@ struct SnapshotKey {
     checksum: u32,
 }
 
-pub(super) enum Progress {
+pub(super) enum AssemblyProgress {
     /// The number of bytes received, from the start.
     Received(u64),
     Complete(Box<ReceivedSnapshot>),
@@ -49,7 +49,7 @@ impl SnapshotAssembly {
     ///
     /// # Errors
     /// Why the part is rejected.
-    pub(super) fn add(&mut self, part: &SnapshotPart) -> Result<Progress, String> {
+    pub(super) fn add(&mut self, part: &SnapshotPart) -> Result<AssemblyProgress, String> {
         let SnapshotPart { vote, total, .. } = *part;
         if total > self.bytes_max {
             return Err(format!(
@@ -73,7 +73,7 @@ impl SnapshotAssembly {
         let partial = self.partial.insert(partial);
         partial.push(part);
         if partial.received() < total {
-            return Ok(Progress::Received(partial.received()));
+            return Ok(AssemblyProgress::Received(partial.received()));
         }
         if partial.checksum != part.checksum {
             self.partial = None;
@@ -82,7 +82,7 @@ impl SnapshotAssembly {
         let data = partial.complete();
         let snapshot =
             Snapshot { meta: part.meta.clone(), snapshot: LogSnapshot { upto: part.upto, data } };
-        Ok(Progress::Complete(Box::new(ReceivedSnapshot { vote, snapshot })))
+        Ok(AssemblyProgress::Complete(Box::new(ReceivedSnapshot { vote, snapshot })))
     }
 
     /// Drops the snapshot that was installed.
@@ -145,10 +145,10 @@ mod tests {
         }
     }
 
-    fn received(progress: Result<Progress, String>) -> Option<u64> {
+    fn received(progress: Result<AssemblyProgress, String>) -> Option<u64> {
         match progress.expect("the part is accepted") {
-            Progress::Received(bytes) => Some(bytes),
-            Progress::Complete(arrived) => {
+            AssemblyProgress::Received(bytes) => Some(bytes),
+            AssemblyProgress::Complete(arrived) => {
                 assert_eq!(arrived.snapshot.snapshot.data, DATA);
                 None
             }

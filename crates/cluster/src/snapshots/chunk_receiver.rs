@@ -20,17 +20,17 @@ pub(super) struct ChunkReceiver {
 /// A message, and the channel for its answer.
 pub(super) struct ReceiveRequest {
     from: NodeId,
-    message: Message,
+    message: LeaderMessage,
     answer: oneshot::Sender<Result<SnapshotChunkResponse, String>>,
 }
 
 /// A message from a leader.
-pub(super) enum Message {
+pub(super) enum LeaderMessage {
     Offer(SnapshotOffer),
     Part(SnapshotChunk),
 }
 
-impl Message {
+impl LeaderMessage {
     pub(super) fn vote(&self) -> &Vote {
         match self {
             Self::Offer(offer) => &offer.vote,
@@ -42,7 +42,7 @@ impl Message {
 impl ReceiveRequest {
     pub(super) fn new(
         from: NodeId,
-        message: Message,
+        message: LeaderMessage,
     ) -> (Self, oneshot::Receiver<Result<SnapshotChunkResponse, String>>) {
         let (answer, answered) = oneshot::channel();
         (Self { from, message, answer }, answered)
@@ -107,11 +107,11 @@ impl Receiver {
     async fn handle(
         &mut self,
         from: NodeId,
-        message: Message,
+        message: LeaderMessage,
     ) -> Result<SnapshotChunkResponse, String> {
         match message {
-            Message::Offer(offer) => self.begin(from, offer).await?,
-            Message::Part(part) => {
+            LeaderMessage::Offer(offer) => self.begin(from, offer).await?,
+            LeaderMessage::Part(part) => {
                 let known = |incoming: &&mut IncomingSnapshot| {
                     incoming.hash == part.of && incoming.from == from
                 };

@@ -6,9 +6,11 @@ use catga_host::{BoxFuture, Host};
 use catga_journal::{PieceOffset, SnapshotChunks};
 
 use super::chunk_reader::ChunkReader;
-use super::chunk_receiver::{ChunkReceiver, Message, ReceiveRequest};
+use super::chunk_receiver::{ChunkReceiver, LeaderMessage, ReceiveRequest};
 use super::{SnapshotInstaller, SnapshotSendError, SnapshotTransfer};
-use crate::transport::wire::{self, Kind, SnapshotChunk, SnapshotChunkResponse, SnapshotOffer};
+use crate::transport::wire::{
+    self, MessageKind, SnapshotChunk, SnapshotChunkResponse, SnapshotOffer,
+};
 use crate::{NodeId, Peers, Recipient, Snapshot, Topic, Vote};
 
 /// How often a receiver may request the same chunk before the transfer fails.
@@ -167,10 +169,12 @@ impl SnapshotTransfer for ChunkedTransfer {
     }
 }
 
-fn read(request: Bytes) -> Result<Message, String> {
-    let read = match Kind::of(&request) {
-        Ok(Kind::SnapshotOffer) => wire::decode_snapshot_offer(request).map(Message::Offer),
-        _ => wire::decode_snapshot_chunk(request).map(Message::Part),
+fn read(request: Bytes) -> Result<LeaderMessage, String> {
+    let read = match MessageKind::of(&request) {
+        Ok(MessageKind::SnapshotOffer) => {
+            wire::decode_snapshot_offer(request).map(LeaderMessage::Offer)
+        }
+        _ => wire::decode_snapshot_chunk(request).map(LeaderMessage::Part),
     };
     read.map_err(|error| error.to_string())
 }

@@ -2,7 +2,7 @@ use bytes::Bytes;
 use catga_fuzz::Choices;
 use openraft::SnapshotMeta;
 
-use super::assembly::{Progress, SnapshotAssembly};
+use super::assembly::{AssemblyProgress, SnapshotAssembly};
 use crate::raft::records::id_of;
 use crate::transport::wire::{SnapshotPart, decode_snapshot_part, encode_snapshot_part};
 use crate::{Membership, Vote};
@@ -47,10 +47,10 @@ fn assembled_snapshot_matches_its_checksum() {
             let Ok(part) = decode_snapshot_part(sent) else { continue };
             total_received += part.bytes.len() as u64;
             match assembly.add(&part) {
-                Ok(Progress::Received(received)) => {
+                Ok(AssemblyProgress::Received(received)) => {
                     assert!(received <= total_received && received < part.total)
                 }
-                Ok(Progress::Complete(complete)) => {
+                Ok(AssemblyProgress::Complete(complete)) => {
                     let data = complete.snapshot.snapshot.data;
                     assert_eq!(crc32c::crc32c(&data), part.checksum);
                     assert_eq!(complete.snapshot.meta, part.meta);

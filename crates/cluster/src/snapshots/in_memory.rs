@@ -4,7 +4,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use catga_host::BoxFuture;
 
-use super::assembly::{Progress, SnapshotAssembly};
+use super::assembly::{AssemblyProgress, SnapshotAssembly};
 use super::{ReceivedSnapshot, SnapshotInstaller, SnapshotSendError, SnapshotTransfer};
 use crate::transport::wire::{self, SnapshotPart, SnapshotPartResponse};
 use crate::{NodeId, Peers, Recipient, Snapshot, Topic, Vote};
@@ -84,8 +84,8 @@ impl SnapshotTransfer for InMemoryTransfer {
         let (assembly, installer) = (Arc::clone(&self.assembly), installer.clone());
         Box::pin(async move {
             let answer = match accepted? {
-                Accepted::Answer(answer) => answer,
-                Accepted::Complete(arrived) => {
+                PartOutcome::Answer(answer) => answer,
+                PartOutcome::Complete(arrived) => {
                     let ReceivedSnapshot { vote, snapshot } = *arrived;
                     let meta = snapshot.meta.clone();
                     let own_vote = installer.install(vote, snapshot).await?;
@@ -99,28 +99,28 @@ impl SnapshotTransfer for InMemoryTransfer {
 }
 
 /// The result of an accepted part.
-enum Accepted {
+enum PartOutcome {
     Answer(SnapshotPartResponse),
     /// The snapshot is complete.
     Complete(Box<ReceivedSnapshot>),
 }
 
 impl InMemoryTransfer {
-    fn accept(&self, from: NodeId, own_vote: Vote, request: Bytes) -> Result<Accepted, String> {
+    fn accept(&self, from: NodeId, own_vote: Vote, request: Bytes) -> Result<PartOutcome, String> {
         let part = wire::decode_snapshot_part(request).map_err(|error| error.to_string())?;
         let leader = part.vote.leader_id.node_id;
         if leader != from {
             return Err(format!("node {from} sent a snapshot in the name of node {leader}"));
         }
         if own_vote > part.vote {
-            return Ok(Accepted::Answer(SnapshotPartResponse::Done(own_vote)));
+            return Ok(PartOutcome::Answer(SnapshotPartResponse::Done(own_vote)));
         }
         let mut assembly = self.assembly.lock().unwrap_or_else(PoisonError::into_inner);
         Ok(match assembly.add(&part)? {
-            Progress::Received(received) => {
-                Accepted::Answer(SnapshotPartResponse::Received(received))
+            AssemblyProgress::Received(received) => {
+                PartOutcome::Answer(SnapshotPartResponse::Received(received))
             }
-            Progress::Complete(arrived) => Accepted::Complete(arrived),
+            AssemblyProgress::Complete(arrived) => PartOutcome::Complete(arrived),
         })
     }
 }

@@ -39,7 +39,7 @@ use tokio::sync::{mpsc, oneshot};
 use self::entries::Entries;
 use self::slow_syncs::SlowSyncs;
 use self::sync_times::SyncTimes;
-use self::writer::{Job, Waiter, run_with_task};
+use self::writer::{WriteJob, WriteWaiter, run_with_task};
 use crate::{LogId, TypeConfig, Vote};
 
 pub(crate) use self::error::CORRUPT_REMEDY;
@@ -75,9 +75,9 @@ pub struct LogStorage(Arc<Inner>);
 struct Inner {
     host: Arc<dyn Host>,
     dir: PathBuf,
-    shared: Arc<Shared>,
+    shared: Arc<LogShared>,
     /// Processed in order. Bounded by what openraft has in flight.
-    jobs: mpsc::UnboundedSender<Job>,
+    jobs: mpsc::UnboundedSender<WriteJob>,
     /// Taken by [`LogStorage::spawn_beside_writer`].
     beside_writer: Mutex<Option<oneshot::Sender<BoxFuture<'static, ()>>>>,
 }
@@ -90,7 +90,7 @@ impl Debug for Inner {
 
 /// The state shared by readers and the writer.
 #[derive(Debug)]
-struct Shared {
+struct LogShared {
     /// Never locked while waiting for the disk, except to read entries that are not cached.
     entries: Mutex<Entries>,
     /// The disk is too full for the next segment.
@@ -107,7 +107,7 @@ struct Shared {
     slow_syncs: SlowSyncs,
 }
 
-impl Shared {
+impl LogShared {
     /// True if a write that failed with `error` should be repeated.
     fn should_retry(&self, error: &SegmentError) -> bool {
         error.is_temporary() && !self.is_stopping.load(Ordering::Relaxed)
@@ -171,7 +171,7 @@ impl LogStorage {
         let made = files.create_dir(dir).await;
         made.map_err(|source| StorageError::Directory { path: dir.to_owned(), source })?;
         let recovered = recover::recover(host, files, dir, &options, existed).await?;
-        let shared = Arc::new(Shared {
+        let shared = Arc::new(LogShared {
             entries: Mutex::new(recovered.entries),
             is_full: AtomicBool::new(false),
             too_many_open_files: AtomicBool::new(false),
@@ -200,7 +200,7 @@ impl LogStorage {
     pub(crate) async fn append_durably(&self, entries: Vec<EntryOf<TypeConfig>>) -> io::Result<()> {
         let (flushed, wait) = oneshot::channel();
         self.lock().append(&entries)?;
-        self.send(Job::Append(entries, Waiter::Other(flushed)))?;
+        self.send(WriteJob::Append(entries, WriteWaiter::Other(flushed)))?;
         wait.await.map_err(|_| io::Error::other("the log stopped before an entry was flushed"))?
     }
 
@@ -262,7 +262,7 @@ impl LogStorage {
     /// When the write failed; the log accepts no more writes then.
     pub async fn flushed(&self) -> io::Result<()> {
         let (flushed, wait) = oneshot::channel();
-        self.send(Job::Flush(flushed))?;
+        self.send(WriteJob::Flush(flushed))?;
         wait.await.map_err(|_| io::Error::other("the log stopped before it was flushed"))?
     }
 
@@ -275,7 +275,7 @@ impl LogStorage {
     /// Flushes everything and stops.
     pub async fn shutdown(&self) {
         let (done, stopped) = oneshot::channel();
-        if self.0.jobs.send(Job::Stop(done)).is_ok() {
+        if self.0.jobs.send(WriteJob::Stop(done)).is_ok() {
             // A writer that failed has nothing left to write.
             let _ = stopped.await;
         }
@@ -285,7 +285,7 @@ impl LogStorage {
         self.0.shared.lock()
     }
 
-    fn send(&self, job: Job) -> io::Result<()> {
+    fn send(&self, job: WriteJob) -> io::Result<()> {
         self.0.jobs.send(job).map_err(|_| self.ended_error())
     }
 
@@ -351,7 +351,7 @@ impl RaftLogStorage<TypeConfig> for LogStorage {
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
         let (flushed, wait) = oneshot::channel();
         self.lock().vote = Some(*vote);
-        self.send(Job::Vote(*vote, flushed))?;
+        self.send(WriteJob::Vote(*vote, flushed))?;
         wait.await.map_err(|_| io::Error::other("the log stopped before a vote was flushed"))?
     }
 
@@ -368,19 +368,19 @@ impl RaftLogStorage<TypeConfig> for LogStorage {
         // openraft requires that entries are readable at once; `flushed` is called when they are
         // durable.
         self.lock().append(&new)?;
-        self.send(Job::Append(new, Waiter::Append(flushed)))
+        self.send(WriteJob::Append(new, WriteWaiter::Append(flushed)))
     }
 
     /// Returns when the truncation is synced. openraft may install a snapshot next. It rejects a start at which the
     /// snapshot has a newer term and a lower index than the last entry of the log.
     async fn truncate_after(&mut self, kept: Option<LogId>) -> Result<(), io::Error> {
         self.lock().truncate_after(kept.map(|kept| kept.index));
-        self.send(Job::Truncate(kept.map(|kept| kept.index)))?;
+        self.send(WriteJob::Truncate(kept.map(|kept| kept.index)))?;
         self.flushed().await
     }
 
     async fn purge(&mut self, upto: LogId) -> Result<(), io::Error> {
         self.lock().purge(upto);
-        self.send(Job::Purge(upto))
+        self.send(WriteJob::Purge(upto))
     }
 }

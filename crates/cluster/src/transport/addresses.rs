@@ -44,7 +44,7 @@ pub(super) struct PeerAddresses {
 
 /// A new connection and the resolved address of the peer.
 #[derive(Debug)]
-pub(super) struct Connected {
+pub(super) struct ResolvedConnection {
     pub(super) stream: Connection,
     pub(super) address: Arc<str>,
 }
@@ -78,10 +78,10 @@ impl PeerAddresses {
     ///
     /// # Cancel safety
     /// Dropping the future drops the connections. The lookup continues.
-    pub(super) async fn connect(&self) -> Result<Connected, ConnectError> {
+    pub(super) async fn connect(&self) -> Result<ResolvedConnection, ConnectError> {
         if Failpoint::LookupInConnect.is_active() {
             let (address, connected) = self.connect_to(Arc::clone(&self.name)).await;
-            return connected.map(|stream| Connected { stream, address });
+            return connected.map(|stream| ResolvedConnection { stream, address });
         }
         self.refresh();
         let mut state = self.state.subscribe();
@@ -110,7 +110,7 @@ impl PeerAddresses {
             tokio::select! {
                 biased;
                 Some((address, connected)) = connecting.next() => match connected {
-                    Ok(stream) => return Ok(Connected { stream, address }),
+                    Ok(stream) => return Ok(ResolvedConnection { stream, address }),
                     Err(error) if tried.first() == Some(&address) => first_error = Some(error),
                     Err(_) => {}
                 },

@@ -13,7 +13,7 @@ const SLICES_MAX: usize = 64;
 
 /// Frames that are written together, and the permits `P` of their messages.
 #[derive(Debug)]
-pub(super) struct Batch<P> {
+pub(super) struct FrameBatch<P> {
     chunks: Vec<Bytes>,
     headers: BytesMut,
     bytes: usize,
@@ -21,7 +21,7 @@ pub(super) struct Batch<P> {
     permits: Vec<P>,
 }
 
-impl<P> Batch<P> {
+impl<P> FrameBatch<P> {
     pub(super) fn new() -> Self {
         let (chunks, permits) = (Vec::new(), Vec::new());
         Self { chunks, headers: BytesMut::new(), bytes: 0, frames: 0, permits }

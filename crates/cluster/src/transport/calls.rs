@@ -7,20 +7,20 @@ use tokio::sync::{Notify, oneshot};
 
 use crate::{Address, NodeId, Peer, Topic};
 
-use super::batch::Batch;
-use super::frame::Kind;
+use super::batch::FrameBatch;
+use super::frame::FrameType;
 use super::keepalive::Keepalive;
-use super::outbox::{Outbox, OutgoingMessage};
 use super::reassembler::ReceivedMessage;
 use super::send_budget::SendPermit;
+use super::send_queue::{OutgoingMessage, SendQueue};
 
 /// The unanswered requests to one peer. Their [permits](SendPermit) limit them.
 #[derive(Debug)]
-pub(super) struct Calls {
+pub(super) struct PendingCalls {
     address: Address,
-    /// The number of the next request, which is also its position in the outbox. Never reused.
+    /// The number of the next request, which is also its position in the send queue. Never reused.
     next: u64,
-    outbox: Outbox<SendPermit>,
+    send_queue: SendQueue<SendPermit>,
     pending: BTreeMap<u64, PendingCall>,
     connection: Option<(Peer, Arc<Keepalive>)>,
     last_peer: Option<NodeId>,
@@ -47,11 +47,11 @@ impl PendingCall {
     }
 }
 
-impl Calls {
+impl PendingCalls {
     pub(super) fn new(address: Address) -> Self {
-        let (outbox, pending) = (Outbox::new(), BTreeMap::new());
+        let (send_queue, pending) = (SendQueue::new(), BTreeMap::new());
         let (connection, last_peer, closed, drained) = (None, None, None, None);
-        Self { address, next: 1, outbox, pending, connection, last_peer, closed, drained }
+        Self { address, next: 1, send_queue, pending, connection, last_peer, closed, drained }
     }
 
     /// Enqueues a request after all earlier ones of its lane.
@@ -69,9 +69,9 @@ impl Calls {
         self.next += 1;
         let (response, receiver) = oneshot::channel();
         self.pending.insert(number, PendingCall { topic, recipient, started: false, response });
-        let (kind, maybe_executed, chunks) = (Kind::Request, false, request.into());
+        let (kind, maybe_executed, chunks) = (FrameType::Request, false, request.into());
         let message = OutgoingMessage { kind, topic, maybe_executed, number, chunks, permit };
-        self.outbox.push(number, message);
+        self.send_queue.push(number, message);
         self.wake_writer();
         Ok((number, receiver))
     }
@@ -80,7 +80,7 @@ impl Calls {
     pub(super) fn cancel(&mut self, number: u64) -> bool {
         match self.pending.remove(&number) {
             Some(PendingCall { started: false, topic, .. }) => {
-                self.outbox.cancel(topic, number);
+                self.send_queue.cancel(topic, number);
                 true
             }
             Some(_) => {
@@ -93,7 +93,7 @@ impl Calls {
 
     /// Stops starting requests. The returned [`Notify`] is notified when no request is in flight.
     pub(super) fn drain(&mut self) -> Arc<Notify> {
-        self.outbox.pause(true);
+        self.send_queue.pause(true);
         let drained = Arc::clone(self.drained.get_or_insert_default());
         self.notify_drained();
         drained
@@ -101,7 +101,7 @@ impl Calls {
 
     /// Starts requests again after [`drain`](Self::drain).
     pub(super) fn resume(&mut self) {
-        self.outbox.pause(false);
+        self.send_queue.pause(false);
         self.drained = None;
         self.wake_writer();
     }
@@ -120,10 +120,10 @@ impl Calls {
         }
     }
 
-    pub(super) fn fill(&mut self, batch: &mut Batch<SendPermit>) {
-        let Self { outbox, pending, connection, address, .. } = self;
+    pub(super) fn fill(&mut self, batch: &mut FrameBatch<SendPermit>) {
+        let Self { send_queue, pending, connection, address, .. } = self;
         let Some((peer, _)) = connection else { return };
-        outbox.fill(batch, |number, _| {
+        send_queue.fill(batch, |number, _| {
             let Some(call) = pending.get_mut(&number) else { return false };
             if call.recipient.is_none_or(|id| id == peer.id) {
                 call.started = true;
@@ -155,8 +155,8 @@ impl Calls {
         let Some(call) = self.pending.remove(&header.number) else { return Ok(()) };
         let why = || String::from_utf8_lossy(&payload).into_owned();
         call.complete(match (header.kind, header.maybe_executed) {
-            (Kind::Failure, true) => Err(PeerError::Unknown(why())),
-            (Kind::Failure, false) => Err(PeerError::NotSent(why())),
+            (FrameType::Failure, true) => Err(PeerError::Unknown(why())),
+            (FrameType::Failure, false) => Err(PeerError::NotSent(why())),
             _ => Ok(payload),
         });
         self.notify_drained();
@@ -172,7 +172,7 @@ impl Calls {
     /// Fails the requests that were sent. The others wait for the next connection.
     pub(super) fn disconnect(&mut self, why: &str) {
         self.connection = None;
-        self.outbox.drop_started();
+        self.send_queue.drop_started();
         for (_, call) in self.pending.extract_if(.., |_, call| call.started) {
             call.complete(Err(PeerError::Unknown(why.to_owned())));
         }
@@ -182,7 +182,7 @@ impl Calls {
     pub(super) fn close(&mut self, why: &str, for_good: bool) {
         self.disconnect(why);
         self.closed = for_good.then(|| why.to_owned());
-        self.outbox = Outbox::new();
+        self.send_queue = SendQueue::new();
         for call in std::mem::take(&mut self.pending).into_values() {
             call.complete(Err(PeerError::NotSent(why.to_owned())));
         }
@@ -203,7 +203,7 @@ impl Calls {
 
     /// The numbers of requests that are not started, and that wait for a response.
     pub(super) fn counts(&self) -> (usize, usize) {
-        let waiting = self.outbox.waiting();
+        let waiting = self.send_queue.waiting();
         (waiting, self.pending.len() - waiting)
     }
 }

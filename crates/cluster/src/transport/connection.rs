@@ -4,7 +4,7 @@ use bytes::BytesMut;
 use catga_host::timeout;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, ReadHalf, WriteHalf};
 
-use super::batch::Batch;
+use super::batch::FrameBatch;
 use super::context::TransportContext;
 use super::disconnect_reason::DisconnectReason;
 use super::keepalive::Keepalive;
@@ -42,7 +42,7 @@ pub(super) async fn run<S, P>(
     keepalive: &Keepalive,
     writer: WriteHalf<S>,
     read: impl Future<Output = DisconnectReason>,
-    fill: impl FnMut(&mut Batch<P>),
+    fill: impl FnMut(&mut FrameBatch<P>),
 ) -> DisconnectReason
 where
     S: AsyncRead + AsyncWrite,
@@ -81,12 +81,12 @@ where
 async fn write<S, P>(
     keepalive: &Keepalive,
     mut writer: WriteHalf<S>,
-    mut fill: impl FnMut(&mut Batch<P>),
+    mut fill: impl FnMut(&mut FrameBatch<P>),
 ) -> DisconnectReason
 where
     S: AsyncRead + AsyncWrite,
 {
-    let mut batch = Batch::new();
+    let mut batch = FrameBatch::new();
     loop {
         let mut closes = keepalive.fill_first(&mut batch);
         if !closes {

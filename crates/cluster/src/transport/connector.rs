@@ -6,7 +6,7 @@ use bytes::BytesMut;
 use catga_host::{Backoff, Connection, Host, timeout};
 use catga_journal::failpoints::Failpoint;
 
-use super::addresses::Connected;
+use super::addresses::ResolvedConnection;
 use super::connect_error::ConnectError;
 use super::connection::{FramedStream, run};
 use super::context::TransportContext;
@@ -16,8 +16,8 @@ use super::hello::PeerIdentity;
 use super::keepalive::Keepalive;
 use super::outbound_link::OutboundLink;
 use super::renewal;
-use super::secret::Role;
-use super::shared::Shared;
+use super::secret::ConnectionSide;
+use super::shared::TransportShared;
 use super::tls::KeyChanges;
 use super::upgrade::upgrade;
 
@@ -30,7 +30,7 @@ const BACKOFF: Backoff = Backoff::new(Duration::from_millis(10), Duration::from_
 const STABLE: Duration = Duration::from_secs(1);
 
 /// Keeps `link` connected until this node shuts down.
-pub(super) async fn maintain(shared: Arc<Shared>, link: Arc<OutboundLink>) {
+pub(super) async fn maintain(shared: Arc<TransportShared>, link: Arc<OutboundLink>) {
     let context = &shared.context;
     let mut failures = Failures::default();
     let mut was_lost = false;
@@ -79,12 +79,12 @@ pub(super) async fn maintain(shared: Arc<Shared>, link: Arc<OutboundLink>) {
 }
 
 async fn run_connection(
-    shared: &Arc<Shared>,
+    shared: &Arc<TransportShared>,
     link: &OutboundLink,
-    established: Established,
+    established: EstablishedConnection,
     key_changes: Option<KeyChanges>,
 ) -> DisconnectReason {
-    let Established { identity, framed, address } = established;
+    let EstablishedConnection { identity, framed, address } = established;
     let FramedStream { mut reader, writer, .. } = framed;
     let keepalive = Keepalive::new(Arc::clone(&shared.context), Arc::clone(&link.traffic));
     let _registered = match shared.register(&keepalive) {
@@ -115,21 +115,24 @@ async fn probe_after_loss(link: &OutboundLink) {
     }
 }
 
-struct Established {
+struct EstablishedConnection {
     identity: PeerIdentity,
     framed: FramedStream<Connection>,
     /// The resolved address of the peer.
     address: Arc<str>,
 }
 
-async fn connect(shared: &Shared, link: &OutboundLink) -> Result<Established, ConnectError> {
+async fn connect(
+    shared: &TransportShared,
+    link: &OutboundLink,
+) -> Result<EstablishedConnection, ConnectError> {
     let context = &shared.context;
-    let Connected { stream, address } = link.addresses.connect().await?;
+    let ResolvedConnection { stream, address } = link.addresses.connect().await?;
     let establish = establish(context, stream, &link.address);
     let error = match timeout(&*context.host, HANDSHAKE_TIMEOUT, establish).await {
         Ok(Ok((identity, framed))) => {
             link.addresses.prefer(&address);
-            return Ok(Established { identity, framed, address });
+            return Ok(EstablishedConnection { identity, framed, address });
         }
         Ok(Err(HandshakeError::Rejected(why))) => ConnectError::Rejected(why),
         Ok(Err(HandshakeError::ShuttingDown)) => ConnectError::ShuttingDown,
@@ -162,7 +165,7 @@ pub(super) async fn establish(
         (stream, certificate) = (encrypted, Some(names));
     }
     let mut framed = FramedStream { certificate, ..FramedStream::new(stream, read) };
-    let identity = handshake(context, &mut framed, Role::Dialler).await?;
+    let identity = handshake(context, &mut framed, ConnectionSide::Dialler).await?;
     Ok((identity, framed))
 }
 

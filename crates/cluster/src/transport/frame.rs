@@ -18,7 +18,7 @@ const MAYBE_EXECUTED: u8 = 2;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
-pub(super) enum Kind {
+pub(super) enum FrameType {
     Request = 1,
     /// A fragment of a handler's response.
     Response = 2,
@@ -39,7 +39,7 @@ pub(super) enum Kind {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Header {
-    pub(super) kind: Kind,
+    pub(super) kind: FrameType,
     /// Set for requests, responses and failures.
     pub(super) topic: Option<Topic>,
     /// True for the last fragment of a message.
@@ -74,7 +74,7 @@ pub(super) enum ReadError {
 
 impl Header {
     /// The header of a frame that belongs to no request.
-    pub(super) fn control(kind: Kind, number: u64) -> Self {
+    pub(super) fn control(kind: FrameType, number: u64) -> Self {
         Self { kind, topic: None, last: true, maybe_executed: false, number }
     }
 
@@ -101,7 +101,8 @@ impl Header {
     ) -> Result<(Self, usize), ReadError> {
         let [l0, l1, l2, l3, kind, topic, flags, zero, n0, n1, n2, n3, n4, n5, n6, n7, ..] = *bytes;
         let kind = kind_of(kind).ok_or(ReadError::Header)?;
-        let of_request = matches!(kind, Kind::Request | Kind::Response | Kind::Failure);
+        let of_request =
+            matches!(kind, FrameType::Request | FrameType::Response | FrameType::Failure);
         let (topic, no_topic) = (topic_of(topic), topic == 0);
         let is_invalid = if of_request { topic.is_none() } else { !no_topic };
         if flags & !(LAST | MAYBE_EXECUTED) != 0 || zero != 0 || is_invalid {
@@ -128,17 +129,17 @@ impl Header {
     }
 }
 
-fn kind_of(byte: u8) -> Option<Kind> {
+fn kind_of(byte: u8) -> Option<FrameType> {
     Some(match byte {
-        1 => Kind::Request,
-        2 => Kind::Response,
-        3 => Kind::Failure,
-        4 => Kind::Ping,
-        5 => Kind::Pong,
-        6 => Kind::Shutdown,
-        7 => Kind::Rejected,
-        8 => Kind::Hello,
-        9 => Kind::Proof,
+        1 => FrameType::Request,
+        2 => FrameType::Response,
+        3 => FrameType::Failure,
+        4 => FrameType::Ping,
+        5 => FrameType::Pong,
+        6 => FrameType::Shutdown,
+        7 => FrameType::Rejected,
+        8 => FrameType::Hello,
+        9 => FrameType::Proof,
         _ => return None,
     })
 }
@@ -164,7 +165,8 @@ mod tests {
     fn every_kind_and_topic_is_decoded_as_it_was_encoded() {
         for kind in (1..=9).map(|byte| kind_of(byte).expect("a kind")) {
             for topic in 0..=7 {
-                let of_request = matches!(kind, Kind::Request | Kind::Response | Kind::Failure);
+                let of_request =
+                    matches!(kind, FrameType::Request | FrameType::Response | FrameType::Failure);
                 if of_request == (topic == 0) {
                     continue;
                 }
@@ -182,7 +184,8 @@ mod tests {
 
     #[test]
     fn every_flipped_bit_is_detected() {
-        let header = Header { topic: Some(Topic::Log), ..Header::control(Kind::Request, 1 << 40) };
+        let header =
+            Header { topic: Some(Topic::Log), ..Header::control(FrameType::Request, 1 << 40) };
         let bytes = header.encode(&[Bytes::from_static(b"abc")]);
         for bit in 0..HEADER_BYTES * 8 {
             let mut changed = bytes;

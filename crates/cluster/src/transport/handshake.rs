@@ -19,13 +19,13 @@ use prost::Message;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 
 use super::TransportOptions;
-use super::batch::Batch;
+use super::batch::FrameBatch;
 use super::connection::FramedStream;
 use super::context::TransportContext;
-use super::frame::{Frame, Header, Kind, ReadError};
+use super::frame::{Frame, FrameType, Header, ReadError};
 use super::hello::{HELLO_MAX, Hello, PeerIdentity};
 use super::required_proof::RequiredProof;
-use super::secret::{PROOF_BYTES, Role, Secret};
+use super::secret::{ConnectionSide, PROOF_BYTES, Secret};
 use super::tls::describe_error;
 
 /// The first bytes of each direction. Not ASCII and with both line endings, unlike any text protocol.
@@ -55,7 +55,7 @@ pub(super) enum HandshakeError {
 pub(super) async fn handshake<S>(
     context: &TransportContext,
     framed: &mut FramedStream<S>,
-    role: Role,
+    role: ConnectionSide,
 ) -> Result<PeerIdentity, HandshakeError>
 where
     S: AsyncRead + AsyncWrite,
@@ -77,7 +77,7 @@ pub(super) async fn reject<S>(context: &TransportContext, framed: &mut FramedStr
 where
     S: AsyncRead + AsyncWrite,
 {
-    close(context, framed, Kind::Rejected, encode_reason(why)).await;
+    close(context, framed, FrameType::Rejected, encode_reason(why)).await;
 }
 
 /// Tells the peer, instead of a handshake, that this node is shutting down.
@@ -86,14 +86,14 @@ where
     S: AsyncRead + AsyncWrite,
 {
     if framed.send_magic(&MAGIC).await.is_ok() {
-        close(context, framed, Kind::Shutdown, Bytes::new()).await;
+        close(context, framed, FrameType::Shutdown, Bytes::new()).await;
     }
 }
 
 async fn close<S>(
     context: &TransportContext,
     framed: &mut FramedStream<S>,
-    kind: Kind,
+    kind: FrameType,
     payload: Bytes,
 ) where
     S: AsyncRead + AsyncWrite,
@@ -106,13 +106,13 @@ async fn close<S>(
     }
 }
 
-/// Encodes the payload of [`Kind::Rejected`].
+/// Encodes the payload of [`FrameType::Rejected`].
 pub(super) fn encode_reason(why: &str) -> Bytes {
     let end = why.floor_char_boundary(REASON_BYTES);
     Bytes::copy_from_slice(&why.as_bytes()[..end])
 }
 
-/// Decodes the payload of [`Kind::Rejected`] for the log, without control characters.
+/// Decodes the payload of [`FrameType::Rejected`] for the log, without control characters.
 pub(super) fn decode_reason(payload: &[u8]) -> String {
     let text = String::from_utf8_lossy(&payload[..payload.len().min(REASON_BYTES)]);
     text.chars().map(|c| if c.is_control() { ' ' } else { c }).collect()
@@ -131,7 +131,7 @@ enum Abort {
 async fn exchange<S>(
     context: &TransportContext,
     framed: &mut FramedStream<S>,
-    role: Role,
+    role: ConnectionSide,
 ) -> Result<PeerIdentity, Abort>
 where
     S: AsyncRead + AsyncWrite,
@@ -142,8 +142,8 @@ where
     if ours.len() > HELLO_MAX {
         return Err(Abort::Reject(format!("this node's hello has {} bytes", ours.len())));
     }
-    if role == Role::Dialler {
-        send(framed, Kind::Hello, ours.clone()).await?;
+    if role == ConnectionSide::Dialler {
+        send(framed, FrameType::Hello, ours.clone()).await?;
     }
     match framed.reader.mismatch(&MAGIC).await.map_err(read_failed)? {
         None => {}
@@ -155,7 +155,7 @@ where
             return Err(Abort::Reject("the peer does not use the protocol of Catga".to_owned()));
         }
     }
-    let theirs = receive(framed, Kind::Hello).await?;
+    let theirs = receive(framed, FrameType::Hello).await?;
     let options = &context.options;
     let mut peer_hello = Hello::read(&theirs).map_err(Abort::Reject)?;
     let (protocol, proof) = peer_hello.negotiate(options).map_err(Abort::Reject)?;
@@ -168,14 +168,14 @@ where
         proof.authorize(&peer, &context.proofs).map(|()| peer)
     };
     let peer = match role {
-        Role::Dialler => {
+        ConnectionSide::Dialler => {
             if !store_in_proof {
                 peer_of(&peer_hello).map_err(Abort::Reject)?;
             }
             let transcript = transcript(&ours, &theirs);
             let own_proof = secret.map_or_else(Vec::new, |secret| secret.prove(role, &transcript));
-            send(framed, Kind::Proof, own_proof.into()).await?;
-            let mut received = receive(framed, Kind::Proof).await?;
+            send(framed, FrameType::Proof, own_proof.into()).await?;
+            let mut received = receive(framed, FrameType::Proof).await?;
             let store = received.split_off(received.len().min(PROOF_BYTES));
             let transcript = [&transcript, &*store].concat();
             verify_proof(secret, proof, &peer_hello, (role, &transcript), &received)?;
@@ -184,20 +184,20 @@ where
             }
             peer_of(&peer_hello).map_err(Abort::Reject)?
         }
-        Role::Acceptor => {
+        ConnectionSide::Acceptor => {
             let peer = peer_of(&peer_hello).map_err(Abort::Reject)?;
             let mut store = Bytes::new();
             if store_in_proof {
                 store = std::mem::take(&mut hello.store);
                 ours = hello.encode_to_vec().into();
             }
-            send(framed, Kind::Hello, ours.clone()).await?;
+            send(framed, FrameType::Hello, ours.clone()).await?;
             let transcript = transcript(&theirs, &ours);
-            let received = receive(framed, Kind::Proof).await?;
+            let received = receive(framed, FrameType::Proof).await?;
             verify_proof(secret, proof, &peer_hello, (role, &transcript), &received)?;
             let transcript = [&transcript, &*store].concat();
             let own_proof = secret.map_or_else(Vec::new, |secret| secret.prove(role, &transcript));
-            send(framed, Kind::Proof, [own_proof, store.into()].concat().into()).await?;
+            send(framed, FrameType::Proof, [own_proof, store.into()].concat().into()).await?;
             peer
         }
     };
@@ -212,7 +212,7 @@ fn verify_proof(
     secret: Option<&Secret>,
     required: RequiredProof,
     hello: &Hello,
-    (role, transcript): (Role, &[u8]),
+    (role, transcript): (ConnectionSide, &[u8]),
     received: &[u8],
 ) -> Result<(), Abort> {
     let is_valid = |secret: &Secret| secret.verify(role.other(), transcript, received);
@@ -254,25 +254,25 @@ fn transcript(dialler: &[u8], acceptor: &[u8]) -> Vec<u8> {
     [&length, dialler, acceptor].concat()
 }
 
-async fn send<S>(framed: &mut FramedStream<S>, kind: Kind, payload: Bytes) -> Result<(), Abort>
+async fn send<S>(framed: &mut FramedStream<S>, kind: FrameType, payload: Bytes) -> Result<(), Abort>
 where
     S: AsyncRead + AsyncWrite,
 {
-    let mut batch = Batch::<()>::new();
+    let mut batch = FrameBatch::<()>::new();
     batch.push(&Header::control(kind, 0), vec![payload]);
     let written = batch.write(&mut framed.writer, |_| ()).await;
     written.map_err(|error| Abort::Failed(error.to_string()))
 }
 
-async fn receive<S>(framed: &mut FramedStream<S>, expected: Kind) -> Result<Bytes, Abort>
+async fn receive<S>(framed: &mut FramedStream<S>, expected: FrameType) -> Result<Bytes, Abort>
 where
     S: AsyncRead + AsyncWrite,
 {
     let frame = framed.reader.next_within(HELLO_MAX).await.map_err(read_failed)?;
     let Frame { header, payload } = frame;
     match header.kind {
-        Kind::Rejected => Err(Abort::RejectedByPeer(decode_reason(&payload))),
-        Kind::Shutdown => Err(Abort::ShuttingDown),
+        FrameType::Rejected => Err(Abort::RejectedByPeer(decode_reason(&payload))),
+        FrameType::Shutdown => Err(Abort::ShuttingDown),
         kind if kind == expected => Ok(payload),
         kind => Err(Abort::Reject(format!("expected a {expected:?} frame, received {kind:?}"))),
     }

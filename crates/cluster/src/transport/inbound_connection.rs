@@ -9,29 +9,29 @@ use tokio::io::{AsyncRead, ReadHalf};
 
 use crate::Peer;
 
-use super::batch::Batch;
+use super::batch::FrameBatch;
 use super::connection::{FramedStream, run};
 use super::connector::HANDSHAKE_TIMEOUT;
 use super::context::TransportContext;
 use super::disconnect_reason::DisconnectReason;
-use super::frame::Kind;
+use super::frame::FrameType;
 use super::handshake::{HandshakeError, handshake, reject, send_shutdown};
 use super::hello::PeerIdentity;
 use super::keepalive::Keepalive;
 use super::lane::{LANES, Lane};
-use super::outbox::{Outbox, OutgoingMessage};
 use super::reader::FrameReader;
 use super::reassembler::{Reassembler, ReceivedMessage};
-use super::secret::Role;
+use super::secret::ConnectionSide;
+use super::send_queue::{OutgoingMessage, SendQueue};
 use super::serving::{RequestLimiter, RequestPermit, Responder};
-use super::shared::{ConnectionFence, Shared};
+use super::shared::{ConnectionFence, TransportShared};
 
 /// The memory that a queued request takes beside its bytes.
 const OVERHEAD_BYTES: usize = 256;
 
 /// Handles the requests on a connection that a peer has dialled.
 pub(super) struct InboundConnection {
-    shared: Arc<Shared>,
+    shared: Arc<TransportShared>,
     peer: Peer,
     keepalive: Arc<Keepalive>,
     limiter: Arc<RequestLimiter>,
@@ -43,13 +43,13 @@ pub(super) struct InboundConnection {
 
 struct Responses {
     /// Their permits limit them.
-    outbox: Outbox<RequestPermit>,
+    send_queue: SendQueue<RequestPermit>,
     next: u64,
     is_closed: bool,
 }
 
 /// Authenticates an inbound connection and runs it until it ends.
-pub(super) async fn accept(shared: Arc<Shared>, connection: Connection) {
+pub(super) async fn accept(shared: Arc<TransportShared>, connection: Connection) {
     let host = Arc::clone(&shared.context.host);
     let established = {
         let Ok(_permit) = shared.handshakes.try_acquire() else {
@@ -94,7 +94,11 @@ pub(super) async fn accept(shared: Arc<Shared>, connection: Connection) {
         limiter: Arc::default(),
         fence,
         id: registered.id,
-        responses: Mutex::new(Responses { outbox: Outbox::new(), next: 0, is_closed: false }),
+        responses: Mutex::new(Responses {
+            send_queue: SendQueue::new(),
+            next: 0,
+            is_closed: false,
+        }),
         shared: Arc::clone(&shared),
     });
     let _close = CloseOnDrop(&inbound);
@@ -135,7 +139,7 @@ pub(super) async fn establish(
         send_shutdown(context, &mut framed).await;
         return Err(HandshakeError::ShuttingDown);
     }
-    let identity = handshake(context, &mut framed, Role::Acceptor).await?;
+    let identity = handshake(context, &mut framed, ConnectionSide::Acceptor).await?;
     Ok((identity, framed))
 }
 
@@ -171,7 +175,7 @@ impl InboundConnection {
                 Ok(frame) => frame,
                 Err(error) => return error.into(),
             };
-            if frame.header.kind != Kind::Request {
+            if frame.header.kind != FrameType::Request {
                 match self.keepalive.handle(&frame) {
                     Ok(()) => continue,
                     Err(reason) => return reason,
@@ -237,7 +241,7 @@ impl InboundConnection {
         }
         let position = responses.next;
         responses.next += 1;
-        responses.outbox.push(position, message);
+        responses.send_queue.push(position, message);
         drop(responses);
         self.keepalive.wake.notify_one();
     }
@@ -247,8 +251,8 @@ impl InboundConnection {
         self.shared.context.options.max_request
     }
 
-    fn fill(&self, batch: &mut Batch<RequestPermit>) {
-        self.lock().outbox.fill(batch, |_, _| true);
+    fn fill(&self, batch: &mut FrameBatch<RequestPermit>) {
+        self.lock().send_queue.fill(batch, |_, _| true);
     }
 
     fn lock(&self) -> MutexGuard<'_, Responses> {
@@ -267,12 +271,12 @@ struct CloseOnDrop<'a>(&'a InboundConnection);
 
 impl Drop for CloseOnDrop<'_> {
     fn drop(&mut self) {
-        let outbox = {
+        let send_queue = {
             let mut responses = self.0.lock();
             responses.is_closed = true;
-            std::mem::replace(&mut responses.outbox, Outbox::new())
+            std::mem::replace(&mut responses.send_queue, SendQueue::new())
         };
-        drop(outbox);
+        drop(send_queue);
         self.0.shared.remove_fence(self.0.peer.id, self.0.id);
     }
 }

@@ -5,12 +5,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::sync::Notify;
 
-use super::batch::Batch;
+use super::batch::FrameBatch;
 use super::context::TransportContext;
 use super::disconnect_reason::DisconnectReason;
-use super::frame::{Frame, Header, Kind};
+use super::frame::{Frame, FrameType, Header};
 use super::handshake::{decode_reason, encode_reason};
-use super::stats::Traffic;
+use super::stats::LinkCounters;
 
 /// Limits the queued pongs. Further pings are dropped, so that a flood of them does not use memory.
 const PONGS_MAX: usize = 8;
@@ -19,7 +19,7 @@ const PONGS_MAX: usize = 8;
 #[derive(Debug)]
 pub(super) struct Keepalive {
     context: Arc<TransportContext>,
-    pub(super) traffic: Arc<Traffic>,
+    pub(super) traffic: Arc<LinkCounters>,
     /// When bytes were last sent and received, in microseconds of the host's clock. Relaxed, because one
     /// task writes and reads them.
     sent_us: AtomicU64,
@@ -49,7 +49,7 @@ enum Close {
 }
 
 impl Keepalive {
-    pub(super) fn new(context: Arc<TransportContext>, traffic: Arc<Traffic>) -> Arc<Self> {
+    pub(super) fn new(context: Arc<TransportContext>, traffic: Arc<LinkCounters>) -> Arc<Self> {
         let now = micros(context.host.now());
         Arc::new(Self {
             context,
@@ -105,7 +105,7 @@ impl Keepalive {
     pub(super) fn handle(&self, frame: &Frame) -> Result<(), DisconnectReason> {
         let Frame { header, payload } = frame;
         match header.kind {
-            Kind::Ping => {
+            FrameType::Ping => {
                 let mut control = self.lock();
                 if control.pongs.len() < PONGS_MAX {
                     control.pongs.push(header.number);
@@ -114,15 +114,15 @@ impl Keepalive {
                 self.wake.notify_one();
                 Ok(())
             }
-            Kind::Pong => {
+            FrameType::Pong => {
                 if self.lock().pinged.take_if(|number| *number == header.number).is_some() {
                     let took = self.now().saturating_sub(header.number);
                     self.traffic.round_trip(Duration::from_micros(took));
                 }
                 Ok(())
             }
-            Kind::Shutdown => Err(DisconnectReason::PeerShutdown),
-            Kind::Rejected => {
+            FrameType::Shutdown => Err(DisconnectReason::PeerShutdown),
+            FrameType::Rejected => {
                 let why = format!("the peer closed the connection: {}", decode_reason(payload));
                 Err(DisconnectReason::ConnectionLost(why))
             }
@@ -133,30 +133,30 @@ impl Keepalive {
     }
 
     /// Adds the most urgent control frames to `batch`. True if the connection closes after them.
-    pub(super) fn fill_first<P>(&self, batch: &mut Batch<P>) -> bool {
+    pub(super) fn fill_first<P>(&self, batch: &mut FrameBatch<P>) -> bool {
         let mut control = self.lock();
         for number in control.pongs.drain(..) {
-            batch.push(&Header::control(Kind::Pong, number), Vec::new());
+            batch.push(&Header::control(FrameType::Pong, number), Vec::new());
         }
         if std::mem::take(&mut control.ping) {
             let number = self.now();
             control.pinged = Some(number);
-            batch.push(&Header::control(Kind::Ping, number), Vec::new());
+            batch.push(&Header::control(FrameType::Ping, number), Vec::new());
         }
         let Some(Close::Reject(why)) = &control.close else {
             return false;
         };
-        batch.push(&Header::control(Kind::Rejected, 0), vec![encode_reason(why)]);
+        batch.push(&Header::control(FrameType::Rejected, 0), vec![encode_reason(why)]);
         true
     }
 
     /// Adds the frame that ends a graceful shutdown to `batch`, which is otherwise empty. True if the
     /// connection closes after it.
-    pub(super) fn fill_last<P>(&self, batch: &mut Batch<P>) -> bool {
+    pub(super) fn fill_last<P>(&self, batch: &mut FrameBatch<P>) -> bool {
         if self.lock().close.is_none() {
             return false;
         }
-        batch.push(&Header::control(Kind::Shutdown, 0), Vec::<Bytes>::new());
+        batch.push(&Header::control(FrameType::Shutdown, 0), Vec::<Bytes>::new());
         true
     }
 

@@ -11,19 +11,19 @@ use tokio::sync::{Notify, oneshot, watch};
 use crate::{Address, LinkState, NodeId, Topic};
 
 use super::addresses::PeerAddresses;
-use super::batch::Batch;
-use super::calls::Calls;
+use super::batch::FrameBatch;
+use super::calls::PendingCalls;
 use super::connect_error::ConnectError;
 use super::context::TransportContext;
 use super::disconnect_reason::DisconnectReason;
-use super::frame::Kind;
+use super::frame::FrameType;
 use super::hello::PeerIdentity;
 use super::keepalive::Keepalive;
 use super::lane::{Lane, message_bytes_max};
 use super::reader::FrameReader;
 use super::reassembler::Reassembler;
 use super::send_budget::{Reservation, SendBudget, SendPermit};
-use super::stats::Traffic;
+use super::stats::LinkCounters;
 use super::{LinkStats, Protocol};
 
 /// Sends requests to the node at one address, over a connection that is dialled again when it breaks.
@@ -34,9 +34,9 @@ pub(super) struct OutboundLink {
     context: Arc<TransportContext>,
     state: watch::Sender<LinkState>,
     /// Never locked across an await.
-    calls: Mutex<Calls>,
+    calls: Mutex<PendingCalls>,
     budget: SendBudget,
-    pub(super) traffic: Arc<Traffic>,
+    pub(super) traffic: Arc<LinkCounters>,
     protocol: Mutex<Option<Protocol>>,
     /// Ends the pause before the next attempt to connect.
     pub(super) redial: Notify,
@@ -50,7 +50,7 @@ impl OutboundLink {
             addresses: PeerAddresses::new(&context.host, Arc::clone(&address)),
             context: Arc::clone(context),
             state: watch::Sender::new(LinkState::Connecting),
-            calls: Mutex::new(Calls::new(Arc::clone(&address))),
+            calls: Mutex::new(PendingCalls::new(Arc::clone(&address))),
             budget: SendBudget::new(context.options.in_flight_bytes),
             traffic: Arc::default(),
             protocol: Mutex::default(),
@@ -121,7 +121,7 @@ impl OutboundLink {
                 Err(error) => return error.into(),
             };
             let handled = match frame.header.kind {
-                Kind::Response | Kind::Failure => reassembler
+                FrameType::Response | FrameType::Failure => reassembler
                     .add(frame)
                     .and_then(|message| message.map_or(Ok(()), |it| self.lock().complete(it)))
                     .map_err(DisconnectReason::ProtocolViolation),
@@ -133,7 +133,7 @@ impl OutboundLink {
         }
     }
 
-    pub(super) fn fill(&self, batch: &mut Batch<SendPermit>) {
+    pub(super) fn fill(&self, batch: &mut FrameBatch<SendPermit>) {
         self.lock().fill(batch);
     }
 
@@ -275,7 +275,7 @@ impl OutboundLink {
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, Calls> {
+    fn lock(&self) -> MutexGuard<'_, PendingCalls> {
         self.calls.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -15,7 +15,7 @@ use super::context::TransportContext;
 use super::inbound_connection::accept;
 use super::member_proofs::MemberProofs;
 use super::outbound_link::OutboundLink;
-use super::shared::{CONNECTIONS_MAX, LINKS_MAX, Shared};
+use super::shared::{CONNECTIONS_MAX, LINKS_MAX, TransportShared};
 use super::{LinkStats, TransportOptions};
 
 /// Limits the time to send queued messages on shutdown.
@@ -33,7 +33,7 @@ pub struct PeerTransport(Arc<Inner>);
 
 /// Aborts the tasks when the last clone is dropped.
 struct Inner {
-    shared: Arc<Shared>,
+    shared: Arc<TransportShared>,
     deadlines: Mutex<Task>,
     /// Reloads the TLS files.
     tls_files: Mutex<Option<Task>>,
@@ -46,7 +46,7 @@ impl PeerTransport {
         let host = application.thread("raft").unwrap_or_else(|| Arc::clone(&application));
         let deadlines = Deadlines::new(Arc::clone(&host));
         let context = TransportContext::new(host, application, options, Arc::clone(&deadlines));
-        let shared = Shared::new(Arc::new(context));
+        let shared = TransportShared::new(Arc::new(context));
         let deadlines = shared.spawn("link deadlines", Box::pin(deadlines.watch()));
         let context = &shared.context;
         let tls_files = context.options.tls.clone().map(|tls| {

@@ -66,12 +66,13 @@ impl Reassembler {
 
 #[cfg(test)]
 mod tests {
-    use super::super::frame::Kind;
+    use super::super::frame::FrameType;
     use super::*;
 
     fn fragment(topic: Topic, number: u64, last: bool, payload: &'static [u8]) -> Frame {
         let topic = Some(topic);
-        let header = Header { kind: Kind::Request, topic, last, maybe_executed: false, number };
+        let header =
+            Header { kind: FrameType::Request, topic, last, maybe_executed: false, number };
         Frame { header, payload: Bytes::from_static(payload) }
     }
 
@@ -109,7 +110,7 @@ mod tests {
             };
             assert_eq!((0..9).take_while(add).count(), accepted, "{topic:?}");
         }
-        let ping = Frame { header: Header::control(Kind::Ping, 1), payload: Bytes::new() };
+        let ping = Frame { header: Header::control(FrameType::Ping, 1), payload: Bytes::new() };
         assert!(started().add(ping).is_err());
     }
 }

@@ -65,16 +65,16 @@ impl Secret {
     }
 
     /// Proves for one handshake that the end with `role` knows the secret.
-    pub(super) fn prove(&self, role: Role, transcript: &[u8]) -> Vec<u8> {
+    pub(super) fn prove(&self, role: ConnectionSide, transcript: &[u8]) -> Vec<u8> {
         self.mac(role, transcript).finalize().into_bytes().to_vec()
     }
 
     /// Verifies a proof in constant time.
-    pub(super) fn verify(&self, role: Role, transcript: &[u8], proof: &[u8]) -> bool {
+    pub(super) fn verify(&self, role: ConnectionSide, transcript: &[u8], proof: &[u8]) -> bool {
         self.mac(role, transcript).verify_slice(proof).is_ok()
     }
 
-    fn mac(&self, role: Role, transcript: &[u8]) -> Hmac<Sha256> {
+    fn mac(&self, role: ConnectionSide, transcript: &[u8]) -> Hmac<Sha256> {
         let key = &self.configured.expose_secret().as_bytes()[self.trimmed.clone()];
         let mut mac =
             <Hmac<Sha256> as Mac>::new_from_slice(key).expect("an HMAC key may have any length");
@@ -96,12 +96,12 @@ fn trimmed(configured: &str) -> Range<usize> {
 
 /// One of the two ends of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Role {
+pub(super) enum ConnectionSide {
     Dialler,
     Acceptor,
 }
 
-impl Role {
+impl ConnectionSide {
     pub(super) fn other(self) -> Self {
         match self {
             Self::Dialler => Self::Acceptor,
@@ -126,13 +126,13 @@ mod tests {
     fn a_proof_is_valid_for_one_secret_one_role_and_one_handshake() {
         let secret = Secret::new("correct horse battery").expect("long enough");
         let other = Secret::new("correct horse batters").expect("long enough");
-        let proof = secret.prove(Role::Dialler, b"both hellos");
-        assert!(secret.verify(Role::Dialler, b"both hellos", &proof));
-        assert!(!secret.verify(Role::Acceptor, b"both hellos", &proof));
-        assert!(!secret.verify(Role::Dialler, b"other hellos", &proof));
-        assert!(!other.verify(Role::Dialler, b"both hellos", &proof));
-        assert!(!secret.verify(Role::Dialler, b"both hellos", &proof[..31]));
-        assert!(!secret.verify(Role::Dialler, b"both hellos", b""));
+        let proof = secret.prove(ConnectionSide::Dialler, b"both hellos");
+        assert!(secret.verify(ConnectionSide::Dialler, b"both hellos", &proof));
+        assert!(!secret.verify(ConnectionSide::Acceptor, b"both hellos", &proof));
+        assert!(!secret.verify(ConnectionSide::Dialler, b"other hellos", &proof));
+        assert!(!other.verify(ConnectionSide::Dialler, b"both hellos", &proof));
+        assert!(!secret.verify(ConnectionSide::Dialler, b"both hellos", &proof[..31]));
+        assert!(!secret.verify(ConnectionSide::Dialler, b"both hellos", b""));
     }
 
     #[test]
@@ -140,7 +140,7 @@ mod tests {
         let old = Protocol { major: 1, minor: 0 };
         let proof = |text: &str, protocol| {
             let secret = Secret::new(text).expect("long enough").for_protocol(protocol);
-            secret.prove(Role::Dialler, b"both hellos")
+            secret.prove(ConnectionSide::Dialler, b"both hellos")
         };
         let clean = "correct horse battery";
         let known = proof(clean, Protocol::CURRENT);

@@ -7,10 +7,10 @@ use tokio::sync::Notify;
 
 use crate::Topic;
 
-use super::frame::Kind;
+use super::frame::FrameType;
 use super::inbound_connection::InboundConnection;
 use super::lane::{Lane, message_bytes_max};
-use super::outbox::OutgoingMessage;
+use super::send_queue::OutgoingMessage;
 
 /// Limits the concurrent requests of one peer that are not urgent.
 const CONCURRENT_MAX: usize = 1024;
@@ -84,20 +84,22 @@ impl Responder {
     pub(super) fn respond(mut self, result: Result<Bytes, String>) {
         let max = message_bytes_max(self.topic, self.connection.request_max());
         match result {
-            Ok(response) if response.len() <= max => self.send(Kind::Response, false, response),
+            Ok(response) if response.len() <= max => {
+                self.send(FrameType::Response, false, response)
+            }
             Ok(response) => {
                 let bytes = response.len();
                 let why = format!("the response has {bytes} bytes, the limit is {max}");
-                self.send(Kind::Failure, true, why.into());
+                self.send(FrameType::Failure, true, why.into());
             }
             Err(mut why) => {
                 why.truncate(why.floor_char_boundary(max));
-                self.send(Kind::Failure, false, why.into());
+                self.send(FrameType::Failure, false, why.into());
             }
         }
     }
 
-    fn send(&mut self, kind: Kind, maybe_executed: bool, payload: Bytes) {
+    fn send(&mut self, kind: FrameType, maybe_executed: bool, payload: Bytes) {
         if let Some(permit) = self.permit.take() {
             let (topic, number, chunks) = (self.topic, self.number, vec![payload].into());
             let message = OutgoingMessage { kind, topic, maybe_executed, number, chunks, permit };
@@ -109,7 +111,7 @@ impl Responder {
 impl Drop for Responder {
     fn drop(&mut self) {
         let why = Bytes::from_static(b"the handler ended without a response");
-        self.send(Kind::Failure, true, why);
+        self.send(FrameType::Failure, true, why);
     }
 }
 

@@ -21,7 +21,7 @@ pub(super) const LINKS_MAX: usize = 1024;
 pub(super) const CONNECTIONS_MAX: usize = 1024;
 
 /// State that all links and connections of a node share.
-pub(super) struct Shared {
+pub(super) struct TransportShared {
     pub(super) context: Arc<TransportContext>,
     pub(super) handler: OnceLock<Arc<dyn Serve>>,
     pub(super) handshakes: Semaphore,
@@ -43,7 +43,7 @@ struct Table {
     is_shut_down: bool,
 }
 
-impl Shared {
+impl TransportShared {
     pub(super) fn new(context: Arc<TransportContext>) -> Arc<Self> {
         Arc::new(Self {
             context,
@@ -167,7 +167,7 @@ impl Shared {
 
 /// Keeps a connection in the table until it is dropped.
 pub(super) struct RegisteredConnection {
-    shared: Arc<Shared>,
+    shared: Arc<TransportShared>,
     pub(super) id: u64,
 }
 

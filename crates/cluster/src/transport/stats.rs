@@ -36,7 +36,7 @@ pub struct LinkStats {
 
 /// Counters for [`LinkStats`]. Relaxed, because they order nothing.
 #[derive(Debug, Default)]
-pub(super) struct Traffic {
+pub(super) struct LinkCounters {
     sent_bytes: AtomicU64,
     sent_frames: AtomicU64,
     received_bytes: AtomicU64,
@@ -46,7 +46,7 @@ pub(super) struct Traffic {
     round_trip_us: AtomicU64,
 }
 
-impl Traffic {
+impl LinkCounters {
     pub(super) fn sent(&self, bytes: usize) {
         self.sent_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
     }

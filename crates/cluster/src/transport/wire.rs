@@ -41,7 +41,7 @@ const VERSION: u8 = 1;
 /// The kind of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
-pub(crate) enum Kind {
+pub(crate) enum MessageKind {
     Append = 1,
     AppendResponse = 2,
     Vote = 3,
@@ -69,7 +69,7 @@ pub(crate) enum Kind {
     ChangeResponse = 25,
 }
 
-impl Kind {
+impl MessageKind {
     const ALL: [Self; 25] = [
         Self::Append,
         Self::AppendResponse,
@@ -109,7 +109,7 @@ impl Kind {
     }
 }
 
-impl fmt::Display for Kind {
+impl fmt::Display for MessageKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Append => "an append",
@@ -149,17 +149,17 @@ pub(crate) enum WireError {
     #[error("unknown message kind {0}")]
     UnknownKind(u8),
     #[error("unsupported version {1} of {0}")]
-    Version(Kind, u8),
+    Version(MessageKind, u8),
     #[error("expected {0}, received {1}")]
-    Unexpected(Kind, Kind),
+    Unexpected(MessageKind, MessageKind),
     #[error("{0} is malformed: {1}")]
-    Malformed(Kind, &'static str),
+    Malformed(MessageKind, &'static str),
     #[error("cannot encode {0}: {1}")]
-    Unsendable(Kind, &'static str),
+    Unsendable(MessageKind, &'static str),
 }
 
 /// Encodes a message that consists of `record`.
-pub(crate) fn encode(kind: Kind, record: &impl prost::Message) -> Bytes {
+pub(crate) fn encode(kind: MessageKind, record: &impl prost::Message) -> Bytes {
     let mut bytes = BytesMut::with_capacity(2 + record.encoded_len());
     bytes.put_u8(kind as u8);
     bytes.put_u8(VERSION);
@@ -173,8 +173,8 @@ fn encode_fields(bytes: &mut BytesMut, record: &impl prost::Message) {
 }
 
 /// The content of a message, which must be of `kind`.
-fn body(kind: Kind, mut message: Bytes) -> Result<Bytes, WireError> {
-    match Kind::of(&message)? {
+fn body(kind: MessageKind, mut message: Bytes) -> Result<Bytes, WireError> {
+    match MessageKind::of(&message)? {
         found if found == kind => {
             message.advance(2);
             Ok(message)
@@ -185,18 +185,21 @@ fn body(kind: Kind, mut message: Bytes) -> Result<Bytes, WireError> {
 
 /// Decodes a message of `kind` that consists of one record.
 pub(crate) fn decode<R: prost::Message + Default>(
-    kind: Kind,
+    kind: MessageKind,
     message: Bytes,
 ) -> Result<R, WireError> {
     decode_fields(kind, body(kind, message)?)
 }
 
-fn decode_fields<R: prost::Message + Default>(kind: Kind, bytes: Bytes) -> Result<R, WireError> {
+fn decode_fields<R: prost::Message + Default>(
+    kind: MessageKind,
+    bytes: Bytes,
+) -> Result<R, WireError> {
     R::decode(bytes).map_err(|_| WireError::Malformed(kind, "invalid protobuf"))
 }
 
 /// Starts a message with `record`, preceded by its length.
-fn encode_head(bytes: &mut BytesMut, kind: Kind, record: &impl prost::Message) {
+fn encode_head(bytes: &mut BytesMut, kind: MessageKind, record: &impl prost::Message) {
     bytes.put_u8(kind as u8);
     bytes.put_u8(VERSION);
     // At most a few fields of fixed size and a membership, so that the cast is lossless.
@@ -206,7 +209,7 @@ fn encode_head(bytes: &mut BytesMut, kind: Kind, record: &impl prost::Message) {
 
 /// Decodes the record at the start of a message of `kind`, and returns the bytes that follow it.
 fn decode_head<R: prost::Message + Default>(
-    kind: Kind,
+    kind: MessageKind,
     message: Bytes,
 ) -> Result<(R, Bytes), WireError> {
     let mut rest = body(kind, message)?;

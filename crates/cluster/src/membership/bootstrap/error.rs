@@ -11,8 +11,8 @@ pub enum BootstrapError {
     /// Another member was given different members.
     #[error(
         "node {name} was given the members {}, and this node {}: give every node the same members",
-        Listed(theirs),
-        Listed(ours)
+        CommaSeparated(theirs),
+        CommaSeparated(ours)
     )]
     MembersDiffer {
         /// The other member.
@@ -106,7 +106,7 @@ pub enum BootstrapError {
     #[error(
         "this node already has another initial membership of cluster `{cluster}`, with the members \
          {}",
-        Listed(members)
+        CommaSeparated(members)
     )]
     AlreadyBootstrapped {
         /// The cluster's id.
@@ -127,9 +127,9 @@ pub enum BootstrapError {
     File(#[from] SegmentError),
 }
 
-struct Listed<'a>(&'a [String]);
+struct CommaSeparated<'a>(&'a [String]);
 
-impl fmt::Display for Listed<'_> {
+impl fmt::Display for CommaSeparated<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0.join(", "))
     }

@@ -1,7 +1,7 @@
 use bytes::Bytes;
 
 use super::initial_membership::{InitialMembership, InitialMembershipRecord};
-use crate::transport::wire::{self, Kind, WireError};
+use crate::transport::wire::{self, MessageKind, WireError};
 
 /// The introduction of a node, which asks for that of its receiver.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,14 +29,14 @@ impl Introduction {
         let initial = self.initial.as_ref().map(InitialMembership::record);
         let (members, version) = (self.members.clone(), self.version);
         let record = IntroductionRecord { members, initial, version };
-        wire::encode(Kind::Introduction, &record)
+        wire::encode(MessageKind::Introduction, &record)
     }
 
     pub(super) fn read(message: Bytes) -> Result<Self, WireError> {
-        let record: IntroductionRecord = wire::decode(Kind::Introduction, message)?;
+        let record: IntroductionRecord = wire::decode(MessageKind::Introduction, message)?;
         let IntroductionRecord { members, initial, version } = record;
         let initial = initial.map(|record| {
-            let none = WireError::Malformed(Kind::Introduction, "its initial membership");
+            let none = WireError::Malformed(MessageKind::Introduction, "its initial membership");
             InitialMembership::of(&record).ok_or(none)
         });
         Ok(Self { members, initial: initial.transpose()?, version })
@@ -45,22 +45,22 @@ impl Introduction {
 
 /// Asks a node to adopt an initial membership.
 pub(super) fn adopt(initial: &InitialMembership) -> Bytes {
-    wire::encode(Kind::InitialMembership, &initial.record())
+    wire::encode(MessageKind::InitialMembership, &initial.record())
 }
 
 pub(super) fn read_adopt(message: Bytes) -> Result<InitialMembership, WireError> {
-    let record: InitialMembershipRecord = wire::decode(Kind::InitialMembership, message)?;
+    let record: InitialMembershipRecord = wire::decode(MessageKind::InitialMembership, message)?;
     InitialMembership::of(&record)
-        .ok_or(WireError::Malformed(Kind::InitialMembership, "its initial membership"))
+        .ok_or(WireError::Malformed(MessageKind::InitialMembership, "its initial membership"))
 }
 
 /// Confirms that the initial membership is durable.
 pub(super) fn adopted() -> Bytes {
-    wire::encode(Kind::InitialMembershipResponse, &Empty {})
+    wire::encode(MessageKind::InitialMembershipResponse, &Empty {})
 }
 
 pub(super) fn read_adopted(message: Bytes) -> Result<(), WireError> {
-    wire::decode(Kind::InitialMembershipResponse, message).map(|Empty {}| ())
+    wire::decode(MessageKind::InitialMembershipResponse, message).map(|Empty {}| ())
 }
 
 #[derive(Clone, PartialEq, prost::Message)]

@@ -7,7 +7,7 @@ use tokio::sync::{oneshot, watch};
 
 use super::messages::{self, Introduction};
 use super::{BootstrapError, InitialMembership};
-use crate::transport::wire::Kind;
+use crate::transport::wire::MessageKind;
 use crate::{Peer, Serve, Topic};
 
 /// A node's part in the bootstrap: the initial membership that it adopted, and its answers to other
@@ -176,9 +176,9 @@ impl Serve for Bootstrap {
         let this = self.clone();
         Box::pin(async move {
             let text = |error: &dyn std::fmt::Display| error.to_string();
-            match Kind::of(&request).map_err(|error| text(&error))? {
-                Kind::Introduction => Ok(this.introduction().encode()),
-                Kind::InitialMembership => {
+            match MessageKind::of(&request).map_err(|error| text(&error))? {
+                MessageKind::Introduction => Ok(this.introduction().encode()),
+                MessageKind::InitialMembership => {
                     let initial = messages::read_adopt(request).map_err(|error| text(&error))?;
                     this.adopt(&initial).await.map_err(|error| text(&error))?;
                     Ok(messages::adopted())

@@ -1,7 +1,7 @@
 use bytes::Bytes;
 use catga_core::NodeName;
 
-use crate::transport::wire::{self, Kind, WireError};
+use crate::transport::wire::{self, MessageKind, WireError};
 use catga_journal::MembershipChange;
 
 /// The outcome of one step of a change.
@@ -21,12 +21,12 @@ pub(super) enum StepOutcome {
 
 #[derive(Clone, PartialEq, prost::Message)]
 struct ChangeRecord {
-    #[prost(oneof = "What", tags = "1, 2, 3")]
-    what: Option<What>,
+    #[prost(oneof = "ChangeKind", tags = "1, 2, 3")]
+    what: Option<ChangeKind>,
 }
 
 #[derive(Clone, PartialEq, prost::Oneof)]
-enum What {
+enum ChangeKind {
     #[prost(string, tag = "1")]
     Promote(String),
     #[prost(string, tag = "2")]
@@ -44,11 +44,11 @@ struct StepRecord {
 #[derive(Clone, PartialEq, prost::Oneof)]
 enum Outcome {
     #[prost(message, tag = "1")]
-    NotLeader(Nothing),
+    NotLeader(Empty),
     #[prost(string, tag = "2")]
     Again(String),
     #[prost(message, tag = "3")]
-    Done(Nothing),
+    Done(Empty),
     #[prost(message, tag = "4")]
     NoSuchMember(Members),
     #[prost(string, tag = "5")]
@@ -56,7 +56,7 @@ enum Outcome {
 }
 
 #[derive(Clone, Copy, PartialEq, prost::Message)]
-struct Nothing {}
+struct Empty {}
 
 #[derive(Clone, PartialEq, prost::Message)]
 struct Members {
@@ -66,39 +66,39 @@ struct Members {
 
 pub(super) fn change(change: &MembershipChange) -> Bytes {
     let what = match change {
-        MembershipChange::Promote(name) => What::Promote(name.to_string()),
-        MembershipChange::Remove(name) => What::Remove(name.to_string()),
-        MembershipChange::Lead(name) => What::Lead(name.to_string()),
+        MembershipChange::Promote(name) => ChangeKind::Promote(name.to_string()),
+        MembershipChange::Remove(name) => ChangeKind::Remove(name.to_string()),
+        MembershipChange::Lead(name) => ChangeKind::Lead(name.to_string()),
         // The leader rejects it as malformed.
-        _ => return wire::encode(Kind::Change, &ChangeRecord { what: None }),
+        _ => return wire::encode(MessageKind::Change, &ChangeRecord { what: None }),
     };
-    wire::encode(Kind::Change, &ChangeRecord { what: Some(what) })
+    wire::encode(MessageKind::Change, &ChangeRecord { what: Some(what) })
 }
 
 pub(super) fn read_change(message: Bytes) -> Result<MembershipChange, WireError> {
-    let ChangeRecord { what } = wire::decode(Kind::Change, message)?;
+    let ChangeRecord { what } = wire::decode(MessageKind::Change, message)?;
     match what {
-        Some(What::Promote(name)) => Ok(MembershipChange::Promote(NodeName::new(name))),
-        Some(What::Remove(name)) => Ok(MembershipChange::Remove(NodeName::new(name))),
-        Some(What::Lead(name)) => Ok(MembershipChange::Lead(NodeName::new(name))),
-        None => Err(WireError::Malformed(Kind::Change, "its change")),
+        Some(ChangeKind::Promote(name)) => Ok(MembershipChange::Promote(NodeName::new(name))),
+        Some(ChangeKind::Remove(name)) => Ok(MembershipChange::Remove(NodeName::new(name))),
+        Some(ChangeKind::Lead(name)) => Ok(MembershipChange::Lead(NodeName::new(name))),
+        None => Err(WireError::Malformed(MessageKind::Change, "its change")),
     }
 }
 
 impl StepOutcome {
     pub(super) fn encode(self) -> Bytes {
         let outcome = match self {
-            Self::NotLeader => Outcome::NotLeader(Nothing {}),
+            Self::NotLeader => Outcome::NotLeader(Empty {}),
             Self::Again { why } => Outcome::Again(why),
-            Self::Done => Outcome::Done(Nothing {}),
+            Self::Done => Outcome::Done(Empty {}),
             Self::NoSuchMember { members } => Outcome::NoSuchMember(Members { names: members }),
             Self::Rejected { why } => Outcome::Rejected(why),
         };
-        wire::encode(Kind::ChangeResponse, &StepRecord { outcome: Some(outcome) })
+        wire::encode(MessageKind::ChangeResponse, &StepRecord { outcome: Some(outcome) })
     }
 
     pub(super) fn read(message: Bytes) -> Result<Self, WireError> {
-        let StepRecord { outcome } = wire::decode(Kind::ChangeResponse, message)?;
+        let StepRecord { outcome } = wire::decode(MessageKind::ChangeResponse, message)?;
         match outcome {
             Some(Outcome::NotLeader(_)) => Ok(Self::NotLeader),
             Some(Outcome::Again(why)) => Ok(Self::Again { why }),
@@ -107,7 +107,7 @@ impl StepOutcome {
                 Ok(Self::NoSuchMember { members: names })
             }
             Some(Outcome::Rejected(why)) => Ok(Self::Rejected { why }),
-            None => Err(WireError::Malformed(Kind::ChangeResponse, "its outcome")),
+            None => Err(WireError::Malformed(MessageKind::ChangeResponse, "its outcome")),
         }
     }
 }

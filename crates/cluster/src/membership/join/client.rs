@@ -21,7 +21,7 @@ const LEADER_SILENCE_MAX: Duration = Duration::from_secs(4);
 
 /// The role of a node that has joined.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Joined {
+pub(crate) enum JoinedRole {
     /// It has a vote.
     Voter,
     /// Its address is not among the configured members.
@@ -130,7 +130,7 @@ impl JoinClient {
     pub(crate) async fn join(
         &mut self,
         wait_max: Duration,
-    ) -> Result<Option<Joined>, BootstrapError> {
+    ) -> Result<Option<JoinedRole>, BootstrapError> {
         self.progress_at = self.host.now();
         while self.host.now() - self.progress_at < wait_max {
             self.update_links();
@@ -146,12 +146,12 @@ impl JoinClient {
     ///
     /// # Errors
     /// When the cluster rejects this node.
-    pub(crate) async fn ask(&mut self) -> Result<Option<Joined>, BootstrapError> {
+    pub(crate) async fn ask(&mut self) -> Result<Option<JoinedRole>, BootstrapError> {
         let answer = self.answer().await;
         let name = || self.me.name.clone();
         match answer {
-            Ok(JoinAnswer::Member) => Ok(Some(self.joined(Joined::Voter))),
-            Ok(JoinAnswer::Learner) => Ok(Some(self.joined(Joined::Learner))),
+            Ok(JoinAnswer::Member) => Ok(Some(self.joined(JoinedRole::Voter))),
+            Ok(JoinAnswer::Learner) => Ok(Some(self.joined(JoinedRole::Learner))),
             Ok(JoinAnswer::DataLost) => Err(BootstrapError::DataLost { name: name() }),
             Ok(JoinAnswer::Removed) => Err(BootstrapError::Removed { name: name() }),
             Ok(JoinAnswer::WrongIncarnation) => {
@@ -185,7 +185,7 @@ impl JoinClient {
         }
     }
 
-    fn joined(&mut self, joined: Joined) -> Joined {
+    fn joined(&mut self, joined: JoinedRole) -> JoinedRole {
         self.confirmed_at = self.host.now();
         self.confirm_membership();
         joined

@@ -2,7 +2,7 @@ use bytes::Bytes;
 
 use crate::LogId;
 use crate::raft::records::{LogIdRecord, log_id, log_id_record};
-use crate::transport::wire::{self, Kind, WireError};
+use crate::transport::wire::{self, MessageKind, WireError};
 
 /// A request to join, which members repeat to confirm that they still belong to the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -73,19 +73,19 @@ enum Outcome {
     #[prost(string, tag = "1")]
     NotLeader(String),
     #[prost(message, tag = "2")]
-    Step(Nothing),
+    Step(Empty),
     #[prost(message, tag = "3")]
     CatchingUp(Progress),
     #[prost(message, tag = "4")]
-    Learner(Nothing),
+    Learner(Empty),
     #[prost(message, tag = "5")]
-    Member(Nothing),
+    Member(Empty),
     #[prost(message, tag = "6")]
-    DataLost(Nothing),
+    DataLost(Empty),
     #[prost(message, tag = "7")]
-    Removed(Nothing),
+    Removed(Empty),
     #[prost(message, tag = "8")]
-    WrongIncarnation(Nothing),
+    WrongIncarnation(Empty),
     #[prost(uint32, tag = "9")]
     EngineTooOld(u32),
     #[prost(string, tag = "10")]
@@ -93,7 +93,7 @@ enum Outcome {
 }
 
 #[derive(Clone, Copy, PartialEq, prost::Message)]
-struct Nothing {}
+struct Empty {}
 
 #[derive(Clone, Copy, PartialEq, prost::Message)]
 struct Progress {
@@ -108,16 +108,16 @@ pub(super) fn join(request: &JoinRequest) -> Bytes {
         request.clone();
     let member_since = member_since.as_ref().map(log_id_record);
     wire::encode(
-        Kind::Join,
+        MessageKind::Join,
         &JoinRecord { address, incarnation, was_member, version, disk_full, member_since },
     )
 }
 
 pub(super) fn read_join(message: Bytes) -> Result<JoinRequest, WireError> {
-    let record: JoinRecord = wire::decode(Kind::Join, message)?;
+    let record: JoinRecord = wire::decode(MessageKind::Join, message)?;
     let JoinRecord { address, incarnation, was_member, version, disk_full, member_since } = record;
     if address.is_empty() || address.chars().any(char::is_control) {
-        return Err(WireError::Malformed(Kind::Join, "its address"));
+        return Err(WireError::Malformed(MessageKind::Join, "its address"));
     }
     let member_since = member_since.as_ref().map(log_id);
     Ok(JoinRequest { address, incarnation, was_member, member_since, version, disk_full })
@@ -127,21 +127,21 @@ impl JoinAnswer {
     pub(super) fn encode(self) -> Bytes {
         let outcome = match self {
             Self::NotLeader { leader } => Outcome::NotLeader(leader),
-            Self::Step => Outcome::Step(Nothing {}),
+            Self::Step => Outcome::Step(Empty {}),
             Self::CatchingUp { has, last } => Outcome::CatchingUp(Progress { has, last }),
-            Self::Learner => Outcome::Learner(Nothing {}),
-            Self::Member => Outcome::Member(Nothing {}),
-            Self::DataLost => Outcome::DataLost(Nothing {}),
-            Self::Removed => Outcome::Removed(Nothing {}),
-            Self::WrongIncarnation => Outcome::WrongIncarnation(Nothing {}),
+            Self::Learner => Outcome::Learner(Empty {}),
+            Self::Member => Outcome::Member(Empty {}),
+            Self::DataLost => Outcome::DataLost(Empty {}),
+            Self::Removed => Outcome::Removed(Empty {}),
+            Self::WrongIncarnation => Outcome::WrongIncarnation(Empty {}),
             Self::EngineTooOld { active } => Outcome::EngineTooOld(active),
             Self::AddressTaken { owner } => Outcome::AddressTaken(owner),
         };
-        wire::encode(Kind::JoinResponse, &AnswerRecord { outcome: Some(outcome) })
+        wire::encode(MessageKind::JoinResponse, &AnswerRecord { outcome: Some(outcome) })
     }
 
     pub(super) fn read(message: Bytes) -> Result<Self, WireError> {
-        let AnswerRecord { outcome } = wire::decode(Kind::JoinResponse, message)?;
+        let AnswerRecord { outcome } = wire::decode(MessageKind::JoinResponse, message)?;
         match outcome {
             Some(Outcome::NotLeader(leader)) => Ok(Self::NotLeader { leader }),
             Some(Outcome::Step(_)) => Ok(Self::Step),
@@ -153,7 +153,7 @@ impl JoinAnswer {
             Some(Outcome::WrongIncarnation(_)) => Ok(Self::WrongIncarnation),
             Some(Outcome::EngineTooOld(active)) => Ok(Self::EngineTooOld { active }),
             Some(Outcome::AddressTaken(owner)) => Ok(Self::AddressTaken { owner }),
-            None => Err(WireError::Malformed(Kind::JoinResponse, "its outcome")),
+            None => Err(WireError::Malformed(MessageKind::JoinResponse, "its outcome")),
         }
     }
 }

@@ -6,7 +6,7 @@ use catga_host::BoxFuture;
 use crate::membership::bootstrap::Bootstrap;
 use crate::membership::change::MembershipChanger;
 use crate::membership::join::JoinHandler;
-use crate::transport::wire::Kind;
+use crate::transport::wire::MessageKind;
 use crate::{Peer, Serve, Topic};
 
 /// Routes each request of a peer to its handler, once that is ready.
@@ -56,10 +56,10 @@ impl Serve for PeerRequestRouter {
         let log = self.log.get();
         let is_member = || log.is_none_or(|log| log.join_handler.is_member(from));
         let handler: Option<&dyn Serve> = match topic {
-            Topic::Membership => match Kind::of(&request) {
-                Ok(Kind::Join) => log.map(|log| &log.join_handler as &dyn Serve),
-                Ok(Kind::Change) if !is_member() => return reject_non_member(from),
-                Ok(Kind::Change) => log.map(|log| &log.changer as &dyn Serve),
+            Topic::Membership => match MessageKind::of(&request) {
+                Ok(MessageKind::Join) => log.map(|log| &log.join_handler as &dyn Serve),
+                Ok(MessageKind::Change) if !is_member() => return reject_non_member(from),
+                Ok(MessageKind::Change) => log.map(|log| &log.changer as &dyn Serve),
                 _ => Some(&self.bootstrap),
             },
             Topic::Application if !is_member() => return reject_non_member(from),

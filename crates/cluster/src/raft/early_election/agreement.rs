@@ -34,7 +34,7 @@ impl FollowedLeader {
 
 /// What the node has to do next.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Action {
+pub(super) enum ElectionAction {
     /// Ask the nodes `of` whether they have lost the leader of `vote`.
     Ask { vote: Vote, of: Vec<NodeId> },
     /// Transfer the leadership of `vote` to `successor`.
@@ -104,7 +104,7 @@ impl Agreement {
     }
 
     /// The next action, for a node whose own last log id is `last`.
-    pub(super) fn step(&mut self, now: Duration, last: Option<LogId>) -> Option<Action> {
+    pub(super) fn step(&mut self, now: Duration, last: Option<LogId>) -> Option<ElectionAction> {
         if matches!(self.phase, Phase::Waiting { until } if now >= until) {
             self.begin_round(now);
         }
@@ -116,7 +116,7 @@ impl Agreement {
         if let Some(successor) = self.successor(leader, last) {
             self.phase = Phase::Waiting { until: now + ROUND_INTERVAL };
             self.lost.clear();
-            return Some(Action::Transfer { vote, successor });
+            return Some(ElectionAction::Transfer { vote, successor });
         }
         if now >= since + ROUND_DURATION {
             self.phase = Phase::Waiting { until: since + ROUND_INTERVAL };
@@ -129,7 +129,7 @@ impl Agreement {
         let of = leader.voters.iter().flatten().copied().filter(unanswered);
         let of: BTreeSet<_> = of.filter(|node| !self.lost.contains_key(node)).collect();
         self.phase = Phase::Asking { since, next: now + ASK_INTERVAL };
-        Some(Action::Ask { vote, of: of.into_iter().collect() })
+        Some(ElectionAction::Ask { vote, of: of.into_iter().collect() })
     }
 
     /// The successor, once a quorum has lost the leader: the voter with the longest log, since the

@@ -12,7 +12,7 @@ use openraft::metrics::RaftServerMetrics;
 use openraft::raft::TransferLeaderRequest;
 use tokio::sync::{mpsc, watch};
 
-use super::agreement::{Action, Agreement, FollowedLeader};
+use super::agreement::{Agreement, ElectionAction, FollowedLeader};
 use super::{LeaderLostReport, is_down, last_log_id, leader_address};
 use crate::transport::wire::{self, LeaderLost, LeaderLostResponse};
 use crate::{
@@ -73,7 +73,7 @@ async fn until(wake: Option<<Rt as AsyncRuntime>::Instant>) {
 }
 
 /// A link that has changed, to be watched again.
-type Changed = (NodeId, watch::Receiver<LinkState>);
+type ChangedLink = (NodeId, watch::Receiver<LinkState>);
 
 struct LinkWatcher {
     raft: Raft,
@@ -83,7 +83,7 @@ struct LinkWatcher {
     start: <Rt as AsyncRuntime>::Instant,
     /// The addresses of the other members.
     links: BTreeMap<NodeId, Address>,
-    changes: FuturesUnordered<BoxFuture<'static, Changed>>,
+    changes: FuturesUnordered<BoxFuture<'static, ChangedLink>>,
     answers: FuturesUnordered<BoxFuture<'static, (NodeId, Vote, Option<LeaderLostResponse>)>>,
     agreement: Agreement,
 }
@@ -136,10 +136,12 @@ impl LinkWatcher {
             // The link may have come back meanwhile.
             self.observe(&metrics.borrow_watched());
             match self.agreement.step(self.now(), last) {
-                Some(Action::Ask { vote, of }) => {
+                Some(ElectionAction::Ask { vote, of }) => {
                     of.into_iter().for_each(|node| self.ask(node, LeaderLost { vote, last }));
                 }
-                Some(Action::Transfer { vote, successor }) => self.transfer(vote, successor),
+                Some(ElectionAction::Transfer { vote, successor }) => {
+                    self.transfer(vote, successor)
+                }
                 None if self.agreement.wake() == Some(due) => return Some(self.start + due),
                 None => {}
             }
@@ -194,7 +196,7 @@ impl LinkWatcher {
 }
 
 /// Waits for the next change of a link; forever once the transport has stopped.
-fn changed(node: NodeId, mut link: watch::Receiver<LinkState>) -> BoxFuture<'static, Changed> {
+fn changed(node: NodeId, mut link: watch::Receiver<LinkState>) -> BoxFuture<'static, ChangedLink> {
     Box::pin(async move {
         match link.changed().await {
             Ok(()) => (node, link),

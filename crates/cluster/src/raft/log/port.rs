@@ -10,7 +10,7 @@ use openraft::{AsyncRuntime, ServerState};
 
 use super::RaftLog;
 use crate::raft::batch::log_index;
-use crate::raft::errors::{self, Failed};
+use crate::raft::errors::{self, AttemptError};
 use crate::raft::leader_retry::retry_with_lease;
 use crate::raft::leadership::{LeadershipLoss, leadership};
 use crate::{Entry, Rt};
@@ -21,11 +21,11 @@ impl RaftLog {
         &self,
         entry: Bytes,
         deadline: <Rt as AsyncRuntime>::Instant,
-    ) -> Result<LogIndex, Failed<AppendError>> {
+    ) -> Result<LogIndex, AttemptError<AppendError>> {
         // Started before the write, so that an immediate loss of leadership is noticed too.
         let loss = LeadershipLoss::watch(&self.raft);
         let write = self.raft.client_write(Entry(entry));
-        let in_doubt = |why: &str| Err(Failed::Final(AppendError::InDoubt(why.to_owned())));
+        let in_doubt = |why: &str| Err(AttemptError::Final(AppendError::InDoubt(why.to_owned())));
         match Rt::select3(write, loss.wait(), Rt::sleep_until(deadline)).await {
             Select3::First(Ok(written)) => Ok(log_index(&written.log_id)),
             Select3::First(Err(error)) => Err(errors::append_error(error, self.term())),

@@ -10,7 +10,7 @@ use openraft::EntryPayload;
 
 use super::entries::Entries;
 use super::replay::{CUT_SHORT, Replay, ScannedSegment};
-use super::survey::{Survey, survey};
+use super::survey::{SegmentSurvey, survey};
 use super::writer::LogWriter;
 use super::{StorageError, StorageOptions, reserve, segments};
 use crate::raft::batch::log_index;
@@ -20,7 +20,7 @@ use crate::raft::batch::log_index;
 const RECOVERED_CACHE_BYTES: usize = 1 << 20;
 
 /// A recovered log.
-pub(super) struct Recovered {
+pub(super) struct RecoveredLog {
     pub(super) entries: Entries,
     pub(super) writer: LogWriter,
 }
@@ -31,9 +31,9 @@ pub(super) async fn recover(
     dir: &Path,
     options: &StorageOptions,
     existed: bool,
-) -> Result<Recovered, StorageError> {
+) -> Result<RecoveredLog, StorageError> {
     let mut replay = Replay::new(options.cached_bytes.min(RECOVERED_CACHE_BYTES));
-    let Survey { purged, mut used, spare } = survey(&*files, dir, &mut replay)?;
+    let SegmentSurvey { purged, mut used, spare } = survey(&*files, dir, &mut replay)?;
     if let Some(number) = spare.filter(|_| existed && used.is_empty()) {
         let path = segments::segment_path(dir, number);
         return Err(StorageError::Corrupt { path, at: 0, what: CUT_SHORT.to_owned() });
@@ -93,7 +93,7 @@ pub(super) async fn recover(
         last,
         checked_at: Duration::ZERO,
     };
-    Ok(Recovered { entries: replay.entries, writer })
+    Ok(RecoveredLog { entries: replay.entries, writer })
 }
 
 /// Continues writing after the last valid record.

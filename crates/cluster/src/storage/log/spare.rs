@@ -28,7 +28,7 @@ const STEPS: u64 = 64;
 
 /// The next segment. Its head and its name are durable.
 #[derive(Debug)]
-pub(super) struct Spare {
+pub(super) struct SpareSegment {
     segment: SegmentWriter,
     bytes: u64,
     /// The end of the current segment at which the zeros begin; none once they have.
@@ -44,7 +44,7 @@ struct Zeroing {
     ended: oneshot::Receiver<io::Result<()>>,
 }
 
-impl Spare {
+impl SpareSegment {
     /// A new `segment` of `bytes`, while the current one ends at `log_end`.
     pub(super) fn new(segment: SegmentWriter, bytes: u64, log_end: u64) -> Self {
         let begin_at = (bytes > BLOCK_BYTES).then_some(log_end + bytes / BEGIN_FRACTION);

@@ -15,7 +15,7 @@ const HEAD_BYTES: u64 = 64;
 
 /// The segments of a log by their state.
 #[derive(Default)]
-pub(super) struct Survey {
+pub(super) struct SegmentSurvey {
     /// Purged segments that reappeared after a power loss.
     pub(super) purged: Vec<u64>,
     pub(super) used: Vec<(u64, ScannedSegment)>,
@@ -31,10 +31,10 @@ pub(super) fn survey(
     files: &dyn Files,
     dir: &Path,
     replay: &mut Replay,
-) -> Result<Survey, StorageError> {
+) -> Result<SegmentSurvey, StorageError> {
     let numbers = numbers(files, dir)?;
     let (purged, run) = numbers.split_at(start_of_last_run(&numbers));
-    let mut survey = Survey { purged: purged.to_vec(), ..Survey::default() };
+    let mut survey = SegmentSurvey { purged: purged.to_vec(), ..SegmentSurvey::default() };
     for number in run {
         let (path, read) = (segment_path(dir, *number), replay.segment(files, dir, *number));
         if run.last() == Some(number) && survey.is_spare(files, &path, read.as_ref())? {
@@ -64,7 +64,7 @@ pub(super) fn survey(
     Ok(survey)
 }
 
-impl Survey {
+impl SegmentSurvey {
     /// Fails if a segment or entry that the log needs is missing, before `first`, the first segment
     /// after the last gap, or after the last one.
     pub(super) fn check(

@@ -6,7 +6,7 @@ use catga_journal::FileReport;
 use super::StorageError;
 use super::replay::{CUT_SHORT, Replay, ScannedSegment};
 use super::segments::segment_path;
-use super::survey::{Survey, numbers, start_of_last_run, survey};
+use super::survey::{SegmentSurvey, numbers, start_of_last_run, survey};
 use crate::LogId;
 
 /// Verifies every file of the log in `dir` without changing it.
@@ -21,7 +21,7 @@ pub(crate) fn verify_expecting(files: &dyn Files, dir: &Path, existed: bool) -> 
         Err(error) => return vec![FileReport::new(dir.to_owned(), Err(error))],
     };
     let mut replay = Replay::new(0);
-    let mut segments = Survey::default();
+    let mut segments = SegmentSurvey::default();
     let mut reports: Vec<FileReport> = Vec::new();
     // The end of the previous segment, if it is not sealed.
     let mut open: Option<u64> = None;

@@ -18,8 +18,8 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::entries::EntryLocation;
 use super::records::{HardState, STATE, TRUNCATE, VOTE, encode_entry, encode_state, encode_vote};
-use super::spare::Spare;
-use super::{FULL_DISK_RETRY, Shared, StorageOptions, reserve};
+use super::spare::SpareSegment;
+use super::{FULL_DISK_RETRY, LogShared, StorageOptions, reserve};
 use crate::{LogId, TypeConfig, Vote};
 
 /// The most jobs in one write.
@@ -34,8 +34,8 @@ const IDLE_TIMEOUT: Duration = Duration::from_millis(50);
 const FILE_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A write, in the order of the queue.
-pub(super) enum Job {
-    Append(Vec<EntryOf<TypeConfig>>, Waiter),
+pub(super) enum WriteJob {
+    Append(Vec<EntryOf<TypeConfig>>, WriteWaiter),
     Vote(Vote, oneshot::Sender<io::Result<()>>),
     /// Keeps the entries up to this index.
     Truncate(Option<u64>),
@@ -46,12 +46,12 @@ pub(super) enum Job {
 }
 
 /// A caller that waits for a write.
-pub(super) enum Waiter {
+pub(super) enum WriteWaiter {
     Append(IOFlushed<TypeConfig>),
     Other(oneshot::Sender<io::Result<()>>),
 }
 
-impl Waiter {
+impl WriteWaiter {
     fn answer(self, result: io::Result<()>) {
         match self {
             Self::Append(flushed) => flushed.io_completed(result),
@@ -85,7 +85,7 @@ pub(super) struct LogWriter {
     pub(super) segment: SegmentWriter,
     pub(super) number: u64,
     /// The next segment, already created.
-    pub(super) spare: Option<Spare>,
+    pub(super) spare: Option<SpareSegment>,
     /// The [reserve] is complete.
     pub(super) is_reserved: bool,
     /// The last index in each sealed segment.
@@ -100,8 +100,8 @@ impl LogWriter {
     /// Processes the queue until all senders are dropped.
     pub(super) async fn run(
         mut self,
-        shared: Arc<Shared>,
-        mut queue: mpsc::UnboundedReceiver<Job>,
+        shared: Arc<LogShared>,
+        mut queue: mpsc::UnboundedReceiver<WriteJob>,
     ) {
         if let Err(error) = self.prepare_next(&shared).await {
             return fail(&error, &shared, &mut queue);
@@ -173,7 +173,7 @@ impl LogWriter {
     /// jobs wait behind them.
     ///
     /// The segment has reserved space, but copy-on-write files and quotas may need more.
-    async fn commit(&mut self, shared: &Shared) -> Result<(), SegmentError> {
+    async fn commit(&mut self, shared: &LogShared) -> Result<(), SegmentError> {
         loop {
             let start = self.host.now();
             let committed = self.segment.commit().await;
@@ -201,8 +201,8 @@ impl LogWriter {
     /// Writes the jobs, syncs once, and answers the callers.
     async fn process(
         &mut self,
-        jobs: &mut Vec<Job>,
-        shared: &Shared,
+        jobs: &mut Vec<WriteJob>,
+        shared: &LogShared,
     ) -> Result<Option<oneshot::Sender<()>>, SegmentError> {
         let mut waiters = Vec::new();
         let done = self.write(jobs, &mut waiters, shared).await;
@@ -215,9 +215,9 @@ impl LogWriter {
 
     async fn write(
         &mut self,
-        jobs: &mut Vec<Job>,
-        waiters: &mut Vec<Waiter>,
-        shared: &Shared,
+        jobs: &mut Vec<WriteJob>,
+        waiters: &mut Vec<WriteWaiter>,
+        shared: &LogShared,
     ) -> Result<Option<oneshot::Sender<()>>, SegmentError> {
         if Failpoint::VoteAroundAppends.is_active() {
             self.write_votes_first(jobs).await?;
@@ -227,7 +227,7 @@ impl LogWriter {
         let mut stopped = None;
         for job in jobs.drain(..) {
             match job {
-                Job::Append(entries, waiter) => {
+                WriteJob::Append(entries, waiter) => {
                     waiters.push(waiter);
                     for entry in &entries {
                         let (kind, head, bytes) = encode_entry(entry);
@@ -237,26 +237,26 @@ impl LogWriter {
                         locations.push((entry.log_id, EntryLocation { segment: self.number, at }));
                     }
                 }
-                Job::Vote(vote, flushed) => {
-                    waiters.push(Waiter::Other(flushed));
+                WriteJob::Vote(vote, flushed) => {
+                    waiters.push(WriteWaiter::Other(flushed));
                     if Failpoint::VoteNotPersisted.is_active() {
                         continue;
                     }
                     self.state.vote = Some(vote);
                     self.push(VOTE, 0, &[&encode_vote(&vote)], shared).await?;
                 }
-                Job::Truncate(kept) => {
+                WriteJob::Truncate(kept) => {
                     let end = kept.map_or(0, |kept| kept + 1);
                     self.push(TRUNCATE, end, &[], shared).await?;
                 }
-                Job::Purge(upto) => {
+                WriteJob::Purge(upto) => {
                     self.state.purged = self.state.purged.max(Some(upto));
                     self.state.oldest = Some(self.oldest_above(upto));
                     self.push(STATE, 0, &[&encode_state(&self.state)], shared).await?;
                     purged = true;
                 }
-                Job::Flush(flushed) => waiters.push(Waiter::Other(flushed)),
-                Job::Stop(sender) => stopped = Some(sender),
+                WriteJob::Flush(flushed) => waiters.push(WriteWaiter::Other(flushed)),
+                WriteJob::Stop(sender) => stopped = Some(sender),
             }
         }
         if Failpoint::AckBeforeSync.is_active() {
@@ -278,15 +278,15 @@ impl LogWriter {
     }
 
     /// [`Failpoint::VoteAroundAppends`]: writes and answers votes before earlier entries.
-    async fn write_votes_first(&mut self, jobs: &mut [Job]) -> Result<(), SegmentError> {
+    async fn write_votes_first(&mut self, jobs: &mut [WriteJob]) -> Result<(), SegmentError> {
         for job in jobs {
-            let Job::Vote(vote, flushed) = job else { continue };
+            let WriteJob::Vote(vote, flushed) = job else { continue };
             self.state.vote = Some(*vote);
             self.segment.push(VOTE, 0, &[&encode_vote(vote)]);
             self.segment.write()?;
             self.segment.sync().await?;
             let (unused, _) = oneshot::channel();
-            Waiter::Other(std::mem::replace(flushed, unused)).answer(Ok(()));
+            WriteWaiter::Other(std::mem::replace(flushed, unused)).answer(Ok(()));
         }
         self.host.sleep(Duration::from_millis(5)).await;
         Ok(())
@@ -315,7 +315,7 @@ impl LogWriter {
         kind: FrameKind,
         position: u64,
         parts: &[&[u8]],
-        shared: &Shared,
+        shared: &LogShared,
     ) -> Result<u64, SegmentError> {
         let len = parts.iter().map(|part| part.len()).sum();
         if !self.segment.has_room(len) {
@@ -326,18 +326,18 @@ impl LogWriter {
 }
 
 /// Stops the log after a write error: it is unknown which of the last writes are durable.
-fn fail(error: &SegmentError, shared: &Shared, queue: &mut mpsc::UnboundedReceiver<Job>) {
+fn fail(error: &SegmentError, shared: &LogShared, queue: &mut mpsc::UnboundedReceiver<WriteJob>) {
     tracing::error!(%error, "the log has failed: the last writes may not be durable");
     _ = shared.failure.set(error.to_string());
     queue.close();
     while let Ok(job) = queue.try_recv() {
         let error = io::Error::other(error.to_string());
         match job {
-            Job::Append(_, waiter) => waiter.answer(Err(error)),
-            Job::Vote(_, flushed) | Job::Flush(flushed) => {
-                Waiter::Other(flushed).answer(Err(error));
+            WriteJob::Append(_, waiter) => waiter.answer(Err(error)),
+            WriteJob::Vote(_, flushed) | WriteJob::Flush(flushed) => {
+                WriteWaiter::Other(flushed).answer(Err(error));
             }
-            Job::Truncate(_) | Job::Purge(_) | Job::Stop(_) => {}
+            WriteJob::Truncate(_) | WriteJob::Purge(_) | WriteJob::Stop(_) => {}
         }
     }
 }

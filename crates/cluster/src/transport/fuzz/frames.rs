@@ -2,9 +2,9 @@ use bytes::{Bytes, BytesMut};
 use catga_fuzz::{Choices, allocated};
 use futures_util::FutureExt;
 
-use super::super::batch::Batch;
+use super::super::batch::FrameBatch;
 use super::super::chunks::Chunks;
-use super::super::frame::{Frame, HEADER_BYTES, Header, Kind};
+use super::super::frame::{Frame, FrameType, HEADER_BYTES, Header};
 use super::super::lane::{LANES, Lane};
 use super::super::reader::FrameReader;
 use super::super::reassembler::{Reassembler, ReceivedMessage};
@@ -30,19 +30,19 @@ pub(super) const TOPICS: [Topic; 7] = [
     Topic::Application,
 ];
 
-const KINDS: [Kind; 3] = [Kind::Request, Kind::Response, Kind::Failure];
+const KINDS: [FrameType; 3] = [FrameType::Request, FrameType::Response, FrameType::Failure];
 
 /// A message of which some fragments are sent.
 struct PartlySent {
     topic: Topic,
-    kind: Kind,
+    kind: FrameType,
     maybe_executed: bool,
     number: u64,
     chunks: Chunks,
     payload: Vec<u8>,
 }
 
-fn message(choices: &mut Choices<'_>, kinds: &[Kind], number: u64) -> PartlySent {
+fn message(choices: &mut Choices<'_>, kinds: &[FrameType], number: u64) -> PartlySent {
     let topic = *choices.one_of(&TOPICS);
     let kind = *choices.one_of(kinds);
     let maybe_executed = choices.flip();
@@ -53,8 +53,11 @@ fn message(choices: &mut Choices<'_>, kinds: &[Kind], number: u64) -> PartlySent
 }
 
 /// Random messages of some `kinds`, encoded as frames. Fragments of different lanes are interleaved.
-pub(super) fn sent(choices: &mut Choices<'_>, kinds: &[Kind]) -> (Batch<()>, Vec<ReceivedMessage>) {
-    let (mut batch, mut messages) = (Batch::new(), Vec::new());
+pub(super) fn sent(
+    choices: &mut Choices<'_>,
+    kinds: &[FrameType],
+) -> (FrameBatch<()>, Vec<ReceivedMessage>) {
+    let (mut batch, mut messages) = (FrameBatch::new(), Vec::new());
     let mut lanes: [Option<PartlySent>; LANES] = [None, None, None];
     for number in 1.. {
         let is_over = choices.is_over() || number > 60;
@@ -85,7 +88,7 @@ pub(super) fn sent(choices: &mut Choices<'_>, kinds: &[Kind]) -> (Batch<()>, Vec
     (batch, messages)
 }
 
-pub(super) fn encode(mut batch: Batch<()>) -> Vec<u8> {
+pub(super) fn encode(mut batch: FrameBatch<()>) -> Vec<u8> {
     let mut bytes = Vec::new();
     let write = batch.write(&mut bytes, |_| ()).now_or_never();
     write.expect("ready").expect("written");

@@ -17,11 +17,11 @@ use tokio::runtime::{Builder, Runtime};
 use super::super::TransportOptions;
 use super::super::connection::FramedStream;
 use super::super::connector::HANDSHAKE_TIMEOUT;
-use super::super::frame::{HEADER_BYTES, Header, Kind};
+use super::super::frame::{FrameType, HEADER_BYTES, Header};
 use super::super::handshake::{HandshakeError, MAGIC, handshake};
 use super::super::hello::{HELLO_MAX, Hello, PeerIdentity};
 use super::super::required_proof::RequiredProof;
-use super::super::secret::{Role, Secret};
+use super::super::secret::{ConnectionSide, Secret};
 use super::super::tests::{Node, TestNetwork, context, options, test_peer};
 
 const ITERATIONS: usize = 1_500;
@@ -57,7 +57,7 @@ fn random_options(choices: &mut Choices<'_>) -> TransportOptions {
     }
 }
 
-fn frame(kind: Kind, payload: &[u8]) -> Vec<u8> {
+fn frame(kind: FrameType, payload: &[u8]) -> Vec<u8> {
     let header = Header::control(kind, 0).encode(&[Bytes::copy_from_slice(payload)]);
     [&header[..], payload].concat()
 }
@@ -112,32 +112,32 @@ impl Client {
     }
 
     /// Runs the handshake in `role`. Returns `None` if the stream closes.
-    async fn run(&self, mut stream: DuplexStream, role: Role) -> Option<()> {
+    async fn run(&self, mut stream: DuplexStream, role: ConnectionSide) -> Option<()> {
         stream.write_all(&MAGIC).await.ok()?;
-        if role == Role::Dialler {
-            stream.write_all(&frame(Kind::Hello, &self.hello)).await.ok()?;
+        if role == ConnectionSide::Dialler {
+            stream.write_all(&frame(FrameType::Hello, &self.hello)).await.ok()?;
         }
         stream.read_exact(&mut [0; MAGIC.len()]).await.ok()?;
         let theirs = payload(&mut stream).await?;
-        if role == Role::Acceptor {
-            stream.write_all(&frame(Kind::Hello, &self.hello)).await.ok()?;
+        if role == ConnectionSide::Acceptor {
+            stream.write_all(&frame(FrameType::Hello, &self.hello)).await.ok()?;
         }
         let proof = self.proof(role, &theirs);
-        stream.write_all(&frame(Kind::Proof, &proof)).await.ok()?;
+        stream.write_all(&frame(FrameType::Proof, &proof)).await.ok()?;
         stream.read_to_end(&mut Vec::new()).await.ok()?;
         Some(())
     }
 
-    fn proof(&self, role: Role, theirs: &[u8]) -> Vec<u8> {
+    fn proof(&self, role: ConnectionSide, theirs: &[u8]) -> Vec<u8> {
         let (dialler, acceptor) = match role {
-            Role::Dialler => (&self.hello[..], theirs),
-            Role::Acceptor => (theirs, &self.hello[..]),
+            ConnectionSide::Dialler => (&self.hello[..], theirs),
+            ConnectionSide::Acceptor => (theirs, &self.hello[..]),
         };
         let length = (dialler.len() as u64).to_le_bytes();
         let mut transcript = [&length, dialler, acceptor].concat();
         let hello = Hello::read(&self.hello);
         let mut store = Vec::new();
-        if role == Role::Acceptor && hello.is_ok_and(|hello| hello.minor > 0) {
+        if role == ConnectionSide::Acceptor && hello.is_ok_and(|hello| hello.minor > 0) {
             store.extend(test_peer(2).store.0.to_le_bytes());
             transcript.extend(&store);
         }
@@ -156,7 +156,7 @@ impl Client {
     fn expected(
         &self,
         options: &TransportOptions,
-        role: Role,
+        role: ConnectionSide,
         is_member: bool,
     ) -> Option<PeerIdentity> {
         let hello =
@@ -169,7 +169,10 @@ impl Client {
             RequiredProof::LocalInsteadOfSecret { .. } => self.has_proved.get() && is_member,
             RequiredProof::Unsupported => is_member,
         };
-        if role == Role::Dialler && proof != RequiredProof::Unsupported && protocol.minor > 0 {
+        if role == ConnectionSide::Dialler
+            && proof != RequiredProof::Unsupported
+            && protocol.minor > 0
+        {
             hello.store = test_peer(2).store.0.to_le_bytes().to_vec().into();
         }
         let peer = hello.peer(options).ok().filter(|_| is_accepted)?;
@@ -190,7 +193,7 @@ async fn payload(stream: &mut DuplexStream) -> Option<Vec<u8>> {
 async fn run_handshake(
     client: &Client,
     options: TransportOptions,
-    role: Role,
+    role: ConnectionSide,
     is_member: bool,
 ) -> Result<PeerIdentity, HandshakeError> {
     let (here, there) = tokio::io::duplex(BUFFER);
@@ -211,7 +214,7 @@ fn only_authenticated_peers_complete_the_handshake() {
     let _within = runtime.enter();
     catga_fuzz::target!(ITERATIONS, BYTES, |input: &[u8]| {
         let mut choices = Choices::new(input);
-        let role = if choices.flip() { Role::Dialler } else { Role::Acceptor };
+        let role = if choices.flip() { ConnectionSide::Dialler } else { ConnectionSide::Acceptor };
         let client = Client::random(&mut choices);
         let (options, is_member) = (random_options(&mut choices), choices.flip());
         let result = runtime.block_on(run_handshake(&client, options.clone(), role, is_member));
@@ -229,13 +232,13 @@ fn noise(choices: &mut Choices<'_>) -> Vec<u8> {
     let mut bytes = MAGIC.to_vec();
     match choices.byte() % 4 {
         0 => bytes.clear(),
-        1 => bytes.extend(frame(Kind::Hello, &hello(choices))),
+        1 => bytes.extend(frame(FrameType::Hello, &hello(choices))),
         2 => {
-            bytes.extend(frame(Kind::Hello, &hello(choices)));
-            bytes.extend(frame(Kind::Proof, choices.bytes(40)));
+            bytes.extend(frame(FrameType::Hello, &hello(choices)));
+            bytes.extend(frame(FrameType::Proof, choices.bytes(40)));
         }
         _ => {
-            let header = Header::control(Kind::Hello, choices.number()).encode(&[]);
+            let header = Header::control(FrameType::Hello, choices.number()).encode(&[]);
             bytes.extend_from_slice(&header);
             let within = choices.below(HELLO_MAX + 2) as u64;
             let length = if choices.flip() { within } else { choices.number() };

@@ -5,9 +5,9 @@ use tokio::io::AsyncWriteExt;
 use tokio::runtime::Builder;
 
 use super::super::connection::FramedStream;
-use super::super::frame::Kind;
+use super::super::frame::FrameType;
 use super::super::handshake::handshake;
-use super::super::secret::Role;
+use super::super::secret::ConnectionSide;
 use super::super::tests::{Node, TestNetwork, context, ms, options};
 use super::frames::{encode, sent, write_checksums};
 
@@ -23,7 +23,7 @@ fn the_handler_receives_only_requests_that_the_peer_sent() {
         let (corrupts, fixes_crc) = (choices.flip(), choices.flip());
         let portion = 1 + choices.below(400);
         let changes = choices.bytes(32);
-        let (batch, expected) = sent(&mut choices, &[Kind::Request]);
+        let (batch, expected) = sent(&mut choices, &[FrameType::Request]);
         let mut bytes = encode(batch);
         if corrupts {
             Choices::new(changes).change(&mut bytes);
@@ -38,7 +38,9 @@ fn the_handler_receives_only_requests_that_the_peer_sent() {
             let peer = async {
                 let mut framed = FramedStream::new(here, BytesMut::new());
                 let context = context(options(2));
-                handshake(&context, &mut framed, Role::Dialler).await.expect("a valid peer");
+                handshake(&context, &mut framed, ConnectionSide::Dialler)
+                    .await
+                    .expect("a valid peer");
                 for portion in bytes.chunks(portion) {
                     if framed.writer.write_all(portion).await.is_err() {
                         break;

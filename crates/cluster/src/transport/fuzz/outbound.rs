@@ -10,13 +10,13 @@ use catga_journal::PeerError;
 use tokio::io::AsyncWriteExt;
 
 use super::super::TransportOptions;
-use super::super::batch::Batch;
+use super::super::batch::FrameBatch;
 use super::super::connection::FramedStream;
-use super::super::frame::{Frame, Header, Kind};
+use super::super::frame::{Frame, FrameType, Header};
 use super::super::handshake::handshake;
 use super::super::lane::{LANES, Lane};
 use super::super::reassembler::Reassembler;
-use super::super::secret::Role;
+use super::super::secret::ConnectionSide;
 use super::super::tests::{Node, SECOND, TestNetwork, address, context, ms, spawn_calls};
 use super::frames::{READER_BYTES, TOPICS, frames, write_checksums};
 use super::handshake::{runtime, with_secret};
@@ -37,16 +37,16 @@ const ALL_BYTES: usize = 1 << 20;
 
 const VIOLATION: &str = "the peer violated the protocol";
 
-const KINDS: [Kind; 9] = [
-    Kind::Request,
-    Kind::Response,
-    Kind::Failure,
-    Kind::Ping,
-    Kind::Pong,
-    Kind::Shutdown,
-    Kind::Rejected,
-    Kind::Hello,
-    Kind::Proof,
+const KINDS: [FrameType; 9] = [
+    FrameType::Request,
+    FrameType::Response,
+    FrameType::Failure,
+    FrameType::Ping,
+    FrameType::Pong,
+    FrameType::Shutdown,
+    FrameType::Rejected,
+    FrameType::Hello,
+    FrameType::Proof,
 ];
 
 /// A request of the node.
@@ -93,7 +93,7 @@ fn add_response(choices: &mut Choices<'_>, requests: &[Request], sent: &mut Vec<
         3 => topic = *choices.one_of(&TOPICS),
         _ => {}
     }
-    let kind = if choices.byte() % 4 == 1 { Kind::Failure } else { Kind::Response };
+    let kind = if choices.byte() % 4 == 1 { FrameType::Failure } else { FrameType::Response };
     let maybe_executed = choices.flip();
     let parts = choices.below(4);
     for part in 0..=parts {
@@ -146,10 +146,10 @@ fn expected(
     for frame in received {
         let Header { kind, last, maybe_executed, number, .. } = frame.header;
         let topic = match (kind, frame.header.topic) {
-            (Kind::Ping | Kind::Pong, _) => continue,
-            (Kind::Shutdown, _) => return (results, Some("the peer shut down")),
-            (Kind::Rejected, _) => return (results, Some("the peer closed the connection")),
-            (Kind::Response | Kind::Failure, Some(topic)) => topic,
+            (FrameType::Ping | FrameType::Pong, _) => continue,
+            (FrameType::Shutdown, _) => return (results, Some("the peer shut down")),
+            (FrameType::Rejected, _) => return (results, Some("the peer closed the connection")),
+            (FrameType::Response | FrameType::Failure, Some(topic)) => topic,
             _ => return (results, Some(VIOLATION)),
         };
         let lane = &mut lanes[Lane::of(topic).index()];
@@ -182,7 +182,7 @@ fn expected(
         results.insert(
             number,
             match (kind, maybe_executed) {
-                (Kind::Response, _) => Ok(payload),
+                (FrameType::Response, _) => Ok(payload),
                 (_, true) => Err(PeerError::Unknown(why)),
                 (_, false) => Err(PeerError::NotSent(why)),
             },
@@ -202,7 +202,7 @@ enum PeerView {
 async fn peer_view(node: &Node, framed: &mut FramedStream<Connection>) -> PeerView {
     loop {
         match timeout(&*node.host, ms(10), framed.reader.next()).await {
-            Ok(Ok(frame)) if frame.header.kind == Kind::Rejected => {
+            Ok(Ok(frame)) if frame.header.kind == FrameType::Rejected => {
                 assert!(!frame.payload.is_empty(), "a reason");
                 return PeerView::Rejected;
             }
@@ -219,7 +219,7 @@ async fn accept(listener: &Listener) -> FramedStream<Connection> {
     loop {
         let (stream, _) = listener.accept().await.expect("a connection");
         let mut framed = FramedStream::new(stream, BytesMut::new());
-        if handshake(&context, &mut framed, Role::Acceptor).await.is_ok() {
+        if handshake(&context, &mut framed, ConnectionSide::Acceptor).await.is_ok() {
             return framed;
         }
     }
@@ -230,13 +230,13 @@ async fn echo(requests: &[Request], mut framed: FramedStream<Connection>) {
     let mut reassembler = Reassembler::new(LONG);
     loop {
         let frame = framed.reader.next().await.expect("an open connection");
-        let Kind::Request = frame.header.kind else { continue };
+        let FrameType::Request = frame.header.kind else { continue };
         let Some(message) = reassembler.add(frame).expect("a valid fragment") else { continue };
         if let Some(call) = requests.get(message.header.number as usize - 1) {
             assert!(!call.is_started && call.payload == message.payload, "{:?}", message.header);
         }
-        let mut batch = Batch::<()>::new();
-        batch.push(&Header { kind: Kind::Response, ..message.header }, vec![message.payload]);
+        let mut batch = FrameBatch::<()>::new();
+        batch.push(&Header { kind: FrameType::Response, ..message.header }, vec![message.payload]);
         batch.write(&mut framed.writer, |_| ()).await.expect("an open connection");
     }
 }

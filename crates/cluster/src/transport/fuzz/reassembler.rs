@@ -1,7 +1,7 @@
 use bytes::Bytes;
 use catga_fuzz::{Choices, allocated};
 
-use super::super::frame::{Frame, Header, Kind};
+use super::super::frame::{Frame, FrameType, Header};
 use super::super::lane::Lane;
 use super::super::reassembler::Reassembler;
 use super::frames::TOPICS;
@@ -10,8 +10,13 @@ use super::frames::TOPICS;
 const MAX: usize = 300;
 
 fn frame(choices: &mut Choices<'_>) -> Frame {
-    let kind = *choices.one_of(&[Kind::Request, Kind::Response, Kind::Failure, Kind::Ping]);
-    let topic = (kind != Kind::Ping).then(|| *choices.one_of(&TOPICS));
+    let kind = *choices.one_of(&[
+        FrameType::Request,
+        FrameType::Response,
+        FrameType::Failure,
+        FrameType::Ping,
+    ]);
+    let topic = (kind != FrameType::Ping).then(|| *choices.one_of(&TOPICS));
     let (last, maybe_executed, number) =
         (choices.flip(), choices.byte() > 240, choices.below(3) as u64);
     let payload = Bytes::copy_from_slice(choices.bytes(120));

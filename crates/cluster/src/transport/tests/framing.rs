@@ -10,21 +10,27 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt, DuplexStream, ReadBuf};
 
-use super::super::batch::Batch;
+use super::super::batch::FrameBatch;
 use super::super::connection::FramedStream;
-use super::super::frame::{Header, Kind};
+use super::super::frame::{FrameType, Header};
 use super::super::handshake::handshake;
-use super::super::outbox::{Outbox, OutgoingMessage};
 use super::super::reader::FrameReader;
 use super::super::reassembler::{Reassembler, ReceivedMessage};
-use super::super::secret::Role;
+use super::super::secret::ConnectionSide;
+use super::super::send_queue::{OutgoingMessage, SendQueue};
 use super::network::TestNetwork;
 use super::node::{Node, address, connected_nodes, context, ms, options, test_peer};
 use crate::{LinkState, Topic};
 
 const TOPICS: [Topic; 4] = [Topic::Raft, Topic::Append, Topic::Snapshot, Topic::Application];
 
-fn frame(kind: Kind, topic: Option<Topic>, number: u64, last: bool, payload: Vec<u8>) -> Vec<u8> {
+fn frame(
+    kind: FrameType,
+    topic: Option<Topic>,
+    number: u64,
+    last: bool,
+    payload: Vec<u8>,
+) -> Vec<u8> {
     let header = Header { kind, topic, last, maybe_executed: false, number };
     let payload = Bytes::from(payload);
     [&header.encode(std::slice::from_ref(&payload))[..], &payload].concat()
@@ -36,7 +42,7 @@ async fn connect_peer(node: &Node) -> (FramedStream<DuplexStream>, tokio::task::
     let transport = node.transport.clone();
     let accepted = tokio::spawn(async move { transport.accept(Connection::new(there)).await });
     let mut framed = FramedStream::new(here, BytesMut::new());
-    let identity = handshake(&context(options(66)), &mut framed, Role::Dialler).await;
+    let identity = handshake(&context(options(66)), &mut framed, ConnectionSide::Dialler).await;
     assert!(identity.is_ok(), "{identity:?}");
     (framed, accepted)
 }
@@ -45,14 +51,15 @@ async fn connect_peer(node: &Node) -> (FramedStream<DuplexStream>, tokio::task::
 async fn a_protocol_violation_closes_the_connection_with_a_reason() {
     let net = TestNetwork::default();
     let (one, two) = connected_nodes(&net).await;
-    let request =
-        |number, last, payload| frame(Kind::Request, Some(Topic::Append), number, last, payload);
+    let request = |number, last, payload| {
+        frame(FrameType::Request, Some(Topic::Append), number, last, payload)
+    };
     let mut flipped = request(1, true, vec![1; 100]);
     flipped[60] ^= 4;
     let mut endless = request(1, true, vec![]);
     endless[..4].copy_from_slice(&u32::MAX.to_le_bytes());
     let long: Vec<u8> = (0..1100).flat_map(|_| request(1, false, vec![0; 64 << 10])).collect();
-    let vote = frame(Kind::Request, Some(Topic::Raft), 1, false, vec![0; 64 << 10]);
+    let vote = frame(FrameType::Request, Some(Topic::Raft), 1, false, vec![0; 64 << 10]);
     let cases = [
         (flipped, "frame checksum mismatch"),
         (endless, "a frame of 4294967295 bytes"),
@@ -62,15 +69,18 @@ async fn a_protocol_violation_closes_the_connection_with_a_reason() {
         (vote.repeat(17), "longer than 1048576 bytes"),
         ([request(2, true, vec![]), request(2, true, vec![])].concat(), "2 after request 2"),
         ([request(2, false, vec![1]), request(3, true, vec![])].concat(), "3 within message 2"),
-        (frame(Kind::Response, Some(Topic::Log), 1, true, vec![]), "unexpected Response frame"),
-        (frame(Kind::Hello, None, 1, true, vec![]), "unexpected Hello frame"),
+        (
+            frame(FrameType::Response, Some(Topic::Log), 1, true, vec![]),
+            "unexpected Response frame",
+        ),
+        (frame(FrameType::Hello, None, 1, true, vec![]), "unexpected Hello frame"),
     ];
     for (bytes, why) in cases {
         let (mut framed, accepted) = connect_peer(&one).await;
         let reason = async {
             loop {
                 match framed.reader.next().await {
-                    Ok(frame) if frame.header.kind == Kind::Rejected => return frame.payload,
+                    Ok(frame) if frame.header.kind == FrameType::Rejected => return frame.payload,
                     Ok(_) => {}
                     Err(error) => panic!("{why}: {error}"),
                 }
@@ -101,14 +111,14 @@ async fn a_newer_connection_of_a_peer_replaces_the_older() {
     let (mut older, accepted) = connect_peer(&one).await;
     let (mut newer, _accepted) = connect_peer(&one).await;
     let request = |number, text: &str| {
-        frame(Kind::Request, Some(Topic::Append), number, true, text.as_bytes().to_vec())
+        frame(FrameType::Request, Some(Topic::Append), number, true, text.as_bytes().to_vec())
     };
     newer.writer.write_all(&request(1, "new")).await.expect("buffer space");
     let response = newer.reader.next().await.expect("a response");
-    assert_eq!((response.header.kind, &*response.payload), (Kind::Response, &b"new"[..]));
+    assert_eq!((response.header.kind, &*response.payload), (FrameType::Response, &b"new"[..]));
     older.writer.write_all(&request(9, "old")).await.expect("buffer space");
     let last = older.reader.next().await.expect("a reason");
-    assert_eq!(last.header.kind, Kind::Rejected);
+    assert_eq!(last.header.kind, FrameType::Rejected);
     accepted.await.expect("no panic");
     assert_eq!(one.handler.requests().len(), 1);
 }
@@ -118,21 +128,22 @@ async fn pings_are_answered_while_all_handlers_are_busy_but_a_flood_is_limited()
     let net = TestNetwork::default();
     let one = Node::start(&net, 1);
     let (mut framed, _accepted) = connect_peer(&one).await;
-    let hold = |number| frame(Kind::Request, Some(Topic::Log), number, true, b"hold".to_vec());
+    let hold = |number| frame(FrameType::Request, Some(Topic::Log), number, true, b"hold".to_vec());
     let requests: Vec<u8> = (1..=2000).flat_map(hold).collect();
     framed.writer.write_all(&requests).await.expect("buffer space");
     framed
         .writer
-        .write_all(&frame(Kind::Ping, None, 42, true, vec![]))
+        .write_all(&frame(FrameType::Ping, None, 42, true, vec![]))
         .await
         .expect("buffer space");
     let pong = framed.reader.next().await.expect("a response");
-    assert_eq!((pong.header.kind, pong.header.number), (Kind::Pong, 42));
-    let flood: Vec<u8> = (0..2000).flat_map(|n| frame(Kind::Ping, None, n, true, vec![])).collect();
+    assert_eq!((pong.header.kind, pong.header.number), (FrameType::Pong, 42));
+    let flood: Vec<u8> =
+        (0..2000).flat_map(|n| frame(FrameType::Ping, None, n, true, vec![])).collect();
     framed.writer.write_all(&flood).await.expect("buffer space");
     let mut pongs = 0;
     while let Ok(Ok(frame)) = tokio::time::timeout(ms(20), framed.reader.next()).await {
-        pongs += usize::from(frame.header.kind == Kind::Pong);
+        pongs += usize::from(frame.header.kind == FrameType::Pong);
     }
     assert!(pongs > 0 && pongs < 2000, "{pongs}");
     assert_eq!(one.handler.requests().len(), 1024);
@@ -162,7 +173,7 @@ async fn a_dialler_requests_an_http_upgrade() {
         b"HTTP/1.1 101 Switching Protocols\r\nconnection: upgrade\r\nupgrade: catga/1\r\n\r\n";
     stream.write_all(accepted).await.expect("buffer space");
     let mut framed = FramedStream::new(stream, BytesMut::new());
-    let identity = handshake(&context(options(2)), &mut framed, Role::Acceptor).await;
+    let identity = handshake(&context(options(2)), &mut framed, ConnectionSide::Acceptor).await;
     assert_eq!(identity.map(|identity| identity.peer), Ok(test_peer(1)));
     one.wait_until(&address(2), |state| *state == LinkState::Up(test_peer(2))).await;
 }
@@ -210,19 +221,19 @@ fn messages() -> impl Strategy<Value = Vec<(usize, Vec<u8>)>> {
 
 /// Encodes `messages`, numbered from 1, which are all queued before the first write.
 fn write_all(messages: &[(usize, Vec<u8>)]) -> Bytes {
-    let mut outbox = Outbox::new();
+    let mut send_queue = SendQueue::new();
     for ((topic, payload), number) in messages.iter().zip(1..) {
         let halves = payload.split_at(payload.len() / 2);
         let chunks = [halves.0, halves.1].map(Bytes::copy_from_slice).to_vec().into();
-        let (kind, topic, permit) = (Kind::Request, TOPICS[*topic], Arc::new(()));
+        let (kind, topic, permit) = (FrameType::Request, TOPICS[*topic], Arc::new(()));
         let maybe_executed = false;
         let message = OutgoingMessage { kind, topic, maybe_executed, number, chunks, permit };
-        outbox.push(number, message);
+        send_queue.push(number, message);
     }
     let mut bytes = Vec::new();
     loop {
-        let mut batch = Batch::new();
-        outbox.fill(&mut batch, |_, _| true);
+        let mut batch = FrameBatch::new();
+        send_queue.fill(&mut batch, |_, _| true);
         if batch.is_empty() {
             return bytes.into();
         }

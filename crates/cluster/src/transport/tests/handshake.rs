@@ -5,12 +5,12 @@ use catga_host::{Connection, Host};
 use prost::Message;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
 
-use super::super::batch::Batch;
+use super::super::batch::FrameBatch;
 use super::super::connection::FramedStream;
-use super::super::frame::{Header, Kind};
+use super::super::frame::{FrameType, Header};
 use super::super::handshake::{HandshakeError, MAGIC, handshake};
 use super::super::hello::{HELLO_MAX, Hello};
-use super::super::secret::Role;
+use super::super::secret::ConnectionSide;
 use super::super::{Protocol, Secret, TransportOptions};
 use super::network::TestNetwork;
 use super::node::{Node, SECOND, address, connected_nodes, context, ms, options, test_peer};
@@ -34,11 +34,11 @@ pub(super) async fn run_handshake(
     let (here, there) = tokio::io::duplex(64 << 10);
     let dial = async {
         let mut framed = FramedStream::new(here, BytesMut::new());
-        handshake(&context(dialler), &mut framed, Role::Dialler).await
+        handshake(&context(dialler), &mut framed, ConnectionSide::Dialler).await
     };
     let accept = async {
         let mut framed = FramedStream::new(there, BytesMut::new());
-        handshake(&context(acceptor), &mut framed, Role::Acceptor).await
+        handshake(&context(acceptor), &mut framed, ConnectionSide::Acceptor).await
     };
     let (dialled, accepted) = tokio::join!(dial, accept);
     let protocol = match dialled {
@@ -153,7 +153,7 @@ async fn a_replayed_handshake_is_rejected() {
     let acceptor = Arc::new(context(with(2)));
     let accept = async |stream| {
         let mut framed = FramedStream::new(stream, BytesMut::new());
-        handshake(&acceptor, &mut framed, Role::Acceptor).await
+        handshake(&acceptor, &mut framed, ConnectionSide::Acceptor).await
     };
     let (dials, from) = tokio::io::duplex(64 << 10);
     let (to, accepts) = tokio::io::duplex(64 << 10);
@@ -161,7 +161,7 @@ async fn a_replayed_handshake_is_rejected() {
     let tap = tokio::spawn(tap(from, to, Arc::clone(&recorded)));
     let dialler = context(with(1));
     let mut framed = FramedStream::new(dials, BytesMut::new());
-    let dial = handshake(&dialler, &mut framed, Role::Dialler);
+    let dial = handshake(&dialler, &mut framed, ConnectionSide::Dialler);
     let (dialled, accepted) = tokio::join!(dial, accept(accepts));
     assert!(dialled.is_ok() && accepted.is_ok());
     tap.abort();
@@ -173,8 +173,12 @@ async fn a_replayed_handshake_is_rejected() {
     assert_eq!(replayed, Err(HandshakeError::Rejected(differs("n1"))));
 }
 
-pub(super) async fn send(framed: &mut FramedStream<DuplexStream>, kind: Kind, payload: Vec<u8>) {
-    let mut batch = Batch::<()>::new();
+pub(super) async fn send(
+    framed: &mut FramedStream<DuplexStream>,
+    kind: FrameType,
+    payload: Vec<u8>,
+) {
+    let mut batch = FrameBatch::<()>::new();
     batch.push(&Header::control(kind, 0), vec![payload.into()]);
     batch.write(&mut framed.writer, |_| ()).await.expect("buffer space");
 }
@@ -184,7 +188,7 @@ async fn a_reflected_proof_is_rejected() {
     let knows = context(TransportOptions { secret: secret(OURS), ..options(1) });
     let (here, there) = tokio::io::duplex(64 << 10);
     let mut framed = FramedStream::new(here, BytesMut::new());
-    let dial = handshake(&knows, &mut framed, Role::Dialler);
+    let dial = handshake(&knows, &mut framed, ConnectionSide::Dialler);
     let reflect = async {
         let mut framed = FramedStream::new(there, BytesMut::new());
         framed.send_magic(&MAGIC).await.expect("buffer space");
@@ -192,10 +196,10 @@ async fn a_reflected_proof_is_rejected() {
         assert_eq!(differs, None);
         framed.reader.next().await.expect("its hello");
         let hello = Hello { secret: true, ..Hello::new(&context(options(2))) };
-        send(&mut framed, Kind::Hello, hello.encode_to_vec()).await;
+        send(&mut framed, FrameType::Hello, hello.encode_to_vec()).await;
         let proof = framed.reader.next().await.expect("its proof");
         assert_eq!(proof.payload.len(), 32);
-        send(&mut framed, Kind::Proof, proof.payload.to_vec()).await;
+        send(&mut framed, FrameType::Proof, proof.payload.to_vec()).await;
     };
     let (dialled, ()) = tokio::join!(dial, reflect);
     assert_eq!(dialled, Err(HandshakeError::Rejected(differs("n2"))));
@@ -203,13 +207,13 @@ async fn a_reflected_proof_is_rejected() {
     // So is a handshake in which every frame is reflected.
     let (here, there) = tokio::io::duplex(64 << 10);
     let mut framed = FramedStream::new(here, BytesMut::new());
-    let dial = handshake(&knows, &mut framed, Role::Dialler);
+    let dial = handshake(&knows, &mut framed, ConnectionSide::Dialler);
     let reflect = async {
         let mut framed = FramedStream::new(there, BytesMut::new());
         framed.send_magic(&MAGIC).await.expect("buffer space");
         let differs = framed.reader.mismatch(&MAGIC).await.expect("its magic");
         assert_eq!(differs, None);
-        for kind in [Kind::Hello, Kind::Proof] {
+        for kind in [FrameType::Hello, FrameType::Proof] {
             let frame = framed.reader.next().await.expect("a frame");
             send(&mut framed, kind, frame.payload.to_vec()).await;
         }
@@ -231,7 +235,7 @@ async fn a_handshake_is_limited_in_time_and_size() {
     assert_eq!(received, MAGIC);
 
     let (mut here, there) = tokio::io::duplex(64 << 10);
-    let hello = [&MAGIC[..], &Header::control(Kind::Hello, 0).encode(&[vec![0; 5000].into()])];
+    let hello = [&MAGIC[..], &Header::control(FrameType::Hello, 0).encode(&[vec![0; 5000].into()])];
     here.write_all(&hello.concat()).await.expect("buffer space");
     let began = one.host.now();
     one.transport.accept(Connection::new(there)).await;
@@ -268,7 +272,7 @@ async fn concurrent_handshakes_are_limited() {
     accepted.await.expect("no panic");
     let (here, _accepted) = client();
     let mut framed = FramedStream::new(here, BytesMut::new());
-    let result = handshake(&context(options(2)), &mut framed, Role::Dialler).await;
+    let result = handshake(&context(options(2)), &mut framed, ConnectionSide::Dialler).await;
     assert_eq!(result.map(|identity| identity.peer), Ok(test_peer(1)));
 }
 
@@ -293,7 +297,7 @@ async fn a_node_that_has_shut_down_tells_clients_so() {
     let (here, there) = tokio::io::duplex(64 << 10);
     let mut framed = FramedStream::new(here, BytesMut::new());
     let dialler = context(options(2));
-    let dial = handshake(&dialler, &mut framed, Role::Dialler);
+    let dial = handshake(&dialler, &mut framed, ConnectionSide::Dialler);
     let (result, ()) = tokio::join!(dial, one.transport.accept(Connection::new(there)));
     assert_eq!(result, Err(HandshakeError::ShuttingDown));
 }

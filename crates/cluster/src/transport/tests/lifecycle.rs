@@ -11,7 +11,7 @@ use catga_testkit::VirtualHost;
 
 use super::super::disconnect_reason::DisconnectReason;
 use super::super::keepalive::Keepalive;
-use super::super::stats::Traffic;
+use super::super::stats::LinkCounters;
 use super::network::TestNetwork;
 use super::node::{
     Node, SECOND, address, connected_nodes, context, ms, options, spawn_calls, test_peer,
@@ -286,7 +286,7 @@ async fn a_suspended_process_reads_its_input_before_it_reports_a_timeout() {
         let own = VirtualHost::new(1);
         let mut context = context(options(1));
         context.host = Arc::new(LateTimers(own.clone(), SECOND));
-        let keepalive = Keepalive::new(Arc::new(context), Arc::new(Traffic::default()));
+        let keepalive = Keepalive::new(Arc::new(context), Arc::new(LinkCounters::default()));
         let watched = keepalive.clone();
         let (sender, mut reason) = tokio::sync::oneshot::channel();
         let began = own.now();

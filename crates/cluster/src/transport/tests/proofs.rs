@@ -5,10 +5,10 @@ use prost::Message;
 
 use super::super::connection::FramedStream;
 use super::super::context::TransportContext;
-use super::super::frame::Kind;
+use super::super::frame::FrameType;
 use super::super::handshake::{HandshakeError, MAGIC, handshake};
 use super::super::hello::Hello;
-use super::super::secret::Role;
+use super::super::secret::ConnectionSide;
 use super::super::{Protocol, TransportOptions};
 use super::handshake::{run_handshake, secret, send};
 use super::node::{context, options, test_peer};
@@ -40,8 +40,8 @@ async fn dial(dialler: &TransportContext, acceptor: &TransportContext) -> Result
     let (here, there) = tokio::io::duplex(64 << 10);
     let (mut here, mut there) =
         (FramedStream::new(here, BytesMut::new()), FramedStream::new(there, BytesMut::new()));
-    let dial = handshake(dialler, &mut here, Role::Dialler);
-    let accept = handshake(acceptor, &mut there, Role::Acceptor);
+    let dial = handshake(dialler, &mut here, ConnectionSide::Dialler);
+    let accept = handshake(acceptor, &mut there, ConnectionSide::Acceptor);
     let (dialled, accepted) = tokio::join!(dial, accept);
     match (dialled, accepted) {
         (Ok(dialled), Ok(accepted)) => {
@@ -125,17 +125,20 @@ async fn the_store_id_is_sent_only_after_the_peer_has_proved_the_secret() {
     let one = member(of_user(1, OF_ANN));
     let (here, there) = tokio::io::duplex(64 << 10);
     let mut acceptor = FramedStream::new(here, BytesMut::new());
-    let accept = handshake(&one, &mut acceptor, Role::Acceptor);
+    let accept = handshake(&one, &mut acceptor, ConnectionSide::Acceptor);
     let ask = async {
         let mut framed = FramedStream::new(there, BytesMut::new());
         framed.send_magic(&MAGIC).await.expect("buffer space");
         assert_eq!(framed.reader.mismatch(&MAGIC).await.expect("its magic"), None);
         let hello = Hello::new(&context(of_user(4, OF_BOB)));
-        send(&mut framed, Kind::Hello, hello.encode_to_vec()).await;
+        send(&mut framed, FrameType::Hello, hello.encode_to_vec()).await;
         let hello = framed.reader.next().await.expect("its hello").payload;
         assert!(Hello::read(&hello).expect("a hello").store.is_empty());
-        send(&mut framed, Kind::Proof, vec![0; 32]).await;
-        assert_eq!(framed.reader.next().await.expect("a rejection").header.kind, Kind::Rejected);
+        send(&mut framed, FrameType::Proof, vec![0; 32]).await;
+        assert_eq!(
+            framed.reader.next().await.expect("a rejection").header.kind,
+            FrameType::Rejected
+        );
     };
     let (accepted, ()) = tokio::join!(accept, ask);
     assert!(matches!(accepted, Err(HandshakeError::Rejected(_))), "{accepted:?}");

@@ -6,15 +6,15 @@ use rustls::time_provider::TimeProvider;
 
 /// The host's clock, by which certificates are verified.
 #[derive(Debug)]
-pub(super) struct Clock(pub(super) Arc<dyn Host>);
+pub(super) struct HostClock(pub(super) Arc<dyn Host>);
 
-impl Clock {
+impl HostClock {
     pub(super) fn now(&self) -> UnixTime {
         UnixTime::since_unix_epoch(std::time::Duration::from_millis(self.0.wall_ms()))
     }
 }
 
-impl TimeProvider for Clock {
+impl TimeProvider for HostClock {
     fn current_time(&self) -> Option<UnixTime> {
         Some(self.now())
     }

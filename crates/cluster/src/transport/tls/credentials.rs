@@ -8,8 +8,8 @@ use catga_host::{Connection, Host};
 use tokio::sync::{oneshot, watch};
 
 use super::certificate_names::CertificateNames;
-use super::files::{Contents, TlsError};
-use super::keys::{Keys, Owner};
+use super::files::{TlsError, TlsFileContents};
+use super::keys::{CertificateOwner, TlsKeys};
 use super::{Tls, stream};
 use crate::transport::handshake::HandshakeError;
 
@@ -17,8 +17,8 @@ use crate::transport::handshake::HandshakeError;
 pub struct Credentials {
     host: Arc<dyn Host>,
     tls: Tls,
-    owner: Owner,
-    keys: watch::Sender<Arc<Keys>>,
+    owner: CertificateOwner,
+    keys: watch::Sender<Arc<TlsKeys>>,
     /// The digest and error of the current files, if they are invalid.
     failure: Mutex<Option<([u8; 32], TlsError)>>,
 }
@@ -48,9 +48,10 @@ impl Credentials {
         cluster: &str,
         node: &NodeName,
     ) -> Result<Arc<Self>, TlsError> {
-        let owner = Owner { cluster: cluster.to_owned(), node: node.as_str().to_owned() };
-        let contents = Contents::read(&*host.files(), &tls);
-        let keys = watch::Sender::new(Arc::new(Keys::new(&host, &tls, &owner, contents)?));
+        let owner =
+            CertificateOwner { cluster: cluster.to_owned(), node: node.as_str().to_owned() };
+        let contents = TlsFileContents::read(&*host.files(), &tls);
+        let keys = watch::Sender::new(Arc::new(TlsKeys::new(&host, &tls, &owner, contents)?));
         let this = Self { host, tls, owner, keys, failure: Mutex::default() };
         let valid_for_s = this.certificate().valid_for.as_secs();
         tracing::info!(valid_for_s, "using TLS between nodes");
@@ -63,13 +64,13 @@ impl Credentials {
     /// # Errors
     /// All problems of the files. The old keys stay in use.
     pub fn reload(&self) -> Result<bool, TlsError> {
-        let contents = Contents::read(&*self.host.files(), &self.tls);
+        let contents = TlsFileContents::read(&*self.host.files(), &self.tls);
         let digest = contents.digest();
         if digest == self.keys.borrow().digest {
             self.set_failure(None);
             return Ok(false);
         }
-        match Keys::new(&self.host, &self.tls, &self.owner, contents) {
+        match TlsKeys::new(&self.host, &self.tls, &self.owner, contents) {
             Ok(keys) => {
                 self.keys.send_replace(Arc::new(keys));
                 self.set_failure(None);
@@ -156,7 +157,7 @@ impl Credentials {
         stream::accept(self.keys(), &*self.host, stream).await
     }
 
-    fn keys(&self) -> Arc<Keys> {
+    fn keys(&self) -> Arc<TlsKeys> {
         Arc::clone(&self.keys.borrow())
     }
 }
@@ -172,7 +173,7 @@ impl fmt::Debug for Credentials {
 }
 
 /// A subscription to changes of the keys.
-pub(in crate::transport) struct KeyChanges(watch::Receiver<Arc<Keys>>);
+pub(in crate::transport) struct KeyChanges(watch::Receiver<Arc<TlsKeys>>);
 
 impl KeyChanges {
     /// Completes when the keys have changed.

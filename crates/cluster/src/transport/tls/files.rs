@@ -24,7 +24,7 @@ impl fmt::Display for TlsError {
 impl std::error::Error for TlsError {}
 
 /// The raw content of the files, or why they cannot be read.
-pub(super) struct Contents {
+pub(super) struct TlsFileContents {
     ca: Result<Vec<u8>, String>,
     certificate: Result<Vec<u8>, String>,
     key: Result<Vec<u8>, String>,
@@ -37,7 +37,7 @@ pub(super) struct ParsedFiles {
     pub(super) key: PrivateKeyDer<'static>,
 }
 
-impl Contents {
+impl TlsFileContents {
     pub(super) fn read(files: &dyn Files, tls: &Tls) -> Self {
         Self {
             ca: read_pem(files, &tls.ca),

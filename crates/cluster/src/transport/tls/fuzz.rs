@@ -9,8 +9,8 @@ use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair, SanType}
 use tokio::runtime::Builder;
 
 use super::Tls;
-use super::files::Contents;
-use super::keys::{Keys, Owner};
+use super::files::TlsFileContents;
+use super::keys::{CertificateOwner, TlsKeys};
 
 const PATHS: [&str; 3] = ["/ca.pem", "/node.pem", "/node.key"];
 
@@ -40,7 +40,7 @@ fn errors_of_tls_files_name_the_file_and_hide_its_content() {
     let _within = runtime.enter();
     let host = VirtualHost::new(1) as Arc<dyn Host>;
     let tls = Tls::from_files(PATHS[0], PATHS[1], PATHS[2]);
-    let owner = Owner { cluster: "shop".to_owned(), node: "n1".to_owned() };
+    let owner = CertificateOwner { cluster: "shop".to_owned(), node: "n1".to_owned() };
     let valid = valid_files();
     catga_fuzz::target!(400, 256, |input: &[u8]| {
         let mut choices = Choices::new(input);
@@ -58,7 +58,7 @@ fn errors_of_tls_files_name_the_file_and_hide_its_content() {
             let file = disk.open(Path::new(path), Open::Create).expect("a file");
             file.write_at(content, 0).expect("written");
         }
-        let load = || Keys::new(&host, &tls, &owner, Contents::read(&disk, &tls));
+        let load = || TlsKeys::new(&host, &tls, &owner, TlsFileContents::read(&disk, &tls));
         let (keys, took) = allocated(load);
         assert!(took.largest <= READ_BYTES, "{took:?}");
         let Err(error) = keys else { return };

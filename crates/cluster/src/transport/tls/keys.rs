@@ -16,9 +16,9 @@ use rustls::{
 
 use super::Tls;
 use super::certificate_names::CertificateNames;
-use super::clock::Clock;
+use super::clock::HostClock;
 use super::errors::describe_certificate_error;
-use super::files::{Contents, ParsedFiles, TlsError};
+use super::files::{ParsedFiles, TlsError, TlsFileContents};
 use super::verifier::IssuerVerifier;
 
 /// The protocol inside TLS.
@@ -26,7 +26,7 @@ pub(super) const ALPN: &[u8] = b"catga/1";
 
 /// The validated TLS configuration of both ends.
 #[derive(Debug)]
-pub(super) struct Keys {
+pub(super) struct TlsKeys {
     pub(super) client: Arc<ClientConfig>,
     pub(super) server: Arc<ServerConfig>,
     /// The start and end of the certificate's validity, since the Unix epoch.
@@ -37,12 +37,12 @@ pub(super) struct Keys {
 
 /// The node that the certificate must name.
 #[derive(Clone, Debug)]
-pub(super) struct Owner {
+pub(super) struct CertificateOwner {
     pub(super) cluster: String,
     pub(super) node: String,
 }
 
-impl Keys {
+impl TlsKeys {
     /// Validates the `contents` of the files of `tls`.
     ///
     /// # Errors
@@ -50,8 +50,8 @@ impl Keys {
     pub(super) fn new(
         host: &Arc<dyn Host>,
         tls: &Tls,
-        owner: &Owner,
-        contents: Contents,
+        owner: &CertificateOwner,
+        contents: TlsFileContents,
     ) -> Result<Self, TlsError> {
         let digest = contents.digest();
         let parts = contents.parse(tls)?;
@@ -115,7 +115,7 @@ fn roots(parts: &ParsedFiles, tls: &Tls) -> Result<RootCertStore, String> {
 
 /// Verifies the certificates of peers, and this node's own before it is used.
 struct Verifiers {
-    clock: Arc<Clock>,
+    clock: Arc<HostClock>,
     provider: Arc<CryptoProvider>,
     acceptor: Arc<dyn rustls::server::danger::ClientCertVerifier>,
     dialler: Arc<IssuerVerifier>,
@@ -132,7 +132,7 @@ impl Verifiers {
         let acceptor = acceptor.build().map_err(|error| error.to_string())?;
         let algorithms = provider.signature_verification_algorithms;
         let dialler = Arc::new(IssuerVerifier { roots: Arc::clone(roots), algorithms });
-        let clock = Arc::new(Clock(Arc::clone(host)));
+        let clock = Arc::new(HostClock(Arc::clone(host)));
         Ok(Self { clock, provider: Arc::clone(provider), acceptor, dialler })
     }
 

@@ -10,7 +10,7 @@ use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use super::certificate_names::CertificateNames;
 use super::errors::describe_error;
-use super::keys::{ALPN, Keys, unused_server_name};
+use super::keys::{ALPN, TlsKeys, unused_server_name};
 use crate::transport::handshake::HandshakeError;
 
 /// Bytes per read, also before the peer is authenticated.
@@ -23,7 +23,7 @@ const DISCARD_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// Starts TLS on an outbound connection, from which `read` was read already.
 pub(super) async fn dial(
-    keys: Arc<Keys>,
+    keys: Arc<TlsKeys>,
     host: &dyn Host,
     stream: Connection,
     read: &BytesMut,
@@ -45,7 +45,7 @@ pub(super) async fn dial(
 
 /// Starts TLS on an inbound connection.
 pub(super) async fn accept(
-    keys: Arc<Keys>,
+    keys: Arc<TlsKeys>,
     host: &dyn Host,
     stream: Connection,
 ) -> Result<(Connection, CertificateNames), HandshakeError> {

@@ -2,7 +2,7 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
 use prost::Message;
 
-use super::{FIELDS_MAX, Kind, WireError, decode, decode_head, encode, encode_head};
+use super::{FIELDS_MAX, MessageKind, WireError, decode, decode_head, encode, encode_head};
 use crate::raft::records::{
     ENTRY_HEAD, EntryKind, LogIdRecord, VoteRecord, entry, entry_record, log_id, log_id_record,
     vote, vote_record,
@@ -49,7 +49,7 @@ const ROW: usize = 1 + 4 + ENTRY_HEAD;
 pub(crate) fn encode_append(
     request: &AppendEntriesRequest<TypeConfig>,
 ) -> Result<Vec<Bytes>, WireError> {
-    let unsendable = |what| WireError::Unsendable(Kind::Append, what);
+    let unsendable = |what| WireError::Unsendable(MessageKind::Append, what);
     let mut before = request.prev_log_id;
     let entries = request.entries.len();
     let fields = AppendHead {
@@ -59,7 +59,7 @@ pub(crate) fn encode_append(
         entries: u32::try_from(entries).map_err(|_| unsendable("too many entries"))?,
     };
     let mut first = BytesMut::with_capacity(6 + fields.encoded_len() + entries * ROW);
-    encode_head(&mut first, Kind::Append, &fields);
+    encode_head(&mut first, MessageKind::Append, &fields);
     let mut bodies = Vec::with_capacity(entries);
     for entry in &request.entries {
         // The follower would assign wrong indexes after a gap.
@@ -87,8 +87,8 @@ pub(crate) fn encode_append(
 }
 
 pub(crate) fn decode_append(bytes: Bytes) -> Result<AppendEntriesRequest<TypeConfig>, WireError> {
-    let malformed = |what| WireError::Malformed(Kind::Append, what);
-    let (fields, mut rest) = decode_head::<AppendHead>(Kind::Append, bytes)?;
+    let malformed = |what| WireError::Malformed(MessageKind::Append, what);
+    let (fields, mut rest) = decode_head::<AppendHead>(MessageKind::Append, bytes)?;
     let given = fields.vote.as_ref().map(vote).filter(|vote| vote.committed);
     let given = given.ok_or_else(|| malformed("it has no committed vote"))?;
     let prev = fields.prev.as_ref().map(log_id);
@@ -153,12 +153,12 @@ pub(crate) fn encode_append_response(outcome: &AppendOutcome) -> Bytes {
         AppendOutcome::DiskFull => (DISK_FULL, None, None),
     };
     let (upto, vote) = (upto.map(log_id_record), higher.map(vote_record));
-    encode(Kind::AppendResponse, &ResponseRecord { outcome, upto, vote })
+    encode(MessageKind::AppendResponse, &ResponseRecord { outcome, upto, vote })
 }
 
 pub(crate) fn decode_append_response(bytes: Bytes) -> Result<AppendOutcome, WireError> {
-    let malformed = |what| WireError::Malformed(Kind::AppendResponse, what);
-    let response: ResponseRecord = decode(Kind::AppendResponse, bytes)?;
+    let malformed = |what| WireError::Malformed(MessageKind::AppendResponse, what);
+    let response: ResponseRecord = decode(MessageKind::AppendResponse, bytes)?;
     Ok(AppendOutcome::Processed(match response.outcome {
         DISK_FULL => return Ok(AppendOutcome::DiskFull),
         SUCCESS => AppendEntriesResponse::Success,

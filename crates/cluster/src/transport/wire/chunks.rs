@@ -4,7 +4,7 @@ use openraft::SnapshotMeta;
 use openraft::alias::SnapshotMetaOf;
 use prost::Message;
 
-use super::{Kind, WireError, decode, decode_head, encode, encode_head};
+use super::{MessageKind, WireError, decode, decode_head, encode, encode_head};
 use crate::raft::records::{
     LogIdRecord, MembersRecord, VoteRecord, log_id, log_id_record, stored_members,
     stored_members_record, vote, vote_record,
@@ -96,16 +96,16 @@ pub(crate) fn encode_snapshot_offer(offer: &SnapshotOffer) -> Vec<Bytes> {
         upto_term: upto.map(|upto| upto.term),
         upto_index: upto.map_or(0, |upto| upto.index),
     };
-    encode_with_data(Kind::SnapshotOffer, &fields, &offer.snapshot.data)
+    encode_with_data(MessageKind::SnapshotOffer, &fields, &offer.snapshot.data)
 }
 
 pub(crate) fn decode_snapshot_offer(bytes: Bytes) -> Result<SnapshotOffer, WireError> {
-    let malformed = |what| WireError::Malformed(Kind::SnapshotOffer, what);
-    let (fields, data) = decode_head::<OfferHead>(Kind::SnapshotOffer, bytes)?;
+    let malformed = |what| WireError::Malformed(MessageKind::SnapshotOffer, what);
+    let (fields, data) = decode_head::<OfferHead>(MessageKind::SnapshotOffer, bytes)?;
     let members = fields.members.as_ref().and_then(stored_members);
     let index = fields.upto_index;
     Ok(SnapshotOffer {
-        vote: leader_vote(Kind::SnapshotOffer, fields.vote.as_ref())?,
+        vote: leader_vote(MessageKind::SnapshotOffer, fields.vote.as_ref())?,
         meta: SnapshotMeta {
             last_log_id: fields.last.as_ref().map(log_id),
             last_membership: members.ok_or_else(|| malformed("it has no membership"))?,
@@ -123,13 +123,13 @@ pub(crate) fn encode_snapshot_chunk(chunk: &SnapshotChunk) -> Vec<Bytes> {
         offset: chunk.at.offset,
         checksum: chunk.checksum,
     };
-    encode_with_data(Kind::SnapshotChunk, &fields, &chunk.bytes)
+    encode_with_data(MessageKind::SnapshotChunk, &fields, &chunk.bytes)
 }
 
 pub(crate) fn decode_snapshot_chunk(bytes: Bytes) -> Result<SnapshotChunk, WireError> {
-    let (fields, bytes) = decode_head::<PartHead>(Kind::SnapshotChunk, bytes)?;
+    let (fields, bytes) = decode_head::<PartHead>(MessageKind::SnapshotChunk, bytes)?;
     Ok(SnapshotChunk {
-        vote: leader_vote(Kind::SnapshotChunk, fields.vote.as_ref())?,
+        vote: leader_vote(MessageKind::SnapshotChunk, fields.vote.as_ref())?,
         of: fields.of,
         at: PieceOffset { piece: fields.piece, offset: fields.offset },
         checksum: fields.checksum,
@@ -150,13 +150,13 @@ pub(crate) fn encode_snapshot_chunk_response(response: &SnapshotChunkResponse) -
             ResponseRecord { done: Some(vote_record(vote)), ..ResponseRecord::default() }
         }
     };
-    encode(Kind::SnapshotChunkResponse, &record)
+    encode(MessageKind::SnapshotChunkResponse, &record)
 }
 
 pub(crate) fn decode_snapshot_chunk_response(
     bytes: Bytes,
 ) -> Result<SnapshotChunkResponse, WireError> {
-    let response: ResponseRecord = decode(Kind::SnapshotChunkResponse, bytes)?;
+    let response: ResponseRecord = decode(MessageKind::SnapshotChunkResponse, bytes)?;
     let ResponseRecord { piece, offset, unknown, done } = response;
     Ok(match (done.as_ref().map(vote), piece) {
         (Some(vote), _) => SnapshotChunkResponse::Done(vote),
@@ -166,12 +166,12 @@ pub(crate) fn decode_snapshot_chunk_response(
     })
 }
 
-fn leader_vote(kind: Kind, record: Option<&VoteRecord>) -> Result<Vote, WireError> {
+fn leader_vote(kind: MessageKind, record: Option<&VoteRecord>) -> Result<Vote, WireError> {
     let given = record.map(vote).filter(|vote| vote.committed);
     given.ok_or(WireError::Malformed(kind, "it has no committed vote"))
 }
 
-fn encode_with_data(kind: Kind, fields: &impl Message, bytes: &Bytes) -> Vec<Bytes> {
+fn encode_with_data(kind: MessageKind, fields: &impl Message, bytes: &Bytes) -> Vec<Bytes> {
     let mut first = BytesMut::with_capacity(6 + fields.encoded_len());
     encode_head(&mut first, kind, fields);
     let mut chunks = vec![first.freeze()];

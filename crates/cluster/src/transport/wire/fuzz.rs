@@ -25,42 +25,48 @@ fn message(choices: &mut Choices<'_>) -> (Bytes, String) {
 /// Decodes `message` and encodes it again.
 fn reencode(message: &Bytes) -> Result<Bytes, WireError> {
     let bytes = || message.clone();
-    Ok(match Kind::of(message)? {
-        Kind::Append => joined(&encode_append(&decode_append(bytes())?)?),
-        Kind::AppendResponse => encode_append_response(&decode_append_response(bytes())?),
-        Kind::Vote => encode_vote(&decode_vote(bytes())?),
-        Kind::PreVote => encode_pre_vote(&decode_pre_vote(bytes())?),
-        Kind::VoteResponse => encode_vote_response(&decode_vote_response(bytes())?),
-        Kind::Transfer => encode_transfer(&decode_transfer(bytes())?),
-        Kind::TransferResponse => encode_transfer_response(&decode_transfer_response(bytes())?),
-        Kind::ReadIndex => encode_read_index(&decode_read_index(bytes())?),
-        Kind::ReadIndexResponse => {
+    Ok(match MessageKind::of(message)? {
+        MessageKind::Append => joined(&encode_append(&decode_append(bytes())?)?),
+        MessageKind::AppendResponse => encode_append_response(&decode_append_response(bytes())?),
+        MessageKind::Vote => encode_vote(&decode_vote(bytes())?),
+        MessageKind::PreVote => encode_pre_vote(&decode_pre_vote(bytes())?),
+        MessageKind::VoteResponse => encode_vote_response(&decode_vote_response(bytes())?),
+        MessageKind::Transfer => encode_transfer(&decode_transfer(bytes())?),
+        MessageKind::TransferResponse => {
+            encode_transfer_response(&decode_transfer_response(bytes())?)
+        }
+        MessageKind::ReadIndex => encode_read_index(&decode_read_index(bytes())?),
+        MessageKind::ReadIndexResponse => {
             let (leader, index) = decode_read_index_response(bytes())?;
             encode_read_index_response(&leader, &index)
         }
-        Kind::LeaderLost => encode_leader_lost(&decode_leader_lost(bytes())?),
-        Kind::LeaderLostResponse => {
+        MessageKind::LeaderLost => encode_leader_lost(&decode_leader_lost(bytes())?),
+        MessageKind::LeaderLostResponse => {
             encode_leader_lost_response(&decode_leader_lost_response(bytes())?)
         }
-        Kind::SnapshotPart => joined(&encode_snapshot_part(&decode_snapshot_part(bytes())?)),
-        Kind::SnapshotPartResponse => {
+        MessageKind::SnapshotPart => joined(&encode_snapshot_part(&decode_snapshot_part(bytes())?)),
+        MessageKind::SnapshotPartResponse => {
             encode_snapshot_part_response(&decode_snapshot_part_response(bytes())?)
         }
-        Kind::SnapshotOffer => joined(&encode_snapshot_offer(&decode_snapshot_offer(bytes())?)),
-        Kind::SnapshotChunk => joined(&encode_snapshot_chunk(&decode_snapshot_chunk(bytes())?)),
-        Kind::SnapshotChunkResponse => {
+        MessageKind::SnapshotOffer => {
+            joined(&encode_snapshot_offer(&decode_snapshot_offer(bytes())?))
+        }
+        MessageKind::SnapshotChunk => {
+            joined(&encode_snapshot_chunk(&decode_snapshot_chunk(bytes())?))
+        }
+        MessageKind::SnapshotChunkResponse => {
             encode_snapshot_chunk_response(&decode_snapshot_chunk_response(bytes())?)
         }
-        Kind::HistoryRequest => encode_history_request(&decode_history_request(bytes())?),
-        Kind::HistoryResponse => encode_history_response(&decode_history_response(bytes())?),
+        MessageKind::HistoryRequest => encode_history_request(&decode_history_request(bytes())?),
+        MessageKind::HistoryResponse => encode_history_response(&decode_history_response(bytes())?),
         // Decoded in other modules.
-        other @ (Kind::Introduction
-        | Kind::InitialMembership
-        | Kind::InitialMembershipResponse
-        | Kind::Join
-        | Kind::JoinResponse
-        | Kind::Change
-        | Kind::ChangeResponse) => {
+        other @ (MessageKind::Introduction
+        | MessageKind::InitialMembership
+        | MessageKind::InitialMembershipResponse
+        | MessageKind::Join
+        | MessageKind::JoinResponse
+        | MessageKind::Change
+        | MessageKind::ChangeResponse) => {
             return Err(WireError::Malformed(other, "decoded in another module"));
         }
     })

@@ -2,7 +2,7 @@ use bytes::{Bytes, BytesMut};
 use catga_journal::{HistoryPart, HistorySegment};
 use prost::Message;
 
-use super::{Kind, WireError, decode, decode_head, encode, encode_head};
+use super::{MessageKind, WireError, decode, decode_head, encode, encode_head};
 
 /// Requests a range of a history segment to repair a corrupt copy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,12 +42,15 @@ struct PartHead {
 pub(crate) fn encode_history_request(request: &HistoryRequest) -> Bytes {
     let HistoryRequest { segment, offset, bytes } = *request;
     let HistorySegment { first, last, hash, is_sealed } = segment;
-    encode(Kind::HistoryRequest, &RequestRecord { first, last, hash, is_sealed, offset, bytes })
+    encode(
+        MessageKind::HistoryRequest,
+        &RequestRecord { first, last, hash, is_sealed, offset, bytes },
+    )
 }
 
 pub(crate) fn decode_history_request(bytes: Bytes) -> Result<HistoryRequest, WireError> {
     let RequestRecord { first, last, hash, is_sealed, offset, bytes } =
-        decode(Kind::HistoryRequest, bytes)?;
+        decode(MessageKind::HistoryRequest, bytes)?;
     let segment = HistorySegment { first, last, hash, is_sealed };
     Ok(HistoryRequest { segment, offset, bytes })
 }
@@ -56,12 +59,12 @@ pub(crate) fn encode_history_response(found: &HistoryRange) -> Bytes {
     let fields = PartHead { length: found.as_ref().map(|part| part.length) };
     let part = found.as_ref().map(|part| &*part.bytes).unwrap_or_default();
     let mut bytes = BytesMut::with_capacity(6 + fields.encoded_len() + part.len());
-    encode_head(&mut bytes, Kind::HistoryResponse, &fields);
+    encode_head(&mut bytes, MessageKind::HistoryResponse, &fields);
     bytes.extend_from_slice(part);
     bytes.freeze()
 }
 
 pub(crate) fn decode_history_response(bytes: Bytes) -> Result<HistoryRange, WireError> {
-    let (fields, bytes) = decode_head::<PartHead>(Kind::HistoryResponse, bytes)?;
+    let (fields, bytes) = decode_head::<PartHead>(MessageKind::HistoryResponse, bytes)?;
     Ok(fields.length.map(|length| HistoryPart { length, bytes }))
 }

@@ -1,7 +1,7 @@
 use bytes::Bytes;
 use prost::Message;
 
-use super::{Kind, WireError, decode, encode};
+use super::{MessageKind, WireError, decode, encode};
 use crate::raft::records::{LogIdRecord, VoteRecord, log_id, log_id_record, vote, vote_record};
 use crate::{LogId, Vote};
 
@@ -40,22 +40,23 @@ struct ResponseRecord {
 
 pub(crate) fn encode_leader_lost(message: &LeaderLost) -> Bytes {
     let (vote, last) = (Some(vote_record(&message.vote)), message.last.as_ref().map(log_id_record));
-    encode(Kind::LeaderLost, &LostRecord { vote, last })
+    encode(MessageKind::LeaderLost, &LostRecord { vote, last })
 }
 
 pub(crate) fn decode_leader_lost(bytes: Bytes) -> Result<LeaderLost, WireError> {
-    let lost: LostRecord = decode(Kind::LeaderLost, bytes)?;
+    let lost: LostRecord = decode(MessageKind::LeaderLost, bytes)?;
     let vote = lost.vote.as_ref().map(vote).filter(|vote| vote.committed);
-    let vote = vote.ok_or(WireError::Malformed(Kind::LeaderLost, "it has no committed vote"))?;
+    let vote =
+        vote.ok_or(WireError::Malformed(MessageKind::LeaderLost, "it has no committed vote"))?;
     Ok(LeaderLost { vote, last: lost.last.as_ref().map(log_id) })
 }
 
 pub(crate) fn encode_leader_lost_response(message: &LeaderLostResponse) -> Bytes {
     let last = message.last.as_ref().map(log_id_record);
-    encode(Kind::LeaderLostResponse, &ResponseRecord { lost: message.lost, last })
+    encode(MessageKind::LeaderLostResponse, &ResponseRecord { lost: message.lost, last })
 }
 
 pub(crate) fn decode_leader_lost_response(bytes: Bytes) -> Result<LeaderLostResponse, WireError> {
-    let response: ResponseRecord = decode(Kind::LeaderLostResponse, bytes)?;
+    let response: ResponseRecord = decode(MessageKind::LeaderLostResponse, bytes)?;
     Ok(LeaderLostResponse { lost: response.lost, last: response.last.as_ref().map(log_id) })
 }

@@ -4,7 +4,7 @@ use openraft::SnapshotMeta;
 use openraft::alias::SnapshotMetaOf;
 use prost::Message;
 
-use super::{Kind, WireError, decode, decode_head, encode, encode_head};
+use super::{MessageKind, WireError, decode, decode_head, encode, encode_head};
 use crate::raft::records::{
     LogIdRecord, MembersRecord, VoteRecord, log_id, log_id_record, stored_members,
     stored_members_record, vote, vote_record,
@@ -83,15 +83,15 @@ pub(crate) fn encode_snapshot_part(part: &SnapshotPart) -> Vec<Bytes> {
         offset: part.offset,
     };
     let mut first = BytesMut::with_capacity(6 + fields.encoded_len());
-    encode_head(&mut first, Kind::SnapshotPart, &fields);
+    encode_head(&mut first, MessageKind::SnapshotPart, &fields);
     let mut chunks = vec![first.freeze()];
     chunks.extend((!part.bytes.is_empty()).then(|| part.bytes.clone()));
     chunks
 }
 
 pub(crate) fn decode_snapshot_part(bytes: Bytes) -> Result<SnapshotPart, WireError> {
-    let malformed = |what| WireError::Malformed(Kind::SnapshotPart, what);
-    let (fields, bytes) = decode_head::<PartHead>(Kind::SnapshotPart, bytes)?;
+    let malformed = |what| WireError::Malformed(MessageKind::SnapshotPart, what);
+    let (fields, bytes) = decode_head::<PartHead>(MessageKind::SnapshotPart, bytes)?;
     let given = fields.vote.as_ref().map(vote).filter(|vote| vote.committed);
     let members = fields.members.as_ref().and_then(stored_members);
     let end = fields.offset.checked_add(bytes.len() as u64);
@@ -119,13 +119,13 @@ pub(crate) fn encode_snapshot_part_response(response: &SnapshotPartResponse) -> 
             ResponseRecord { has: 0, done: Some(vote_record(vote)) }
         }
     };
-    encode(Kind::SnapshotPartResponse, &record)
+    encode(MessageKind::SnapshotPartResponse, &record)
 }
 
 pub(crate) fn decode_snapshot_part_response(
     bytes: Bytes,
 ) -> Result<SnapshotPartResponse, WireError> {
-    let response: ResponseRecord = decode(Kind::SnapshotPartResponse, bytes)?;
+    let response: ResponseRecord = decode(MessageKind::SnapshotPartResponse, bytes)?;
     Ok(match response.done.as_ref().map(vote) {
         Some(vote) => SnapshotPartResponse::Done(vote),
         None => SnapshotPartResponse::Received(response.has),

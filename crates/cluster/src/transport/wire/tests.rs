@@ -240,7 +240,7 @@ proptest! {
         let read = decode_with_all(&bytes);
         let taken: Vec<_> = read.iter().flatten().collect();
         prop_assert_eq!(taken, vec![&content], "{:?}", read);
-        let kind = Kind::of(&bytes).expect("a valid kind");
+        let kind = MessageKind::of(&bytes).expect("a valid kind");
         let others = read.iter().filter_map(|read| read.as_ref().err());
         for error in others {
             let unexpected = matches!(error, WireError::Unexpected(_, found) if *found == kind);

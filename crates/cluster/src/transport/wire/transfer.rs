@@ -2,7 +2,7 @@ use bytes::Bytes;
 use openraft::raft::{TransferLeaderError, TransferLeaderRequest, TransferLeaderResponse};
 use prost::Message;
 
-use super::{Kind, WireError, decode, encode};
+use super::{MessageKind, WireError, decode, encode};
 use crate::TypeConfig;
 use crate::raft::records::{LogIdRecord, VoteRecord, log_id, log_id_record, vote, vote_record};
 
@@ -41,15 +41,16 @@ pub(crate) fn encode_transfer(request: &TransferLeaderRequest<TypeConfig>) -> By
         to: *request.to_node_id(),
         last: request.last_log_id().map(log_id_record),
     };
-    encode(Kind::Transfer, &record)
+    encode(MessageKind::Transfer, &record)
 }
 
 pub(crate) fn decode_transfer(
     bytes: Bytes,
 ) -> Result<TransferLeaderRequest<TypeConfig>, WireError> {
-    let request: RequestRecord = decode(Kind::Transfer, bytes)?;
+    let request: RequestRecord = decode(MessageKind::Transfer, bytes)?;
     let from = request.from.as_ref().map(vote).filter(|vote| vote.committed);
-    let from = from.ok_or(WireError::Malformed(Kind::Transfer, "it has no committed vote"))?;
+    let from =
+        from.ok_or(WireError::Malformed(MessageKind::Transfer, "it has no committed vote"))?;
     Ok(TransferLeaderRequest::new(from, request.to, request.last.as_ref().map(log_id)))
 }
 
@@ -69,14 +70,14 @@ pub(crate) fn encode_transfer_response(response: &TransferLeaderResponse<TypeCon
             ..ResponseRecord::default()
         },
     };
-    encode(Kind::TransferResponse, &record)
+    encode(MessageKind::TransferResponse, &record)
 }
 
 pub(crate) fn decode_transfer_response(
     bytes: Bytes,
 ) -> Result<TransferLeaderResponse<TypeConfig>, WireError> {
-    let malformed = |what| WireError::Malformed(Kind::TransferResponse, what);
-    let response: ResponseRecord = decode(Kind::TransferResponse, bytes)?;
+    let malformed = |what| WireError::Malformed(MessageKind::TransferResponse, what);
+    let response: ResponseRecord = decode(MessageKind::TransferResponse, bytes)?;
     match response.outcome {
         ACCEPTED => Ok(Ok(())),
         VOTE_CHANGED => match (&response.expected_vote, &response.actual_vote) {

@@ -2,7 +2,7 @@ use bytes::Bytes;
 use openraft::raft::{VoteRequest, VoteResponse};
 use prost::Message;
 
-use super::{Kind, WireError, decode, encode};
+use super::{MessageKind, WireError, decode, encode};
 use crate::TypeConfig;
 use crate::raft::records::{
     LogIdRecord, VoteRecord, log_id, log_id_record, vote as vote_of, vote_record,
@@ -30,22 +30,22 @@ struct ResponseRecord {
 }
 
 pub(crate) fn encode_vote(request: &VoteRequest<TypeConfig>) -> Bytes {
-    encode_request(Kind::Vote, request)
+    encode_request(MessageKind::Vote, request)
 }
 
 pub(crate) fn encode_pre_vote(request: &VoteRequest<TypeConfig>) -> Bytes {
-    encode_request(Kind::PreVote, request)
+    encode_request(MessageKind::PreVote, request)
 }
 
 pub(crate) fn decode_vote(bytes: Bytes) -> Result<VoteRequest<TypeConfig>, WireError> {
-    decode_request(Kind::Vote, bytes)
+    decode_request(MessageKind::Vote, bytes)
 }
 
 pub(crate) fn decode_pre_vote(bytes: Bytes) -> Result<VoteRequest<TypeConfig>, WireError> {
-    decode_request(Kind::PreVote, bytes)
+    decode_request(MessageKind::PreVote, bytes)
 }
 
-fn encode_request(kind: Kind, request: &VoteRequest<TypeConfig>) -> Bytes {
+fn encode_request(kind: MessageKind, request: &VoteRequest<TypeConfig>) -> Bytes {
     let record = RequestRecord {
         vote: Some(vote_record(&request.vote)),
         last: request.last_log_id.as_ref().map(log_id_record),
@@ -54,7 +54,7 @@ fn encode_request(kind: Kind, request: &VoteRequest<TypeConfig>) -> Bytes {
     encode(kind, &record)
 }
 
-fn decode_request(kind: Kind, bytes: Bytes) -> Result<VoteRequest<TypeConfig>, WireError> {
+fn decode_request(kind: MessageKind, bytes: Bytes) -> Result<VoteRequest<TypeConfig>, WireError> {
     let request: RequestRecord = decode(kind, bytes)?;
     // A committed vote would make the sender a leader without an election.
     let candidate = request.vote.as_ref().map(vote_of).filter(|vote| !vote.committed);
@@ -70,12 +70,12 @@ pub(crate) fn encode_vote_response(response: &VoteResponse<TypeConfig>) -> Bytes
         last: response.last_log_id.as_ref().map(log_id_record),
         granted: response.vote_granted,
     };
-    encode(Kind::VoteResponse, &record)
+    encode(MessageKind::VoteResponse, &record)
 }
 
 pub(crate) fn decode_vote_response(bytes: Bytes) -> Result<VoteResponse<TypeConfig>, WireError> {
-    let response: ResponseRecord = decode(Kind::VoteResponse, bytes)?;
-    let missing = WireError::Malformed(Kind::VoteResponse, "the vote is missing");
+    let response: ResponseRecord = decode(MessageKind::VoteResponse, bytes)?;
+    let missing = WireError::Malformed(MessageKind::VoteResponse, "the vote is missing");
     let given = response.vote.as_ref().map(vote_of).ok_or(missing)?;
     Ok(VoteResponse::new(given, response.last.as_ref().map(log_id), response.granted))
 }

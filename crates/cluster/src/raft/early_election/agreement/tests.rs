@@ -25,12 +25,12 @@ fn lost(of: &FollowedLeader) -> Agreement {
     agreement
 }
 
-fn transfer(of: &FollowedLeader, successor: NodeId) -> Option<Action> {
-    Some(Action::Transfer { vote: of.vote, successor })
+fn transfer(of: &FollowedLeader, successor: NodeId) -> Option<ElectionAction> {
+    Some(ElectionAction::Transfer { vote: of.vote, successor })
 }
 
-fn ask(of: &FollowedLeader, nodes: &[NodeId]) -> Option<Action> {
-    Some(Action::Ask { vote: of.vote, of: nodes.to_vec() })
+fn ask(of: &FollowedLeader, nodes: &[NodeId]) -> Option<ElectionAction> {
+    Some(ElectionAction::Ask { vote: of.vote, of: nodes.to_vec() })
 }
 
 #[test]
@@ -40,7 +40,7 @@ fn single_lost_link_triggers_no_transfer() {
     let mut asked = Vec::new();
     while let Some(at) = agreement.wake().filter(|at| *at < ms(1000)) {
         match agreement.step(at, last(5)) {
-            Some(Action::Ask { vote, of }) => {
+            Some(ElectionAction::Ask { vote, of }) => {
                 asked.push(at);
                 assert_eq!(of, [3]);
                 agreement.answer(3, vote, false, last(9));
@@ -87,7 +87,7 @@ fn answers_of_non_voters_and_other_terms_are_ignored() {
         let mut agreement = lost(&three);
         agreement.step(ms(0), None);
         agreement.answer(node, vote, true, None);
-        matches!(agreement.step(ms(1), None), Some(Action::Transfer { .. }))
+        matches!(agreement.step(ms(1), None), Some(ElectionAction::Transfer { .. }))
     };
     assert!(agrees(3, three.vote));
     assert!(!agrees(1, three.vote), "the leader has not lost itself");
@@ -175,7 +175,7 @@ proptest! {
             agreement.observe(Some(leader.clone()), down, now);
             while let Some(step) = agreement.step(now, last(mine)) {
                 prop_assert!(down && leader.decides(2));
-                let Action::Transfer { vote, successor } = step else { continue };
+                let ElectionAction::Transfer { vote, successor } = step else { continue };
                 prop_assert_eq!(vote, leader.vote);
                 let mut agreeing: BTreeMap<_, _> = answers.clone();
                 agreeing.retain(|node, _| leader.decides(*node));

@@ -4,14 +4,18 @@ use catga_journal::segment::{SegmentError, SegmentWriter};
 
 use super::super::records::{STATE, encode_state};
 use super::super::segments::{ROLL_BYTES, create, segment_path};
-use super::super::spare::Spare;
-use super::super::{FULL_DISK_RETRY, Shared, reserve};
+use super::super::spare::SpareSegment;
+use super::super::{FULL_DISK_RETRY, LogShared, reserve};
 use super::LogWriter;
 use crate::LogId;
 
 impl LogWriter {
     /// Seals the segment and continues in the next one, which has space for `len` bytes.
-    pub(super) async fn roll(&mut self, len: usize, shared: &Shared) -> Result<(), SegmentError> {
+    pub(super) async fn roll(
+        &mut self,
+        len: usize,
+        shared: &LogShared,
+    ) -> Result<(), SegmentError> {
         let next = match self.take_spare().await.filter(|it| it.has_room(len + ROLL_BYTES)) {
             Some(spare) => spare,
             None => {
@@ -44,7 +48,7 @@ impl LogWriter {
     async fn create_when_possible(
         &self,
         len: usize,
-        shared: &Shared,
+        shared: &LogShared,
     ) -> Result<SegmentWriter, SegmentError> {
         loop {
             match self.create(len).await {
@@ -62,7 +66,7 @@ impl LogWriter {
     ///
     /// # Errors
     /// On a permanent error.
-    pub(super) async fn prepare_next(&mut self, shared: &Shared) -> Result<(), SegmentError> {
+    pub(super) async fn prepare_next(&mut self, shared: &LogShared) -> Result<(), SegmentError> {
         if let Some(spare) = &mut self.spare {
             spare.zero_when_due(&*self.host, &*self.files, self.segment.end());
             return Ok(());
@@ -70,7 +74,7 @@ impl LogWriter {
         match self.create(0).await {
             Ok(spare) => {
                 let bytes = self.options.segment_bytes;
-                self.spare = Some(Spare::new(spare, bytes, self.segment.end()));
+                self.spare = Some(SpareSegment::new(spare, bytes, self.segment.end()));
                 if !self.is_reserved {
                     self.is_reserved = reserve::fill(&*self.files, &self.dir, bytes).await;
                 }
@@ -98,7 +102,7 @@ impl LogWriter {
     }
 
     /// Deletes the files of purged segments, after the log has recorded the purge.
-    pub(super) fn remove_purged(&mut self, shared: &Shared) {
+    pub(super) fn remove_purged(&mut self, shared: &LogShared) {
         while let Some((number, _)) = self.sealed.first_key_value()
             && self.state.oldest.is_some_and(|oldest| *number < oldest)
         {

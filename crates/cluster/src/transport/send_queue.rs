@@ -2,14 +2,14 @@ use std::collections::BTreeMap;
 
 use crate::Topic;
 
-use super::batch::Batch;
+use super::batch::FrameBatch;
 use super::chunks::Chunks;
-use super::frame::{Header, Kind, PAYLOAD_MAX};
+use super::frame::{FrameType, Header, PAYLOAD_MAX};
 use super::lane::{LANES, Lane};
 
 /// Queues outgoing messages by lane. It has no limit of its own: each message holds a permit `P`.
 #[derive(Debug)]
-pub(super) struct Outbox<P> {
+pub(super) struct SendQueue<P> {
     lanes: [Queue<P>; LANES],
     /// No message is started.
     paused: bool,
@@ -25,7 +25,7 @@ struct Queue<P> {
 
 #[derive(Debug)]
 pub(super) struct OutgoingMessage<P> {
-    pub(super) kind: Kind,
+    pub(super) kind: FrameType,
     pub(super) topic: Topic,
     pub(super) maybe_executed: bool,
     pub(super) number: u64,
@@ -34,7 +34,7 @@ pub(super) struct OutgoingMessage<P> {
     pub(super) permit: P,
 }
 
-impl<P> Outbox<P> {
+impl<P> SendQueue<P> {
     pub(super) fn new() -> Self {
         let empty = || Queue { started: None, waiting: BTreeMap::new() };
         Self { lanes: [empty(), empty(), empty()], paused: false }
@@ -69,7 +69,7 @@ impl<P> Outbox<P> {
     /// returns false for it.
     pub(super) fn fill(
         &mut self,
-        batch: &mut Batch<P>,
+        batch: &mut FrameBatch<P>,
         mut start: impl FnMut(u64, &OutgoingMessage<P>) -> bool,
     ) {
         for (lane, queue) in self.lanes.iter_mut().enumerate() {
@@ -95,7 +95,7 @@ impl<P> Outbox<P> {
 
 impl<P> OutgoingMessage<P> {
     /// Moves the next fragment to `batch` and returns the rest of the message.
-    fn next_fragment(mut self, batch: &mut Batch<P>) -> Option<Self> {
+    fn next_fragment(mut self, batch: &mut FrameBatch<P>) -> Option<Self> {
         let mut payload = Vec::new();
         self.chunks.take(PAYLOAD_MAX, &mut payload);
         let last = self.chunks.remaining() == 0;
