@@ -7,10 +7,10 @@
 mod random;
 mod report;
 
+mod fixture;
 mod harness;
 mod ledger;
 mod recorder;
-mod rig;
 
 mod log;
 mod log_answers;

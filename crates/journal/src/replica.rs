@@ -18,6 +18,7 @@ mod faults;
 mod forgotten;
 mod install;
 mod journal;
+mod maintenance;
 mod options;
 mod pieces;
 mod proposals;
@@ -30,7 +31,6 @@ mod state;
 mod stream_landmarks;
 mod stream_pages;
 mod summarizer;
-mod upkeep;
 
 use std::fmt;
 use std::future::poll_fn;
@@ -42,10 +42,10 @@ use catga_core::Fault;
 use catga_host::{Host, Task};
 use tokio::sync::{mpsc, oneshot};
 
-use self::batcher::{Batcher, Queued};
+use self::batcher::{Batcher, QueuedEffect};
 use self::checkpointer::Checkpointer;
-use self::shared::Shared;
-use self::upkeep::Upkeep;
+use self::maintenance::MaintenanceTasks;
+use self::shared::ReplicaShared;
 use crate::{Leadership, Log, Watermark};
 
 pub use self::applier::ReplicaApplier;
@@ -65,16 +65,16 @@ pub use self::options::{CheckpointPace, DiskOptions, ReplicaOptions};
 pub struct Replica<L> {
     host: Arc<dyn Host>,
     log: Arc<L>,
-    shared: Arc<Shared>,
+    shared: Arc<ReplicaShared>,
     options: ReplicaOptions,
     /// Bounded by [`ReplicaOptions::queue_capacity`].
-    queue: mpsc::Sender<Queued>,
+    queue: mpsc::Sender<QueuedEffect>,
     /// Stops the batcher; taken by the first shutdown.
     stop: Mutex<Option<oneshot::Sender<()>>>,
     /// At 1 once the batcher has stopped.
     ended: Arc<Watermark>,
     checkpointer: Checkpointer,
-    upkeep: Upkeep,
+    maintenance: MaintenanceTasks,
     /// Watches for a stopped log; aborted with the replica.
     watch: Mutex<Task>,
 }
@@ -99,7 +99,7 @@ impl<L: Log> Replica<L> {
     {
         // Boxed, since this large future ends early.
         let opened = Box::pin(disk::open(&host, &options)).await?;
-        let shared = Arc::new(Shared::new(&host, &options, opened));
+        let shared = Arc::new(ReplicaShared::new(&host, &options, opened));
         shared.check_engine_version(shared.engine_version())?;
         let log = Arc::new(open_log(ReplicaApplier::new(Arc::clone(&shared))).await?);
         let (queue, queued) = mpsc::channel(options.queue_capacity);
@@ -117,7 +117,7 @@ impl<L: Log> Replica<L> {
         let task = batcher.run(Arc::clone(&ended));
         drop(host.spawn("journal-batcher", Box::pin(task)));
         let checkpointer = Checkpointer::start(&host, &log, &shared);
-        let upkeep = Upkeep::start(&host, &log, &shared);
+        let maintenance = MaintenanceTasks::start(&host, &log, &shared);
         // Read before the task starts, so that it sees every later change.
         let leadership = log.leadership();
         let watch = watch(Arc::clone(&log), Arc::clone(&shared), leadership);
@@ -131,7 +131,7 @@ impl<L: Log> Replica<L> {
             stop: Mutex::new(Some(stop)),
             ended,
             checkpointer,
-            upkeep,
+            maintenance,
             watch,
         }))
     }
@@ -143,7 +143,7 @@ impl<L: Log> Replica<L> {
 }
 
 /// Counts leadership changes, and stops the replica when its log has stopped.
-async fn watch<L: Log>(log: Arc<L>, shared: Arc<Shared>, mut leadership: Leadership) {
+async fn watch<L: Log>(log: Arc<L>, shared: Arc<ReplicaShared>, mut leadership: Leadership) {
     let mut failed = pin!(log.failed());
     loop {
         let stopped = {

@@ -4,9 +4,9 @@ use std::time::Duration;
 use catga_core::Offset;
 use tokio::sync::{mpsc, watch};
 
+use super::fixture::{Client, Fixture, PAUSE};
 use super::random::Random;
 use super::report::PASSED;
-use super::rig::{Client, PAUSE, Rig};
 use super::{Check, Finding, LogHarness, Violation};
 use crate::Log;
 
@@ -24,7 +24,7 @@ pub async fn log_faults<H: LogHarness>(harness: H, seed: u64) -> Check {
     if !abilities.isolate && !abilities.crash && !abilities.install {
         return Ok(Finding::NotApplicable("the harness cannot inject faults"));
     }
-    let mut rig = Rig::open(harness).await?;
+    let mut fixture = Fixture::open(harness).await?;
     let mut random = Random::new(seed);
     // Bounded by one violation per client, which ends the client.
     let (violations, mut found) = mpsc::channel(CLIENTS);
@@ -34,8 +34,8 @@ pub async fn log_faults<H: LogHarness>(harness: H, seed: u64) -> Check {
         let (offer, offered) = watch::channel(None);
         let client = RandomClient {
             offered,
-            ledger: rig.ledger.clone(),
-            host: Arc::clone(&rig.host),
+            ledger: fixture.ledger.clone(),
+            host: Arc::clone(&fixture.host),
             random: Random::new(random.next()),
         };
         let violations = violations.clone();
@@ -45,36 +45,36 @@ pub async fn log_faults<H: LogHarness>(harness: H, seed: u64) -> Check {
                 let _ = violations.send(violation).await;
             }
         };
-        drop(rig.host.spawn("conformance-client", Box::pin(work)));
+        drop(fixture.host.spawn("conformance-client", Box::pin(work)));
         clients.push(offer);
     }
     drop(violations);
 
     let mut unreachable = UnreachableNodes::default();
     for _ in 0..STEPS {
-        step(&mut rig, &mut random, &mut unreachable).await;
+        step(&mut fixture, &mut random, &mut unreachable).await;
         for offer in &clients {
-            let node = random.below(rig.nodes());
-            let node = rig.harness.leader().filter(|_| node > 0).unwrap_or(node);
-            offer.send_replace(rig.client(node).map(Arc::new));
+            let node = random.below(fixture.nodes());
+            let node = fixture.harness.leader().filter(|_| node > 0).unwrap_or(node);
+            offer.send_replace(fixture.client(node).map(Arc::new));
         }
-        wait_for_progress(&rig, &mut random).await;
+        wait_for_progress(&fixture, &mut random).await;
         if let Ok(violation) = found.try_recv() {
             return Err(violation);
         }
     }
     for node in unreachable.crashed.drain(..) {
-        rig.restart(node).await;
+        fixture.restart(node).await;
     }
     if abilities.isolate {
-        rig.harness.heal().await;
+        fixture.harness.heal().await;
     }
     // The clients stop when their senders are dropped. Pending calls complete in bounded time.
     drop(clients);
     if let Some(violation) = found.recv().await {
         return Err(violation);
     }
-    rig.judge().await?;
+    fixture.judge().await?;
     PASSED
 }
 
@@ -96,55 +96,55 @@ impl UnreachableNodes {
 
 /// Injects or removes one fault.
 async fn step<H: LogHarness>(
-    rig: &mut Rig<H>,
+    fixture: &mut Fixture<H>,
     random: &mut Random,
     unreachable: &mut UnreachableNodes,
 ) {
-    let abilities = rig.harness.abilities();
-    let minority = (rig.nodes() - 1) / 2;
+    let abilities = fixture.harness.abilities();
+    let minority = (fixture.nodes() - 1) / 2;
     // Half of the faults hit the leader, where they matter most.
-    let leader = rig.harness.leader().filter(|_| random.below(2) == 0);
-    let node = leader.unwrap_or_else(|| random.below(rig.nodes()));
+    let leader = fixture.harness.leader().filter(|_| random.below(2) == 0);
+    let node = leader.unwrap_or_else(|| random.below(fixture.nodes()));
     match random.below(6) {
         0 if abilities.isolate && unreachable.count() < minority && !unreachable.holds(node) => {
-            rig.harness.isolate(node).await;
+            fixture.harness.isolate(node).await;
             unreachable.isolated.push(node);
         }
         1 if abilities.isolate => {
-            rig.harness.heal().await;
+            fixture.harness.heal().await;
             unreachable.isolated.clear();
         }
         2 if abilities.crash && unreachable.count() < minority && !unreachable.holds(node) => {
-            rig.crash(node).await;
+            fixture.crash(node).await;
             unreachable.crashed.push(node);
         }
         3 if !unreachable.crashed.is_empty() => {
             let node = unreachable.crashed.remove(0);
-            rig.restart(node).await;
+            fixture.restart(node).await;
         }
         4 => {
-            if let Some(log) = rig.harness.log(node)
-                && let Some(upto) = rig.recorder.checkpoint(node)
+            if let Some(log) = fixture.harness.log(node)
+                && let Some(upto) = fixture.recorder.checkpoint(node)
             {
                 log.trim(upto).await;
             }
         }
         5 if abilities.install
             && unreachable.count() == 0
-            && Some(node) != rig.harness.leader() =>
+            && Some(node) != fixture.harness.leader() =>
         {
-            rig.harness.install_snapshot(node).await;
+            fixture.harness.install_snapshot(node).await;
         }
         _ => {}
     }
 }
 
 /// Waits until some entries were acknowledged, or 200 ms have passed.
-async fn wait_for_progress<H: LogHarness>(rig: &Rig<H>, random: &mut Random) {
-    let enough = rig.ledger.acknowledged() + random.below(40) as u64;
-    let deadline = rig.host.now() + Duration::from_millis(200);
-    while rig.ledger.acknowledged() < enough && rig.host.now() < deadline {
-        rig.host.sleep(PAUSE).await;
+async fn wait_for_progress<H: LogHarness>(fixture: &Fixture<H>, random: &mut Random) {
+    let enough = fixture.ledger.acknowledged() + random.below(40) as u64;
+    let deadline = fixture.host.now() + Duration::from_millis(200);
+    while fixture.ledger.acknowledged() < enough && fixture.host.now() < deadline {
+        fixture.host.sleep(PAUSE).await;
     }
 }
 

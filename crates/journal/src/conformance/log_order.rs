@@ -1,9 +1,9 @@
 use bytes::Bytes;
 
+use super::fixture::Fixture;
 use super::ledger::AppendResult;
 use super::report::PASSED;
 use super::report::ensure;
-use super::rig::Rig;
 use super::{Check, LogHarness, Violation};
 use crate::Survives;
 
@@ -15,10 +15,11 @@ const CLIENTS: usize = 4;
 pub async fn log_1_every_node_gets_the_same_entries_in_the_same_order<H: LogHarness>(
     harness: H,
 ) -> Check {
-    let mut rig = Rig::open(harness).await?;
+    let mut fixture = Fixture::open(harness).await?;
     let mut tasks = Vec::new();
-    for client in (0..rig.nodes() * CLIENTS).filter_map(|n| rig.client(n % rig.nodes())) {
-        let ledger = rig.ledger.clone();
+    for client in (0..fixture.nodes() * CLIENTS).filter_map(|n| fixture.client(n % fixture.nodes()))
+    {
+        let ledger = fixture.ledger.clone();
         let (done, result) = tokio::sync::oneshot::channel();
         let work = async move {
             let mut result = Ok(AppendResult::Unknown);
@@ -30,61 +31,61 @@ pub async fn log_1_every_node_gets_the_same_entries_in_the_same_order<H: LogHarn
             // The receiver is gone if the check has failed.
             let _ = done.send(result);
         };
-        drop(rig.host.spawn("conformance-client", Box::pin(work)));
+        drop(fixture.host.spawn("conformance-client", Box::pin(work)));
         tasks.push(result);
     }
     for task in tasks {
         let ended = task.await;
         ended.map_err(|_| Violation::new(1, "a client panicked in an append"))??;
     }
-    ensure!(3, rig.ledger.acknowledged() > 25, "too few entries were acknowledged");
-    rig.judge().await?;
+    ensure!(3, fixture.ledger.acknowledged() > 25, "too few entries were acknowledged");
+    fixture.judge().await?;
     PASSED
 }
 
 /// Entries of all sizes, including empty ones, are delivered unchanged, and no others.
 pub async fn log_2_what_is_delivered_was_appended_unchanged<H: LogHarness>(harness: H) -> Check {
-    let mut rig = Rig::open(harness).await?;
+    let mut fixture = Fixture::open(harness).await?;
     let empty = Bytes::new();
-    rig.ledger.note(&empty);
+    fixture.ledger.note(&empty);
     let sizes = [8, 9, 255, 4096, 65_535, 65_536, 300_000];
-    let entries = sizes.into_iter().map(|size| rig.ledger.entry(size));
+    let entries = sizes.into_iter().map(|size| fixture.ledger.entry(size));
     for entry in std::iter::once(empty).chain(entries.collect::<Vec<_>>()) {
-        let leader = rig.leader().await?;
-        if let Some(client) = rig.client(leader) {
+        let leader = fixture.leader().await?;
+        if let Some(client) = fixture.client(leader) {
             client.append(&entry).await?;
         }
     }
-    rig.judge().await?;
+    fixture.judge().await?;
     PASSED
 }
 
 /// Acknowledged entries are delivered on every node, also after the faults that the log claims to
 /// survive: a crash of one node, and of all nodes at once.
 pub async fn log_3_what_was_acknowledged_survives<H: LogHarness>(harness: H) -> Check {
-    let mut rig = Rig::open(harness).await?;
-    rig.acknowledge_many(20).await?;
-    rig.judge().await?;
-    let node = rig.leader().await?;
-    let log = rig.harness.log(node);
+    let mut fixture = Fixture::open(harness).await?;
+    fixture.acknowledge_many(20).await?;
+    fixture.judge().await?;
+    let node = fixture.leader().await?;
+    let log = fixture.harness.log(node);
     let survives = log.map(|log| crate::Log::guarantees(&*log).survives);
-    if !rig.harness.abilities().crash || survives < Some(Survives::PowerLoss) {
+    if !fixture.harness.abilities().crash || survives < Some(Survives::PowerLoss) {
         return PASSED;
     }
-    for node in 0..rig.nodes() {
-        rig.crash(node).await;
-        if rig.nodes() > 2 {
-            rig.acknowledge_many(5).await?;
+    for node in 0..fixture.nodes() {
+        fixture.crash(node).await;
+        if fixture.nodes() > 2 {
+            fixture.acknowledge_many(5).await?;
         }
-        rig.restart(node).await;
-        rig.caught_up().await?;
+        fixture.restart(node).await;
+        fixture.caught_up().await?;
     }
-    for node in 0..rig.nodes() {
-        rig.crash(node).await;
+    for node in 0..fixture.nodes() {
+        fixture.crash(node).await;
     }
-    for node in 0..rig.nodes() {
-        rig.restart(node).await;
+    for node in 0..fixture.nodes() {
+        fixture.restart(node).await;
     }
-    rig.judge().await?;
+    fixture.judge().await?;
     PASSED
 }

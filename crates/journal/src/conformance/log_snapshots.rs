@@ -1,6 +1,6 @@
+use super::fixture::Fixture;
 use super::report::PASSED;
 use super::report::ensure;
-use super::rig::Rig;
 use super::{Check, Finding, LogHarness};
 use crate::Log;
 
@@ -11,19 +11,19 @@ pub async fn log_8_an_installed_snapshot_is_followed_by_what_is_above_it<H: LogH
     if !harness.abilities().install {
         return Ok(Finding::NotApplicable("the harness cannot install a snapshot"));
     }
-    let mut rig = Rig::open(harness).await?;
+    let mut fixture = Fixture::open(harness).await?;
     for _ in 0..2 {
-        rig.acknowledge_many(20).await?;
-        let leader = rig.leader().await?;
-        let node = (leader + 1) % rig.nodes();
-        let before = rig.recorder.installs(node);
-        rig.harness.install_snapshot(node).await;
-        let installed = || rig.recorder.installs(node) > before;
-        rig.until(8, &format!("node {node} installs a snapshot"), installed).await?;
-        rig.acknowledge_many(20).await?;
-        rig.caught_up().await?;
+        fixture.acknowledge_many(20).await?;
+        let leader = fixture.leader().await?;
+        let node = (leader + 1) % fixture.nodes();
+        let before = fixture.recorder.installs(node);
+        fixture.harness.install_snapshot(node).await;
+        let installed = || fixture.recorder.installs(node) > before;
+        fixture.until(8, &format!("node {node} installs a snapshot"), installed).await?;
+        fixture.acknowledge_many(20).await?;
+        fixture.caught_up().await?;
     }
-    rig.judge().await?;
+    fixture.judge().await?;
     PASSED
 }
 
@@ -32,31 +32,31 @@ pub async fn log_8_an_installed_snapshot_is_followed_by_what_is_above_it<H: LogH
 pub async fn log_9_trimming_drops_only_what_restarts_can_do_without<H: LogHarness>(
     harness: H,
 ) -> Check {
-    let mut rig = Rig::open(harness).await?;
+    let mut fixture = Fixture::open(harness).await?;
     for _ in 0..2 {
-        rig.acknowledge_many(50).await?;
-        rig.caught_up().await?;
-        let crash = rig.harness.abilities().crash;
-        for node in 0..rig.nodes() {
-            let upto = rig.recorder.checkpoint(node);
+        fixture.acknowledge_many(50).await?;
+        fixture.caught_up().await?;
+        let crash = fixture.harness.abilities().crash;
+        for node in 0..fixture.nodes() {
+            let upto = fixture.recorder.checkpoint(node);
             ensure!(3, upto.is_some(), "node {node} got no entries");
-            if let (Some(log), Some(upto)) = (rig.harness.log(node), upto) {
+            if let (Some(log), Some(upto)) = (fixture.harness.log(node), upto) {
                 log.trim(upto).await;
             }
             // Once without entries after the checkpoint, and below with some.
             if crash {
-                rig.crash(node).await;
-                rig.restart(node).await;
-                rig.caught_up().await?;
+                fixture.crash(node).await;
+                fixture.restart(node).await;
+                fixture.caught_up().await?;
             }
         }
-        rig.acknowledge_many(20).await?;
-        for node in (0..rig.nodes()).filter(|_| crash) {
-            rig.crash(node).await;
-            rig.restart(node).await;
-            rig.caught_up().await?;
+        fixture.acknowledge_many(20).await?;
+        for node in (0..fixture.nodes()).filter(|_| crash) {
+            fixture.crash(node).await;
+            fixture.restart(node).await;
+            fixture.caught_up().await?;
         }
     }
-    rig.judge().await?;
+    fixture.judge().await?;
     PASSED
 }

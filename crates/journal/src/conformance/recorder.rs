@@ -169,7 +169,7 @@ impl RecordingApplier {
 
 impl fmt::Debug for RecordingApplier {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("RecordingApplier").field("life", &self.run).finish_non_exhaustive()
+        f.debug_struct("RecordingApplier").field("run", &self.run).finish_non_exhaustive()
     }
 }
 

@@ -9,8 +9,8 @@ use catga_host::BoxFuture;
 
 use super::effect_waiters::EffectWaiter;
 use super::pieces::ReplicaChunks;
-use super::shared::Shared;
-use super::state::State;
+use super::shared::ReplicaShared;
+use super::state::ReplicaState;
 use super::{checkpoint, install, proposals, snapshot};
 use crate::failpoints::Failpoint;
 use crate::observed;
@@ -24,7 +24,7 @@ use crate::{
 ///
 /// Any failure, a panic included, stops the replica for good. The log must then stop as well.
 pub struct ReplicaApplier {
-    shared: Arc<Shared>,
+    shared: Arc<ReplicaShared>,
     /// Reused for each entry, to avoid allocations.
     outcome: Applied,
     /// The waiters that the last entry completes, by offset; reused as well.
@@ -36,7 +36,7 @@ pub struct ReplicaApplier {
 }
 
 impl ReplicaApplier {
-    pub(super) fn new(shared: Arc<Shared>) -> Self {
+    pub(super) fn new(shared: Arc<ReplicaShared>) -> Self {
         let skip_next = Failpoint::EntrySkippedAtStart.is_active()
             && shared.read(|state| state.index.is_some()).unwrap_or_default();
         Self {
@@ -214,7 +214,14 @@ impl ReplicaApplier {
         }
         let (frozen, frozen_memtables, durable) = (Vec::new(), Vec::new(), None);
         let index = snapshot.upto;
-        self.shared.replace(State { engine, history, frozen, frozen_memtables, durable, index })
+        self.shared.replace(ReplicaState {
+            engine,
+            history,
+            frozen,
+            frozen_memtables,
+            durable,
+            index,
+        })
     }
 }
 

@@ -7,23 +7,25 @@ use catga_core::Fault;
 use catga_host::BoxFuture;
 use tokio::sync::oneshot;
 
-use super::disk::Disk;
+use super::disk::ReplicaDisk;
 use super::faults;
 use super::pieces::disk;
-use super::shared::Shared;
+use super::shared::ReplicaShared;
 
-/// Runs `work` on a thread of low priority, where it may block. It calls [`Disk::check_open`] often.
+/// Runs `work` on a thread of low priority, where it may block. It calls [`ReplicaDisk::check_open`] often.
 pub(super) async fn behind<T: Send + 'static>(
-    shared: &Arc<Shared>,
+    shared: &Arc<ReplicaShared>,
     name: &'static str,
-    work: impl for<'a> FnOnce(&'a Shared, &'a Disk) -> BoxFuture<'a, Result<T, Fault>> + Send + 'static,
+    work: impl for<'a> FnOnce(&'a ReplicaShared, &'a ReplicaDisk) -> BoxFuture<'a, Result<T, Fault>>
+    + Send
+    + 'static,
 ) -> Result<T, Fault> {
     let (done, result) = oneshot::channel();
     let (host, shared) = (Arc::clone(&disk(shared)?.host), Arc::clone(shared));
     let task = async move {
         let worked = async {
             let disk = disk(&shared)?;
-            let _running = disk.upkeep.read().await;
+            let _running = disk.maintenance.read().await;
             disk.check_open()?;
             work(&shared, disk).await
         };
@@ -36,7 +38,7 @@ pub(super) async fn behind<T: Send + 'static>(
     result.await.unwrap_or_else(|_| Err(Fault::internal(format!("the task {name} was cancelled"))))
 }
 
-impl Disk {
+impl ReplicaDisk {
     /// Fails once background work shall end.
     pub(super) fn check_open(&self) -> Result<(), Fault> {
         if self.is_closing.load(Ordering::Relaxed) { Err(faults::shutting_down()) } else { Ok(()) }

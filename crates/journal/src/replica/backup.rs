@@ -12,7 +12,7 @@ use super::checkpoint::RETRY_INTERVAL;
 use super::checkpointer::LOG_DELAY;
 use super::faults;
 use super::pieces::disk;
-use super::shared::Shared;
+use super::shared::ReplicaShared;
 use crate::storage::checkpoint::backups::BackupOrigin;
 use crate::storage::checkpoint::{Manifest, OutgoingPieces};
 use crate::{Backup, BackupError, Backups, Log};
@@ -27,7 +27,7 @@ const REPAIR_TIME: Duration = Duration::from_secs(1);
 /// Starts a backup of everything up to `from` at least. Only the end of the replica cancels it.
 pub(super) fn backup<L: Log>(
     log: &Arc<L>,
-    shared: &Arc<Shared>,
+    shared: &Arc<ReplicaShared>,
     into: Backups,
     from: Offset,
 ) -> impl Future<Output = Result<Backup, BackupError>> + use<L> {
@@ -49,7 +49,7 @@ pub(super) fn backup<L: Log>(
 /// The replica to back up. Weak references let it shut down meanwhile.
 struct BackupSource<L> {
     log: Weak<L>,
-    shared: Weak<Shared>,
+    shared: Weak<ReplicaShared>,
     host: Arc<dyn Host>,
 }
 
@@ -134,7 +134,7 @@ impl<L: Log> BackupSource<L> {
 }
 
 /// The replica, unless it is shutting down.
-fn upgrade(shared: &Weak<Shared>) -> Result<Arc<Shared>, Fault> {
+fn upgrade(shared: &Weak<ReplicaShared>) -> Result<Arc<ReplicaShared>, Fault> {
     let shared = shared.upgrade().filter(|shared| !shared.applied.is_closed());
     shared.ok_or_else(faults::shutting_down)
 }

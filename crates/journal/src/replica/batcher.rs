@@ -14,14 +14,14 @@ use tokio::sync::{mpsc, oneshot};
 use self::returning::ReturningCallers;
 use super::clock::Stamp;
 use super::proposals::{Proposal, ProposalId, VerdictSender};
-use super::shared::Shared;
+use super::shared::ReplicaShared;
 use super::{ReplicaOptions, faults, proposals};
 use crate::failpoints::Failpoint;
 use crate::{AppendError, Log, LogIndex, Watermark};
 
 /// An effect that waits for its entry.
 #[derive(Debug)]
-pub(super) struct Queued {
+pub(super) struct QueuedEffect {
     pub(super) effect: Effect,
     /// The only term in which it may be appended.
     pub(super) term: Option<u64>,
@@ -36,15 +36,15 @@ pub(super) struct Queued {
 /// long as that adds effects. It ends once it was stopped or the queue has no senders, and every
 /// append has returned.
 pub(super) struct Batcher<L> {
-    shared: Arc<Shared>,
+    shared: Arc<ReplicaShared>,
     log: Arc<L>,
     options: ReplicaOptions,
-    queue: mpsc::Receiver<Queued>,
+    queue: mpsc::Receiver<QueuedEffect>,
     stop: Option<oneshot::Receiver<()>>,
     /// Shutting down: all further effects are rejected.
     stopped: bool,
     /// Taken from the queue, at most one entry's worth.
-    waiting: Vec<Queued>,
+    waiting: Vec<QueuedEffect>,
     yield_policy: YieldPolicy,
     returning: ReturningCallers,
     /// At most [`ReplicaOptions::appends_in_flight_max`].
@@ -104,10 +104,10 @@ struct PendingAppend {
 impl<L: Log> Batcher<L> {
     pub(super) fn new(
         host: Arc<dyn Host>,
-        shared: Arc<Shared>,
+        shared: Arc<ReplicaShared>,
         log: Arc<L>,
         options: ReplicaOptions,
-        queue: mpsc::Receiver<Queued>,
+        queue: mpsc::Receiver<QueuedEffect>,
         stop: oneshot::Receiver<()>,
     ) -> Self {
         Self {
@@ -249,7 +249,7 @@ impl<L: Log> Batcher<L> {
             effects: Vec::with_capacity(count),
         };
         let mut senders = Vec::with_capacity(count);
-        for Queued { mut effect, sender, .. } in self.waiting.drain(..count) {
+        for QueuedEffect { mut effect, sender, .. } in self.waiting.drain(..count) {
             entry.engine =
                 entry.engine.max(activated_version(&effect, self.options.engine_version_max));
             if Failpoint::ConditionsDropped.is_active() {
@@ -344,7 +344,7 @@ fn encoded_size(effect: &Effect) -> usize {
 }
 
 /// Completes the remaining commits and signals the end when the batcher is dropped.
-struct EndOnDrop(Arc<Shared>, Arc<Watermark>);
+struct EndOnDrop(Arc<ReplicaShared>, Arc<Watermark>);
 
 impl Drop for EndOnDrop {
     fn drop(&mut self) {

@@ -10,10 +10,10 @@ use catga_engine::{Engine, MemoryState};
 use catga_host::timeout;
 use tokio::sync::oneshot;
 
-use super::disk::Disk;
+use super::disk::ReplicaDisk;
 use super::faults;
-use super::shared::Shared;
-use super::state::State;
+use super::shared::ReplicaShared;
+use super::state::ReplicaState;
 use crate::observed;
 use crate::storage::checkpoint::{DurableState, Manifest, storage_fault};
 use crate::storage::heads::{Memtable, is_expired_key, stream_head};
@@ -38,7 +38,7 @@ struct CheckpointJob {
 type FrozenLayer = (Arc<History>, Arc<Memtable>);
 
 /// Freezes the state. The checkpoint is durable when the snapshot is built.
-pub(super) fn begin(shared: &Arc<Shared>) -> Result<PendingSnapshot, Fault> {
+pub(super) fn begin(shared: &Arc<ReplicaShared>) -> Result<PendingSnapshot, Fault> {
     let disk = shared.disk.as_ref().ok_or_else(|| Fault::internal("a checkpoint needs a disk"))?;
     let mut state = shared.write()?;
     let state = &mut *state;
@@ -87,11 +87,11 @@ fn encoded(engine: &Engine<MemoryState>) -> Bytes {
 }
 
 /// Writes all frozen layers up to the offset of `job`.
-async fn write(shared: &Shared, job: CheckpointJob) -> Result<Bytes, Fault> {
+async fn write(shared: &ReplicaShared, job: CheckpointJob) -> Result<Bytes, Fault> {
     let disk = shared.disk.as_ref().ok_or_else(|| Fault::internal("a checkpoint needs a disk"))?;
     let guard = loop {
         let guard = disk.write_lock.lock().await;
-        let is_corrupt = |state: &State| {
+        let is_corrupt = |state: &ReplicaState| {
             state.durable.as_ref().is_some_and(|durable| durable.archive.is_corrupt())
         };
         if !shared.read(is_corrupt)? {
@@ -154,7 +154,7 @@ async fn write_layers(
     layers: &[FrozenLayer],
     durable: &DurableState,
     (job, engine): (&CheckpointJob, Bytes),
-    disk: &Disk,
+    disk: &ReplicaDisk,
     incarnation: u64,
 ) -> Result<(DurableState, Manifest), SegmentError> {
     let records = layers.iter().enumerate().flat_map(|(depth, (history, _))| {
@@ -187,7 +187,7 @@ fn last_offset_below(
     }
 }
 
-impl State {
+impl ReplicaState {
     /// The frozen layers up to `offset`, oldest first, and the durable state below.
     fn layers(&self, offset: Offset) -> (Vec<FrozenLayer>, Option<DurableState>) {
         let layers = self.frozen.iter().zip(&self.frozen_memtables);

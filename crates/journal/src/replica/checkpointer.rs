@@ -3,7 +3,7 @@ use std::time::Duration;
 
 use catga_host::{Host, Task, timeout};
 
-use super::shared::Shared;
+use super::shared::ReplicaShared;
 use crate::Log;
 
 /// How long a shutdown waits for a last checkpoint, which only shortens the next start.
@@ -18,7 +18,11 @@ pub(super) struct Checkpointer(Mutex<Option<Task>>);
 
 impl Checkpointer {
     /// Starts the task, if the replica has a disk.
-    pub(super) fn start<L: Log>(host: &Arc<dyn Host>, log: &Arc<L>, shared: &Arc<Shared>) -> Self {
+    pub(super) fn start<L: Log>(
+        host: &Arc<dyn Host>,
+        log: &Arc<L>,
+        shared: &Arc<ReplicaShared>,
+    ) -> Self {
         let task = shared.disk.is_some().then(|| {
             let run = run(Arc::downgrade(log), Arc::downgrade(shared), Arc::clone(host));
             host.spawn("checkpointer", Box::pin(run))
@@ -27,7 +31,7 @@ impl Checkpointer {
     }
 
     /// Stops the task, after a last checkpoint of the applied state.
-    pub(super) async fn stop<L: Log>(&self, log: &L, shared: &Shared) {
+    pub(super) async fn stop<L: Log>(&self, log: &L, shared: &ReplicaShared) {
         let task = self.0.lock().unwrap_or_else(PoisonError::into_inner).take();
         let (Some(task), Some(disk)) = (task, &shared.disk) else { return };
         task.abort();
@@ -51,7 +55,7 @@ impl Drop for Checkpointer {
     }
 }
 
-async fn run<L: Log>(log: Weak<L>, shared: Weak<Shared>, host: Arc<dyn Host>) {
+async fn run<L: Log>(log: Weak<L>, shared: Weak<ReplicaShared>, host: Arc<dyn Host>) {
     loop {
         let wait = {
             let Some(shared) = shared.upgrade() else { return };
@@ -76,7 +80,7 @@ async fn run<L: Log>(log: Weak<L>, shared: Weak<Shared>, host: Arc<dyn Host>) {
             // all that it knows of.
             host.sleep(LOG_DELAY).await;
         }
-        let trim = shared.disk.as_ref().and_then(super::disk::Disk::trim_to);
+        let trim = shared.disk.as_ref().and_then(super::disk::ReplicaDisk::trim_to);
         if let Some(upto) = trim {
             log.trim(upto).await;
         }

@@ -10,7 +10,7 @@ use catga_host::Host;
 /// Time counts from the last entry that this node proposed or applied. Journal time must never run
 /// ahead of real time, so a new leader does not count again what others have counted.
 #[derive(Debug)]
-pub(super) struct Clock {
+pub(super) struct EntryClock {
     host: Arc<dyn Host>,
     state: Mutex<ClockState>,
     times_entries: AtomicBool,
@@ -35,7 +35,7 @@ pub(super) struct Stamp {
     generation: u64,
 }
 
-impl Clock {
+impl EntryClock {
     pub(super) fn new(host: Arc<dyn Host>, time_ms: u64) -> Self {
         let state = Mutex::new(ClockState { counted: host.now(), time_ms, generation: 0 });
         Self { host, state, times_entries: AtomicBool::new(false) }

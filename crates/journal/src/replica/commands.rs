@@ -3,15 +3,15 @@
 use catga_core::{Fault, MessageId, Offset};
 use catga_engine::{IdempotencyKey, KeyHead, Lookup};
 
-use super::shared::Shared;
-use super::state::State;
+use super::shared::ReplicaShared;
+use super::state::ReplicaState;
 use crate::storage::checkpoint::storage_fault;
 use crate::storage::heads::key_head;
 use crate::storage::index::Index;
 
 /// See [`Journal::lookup`](crate::Journal::lookup).
 pub(super) fn lookup(
-    shared: &Shared,
+    shared: &ReplicaShared,
     id: MessageId,
     key: Option<&IdempotencyKey>,
     payload_hash: u64,
@@ -28,7 +28,7 @@ pub(super) fn lookup(
 
 /// The offset at which a command with this id or key is recorded, with any payload.
 pub(super) fn recorded(
-    shared: &Shared,
+    shared: &ReplicaShared,
     id: MessageId,
     key: Option<&IdempotencyKey>,
 ) -> Result<Option<Offset>, Fault> {
@@ -41,7 +41,7 @@ pub(super) fn recorded(
 /// A key to look up in an index, and the journal time.
 type OlderKeys<'a> = Option<(&'a IdempotencyKey, Index, u64)>;
 
-fn older_keys<'a>(state: &State, key: Option<&'a IdempotencyKey>) -> OlderKeys<'a> {
+fn older_keys<'a>(state: &ReplicaState, key: Option<&'a IdempotencyKey>) -> OlderKeys<'a> {
     Some((key?, state.engine.state().index()?.clone(), state.engine.time_ms()))
 }
 

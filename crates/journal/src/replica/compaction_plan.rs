@@ -7,13 +7,13 @@ use catga_core::{Condition, Fault, FaultCode, Offset, Timestamp};
 use catga_engine::{FORGETS_EVENTS, RecordWrite, RecordedAnswer};
 
 use super::background::behind;
-use super::disk::Disk;
+use super::disk::ReplicaDisk;
 use super::reads;
-use super::shared::{Shared, durable_state};
+use super::shared::{ReplicaShared, durable_state};
 use crate::Compaction;
 use crate::storage::archive::SealedSegment;
 use crate::storage::checkpoint::{DurableState, decode, storage_fault};
-use crate::storage::compaction::{Plan, Removal, Request};
+use crate::storage::compaction::{CompactionPlan, CompactionRequest, Removal};
 use crate::storage::record::Record;
 use crate::storage::rolling_hash::extend_hash;
 
@@ -27,7 +27,10 @@ const SAMPLES: u64 = 256;
 const FREED_PART: usize = 5;
 
 /// See [`Journal::plan_compaction`](crate::Journal::plan_compaction).
-pub(super) async fn plan(shared: &Arc<Shared>, after: Offset) -> Result<Option<Compaction>, Fault> {
+pub(super) async fn plan(
+    shared: &Arc<ReplicaShared>,
+    after: Offset,
+) -> Result<Option<Compaction>, Fault> {
     let sealed = shared.read(|state| {
         let engine = &state.engine;
         let has_marks =
@@ -42,8 +45,8 @@ pub(super) async fn plan(shared: &Arc<Shared>, after: Offset) -> Result<Option<C
 }
 
 struct Planner<'a> {
-    shared: &'a Shared,
-    disk: &'a Disk,
+    shared: &'a ReplicaShared,
+    disk: &'a ReplicaDisk,
     durable: DurableState,
     time_ms: u64,
     /// The answers of effects before this time are removed, unless their keys are remembered.
@@ -51,7 +54,7 @@ struct Planner<'a> {
 }
 
 impl<'a> Planner<'a> {
-    fn new(shared: &'a Shared, disk: &'a Disk) -> Result<Self, Fault> {
+    fn new(shared: &'a ReplicaShared, disk: &'a ReplicaDisk) -> Result<Self, Fault> {
         let (time_ms, wall, former_keys) = shared.read(|state| {
             (state.engine.time_ms(), state.engine.wall(), state.engine.keys(0).current())
         })?;
@@ -67,7 +70,7 @@ impl<'a> Planner<'a> {
         let Some(sealed) = self.durable.archive.sealed_with(first) else { return Ok(None) };
         let (first, last) = (Offset(sealed.first), Offset(sealed.last));
         let mut compaction = Compaction { first, last, ..Compaction::default() };
-        let key = Request::key(sealed.first);
+        let key = CompactionRequest::key(sealed.first);
         let requested = reads::record(self.shared, &key)?.map(|head| head.offset);
         // A plan must contain the last one, which this node knows only from a segment that has it.
         if requested.unwrap_or_default().0 != sealed.generation {
@@ -86,12 +89,12 @@ impl<'a> Planner<'a> {
             _ => Err(fault),
         })?;
         if let Some((plan, hash)) = planned {
-            let request = Request { first: sealed.first, last: sealed.last, hash };
+            let request = CompactionRequest { first: sealed.first, last: sealed.last, hash };
             compaction.conditions =
                 vec![Condition::RecordAt { key: key.clone(), offset: requested }];
             compaction.records = vec![
                 RecordWrite { key, value: Some(request.encode()) },
-                RecordWrite { key: Plan::key(sealed.first), value: Some(plan) },
+                RecordWrite { key: CompactionPlan::key(sealed.first), value: Some(plan) },
             ];
         }
         Ok(Some(compaction))
@@ -117,7 +120,7 @@ impl<'a> Planner<'a> {
 
     /// The plan for the segment, and the hash of its records afterwards.
     fn plan(&self, sealed: &SealedSegment) -> Result<(Bytes, u64), Fault> {
-        let (mut plan, mut hash) = (Plan::default(), 0);
+        let (mut plan, mut hash) = (CompactionPlan::default(), 0);
         for next in self.durable.archive.records_of(sealed) {
             self.disk.check_open()?;
             let (offset, bytes) = next.map_err(|error| self.durable.fault(error))?;

@@ -10,14 +10,14 @@ use catga_core::{Fault, FaultCode, Offset};
 use catga_host::{Backoff, timeout};
 
 use super::background::behind;
-use super::disk::Disk;
+use super::disk::ReplicaDisk;
 use super::pieces::disk;
 use super::reads;
-use super::shared::{Shared, durable_state};
+use super::shared::{ReplicaShared, durable_state};
 use crate::Log;
 use crate::storage::archive::{RewrittenSegment, SealedSegment, SegmentName};
 use crate::storage::checkpoint::storage_fault;
-use crate::storage::compaction::{Plan, REQUESTS, Request};
+use crate::storage::compaction::{CompactionPlan, CompactionRequest, REQUESTS};
 use crate::storage::record::Record;
 use crate::storage::segment::SegmentError;
 
@@ -33,7 +33,7 @@ const RETRY: Backoff = Backoff::new(Duration::from_secs(5), Duration::from_secs(
 /// The requests that are read at a time.
 const PAGE: usize = 1000;
 
-pub(super) async fn run<L: Log>(log: Weak<L>, shared: Arc<Shared>) {
+pub(super) async fn run<L: Log>(log: Weak<L>, shared: Arc<ReplicaShared>) {
     let Ok(disk) = disk(&shared) else { return };
     let requests = shared.record_watches.add(REQUESTS);
     let mut is_archive_checked = disk.archived.is_none();
@@ -62,7 +62,7 @@ pub(super) async fn run<L: Log>(log: Weak<L>, shared: Arc<Shared>) {
 }
 
 /// Finds an unusable archive at the start, and not years later at the first compaction.
-async fn check_archive(shared: &Arc<Shared>) -> Result<(), Fault> {
+async fn check_archive(shared: &Arc<ReplicaShared>) -> Result<(), Fault> {
     behind(shared, "archive-check", |shared, disk| {
         Box::pin(async {
             let Some(archived) = &disk.archived else { return Ok(()) };
@@ -79,7 +79,11 @@ enum Round {
     Waits,
 }
 
-async fn round<L: Log>(log: &Weak<L>, shared: &Arc<Shared>, disk: &Disk) -> Result<Round, Fault> {
+async fn round<L: Log>(
+    log: &Weak<L>,
+    shared: &Arc<ReplicaShared>,
+    disk: &ReplicaDisk,
+) -> Result<Round, Fault> {
     if shared.read(|state| state.engine.state().forgotten_upto())? == Offset::ZERO {
         return Ok(Round::Done);
     }
@@ -127,21 +131,21 @@ async fn round<L: Log>(log: &Weak<L>, shared: &Arc<Shared>, disk: &Disk) -> Resu
 }
 
 /// True if the newest checkpoint has the present generation of each segment.
-fn is_checkpointed(shared: &Shared, disk: &Disk) -> Result<bool, Fault> {
+fn is_checkpointed(shared: &ReplicaShared, disk: &ReplicaDisk) -> Result<bool, Fault> {
     let archive = durable_state(shared)?.archive;
     let listed = disk.newest().map(|newest| newest.archive.sealed).unwrap_or_default();
     Ok(listed.iter().all(|sealed| archive.name_of(sealed.first) == sealed.name()))
 }
 
 /// The requests that this node has not carried out, with their generations.
-fn due_requests(shared: &Shared) -> Result<Vec<(Request, u64)>, Fault> {
+fn due_requests(shared: &ReplicaShared) -> Result<Vec<(CompactionRequest, u64)>, Fault> {
     let archive = durable_state(shared)?.archive;
     let (mut due, mut from) = (Vec::new(), Some(String::new()));
     while let Some(key) = from {
         let page = reads::records(shared, REQUESTS, &key, PAGE)?;
         let requests = page.records.into_iter();
-        let requests =
-            requests.filter_map(|(_, head)| Some((Request::decode(&head.value)?, head.offset.0)));
+        let requests = requests
+            .filter_map(|(_, head)| Some((CompactionRequest::decode(&head.value)?, head.offset.0)));
         due.extend(
             requests
                 .filter(|(request, wanted)| archive.name_of(request.first).generation < *wanted),
@@ -153,14 +157,14 @@ fn due_requests(shared: &Shared) -> Result<Vec<(Request, u64)>, Fault> {
 
 /// Rewrites a segment. False if that is not possible yet, or not needed any more.
 async fn compact(
-    shared: &Shared,
-    disk: &Disk,
-    request: Request,
+    shared: &ReplicaShared,
+    disk: &ReplicaDisk,
+    request: CompactionRequest,
     generation: u64,
 ) -> Result<bool, Fault> {
     let archive = durable_state(shared)?.archive;
     let source = archive.sealed_with(request.first).filter(|own| own.generation < generation);
-    let plan = reads::record(shared, &Plan::key(request.first))?;
+    let plan = reads::record(shared, &CompactionPlan::key(request.first))?;
     let (Some(source), Some(plan)) = (source, plan.filter(|plan| plan.offset.0 == generation))
     else {
         return Ok(false);
@@ -175,7 +179,7 @@ async fn compact(
         // If the source is corrupt, that starts its repair.
         copied.inspect_err(|_| _ = archive.scrub(source.first - 1)).map_err(storage_fault)?;
     }
-    let mut plan = Plan::decode(&plan.value);
+    let mut plan = CompactionPlan::decode(&plan.value);
     let records =
         archive.records_of(&source).take_while(|_| disk.check_open().is_ok()).map(|next| {
             let (offset, bytes) = next?;
@@ -196,7 +200,7 @@ async fn compact(
         return replaced;
     }
     disk.compactor.count_segment();
-    let (Request { first, last, .. }, bytes) = (request, rewritten.sealed.length);
+    let (CompactionRequest { first, last, .. }, bytes) = (request, rewritten.sealed.length);
     let former_bytes = source.length;
     tracing::info!(node = %shared.node, first, last, former_bytes, bytes, "compacted a history segment");
     Ok(true)
@@ -204,8 +208,8 @@ async fn compact(
 
 /// Replaces `source` by `rewritten`, if the archive still has it.
 async fn replace(
-    shared: &Shared,
-    disk: &Disk,
+    shared: &ReplicaShared,
+    disk: &ReplicaDisk,
     source: &SealedSegment,
     rewritten: &RewrittenSegment,
 ) -> Result<bool, Fault> {
@@ -232,20 +236,20 @@ async fn replace(
 }
 
 /// False while a checkpoint from before the request of `generation` is pending: it may lack the marks of the removed events.
-pub(super) fn may_replace(shared: &Shared, generation: u64) -> Result<bool, Fault> {
+pub(super) fn may_replace(shared: &ReplicaShared, generation: u64) -> Result<bool, Fault> {
     shared.read(|state| state.frozen.iter().all(|history| history.offset().0 >= generation))
 }
 
 /// The later generation that is requested for a sealed segment, with the length of the present one.
-pub(super) fn requested(shared: &Shared, own: &SealedSegment) -> Option<SealedSegment> {
-    let head = reads::record(shared, &Request::key(own.first)).ok()??;
-    let (request, generation) = (Request::decode(&head.value)?, head.offset.0);
+pub(super) fn requested(shared: &ReplicaShared, own: &SealedSegment) -> Option<SealedSegment> {
+    let head = reads::record(shared, &CompactionRequest::key(own.first)).ok()??;
+    let (request, generation) = (CompactionRequest::decode(&head.value)?, head.offset.0);
     let is_later = generation > own.generation && request.last == own.last;
     is_later.then_some(SealedSegment { hash: request.hash, generation, ..*own })
 }
 
 #[cold]
-fn differs(Request { first, last, .. }: Request, why: &str) -> Fault {
+fn differs(CompactionRequest { first, last, .. }: CompactionRequest, why: &str) -> Fault {
     let message = format!(
         "the segment with the offsets {first} to {last} is left as it is: {why}; verify the data directory"
     );

@@ -9,7 +9,7 @@ use catga_host::Host;
 use tokio::sync::Notify;
 
 use super::compactor_status::CompactorStatus;
-use super::state::State;
+use super::state::ReplicaState;
 use super::{DiskOptions, ReplicaOptions};
 use crate::storage::archive::Archive;
 use crate::storage::checkpoint::{
@@ -23,7 +23,7 @@ use crate::{ArchivedSegments, CheckpointStatus, Delivered, LogIndex, Watermark};
 
 /// The durable state of a replica, and the progress of its checkpoints.
 #[derive(Debug)]
-pub(super) struct Disk {
+pub(super) struct ReplicaDisk {
     pub(super) host: Arc<dyn Host>,
     pub(super) checkpoints: CheckpointStore,
     pub(super) options: DiskOptions,
@@ -47,7 +47,7 @@ pub(super) struct Disk {
     /// Counts the checkpoints that were written or installed.
     pub(super) finished: Watermark,
     /// Held shared by the background work on the history, which must end before another replica opens the directory.
-    pub(super) upkeep: tokio::sync::RwLock<()>,
+    pub(super) maintenance: tokio::sync::RwLock<()>,
     /// Set when that work shall end.
     pub(super) is_closing: AtomicBool,
     pub(super) compactor: CompactorStatus,
@@ -66,9 +66,9 @@ struct Progress {
 }
 
 pub(super) struct InitialState {
-    pub(super) state: State,
+    pub(super) state: ReplicaState,
     pub(super) incarnation: u64,
-    pub(super) disk: Option<Disk>,
+    pub(super) disk: Option<ReplicaDisk>,
 }
 
 /// Opens the last checkpoint, or an empty state if there is none.
@@ -114,7 +114,7 @@ pub(super) async fn open(
             (restored(options.limits, checkpoint, durable)?, incarnation, Some(newest))
         }
     };
-    let disk = Disk {
+    let disk = ReplicaDisk {
         host: Arc::clone(host),
         staging: Arc::new(Staging::new(checkpoints.clone())),
         checkpoints,
@@ -129,7 +129,7 @@ pub(super) async fn open(
         progress: Mutex::default(),
         due: Notify::new(),
         finished: Watermark::default(),
-        upkeep: tokio::sync::RwLock::default(),
+        maintenance: tokio::sync::RwLock::default(),
         is_closing: AtomicBool::new(false),
         compactor: CompactorStatus::default(),
         archived: options.archive.as_ref().map(|dir| ArchivedSegments::new(host.files(), dir)),
@@ -150,14 +150,23 @@ fn open_fault(error: SegmentError, is_repaired: bool) -> Fault {
     Fault::new(FaultCode::Unreadable, message)
 }
 
-fn empty(limits: Limits, incarnation: u64, heads: Heads, durable: Option<DurableState>) -> State {
+fn empty(
+    limits: Limits,
+    incarnation: u64,
+    heads: Heads,
+    durable: Option<DurableState>,
+) -> ReplicaState {
     let engine = Engine::new(MemoryState::new(), limits).with_state(|_| heads);
     let history = History::new(incarnation, Offset::ZERO);
     let (frozen, frozen_memtables) = (Vec::new(), Vec::new());
-    State { engine, history, frozen, frozen_memtables, durable, index: None }
+    ReplicaState { engine, history, frozen, frozen_memtables, durable, index: None }
 }
 
-fn restored(limits: Limits, checkpoint: Checkpoint, durable: DurableState) -> Result<State, Fault> {
+fn restored(
+    limits: Limits,
+    checkpoint: Checkpoint,
+    durable: DurableState,
+) -> Result<ReplicaState, Fault> {
     let unreadable = |what: String| {
         Fault::new(FaultCode::Unreadable, format!("cannot decode the last checkpoint: {what}"))
     };
@@ -169,10 +178,10 @@ fn restored(limits: Limits, checkpoint: Checkpoint, durable: DurableState) -> Re
             "the engine is at offset {counted}, its history at {held}"
         )));
     }
-    Ok(State::from_checkpoint(checkpoint.incarnation, checkpoint.index, engine, durable))
+    Ok(ReplicaState::from_checkpoint(checkpoint.incarnation, checkpoint.index, engine, durable))
 }
 
-impl Disk {
+impl ReplicaDisk {
     /// Counts the applied bytes, and notifies the checkpointer when a checkpoint is due.
     pub(super) fn applied(&self, entries: &[Delivered]) {
         let bytes: usize = entries.iter().map(|delivered| delivered.entry.len()).sum();

@@ -3,7 +3,7 @@
 use catga_core::{Fault, Offset, RecordedEvent};
 
 use super::reads::{stored_page, without_forgotten};
-use super::shared::Shared;
+use super::shared::ReplicaShared;
 use crate::Filter;
 use crate::storage::checkpoint::{DurableState, decode};
 
@@ -12,7 +12,7 @@ const PAGE: u64 = 1000;
 
 /// See [`Journal::has_forgotten`](crate::Journal::has_forgotten).
 pub(super) async fn any(
-    shared: &Shared,
+    shared: &ReplicaShared,
     mut after: Offset,
     upto: Offset,
     wants: &(dyn Fn(&RecordedEvent) -> bool + Sync),

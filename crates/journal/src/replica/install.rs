@@ -7,15 +7,18 @@ use catga_core::{Fault, FaultCode};
 use catga_engine::Engine;
 
 use super::checkpoint::RETRY_INTERVAL;
-use super::disk::Disk;
-use super::shared::Shared;
-use super::state::State;
+use super::disk::ReplicaDisk;
+use super::shared::ReplicaShared;
+use super::state::ReplicaState;
 use crate::LogSnapshot;
 use crate::storage::checkpoint::{DurableState, InstalledPieces, Manifest, storage_fault};
 use crate::storage::segment::SegmentError;
 
 /// Installs `snapshot`. It is durable on return, since the log below it is then dropped.
-pub(super) async fn install(shared: &Arc<Shared>, snapshot: &LogSnapshot) -> Result<(), Fault> {
+pub(super) async fn install(
+    shared: &Arc<ReplicaShared>,
+    snapshot: &LogSnapshot,
+) -> Result<(), Fault> {
     let disk = shared.disk.as_ref().ok_or_else(|| Fault::internal("it needs a disk"))?;
     let (index, limits) = shared.read(|state| (state.index, state.engine.limits()))?;
     if snapshot.upto <= index {
@@ -56,7 +59,7 @@ pub(super) async fn install(shared: &Arc<Shared>, snapshot: &LogSnapshot) -> Res
             written => break written.map_err(storage_fault)?,
         }
     };
-    let state = State::from_checkpoint(shared.incarnation, manifest.index, restored, taken);
+    let state = ReplicaState::from_checkpoint(shared.incarnation, manifest.index, restored, taken);
     shared.replace(state)?;
     disk.snapshot_installed(own);
     disk.staging.clear();
@@ -67,13 +70,17 @@ pub(super) async fn install(shared: &Arc<Shared>, snapshot: &LogSnapshot) -> Res
 }
 
 /// Waits before a retry after a temporary error.
-async fn wait(shared: &Shared, disk: &Disk, error: &SegmentError) -> Result<(), Fault> {
+async fn wait(
+    shared: &ReplicaShared,
+    disk: &ReplicaDisk,
+    error: &SegmentError,
+) -> Result<(), Fault> {
     tracing::warn!(node = %shared.node, %error, "cannot install a snapshot yet; retrying");
     disk.host.sleep(RETRY_INTERVAL).await;
     shared.check_running()
 }
 
-pub(super) fn read(shared: &Shared, snapshot: &LogSnapshot) -> Result<Manifest, Fault> {
+pub(super) fn read(shared: &ReplicaShared, snapshot: &LogSnapshot) -> Result<Manifest, Fault> {
     let manifest = Manifest::decode(&snapshot.data);
     let manifest = manifest.ok_or_else(|| unreadable("unknown manifest format"))?;
     if Some(manifest.index) != snapshot.upto {

@@ -11,9 +11,9 @@ use std::time::Duration;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::oneshot;
 
-use super::batcher::Queued;
-use super::disk::Disk;
-use super::state::State;
+use super::batcher::QueuedEffect;
+use super::disk::ReplicaDisk;
+use super::state::ReplicaState;
 use super::{Replica, backup, commands, compaction_plan, faults, forgotten, reads, stream_pages};
 use crate::{
     Backup, BackupError, Backups, CheckpointStatus, Compaction, Counted, EngineVersions, FillLevel,
@@ -58,7 +58,7 @@ impl<L: Log> Journal for Replica<L> {
     fn keys(&self) -> RememberedKeys {
         let ahead_ms = self.shared.clock.uncounted_ms();
         // A stopped replica reports its failure at the next commit.
-        let keys = self.shared.read(|State { engine, .. }| {
+        let keys = self.shared.read(|ReplicaState { engine, .. }| {
             let then_ms = engine.time_ms().saturating_add(ahead_ms);
             engine.state().count_keys(then_ms, engine.keys(ahead_ms))
         });
@@ -256,7 +256,7 @@ impl<L: Log> Journal for Replica<L> {
     }
 
     fn checkpoint(&self) -> CheckpointStatus {
-        self.shared.disk.as_ref().map(Disk::status).unwrap_or_default()
+        self.shared.disk.as_ref().map(ReplicaDisk::status).unwrap_or_default()
     }
 
     fn time_entries(&self) {
@@ -319,7 +319,7 @@ impl<L: Log> Journal for Replica<L> {
             let _ = stop.send(());
         }
         Box::pin(async {
-            self.upkeep.stop().await;
+            self.maintenance.stop().await;
             self.checkpointer.stop(&*self.log, &self.shared).await;
             self.log.shutdown().await;
             self.ended.reach(Offset(1)).await;
@@ -336,7 +336,7 @@ impl<L: Log> Replica<L> {
             return Pending::rejected(fault);
         }
         let (sender, verdict) = oneshot::channel();
-        match self.queue.try_send(Queued { effect, term, sender }) {
+        match self.queue.try_send(QueuedEffect { effect, term, sender }) {
             Ok(()) => Pending::sent(verdict),
             Err(TrySendError::Closed(_)) => Pending::rejected(faults::shutting_down()),
             Err(TrySendError::Full(queued)) => self.commit_when_queue_has_capacity(queued, verdict),
@@ -346,7 +346,7 @@ impl<L: Log> Replica<L> {
     #[cold]
     fn commit_when_queue_has_capacity(
         &self,
-        queued: Queued,
+        queued: QueuedEffect,
         verdict: oneshot::Receiver<Result<crate::Committed, Fault>>,
     ) -> Pending {
         let (host, queue) = (self.host.clone(), self.queue.clone());

@@ -3,22 +3,22 @@ use std::sync::{Arc, Weak};
 use catga_core::{Fault, FaultCode};
 use catga_host::BoxFuture;
 
-use super::disk::Disk;
+use super::disk::ReplicaDisk;
 use super::install;
-use super::shared::Shared;
+use super::shared::ReplicaShared;
 use crate::storage::checkpoint::{OutgoingPieces, storage_fault};
 use crate::{Incoming, LogSnapshot, Outgoing, SnapshotChunks};
 
 /// Transfers the snapshot pieces and history segments of a replica on disk. The weak reference lets
 /// the replica shut down meanwhile.
-pub(super) struct ReplicaChunks(Weak<Shared>);
+pub(super) struct ReplicaChunks(Weak<ReplicaShared>);
 
 impl ReplicaChunks {
-    pub(super) fn of(shared: &Arc<Shared>) -> Self {
+    pub(super) fn of(shared: &Arc<ReplicaShared>) -> Self {
         Self(Arc::downgrade(shared))
     }
 
-    pub(super) fn shared(&self) -> Result<Arc<Shared>, Fault> {
+    pub(super) fn shared(&self) -> Result<Arc<ReplicaShared>, Fault> {
         let shared = self.0.upgrade();
         shared.ok_or_else(|| Fault::new(FaultCode::ShuttingDown, "the replica has shut down"))
     }
@@ -62,6 +62,6 @@ impl SnapshotChunks for ReplicaChunks {
     }
 }
 
-pub(super) fn disk(shared: &Shared) -> Result<&Disk, Fault> {
+pub(super) fn disk(shared: &ReplicaShared) -> Result<&ReplicaDisk, Fault> {
     shared.disk.as_ref().ok_or_else(|| Fault::internal("pieces need a disk"))
 }

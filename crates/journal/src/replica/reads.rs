@@ -3,24 +3,24 @@
 use catga_core::{Fault, FaultCode, Offset, StreamName, StreamSlice};
 use catga_engine::RecordHead;
 
-use super::shared::Shared;
+use super::shared::ReplicaShared;
 use crate::storage::checkpoint::{DurableState, storage_fault};
 use crate::storage::heads::{MarkLookups, RecordLookup, record_head};
 use crate::storage::history::History;
 use crate::{Filter, Page, RecordPage, RecordedOutcome};
 
-pub(super) fn outcome(shared: &Shared, offset: Offset) -> Result<RecordedOutcome, Fault> {
+pub(super) fn outcome(shared: &ReplicaShared, offset: Offset) -> Result<RecordedOutcome, Fault> {
     effect(shared, offset, History::outcome, DurableState::outcome)
 }
 
 /// The digest of the command whose effect is at `offset`.
-pub(super) fn digest(shared: &Shared, offset: Offset) -> Result<u64, Fault> {
+pub(super) fn digest(shared: &ReplicaShared, offset: Offset) -> Result<u64, Fault> {
     effect(shared, offset, History::digest, DurableState::digest)
 }
 
 /// Reads the effect at `offset` from memory, or from disk if a checkpoint has it.
 fn effect<T>(
-    shared: &Shared,
+    shared: &ReplicaShared,
     offset: Offset,
     read_recent: impl Fn(&History, Offset) -> Option<T>,
     read_durable: impl FnOnce(&DurableState, Offset) -> Result<T, Fault>,
@@ -48,7 +48,7 @@ fn effect<T>(
 
 /// The events of the stream after its version `after`.
 pub(super) fn stream(
-    shared: &Shared,
+    shared: &ReplicaShared,
     stream: &StreamName,
     after: u64,
 ) -> Result<StreamSlice, Fault> {
@@ -81,7 +81,10 @@ pub(super) fn stream(
     Ok(StreamSlice { events })
 }
 
-pub(super) fn record(shared: &Shared, key: &StreamName) -> Result<Option<RecordHead>, Fault> {
+pub(super) fn record(
+    shared: &ReplicaShared,
+    key: &StreamName,
+) -> Result<Option<RecordHead>, Fault> {
     let recent = shared.read(|state| state.engine.state().record(key))?;
     match recent {
         RecordLookup::Found(head) => Ok(head),
@@ -90,7 +93,7 @@ pub(super) fn record(shared: &Shared, key: &StreamName) -> Result<Option<RecordH
 }
 
 pub(super) fn records(
-    shared: &Shared,
+    shared: &ReplicaShared,
     prefix: &str,
     from: &str,
     limit: usize,
@@ -100,7 +103,7 @@ pub(super) fn records(
 }
 
 pub(super) fn page(
-    shared: &Shared,
+    shared: &ReplicaShared,
     after: Offset,
     filter: &Filter,
     limit: usize,
@@ -110,7 +113,7 @@ pub(super) fn page(
 
 /// A page with the forgotten events that no compaction has removed.
 pub(super) fn stored_page(
-    shared: &Shared,
+    shared: &ReplicaShared,
     after: Offset,
     filter: &Filter,
     limit: usize,
@@ -142,7 +145,7 @@ pub(super) fn stored_page(
     }
 }
 
-pub(super) fn without_forgotten(shared: &Shared, mut page: Page) -> Result<Page, Fault> {
+pub(super) fn without_forgotten(shared: &ReplicaShared, mut page: Page) -> Result<Page, Fault> {
     let marks = shared.read(|state| MarkLookups::of(state.engine.state(), &page.events))?;
     marks.remove_forgotten(&mut page.events).map_err(storage_fault)?;
     Ok(page)
@@ -150,7 +153,7 @@ pub(super) fn without_forgotten(shared: &Shared, mut page: Page) -> Result<Page,
 
 /// See [`Journal::page_before`](crate::Journal::page_before).
 pub(super) fn page_before(
-    shared: &Shared,
+    shared: &ReplicaShared,
     before: Offset,
     filter: &Filter,
     limit: usize,

@@ -7,7 +7,7 @@ use catga_host::BoxFuture;
 
 use super::compactor;
 use super::pieces::{ReplicaChunks, disk};
-use super::shared::{Shared, durable_state};
+use super::shared::{ReplicaShared, durable_state};
 use crate::storage::archive::{Archive, SealedSegment};
 use crate::storage::checkpoint::{DurableState, ReplacementSegment, storage_fault};
 use crate::{HistoryPart, HistorySegment, Incoming, PieceOffset, Repairable};
@@ -71,7 +71,7 @@ impl Repairable for ReplicaChunks {
 
 /// A corrupt segment that is being replaced by another node's copy.
 struct SegmentRepair {
-    shared: Arc<Shared>,
+    shared: Arc<ReplicaShared>,
     segment: HistorySegment,
     /// Some if the copy is a later generation of the corrupt segment.
     compacted: Option<SealedSegment>,
@@ -140,6 +140,6 @@ impl Incoming for SegmentRepair {
 }
 
 /// The later generation that is requested for the sealed segment with the first offset `first`.
-fn requested(shared: &Shared, archive: &Archive, first: u64) -> Option<SealedSegment> {
+fn requested(shared: &ReplicaShared, archive: &Archive, first: u64) -> Option<SealedSegment> {
     compactor::requested(shared, &archive.sealed_with(first)?)
 }

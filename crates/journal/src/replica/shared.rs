@@ -6,12 +6,12 @@ use catga_engine::Lookup;
 use catga_host::Host;
 use tokio::sync::SetOnce;
 
-use super::clock::Clock;
-use super::disk::{Disk, InitialState};
+use super::clock::EntryClock;
+use super::disk::{InitialState, ReplicaDisk};
 use super::effect_waiters::EffectWaiters;
 use super::proposals::Proposals;
 use super::record_watches::RecordWatches;
-use super::state::State;
+use super::state::ReplicaState;
 use super::stream_landmarks::StreamLandmarks;
 use super::{ReplicaOptions, commands, faults};
 use crate::Watermark;
@@ -19,7 +19,7 @@ use crate::storage::checkpoint::DurableState;
 
 /// The state that commits, the applier and readers share.
 #[derive(Debug)]
-pub(super) struct Shared {
+pub(super) struct ReplicaShared {
     pub(super) node: NodeName,
     pub(super) incarnation: u64,
     /// Advanced after the history has the effects, and before their commits are completed.
@@ -29,22 +29,22 @@ pub(super) struct Shared {
     pub(super) effect_waiters: Arc<EffectWaiters>,
     pub(super) record_watches: RecordWatches,
     pub(super) leadership_changes: Watermark,
-    pub(super) clock: Clock,
+    pub(super) clock: EntryClock,
     /// Written by the applier alone, an entry at a time, and never locked across an await. Readers
     /// share the lock, because pages are long and all projections read them.
-    state: RwLock<State>,
+    state: RwLock<ReplicaState>,
     /// A copy of the engine's version for the batcher, which then needs no lock.
     engine_version: AtomicU32,
     /// The newest version that this node supports.
     pub(super) engine_version_max: u32,
     /// None for a replica in memory.
-    pub(super) disk: Option<Disk>,
+    pub(super) disk: Option<ReplicaDisk>,
     pub(super) stream_landmarks: StreamLandmarks,
     /// Set before the lock of a partially applied state is released.
     pub(super) failure: SetOnce<Fault>,
 }
 
-impl Shared {
+impl ReplicaShared {
     pub(super) fn new(
         host: &Arc<dyn Host>,
         options: &ReplicaOptions,
@@ -59,7 +59,7 @@ impl Shared {
             effect_waiters: Arc::default(),
             record_watches: RecordWatches::default(),
             leadership_changes: Watermark::default(),
-            clock: Clock::new(Arc::clone(host), state.engine.time_ms()),
+            clock: EntryClock::new(Arc::clone(host), state.engine.time_ms()),
             engine_version: AtomicU32::new(state.engine.version()),
             engine_version_max: options.engine_version_max,
             state: RwLock::new(state),
@@ -70,7 +70,7 @@ impl Shared {
     }
 
     /// Reads the state between two entries.
-    pub(super) fn read<T>(&self, read: impl FnOnce(&State) -> T) -> Result<T, Fault> {
+    pub(super) fn read<T>(&self, read: impl FnOnce(&ReplicaState) -> T) -> Result<T, Fault> {
         match self.state.read() {
             Ok(state) => self.check_running().map(|()| read(&state)),
             Err(_) => Err(faults::half_applied()),
@@ -78,7 +78,7 @@ impl Shared {
     }
 
     /// Locks the state for writing. A panic under the lock makes the state inaccessible for good.
-    pub(super) fn write(&self) -> Result<RwLockWriteGuard<'_, State>, Fault> {
+    pub(super) fn write(&self) -> Result<RwLockWriteGuard<'_, ReplicaState>, Fault> {
         self.check_running()?;
         self.state.write().map_err(|_| faults::half_applied())
     }
@@ -103,7 +103,7 @@ impl Shared {
     }
 
     /// Replaces the whole state, and completes the waits that the new state satisfies.
-    pub(super) fn replace(&self, state: State) -> Result<(), Fault> {
+    pub(super) fn replace(&self, state: ReplicaState) -> Result<(), Fault> {
         let (offset, version) = (state.engine.offset(), state.engine.version());
         let time_ms = state.engine.time_ms();
         let mut current = self.write()?;
@@ -123,7 +123,8 @@ impl Shared {
     /// Completes the commits and waits whose effects an installed state contains.
     fn complete_known(&self, applied: Offset) {
         self.proposals.complete_known(applied, |effect| {
-            let known = |state: &State| state.engine.lookup(effect.id, None, effect.payload_hash);
+            let known =
+                |state: &ReplicaState| state.engine.lookup(effect.id, None, effect.payload_hash);
             match self.read(known) {
                 Ok(Lookup::Known { offset }) => Some(offset),
                 _ => None,
@@ -151,7 +152,7 @@ impl Shared {
     }
 }
 
-pub(super) fn durable_state(shared: &Shared) -> Result<DurableState, Fault> {
+pub(super) fn durable_state(shared: &ReplicaShared) -> Result<DurableState, Fault> {
     let durable = shared.read(|state| state.durable.clone())?;
     durable.ok_or_else(|| Fault::internal("this replica has no history on disk"))
 }

@@ -10,7 +10,7 @@ use crate::storage::heads::{Heads, Memtable};
 use crate::storage::history::History;
 
 #[derive(Debug)]
-pub(super) struct State {
+pub(super) struct ReplicaState {
     pub(super) engine: Engine<Heads>,
     /// The effects since the last checkpoint began, or all.
     pub(super) history: History,
@@ -23,7 +23,7 @@ pub(super) struct State {
     pub(super) index: Option<LogIndex>,
 }
 
-impl State {
+impl ReplicaState {
     pub(super) fn from_checkpoint(
         incarnation: u64,
         index: LogIndex,

@@ -2,15 +2,15 @@
 
 use catga_core::{Fault, Offset, StreamName};
 
-use super::shared::Shared;
+use super::shared::ReplicaShared;
 use crate::storage::checkpoint::storage_fault;
 use crate::storage::history::History;
-use crate::storage::stream_walk::{Keeps, StreamWalk, WalkEnd, WalkFrom};
+use crate::storage::stream_walk::{PageStart, StreamWalk, WalkEnd, WalkFrom};
 use crate::{KeptFrom, Page};
 
 /// See [`Journal::stream_page`](crate::Journal::stream_page).
 pub(super) async fn page(
-    shared: &Shared,
+    shared: &ReplicaShared,
     stream: &StreamName,
     after: Offset,
     limit: usize,
@@ -23,13 +23,13 @@ pub(super) async fn page(
         let after = after.max(before_kept(kept));
         let landmark = shared.stream_landmarks.after(stream, after);
         let mut upto = landmark.unwrap_or(applied);
-        let mut walk = StreamWalk::new(stream, (after, upto), Keeps::Oldest, limit);
+        let mut walk = StreamWalk::new(stream, (after, upto), PageStart::Oldest, limit);
         let from = landmark.map_or(WalkFrom::Last, WalkFrom::Effect);
         walk.may_skim = true;
         let mut is_found = run(shared, &mut walk, from).await?;
         if let Some(restart) = walk.restart().filter(|_| is_found) {
             (upto, walk) =
-                (restart, StreamWalk::new(stream, (after, restart), Keeps::Oldest, limit));
+                (restart, StreamWalk::new(stream, (after, restart), PageStart::Oldest, limit));
             is_found = run(shared, &mut walk, WalkFrom::Effect(restart)).await?;
         }
         if is_found {
@@ -45,7 +45,10 @@ pub(super) async fn page(
 }
 
 /// The applied offset, and the mark of the stream as of that offset.
-fn applied_and_kept(shared: &Shared, stream: &StreamName) -> Result<(Offset, KeptFrom), Fault> {
+fn applied_and_kept(
+    shared: &ReplicaShared,
+    stream: &StreamName,
+) -> Result<(Offset, KeptFrom), Fault> {
     let (applied, mark) = shared
         .read(|state| (state.history.offset(), state.engine.state().mark(stream, Offset::ZERO)))?;
     Ok((applied, mark.read().map_err(storage_fault)?))
@@ -58,7 +61,7 @@ fn before_kept(kept: KeptFrom) -> Offset {
 
 /// See [`Journal::stream_page_before`](crate::Journal::stream_page_before).
 pub(super) async fn page_before(
-    shared: &Shared,
+    shared: &ReplicaShared,
     stream: &StreamName,
     before: Offset,
     limit: usize,
@@ -68,7 +71,7 @@ pub(super) async fn page_before(
     if last < kept.offset {
         return Ok(Page { events: Vec::new(), upto: Offset(1) });
     }
-    let mut walk = StreamWalk::new(stream, (before_kept(kept), last), Keeps::Newest, limit);
+    let mut walk = StreamWalk::new(stream, (before_kept(kept), last), PageStart::Newest, limit);
     // A reader that goes on has read the stream's event at one of these offsets.
     let mut is_found = false;
     for known in [before, last] {
@@ -88,7 +91,7 @@ pub(super) async fn page_before(
 /// Walks until the page is complete. Returns false if the effect at which it starts has no event of the
 /// stream.
 async fn run(
-    shared: &Shared,
+    shared: &ReplicaShared,
     walk: &mut StreamWalk<'_>,
     mut from: WalkFrom,
 ) -> Result<bool, Fault> {
@@ -106,7 +109,11 @@ async fn run(
 }
 
 /// Continues the walk for a bounded time, at first in memory under the lock.
-fn turn(shared: &Shared, walk: &mut StreamWalk<'_>, mut from: WalkFrom) -> Result<WalkEnd, Fault> {
+fn turn(
+    shared: &ReplicaShared,
+    walk: &mut StreamWalk<'_>,
+    mut from: WalkFrom,
+) -> Result<WalkEnd, Fault> {
     let (end, older) = shared.read(|state| {
         let end = in_history(&state.history, walk, &mut from);
         let older = (end == WalkEnd::Below).then(|| (state.frozen.clone(), state.durable.clone()));

@@ -5,16 +5,16 @@ use std::sync::Arc;
 use catga_core::{Fault, FaultCode};
 
 use super::background::behind;
-use super::disk::Disk;
+use super::disk::ReplicaDisk;
 use super::pieces::disk;
-use super::shared::{Shared, durable_state};
+use super::shared::{ReplicaShared, durable_state};
 use crate::storage::checkpoint::{decode, storage_fault};
 use crate::storage::summaries::SummaryBuilder;
 
 /// The change in the size of the history for which a thread is started. A smaller history is scanned in milliseconds.
 const BYTES_MIN: u64 = 2 << 20;
 
-pub(super) async fn run(shared: Arc<Shared>) {
+pub(super) async fn run(shared: Arc<ReplicaShared>) {
     let Ok(disk) = disk(&shared) else { return };
     let (mut summarized_bytes, mut begun) = (0_u64, None);
     loop {
@@ -43,8 +43,8 @@ pub(super) async fn run(shared: Arc<Shared>) {
 
 /// Fills the gaps between the summaries, and goes on after the last one. Returns the incomplete summary at the end.
 async fn summarize(
-    shared: &Shared,
-    disk: &Disk,
+    shared: &ReplicaShared,
+    disk: &ReplicaDisk,
     mut begun: Option<SummaryBuilder>,
 ) -> Result<SummaryBuilder, Fault> {
     loop {

@@ -1,7 +1,7 @@
 //! Compaction of the history: what is removed from a sealed segment, and how nodes agree on it.
 //!
-//! The leader decides, and writes two records. The [`Request`] names the segment and the hash that it will have. The
-//! [`Plan`] has a bit for each answer and each event of the original segment. So the result depends on the plan alone: not on
+//! The leader decides, and writes two records. The [`CompactionRequest`] names the segment and the hash that it will have. The
+//! [`CompactionPlan`] has a bit for each answer and each event of the original segment. So the result depends on the plan alone: not on
 //! a clock, on later marks, or on the generation from which a node starts.
 
 use bytes::{Buf, Bytes};
@@ -14,14 +14,14 @@ pub(crate) const REQUESTS: &str = "catga.compaction/";
 
 /// The generation that a sealed segment shall have. The offset of this record is the number of the generation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Request {
+pub(crate) struct CompactionRequest {
     pub(crate) first: u64,
     pub(crate) last: u64,
     /// The hash over the compacted records.
     pub(crate) hash: u64,
 }
 
-impl Request {
+impl CompactionRequest {
     pub(crate) fn key(first: u64) -> StreamName {
         StreamName::from_stored(format!("{REQUESTS}{first:016x}"))
     }
@@ -60,13 +60,13 @@ impl Removal {
 
 /// The removals from all records of a segment: for each a bit for its answer and one for each event, lowest bit first.
 #[derive(Debug, Default)]
-pub(crate) struct Plan {
+pub(crate) struct CompactionPlan {
     bytes: Vec<u8>,
     /// The number of bits that were written or read.
     bits: usize,
 }
 
-impl Plan {
+impl CompactionPlan {
     pub(crate) fn key(first: u64) -> StreamName {
         StreamName::from_stored(format!("catga.compaction-plan/{first:016x}"))
     }

@@ -63,7 +63,7 @@ impl TableFingerprint {
 }
 
 /// A key and its new value; none to delete it.
-pub(crate) type Change = (Bytes, Option<Bytes>);
+pub(crate) type KeyChange = (Bytes, Option<Bytes>);
 
 /// Says whether a key and its value have expired, so that a merge drops them. That may uncover an older value of the key,
 /// which must have expired too.
@@ -151,14 +151,14 @@ impl Index {
     /// # Errors
     /// On an I/O error, such as a full disk, or when a table to be merged is corrupt. This index is
     /// then unchanged, as after a cancellation, and may be changed again.
-    pub(crate) async fn with_changes(&self, changes: Vec<Change>) -> Result<Self, SegmentError> {
+    pub(crate) async fn with_changes(&self, changes: Vec<KeyChange>) -> Result<Self, SegmentError> {
         self.with_changes_expiring(changes, &|_, _| false).await
     }
 
     /// As [`with_changes`](Self::with_changes); the merges drop what has expired.
     pub(crate) async fn with_changes_expiring(
         &self,
-        changes: Vec<Change>,
+        changes: Vec<KeyChange>,
         is_expired: IsExpired<'_>,
     ) -> Result<Self, SegmentError> {
         let tables = compaction::add(&self.dir, &self.tables, changes, is_expired).await;

@@ -5,7 +5,7 @@
 //! the effect are included, so the index can be rebuilt from the archive alone. So is an idempotency key that the index
 //! holds; the elapsed time of the entry is then the journal time at which the key expires.
 //!
-//! If a compaction has removed something, the highest bit of the number of events is set, and [`Removed`] follows it.
+//! If a compaction has removed something, the highest bit of the number of events is set, and [`RemovedParts`] follows it.
 
 mod removed;
 
@@ -18,7 +18,7 @@ use catga_engine::{Effect, Entry, Metadata, RecordedAnswer};
 use crate::RecordedOutcome;
 use crate::storage::segment::SegmentError;
 
-pub(crate) use self::removed::Removed;
+pub(crate) use self::removed::RemovedParts;
 
 /// The bit that marks a compacted record.
 const IS_COMPACTED: u32 = 1 << 31;
@@ -30,7 +30,7 @@ pub(crate) struct Record {
     pub(crate) links: Vec<StreamLink>,
     /// Zero if the effect has no idempotency key.
     pub(crate) key_expires_ms: u64,
-    pub(crate) removed: Removed,
+    pub(crate) removed: RemovedParts,
 }
 
 /// The position of an event in its stream.
@@ -43,7 +43,7 @@ pub(crate) struct StreamLink {
 
 impl Record {
     pub(crate) fn new(effect: Effect, links: Vec<StreamLink>) -> Self {
-        Self { effect, links, key_expires_ms: 0, removed: Removed::default() }
+        Self { effect, links, key_expires_ms: 0, removed: RemovedParts::default() }
     }
 
     pub(crate) fn encode(self) -> Bytes {
@@ -68,8 +68,11 @@ impl Record {
         let head = bytes.try_get_u32_le().ok()?;
         let count = (head & !IS_COMPACTED) as usize;
         let is_compacted = head & IS_COMPACTED != 0;
-        let removed =
-            if is_compacted { Removed::decode(&mut bytes, count)? } else { Removed::default() };
+        let removed = if is_compacted {
+            RemovedParts::decode(&mut bytes, count)?
+        } else {
+            RemovedParts::default()
+        };
         if count > bytes.len() / 16 {
             return None;
         }

@@ -18,7 +18,7 @@ pub(crate) struct StreamWalk<'a> {
     pub(crate) after: Offset,
     pub(crate) upto: Offset,
     /// Which events to keep if there are more than a page.
-    pub(crate) keeps: Keeps,
+    pub(crate) start: PageStart,
     pub(crate) limit: usize,
     /// By effect, newest first.
     effects: VecDeque<StreamEffect>,
@@ -35,7 +35,7 @@ pub(crate) struct StreamWalk<'a> {
 
 /// The end of the range at which a page begins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Keeps {
+pub(crate) enum PageStart {
     Newest,
     Oldest,
 }
@@ -74,14 +74,14 @@ impl<'a> StreamWalk<'a> {
     pub(crate) fn new(
         stream: &'a StreamName,
         (after, upto): (Offset, Offset),
-        keeps: Keeps,
+        start: PageStart,
         limit: usize,
     ) -> Self {
         Self {
             stream,
             after,
             upto,
-            keeps,
+            start,
             limit: limit.max(1),
             effects: VecDeque::new(),
             events: 0,
@@ -119,7 +119,7 @@ impl<'a> StreamWalk<'a> {
         // Landmarks stay far apart, since a page ends at the next one. So there is none beside that at which the walk
         // began, and none in a page from the end of a stream that grows, which begins elsewhere each time.
         let is_first = self.passed == 0;
-        if !is_first && (self.keeps == Keeps::Oldest || offset > self.upto) {
+        if !is_first && (self.start == PageStart::Oldest || offset > self.upto) {
             self.since_landmark += count;
             if self.since_landmark >= LANDMARK_EVENTS {
                 self.since_landmark = 0;
@@ -133,9 +133,9 @@ impl<'a> StreamWalk<'a> {
             self.bytes += bytes;
             self.effects.push_back(StreamEffect { offset, events, bytes });
         }
-        match self.keeps {
-            Keeps::Newest => !self.is_full(0, 0),
-            Keeps::Oldest => {
+        match self.start {
+            PageStart::Newest => !self.is_full(0, 0),
+            PageStart::Oldest => {
                 self.drop_newest();
                 true
             }
@@ -161,14 +161,14 @@ impl<'a> StreamWalk<'a> {
     /// The gathered events, in the order of the page, and the effect at its end.
     pub(crate) fn finish(self) -> (Vec<RecordedEvent>, Option<Offset>) {
         let is_full = self.is_full(0, 0);
-        let last = match self.keeps {
-            Keeps::Newest => self.effects.back(),
-            Keeps::Oldest => self.effects.front(),
+        let last = match self.start {
+            PageStart::Newest => self.effects.back(),
+            PageStart::Oldest => self.effects.front(),
         };
         let last = last.filter(|_| is_full).map(|effect| effect.offset);
         let mut events = Vec::with_capacity(self.events);
         events.extend(self.effects.into_iter().flat_map(|effect| effect.events));
-        if self.keeps == Keeps::Oldest {
+        if self.start == PageStart::Oldest {
             events.reverse();
         }
         (events, last)

@@ -51,7 +51,7 @@ fn machine(disk: SimDisk, seed: u64) -> Arc<VirtualHost> {
 }
 
 /// A node, which keeps its backups on its own disk.
-struct Rig {
+struct Fixture {
     host: Arc<VirtualHost>,
     replica: Arc<Replica<ScriptedLog>>,
     random: Random,
@@ -59,7 +59,7 @@ struct Rig {
     entries: Vec<Delivered>,
 }
 
-impl Rig {
+impl Fixture {
     /// Starts a node with some checkpoints, and some effects after them.
     async fn new(seed: u64) -> Self {
         let host = machine(SimDisk::new(seed + 1000), seed);
@@ -171,14 +171,14 @@ async fn in_memory(entries: &[Delivered]) -> Arc<Replica<ScriptedLog>> {
 fn backup_contains_acknowledged_effects_and_restores_as_a_new_incarnation() {
     for seed in 0..6 {
         catga_testkit::run(seed, async |_| {
-            let mut rig = Rig::new(seed).await;
-            let backup = rig.back_up().await;
+            let mut fixture = Fixture::new(seed).await;
+            let backup = fixture.back_up().await;
             assert_eq!((backup.number, &*backup.cluster), (1, "shop"));
             assert_eq!((backup.pieces, backup.bytes), (backup.new_pieces, backup.new_bytes));
-            assert!(backup.pieces > 4 && backup.pieces == rig.pieces().len() as u64);
-            rig.commit(20).await;
-            assert_eq!(rig.faults(), []);
-            let restored = check_restored(&rig.files(), Which::Latest, &rig.entries).await;
+            assert!(backup.pieces > 4 && backup.pieces == fixture.pieces().len() as u64);
+            fixture.commit(20).await;
+            assert_eq!(fixture.faults(), []);
+            let restored = check_restored(&fixture.files(), Which::Latest, &fixture.entries).await;
             assert_eq!(restored, backup);
         });
     }
@@ -187,26 +187,26 @@ fn backup_contains_acknowledged_effects_and_restores_as_a_new_incarnation() {
 #[test]
 fn history_of_a_backup_is_read_in_place() {
     catga_testkit::run(1, async |_| {
-        let mut rig = Rig::new(1).await;
-        let backup = rig.back_up().await;
+        let mut fixture = Fixture::new(1).await;
+        let backup = fixture.back_up().await;
         let mut expected = Vec::new();
         let data = "/data".as_ref();
-        dump_history(&rig.files(), data, 7, std::iter::empty(), |effect| {
+        dump_history(&fixture.files(), data, 7, std::iter::empty(), |effect| {
             expected.push(format!("{effect:?}"));
             true
         })
         .expect("the checkpoint of the backup");
-        rig.commit(5).await;
-        let (effects, read) = effects_in_backup(&rig.files());
+        fixture.commit(5).await;
+        let (effects, read) = effects_in_backup(&fixture.files());
         read.expect("it is whole");
         assert_eq!((effects.len() as u64, &effects), (backup.position.offset.0, &expected));
         let mut count = 0;
-        let stopped = Backups::new(DIR).effects(&rig.files(), Which::Number(1), |_| {
+        let stopped = Backups::new(DIR).effects(&fixture.files(), Which::Number(1), |_| {
             count += 1;
             count < 3
         });
         assert!(stopped.is_ok() && count == 3);
-        let missing = Backups::new(DIR).effects(&rig.files(), Which::Number(2), |_| true);
+        let missing = Backups::new(DIR).effects(&fixture.files(), Which::Number(2), |_| true);
         assert!(matches!(missing, Err(BackupError::NoSuchBackup { .. })), "{missing:?}");
     });
 }
@@ -214,20 +214,23 @@ fn history_of_a_backup_is_read_in_place() {
 #[test]
 fn next_backup_copies_only_new_pieces() {
     catga_testkit::run(1, async |_| {
-        let mut rig = Rig::new(1).await;
-        let first = rig.back_up().await;
-        let pieces = rig.pieces();
-        let same = rig.back_up().await;
+        let mut fixture = Fixture::new(1).await;
+        let first = fixture.back_up().await;
+        let pieces = fixture.pieces();
+        let same = fixture.back_up().await;
         assert_eq!((same.number, same.new_pieces, same.new_bytes), (2, 0, 0));
-        assert_eq!((same.bytes, rig.pieces()), (first.bytes, pieces.clone()));
-        rig.commit(5).await;
-        let third = rig.back_up().await;
+        assert_eq!((same.bytes, fixture.pieces()), (first.bytes, pieces.clone()));
+        fixture.commit(5).await;
+        let third = fixture.back_up().await;
         assert!(third.new_pieces > 0 && third.new_bytes * 2 < first.bytes, "{third:?}");
-        let added = rig.pieces().difference(&pieces).count();
-        assert_eq!((third.new_pieces, pieces.difference(&rig.pieces()).count()), (added as u64, 0));
-        assert_eq!(listed(&rig.files()), [first, same, third]);
+        let added = fixture.pieces().difference(&pieces).count();
+        assert_eq!(
+            (third.new_pieces, pieces.difference(&fixture.pieces()).count()),
+            (added as u64, 0)
+        );
+        assert_eq!(listed(&fixture.files()), [first, same, third]);
         for number in 1..=3 {
-            check_restored(&rig.files(), Which::Number(number), &rig.entries).await;
+            check_restored(&fixture.files(), Which::Number(number), &fixture.entries).await;
         }
     });
 }
@@ -236,26 +239,27 @@ fn next_backup_copies_only_new_pieces() {
 #[test]
 fn backups_of_two_nodes_share_segments() {
     catga_testkit::run(1, async |_| {
-        let rig = Rig::new(1).await;
-        let first = rig.back_up().await;
+        let fixture = Fixture::new(1).await;
+        let first = fixture.back_up().await;
         let host = machine(SimDisk::new(5), 5);
         let follower = open(&host, 7).await.expect("a new disk");
-        for some in rig.entries.chunks(17) {
+        for some in fixture.entries.chunks(17) {
             follower.log().apply(some).expect("applied");
             follower.log().checkpoint().await.expect("a checkpoint");
         }
         // Copies the directory of backups, as if it were mounted on both nodes.
         host.files().create_dir("/backups/pieces".as_ref()).await.expect("made");
-        for path in rig.paths() {
+        for path in fixture.paths() {
             let file = host.files().open(&path, Open::Create).expect("a new file");
-            file.write_at(&rig.host.disk().contents(&path).expect("there"), 0).expect("written");
+            file.write_at(&fixture.host.disk().contents(&path).expect("there"), 0)
+                .expect("written");
         }
         let applied = follower.applied().get();
         let second = follower.backup(Backups::new(DIR), applied).await.expect("a backup");
         assert_eq!((second.number, second.position), (2, first.position));
         assert!(second.new_bytes * 2 < second.bytes, "{second:?}");
         for number in 1..=2 {
-            check_restored(&host.files(), Which::Number(number), &rig.entries).await;
+            check_restored(&host.files(), Which::Number(number), &fixture.entries).await;
         }
     });
 }
@@ -263,33 +267,33 @@ fn backups_of_two_nodes_share_segments() {
 #[test]
 fn old_backups_and_their_pieces_are_removed() {
     catga_testkit::run(1, async |_| {
-        let mut rig = Rig::new(1).await;
+        let mut fixture = Fixture::new(1).await;
         let mut numbers = Vec::new();
         for _ in 0..5 {
-            rig.commit(15).await;
-            rig.try_back_up(Backups::new(DIR).keep(2)).await.expect("a backup");
-            numbers = listed(&rig.files()).iter().map(|backup| backup.number).collect();
+            fixture.commit(15).await;
+            fixture.try_back_up(Backups::new(DIR).keep(2)).await.expect("a backup");
+            numbers = listed(&fixture.files()).iter().map(|backup| backup.number).collect();
         }
         assert_eq!(numbers, [4, 5]);
-        assert!(rig.verify().iter().all(|report| {
+        assert!(fixture.verify().iter().all(|report| {
             report.found.as_ref().is_ok_and(|found| !found.contains("superfluous"))
         }));
-        check_restored(&rig.files(), Which::Number(4), &rig.entries).await;
-        let gone = Backups::new(DIR).whole(&rig.files(), Which::Number(3)).expect_err("gone");
+        check_restored(&fixture.files(), Which::Number(4), &fixture.entries).await;
+        let gone = Backups::new(DIR).whole(&fixture.files(), Which::Number(3)).expect_err("gone");
         assert!(gone.to_string().contains("there are 4, 5"), "{gone}");
         // An unreadable backup does not count, and its pieces are not removed.
-        rig.host.disk().flip_bit("/backups/00000005.backup", 80).expect("there");
-        let before = rig.pieces();
-        rig.commit(15).await;
-        rig.try_back_up(Backups::new(DIR).keep(1)).await.expect("a backup");
-        assert!(!rig.paths().contains(&"/backups/00000005.backup".into()), "it is older");
-        rig.host.disk().flip_bit("/backups/00000006.backup", 80).expect("there");
-        let pieces = rig.pieces();
+        fixture.host.disk().flip_bit("/backups/00000005.backup", 80).expect("there");
+        let before = fixture.pieces();
+        fixture.commit(15).await;
+        fixture.try_back_up(Backups::new(DIR).keep(1)).await.expect("a backup");
+        assert!(!fixture.paths().contains(&"/backups/00000005.backup".into()), "it is older");
+        fixture.host.disk().flip_bit("/backups/00000006.backup", 80).expect("there");
+        let pieces = fixture.pieces();
         assert!(before.difference(&pieces).next().is_some());
-        rig.commit(15).await;
-        rig.try_back_up(Backups::new(DIR).keep(2)).await.expect("a backup");
-        assert_eq!(pieces.difference(&rig.pieces()).next(), None);
-        check_restored(&rig.files(), Which::Latest, &rig.entries).await;
+        fixture.commit(15).await;
+        fixture.try_back_up(Backups::new(DIR).keep(2)).await.expect("a backup");
+        assert_eq!(pieces.difference(&fixture.pieces()).next(), None);
+        check_restored(&fixture.files(), Which::Latest, &fixture.entries).await;
     });
 }
 
@@ -297,27 +301,27 @@ fn old_backups_and_their_pieces_are_removed() {
 fn backup_is_consistent_while_the_replica_continues() {
     for seed in 0..6 {
         catga_testkit::run(seed, async |_| {
-            let mut rig = Rig::new(seed).await;
-            rig.host.disk().set_sync_time(Duration::from_millis(1)..=Duration::from_millis(4));
-            let before = rig.host.disk().paths();
-            let replica = Arc::clone(&rig.replica);
+            let mut fixture = Fixture::new(seed).await;
+            fixture.host.disk().set_sync_time(Duration::from_millis(1)..=Duration::from_millis(4));
+            let before = fixture.host.disk().paths();
+            let replica = Arc::clone(&fixture.replica);
             let offset = replica.applied().get();
             let backup = replica.backup(Backups::new(DIR), offset);
             let work = async {
                 // Compactions and newer checkpoints remove the files of the checkpoint.
                 for _ in 0..12 {
-                    rig.commit(20).await;
-                    rig.replica.log().checkpoint().await.expect("a checkpoint");
+                    fixture.commit(20).await;
+                    fixture.replica.log().checkpoint().await.expect("a checkpoint");
                 }
             };
             let (backup, ()) = futures_util::join!(backup, work);
             let backup = backup.expect("a backup");
-            let gone = before.iter().filter(|path| !rig.host.disk().paths().contains(path));
+            let gone = before.iter().filter(|path| !fixture.host.disk().paths().contains(path));
             assert!(gone.count() > 2);
             assert!(backup.position.offset >= offset);
-            assert!(backup.position.offset < rig.replica.applied().get(), "it went on");
-            assert_eq!(rig.faults(), []);
-            check_restored(&rig.files(), Which::Latest, &rig.entries).await;
+            assert!(backup.position.offset < fixture.replica.applied().get(), "it went on");
+            assert_eq!(fixture.faults(), []);
+            check_restored(&fixture.files(), Which::Latest, &fixture.entries).await;
         });
     }
 }
@@ -325,12 +329,12 @@ fn backup_is_consistent_while_the_replica_continues() {
 #[test]
 fn a_new_directory_of_backups_may_hold_hidden_files() {
     catga_testkit::run(1, async |_| {
-        let rig = Rig::new(1).await;
-        rig.files().create_dir(Path::new(DIR)).await.expect("made");
+        let fixture = Fixture::new(1).await;
+        fixture.files().create_dir(Path::new(DIR)).await.expect("made");
         let hidden = Path::new(DIR).join(".DS_Store");
-        rig.files().open(&hidden, Open::Create).expect("a file");
-        rig.try_back_up(Backups::new(DIR)).await.expect("a backup");
-        let reports = Backups::new(DIR).verify(&rig.files()).expect("backups");
+        fixture.files().open(&hidden, Open::Create).expect("a file");
+        fixture.try_back_up(Backups::new(DIR)).await.expect("a backup");
+        let reports = Backups::new(DIR).verify(&fixture.files()).expect("backups");
         assert!(reports.iter().all(|report| report.path != hidden), "{reports:?}");
     });
 }
@@ -338,28 +342,28 @@ fn a_new_directory_of_backups_may_hold_hidden_files() {
 #[test]
 fn concurrent_backups_and_foreign_directories_are_rejected() {
     catga_testkit::run(1, async |_| {
-        let rig = Rig::new(1).await;
-        rig.host.disk().set_sync_time(Duration::from_millis(1)..=Duration::from_millis(4));
-        let first = rig.try_back_up(Backups::new(DIR));
-        let second = rig.try_back_up(Backups::new(DIR));
+        let fixture = Fixture::new(1).await;
+        fixture.host.disk().set_sync_time(Duration::from_millis(1)..=Duration::from_millis(4));
+        let first = fixture.try_back_up(Backups::new(DIR));
+        let second = fixture.try_back_up(Backups::new(DIR));
         let (first, second) = futures_util::join!(first, second);
         let rejected = first.and(second).expect_err("one of them").to_string();
         assert!(rejected.contains("/backups are in use"), "{rejected}");
-        assert_eq!(listed(&rig.files()).len(), 1);
+        assert_eq!(listed(&fixture.files()).len(), 1);
 
-        let rejected = rig.try_back_up(Backups::new("/data")).await.expect_err("of a replica");
+        let rejected = fixture.try_back_up(Backups::new("/data")).await.expect_err("of a replica");
         assert!(matches!(rejected, BackupError::NotBackups { .. }), "{rejected}");
-        let rejected = Backups::new("/data").verify(&rig.files()).expect_err("of a replica");
+        let rejected = Backups::new("/data").verify(&fixture.files()).expect_err("of a replica");
         assert!(rejected.to_string().contains("not a directory of backups"), "{rejected}");
-        let disk = DiskOptions::new(rig.files(), "/other".into()).with_cluster("stock");
+        let disk = DiskOptions::new(fixture.files(), "/other".into()).with_cluster("stock");
         let others = options().with_incarnation(9).with_disk(disk);
-        let other = scripted_replica_on(Arc::clone(&rig.host) as Arc<dyn Host>, others).await;
+        let other = scripted_replica_on(Arc::clone(&fixture.host) as Arc<dyn Host>, others).await;
         let other = other.expect("a new directory");
         open_session(&*other, 1).await.expect("a session");
         let rejected = other.backup(Backups::new(DIR), Offset::ZERO).await.expect_err("another's");
         let why = rejected.to_string();
         assert!(why.contains("to cluster `shop`") && why.contains("to cluster `stock`"), "{why}");
-        let missing = Backups::new("/none").list(&rig.files()).expect_err("not there");
+        let missing = Backups::new("/none").list(&fixture.files()).expect_err("not there");
         assert!(missing.to_string().contains("/none"), "{missing}");
 
         let memory = memory(options()).await;

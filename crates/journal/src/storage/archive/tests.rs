@@ -16,12 +16,12 @@ use crate::tests::full_disk::FullDisk;
 /// A few records per segment, in more than one frame of locations.
 const OPTIONS: ArchiveOptions = ArchiveOptions { segment_bytes: 40_000, corrupt_segments: None };
 
-struct Rig {
+struct Fixture {
     dir: TempDir,
     files: Arc<dyn Files>,
 }
 
-impl Rig {
+impl Fixture {
     fn new() -> Self {
         Self { dir: tempfile::tempdir().expect("a directory"), files: Arc::new(Disk) }
     }
@@ -103,9 +103,9 @@ fn segments(archive: &Archive) -> Vec<(u64, u64, u64)> {
 
 #[tokio::test]
 async fn every_version_of_an_archive_stays_readable() {
-    let rig = Rig::new();
+    let fixture = Fixture::new();
     let mut random = Random::new(1);
-    let mut values = vec![rig.empty()];
+    let mut values = vec![fixture.empty()];
     while values[values.len() - 1].last().0 < 4000 {
         let count = random.below(400) as u64;
         values.push(append(&values[values.len() - 1], count).await);
@@ -114,17 +114,17 @@ async fn every_version_of_an_archive_stays_readable() {
     for archive in &values {
         let last = archive.last().0;
         check(archive, last);
-        check(&rig.open(&archive.manifest()).expect("opened"), last);
+        check(&fixture.open(&archive.manifest()).expect("opened"), last);
     }
-    assert_eq!(rig.errors(&values[values.len() - 1]), [""; 0]);
+    assert_eq!(fixture.errors(&values[values.len() - 1]), [""; 0]);
 }
 
 #[tokio::test]
 async fn a_corrupt_record_in_a_window_fails_alone() {
-    let rig = Rig::new();
-    let archive = append(&rig.empty(), 300).await;
+    let fixture = Fixture::new();
+    let archive = append(&fixture.empty(), 300).await;
     let (at, _) = archive.tail.locate(100).expect("it is in the tail");
-    flip(&SegmentName::original(1).path(&rig.dir()), at + 30);
+    flip(&SegmentName::original(1).path(&fixture.dir()), at + 30);
     let mut reader = BackwardReader::new(&archive);
     let failed = (1..=300).rev().filter(|offset| reader.read(Offset(*offset)).is_err());
     assert_eq!(Vec::from_iter(failed), [100]);
@@ -134,14 +134,14 @@ async fn a_corrupt_record_in_a_window_fails_alone() {
 async fn segment_boundaries_do_not_depend_on_batches() {
     let mut all = Vec::new();
     for seed in 0..4 {
-        let rig = Rig::new();
+        let fixture = Fixture::new();
         let mut random = Random::new(seed);
-        let mut archive = rig.empty();
+        let mut archive = fixture.empty();
         while archive.last().0 < 3000 {
             let count = if seed == 0 { 3000 } else { 1 + random.below(300) as u64 };
             archive = append(&archive, count.min(3000 - archive.last().0)).await;
             if random.below(3) == 0 {
-                archive = rig.open(&archive.manifest()).expect("opened");
+                archive = fixture.open(&archive.manifest()).expect("opened");
             }
         }
         all.push(segments(&archive));
@@ -152,35 +152,35 @@ async fn segment_boundaries_do_not_depend_on_batches() {
 
 #[tokio::test]
 async fn records_without_a_checkpoint_are_removed() {
-    let rig = Rig::new();
-    let old = append(&rig.empty(), 100).await;
+    let fixture = Fixture::new();
+    let old = append(&fixture.empty(), 100).await;
     let manifest = old.manifest();
     // Its tail has been sealed since, and further segments follow.
     let lost = append(&old, 3000).await;
     assert!(segments(&lost)[0].1 > 100);
-    let names = rig.names().len();
+    let names = fixture.names().len();
     check(&lost, 3100);
-    let again = rig.open(&manifest).expect("the older one is there");
+    let again = fixture.open(&manifest).expect("the older one is there");
     check(&again, 100);
     again.remove_others().expect("removed");
-    assert!(names > 2 && rig.names().len() == 1, "{:?}", rig.names());
+    assert!(names > 2 && fixture.names().len() == 1, "{:?}", fixture.names());
     check(&again, 100);
-    assert_eq!(rig.errors(&again), [""; 0]);
+    assert_eq!(fixture.errors(&again), [""; 0]);
     let next = append(&again, 7).await;
     check(&next, 107);
     let tail = ArchiveManifest::decode(next.manifest()).expect("a manifest").tail;
     let path = next.dir.path(SegmentName::original(tail.first));
     let length = Disk.open(&path, Open::Read).expect("a file").len().expect("a length");
     assert_eq!(length, tail.end, "the old frames were truncated");
-    check(&rig.open(&manifest).expect("the older one is there"), 100);
+    check(&fixture.open(&manifest).expect("the older one is there"), 100);
     // Without any checkpoint, too.
-    check(&append(&rig.empty(), 2000).await, 2000);
+    check(&append(&fixture.empty(), 2000).await, 2000);
 }
 
 #[tokio::test]
 async fn corruption_is_reported_with_file_and_byte() {
-    let rig = Rig::new();
-    let archive = append(&append(&rig.empty(), 1500).await, 4).await;
+    let fixture = Fixture::new();
+    let archive = append(&append(&fixture.empty(), 1500).await, 4).await;
     let manifest = ArchiveManifest::decode(archive.manifest()).expect("a manifest");
     let (sealed, tail) = (manifest.sealed[1], manifest.tail);
     let path = archive.dir.path(sealed.name());
@@ -190,19 +190,19 @@ async fn corruption_is_reported_with_file_and_byte() {
     assert!(end > start && locations > end);
 
     flip(&path, 20);
-    let error = rig.open(&archive.manifest()).expect_err("its head is corrupt");
+    let error = fixture.open(&archive.manifest()).expect_err("its head is corrupt");
     assert!(error.to_string().contains(&format!("{} is corrupt at byte 0", path.display())));
-    assert_eq!(rig.errors(&archive), [error.to_string()]);
+    assert_eq!(fixture.errors(&archive), [error.to_string()]);
     flip(&path, 20);
 
     for at in [start + 1, locations + 9] {
         flip(&path, at);
-        let opened = rig.open(&archive.manifest()).expect("only heads and the tail are read");
+        let opened = fixture.open(&archive.manifest()).expect("only heads and the tail are read");
         let error = opened.read(Offset(sealed.first + 5)).expect_err("corrupt").to_string();
         let frame = if at > locations { locations } else { start };
         let expected = format!("{} is corrupt at byte {frame}", path.display());
         assert!(error.contains(&expected), "{error}");
-        let errors = rig.errors(&archive);
+        let errors = fixture.errors(&archive);
         assert!(errors.len() == 1 && errors[0].contains(&expected), "{errors:?}");
         flip(&path, at);
     }
@@ -214,27 +214,27 @@ async fn corruption_is_reported_with_file_and_byte() {
 
     let path = archive.dir.path(SegmentName::original(tail.first));
     flip(&path, tail.end - 16);
-    let error = rig.open(&archive.manifest()).expect_err("its tail is corrupt").to_string();
+    let error = fixture.open(&archive.manifest()).expect_err("its tail is corrupt").to_string();
     assert!(error.contains(&format!("{} is corrupt at byte", path.display())), "{error}");
-    assert_eq!(rig.errors(&archive), [error]);
+    assert_eq!(fixture.errors(&archive), [error]);
     flip(&path, tail.end - 16);
-    assert_eq!(rig.errors(&archive), [""; 0]);
+    assert_eq!(fixture.errors(&archive), [""; 0]);
 
     let file = Disk.open(&path, Open::Write).expect("a file");
     file.set_len(tail.end - 8).expect("cut");
-    let error = rig.open(&archive.manifest()).expect_err("its tail is cut off").to_string();
+    let error = fixture.open(&archive.manifest()).expect_err("its tail is cut off").to_string();
     assert!(error.contains(&format!("{} is corrupt at byte", path.display())), "{error}");
     let path = archive.dir.path(sealed.name());
     Disk.remove(&path).expect("removed");
-    let error = rig.open(&archive.manifest()).expect_err("a segment is missing");
+    let error = fixture.open(&archive.manifest()).expect_err("a segment is missing");
     assert!(error.is_not_found() && error.to_string().contains(&path.display().to_string()));
-    assert_eq!(rig.errors(&archive).len(), 2);
+    assert_eq!(fixture.errors(&archive).len(), 2);
 }
 
 #[tokio::test]
 async fn verification_detects_flipped_bits() {
-    let rig = Rig::new();
-    let mut archive = rig.empty();
+    let fixture = Fixture::new();
+    let mut archive = fixture.empty();
     while archive.sealed.is_empty() {
         archive = append(&archive, 300).await;
     }
@@ -244,7 +244,7 @@ async fn verification_detects_flipped_bits() {
     // A prime step covers every kind of frame in reasonable time.
     for at in (0..sealed.length).step_by(97) {
         flip(&path, at);
-        unnoticed += u64::from(rig.errors(&archive).is_empty());
+        unnoticed += u64::from(fixture.errors(&archive).is_empty());
         flip(&path, at);
     }
     // Padding and the synced position of a batch are not verified.
@@ -254,8 +254,8 @@ async fn verification_detects_flipped_bits() {
 #[tokio::test]
 async fn archive_is_unchanged_after_a_full_disk() {
     let disk = Arc::new(FullDisk::new(u64::MAX));
-    let rig = Rig { dir: tempfile::tempdir().expect("a directory"), files: disk.clone() };
-    let mut archive = append(&rig.empty(), 50).await;
+    let fixture = Fixture { dir: tempfile::tempdir().expect("a directory"), files: disk.clone() };
+    let mut archive = append(&fixture.empty(), 50).await;
     let mut rejected = 0;
     for bytes in (100..120_000).step_by(13_001) {
         disk.set_room(bytes);
@@ -269,11 +269,11 @@ async fn archive_is_unchanged_after_a_full_disk() {
             }
         }
         check(&archive, last);
-        check(&rig.open(&archive.manifest()).expect("opened"), last);
+        check(&fixture.open(&archive.manifest()).expect("opened"), last);
         disk.set_room(u64::MAX);
         archive = append(&archive, 400).await;
         check(&archive, last + 400);
     }
     assert!(rejected > 3);
-    assert_eq!(rig.errors(&archive), [""; 0]);
+    assert_eq!(fixture.errors(&archive), [""; 0]);
 }

@@ -14,7 +14,7 @@ use crate::tests::scripted::{ScriptedLog, scripted_replica};
 use crate::tests::snapshots::visible_state;
 use crate::{Delivered, DiskOptions, FileReport, Replica};
 
-struct Rig {
+struct Fixture {
     dir: TempDir,
     files: Arc<dyn Files>,
     random: Random,
@@ -22,7 +22,7 @@ struct Rig {
     entries: Vec<Delivered>,
 }
 
-impl Rig {
+impl Fixture {
     fn new(seed: u64) -> Self {
         let dir = tempfile::tempdir().expect("a directory");
         Self { dir, files: Arc::new(Disk), random: Random::new(seed), entries: Vec::new() }
@@ -103,95 +103,96 @@ fn flip(path: &Path, at: u64) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn replica_on_disk_equals_one_in_memory() {
     for seed in 0..6 {
-        let mut rig = Rig::new(seed);
-        let mut replica = rig.open().await;
+        let mut fixture = Fixture::new(seed);
+        let mut replica = fixture.open().await;
         for _ in 0..8 {
-            let count = 1 + rig.random.below(30);
-            rig.commit(&replica, count).await;
-            match rig.random.below(4) {
-                0 => replica = rig.restart().await,
+            let count = 1 + fixture.random.below(30);
+            fixture.commit(&replica, count).await;
+            match fixture.random.below(4) {
+                0 => replica = fixture.restart().await,
                 1 => {}
                 _ => _ = replica.log().checkpoint().await.expect("a checkpoint"),
             }
-            rig.check(&replica).await;
+            fixture.check(&replica).await;
         }
-        assert_eq!(rig.errors(), []);
+        assert_eq!(fixture.errors(), []);
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn corrupt_checkpoint_falls_back_to_the_previous_one() {
     for at in [5, 70, 100] {
-        let mut rig = Rig::new(at);
-        rig.ended().await;
-        let newest = rig.paths("").pop().expect("a checkpoint");
+        let mut fixture = Fixture::new(at);
+        fixture.ended().await;
+        let newest = fixture.paths("").pop().expect("a checkpoint");
         flip(&newest, at);
-        let errors = rig.errors();
+        let errors = fixture.errors();
         assert!(errors.len() == 1 && errors[0].path == newest, "{errors:?}");
-        let replica = rig.restart().await;
-        rig.check(&replica).await;
+        let replica = fixture.restart().await;
+        fixture.check(&replica).await;
         replica.log().checkpoint().await.expect("a checkpoint");
-        rig.commit(&replica, 5).await;
+        fixture.commit(&replica, 5).await;
         replica.log().checkpoint().await.expect("a checkpoint");
-        rig.check(&*rig.restart().await).await;
+        fixture.check(&*fixture.restart().await).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn missing_or_corrupt_index_is_rebuilt() {
     for at in [None, Some(20), Some(100)] {
-        let mut rig = Rig::new(1);
-        rig.ended().await;
-        for path in rig.paths("index") {
+        let mut fixture = Fixture::new(1);
+        fixture.ended().await;
+        for path in fixture.paths("index") {
             match at {
                 None => Disk.remove(&path).expect("removed"),
                 Some(at) => flip(&path, at),
             }
         }
-        assert!(!rig.errors().is_empty());
+        assert!(!fixture.errors().is_empty());
         // A corrupt block is only found by a lookup: the replica stops, and is started again.
-        let replica = rig.open().await;
+        let replica = fixture.open().await;
         let applied = replica.log().applied();
-        let rest = rig.entries.iter().filter(|entry| Some(entry.index) > applied);
+        let rest = fixture.entries.iter().filter(|entry| Some(entry.index) > applied);
         let went_on = replica.log().apply(&rest.cloned().collect::<Vec<_>>());
         assert_eq!(went_on.is_err(), at == Some(100), "{went_on:?}");
-        let replica = rig.restart().await;
-        rig.check(&replica).await;
+        let replica = fixture.restart().await;
+        fixture.check(&replica).await;
         replica.log().checkpoint().await.expect("a checkpoint");
-        rig.commit(&replica, 30).await;
+        fixture.commit(&replica, 30).await;
         replica.log().checkpoint().await.expect("a checkpoint");
-        assert_eq!(rig.errors(), []);
-        rig.check(&*rig.restart().await).await;
+        assert_eq!(fixture.errors(), []);
+        fixture.check(&*fixture.restart().await).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn dump_and_verification_cover_the_whole_history() {
-    let mut rig = Rig::new(2);
-    let files = Arc::clone(&rig.files);
-    assert_eq!(verify_history(&files, rig.dir.path()), []);
-    assert!(dumped(&files, rig.dir.path()).expect("nothing").is_empty());
-    rig.ended().await;
-    let reports = verify_history(&files, rig.dir.path());
+    let mut fixture = Fixture::new(2);
+    let files = Arc::clone(&fixture.files);
+    assert_eq!(verify_history(&files, fixture.dir.path()), []);
+    assert!(dumped(&files, fixture.dir.path()).expect("nothing").is_empty());
+    fixture.ended().await;
+    let reports = verify_history(&files, fixture.dir.path());
     let mut paths: Vec<_> = reports.iter().map(|report| report.path.clone()).collect();
     paths.sort();
-    let mut expected = [rig.paths(""), rig.paths("history"), rig.paths("index")].concat();
+    let mut expected =
+        [fixture.paths(""), fixture.paths("history"), fixture.paths("index")].concat();
     expected.sort();
     assert_eq!(paths, expected);
     assert!(reports.iter().all(|report| report.found.is_ok()), "{reports:?}");
 
-    let replica = rig.open().await;
-    let effects = dumped(&files, rig.dir.path()).expect("a checkpoint");
+    let replica = fixture.open().await;
+    let effects = dumped(&files, fixture.dir.path()).expect("a checkpoint");
     let (last, _) = crate::Journal::rolling_hash(&*replica);
     assert!(effects.iter().map(|effect| effect.offset).eq((1..=last.0).map(Offset)));
     let events: Vec<_> = effects.into_iter().flat_map(|effect| effect.events).collect();
     assert_eq!(events, read_all(&*replica, 10).await.expect("events"));
 
-    let history = rig.paths("history").pop().expect("a segment");
+    let history = fixture.paths("history").pop().expect("a segment");
     flip(&history, 200);
-    let errors = rig.errors();
+    let errors = fixture.errors();
     assert!(errors.len() == 1 && errors[0].path == history, "{errors:?}");
-    let error = dumped(&files, rig.dir.path()).expect_err("its tail is corrupt");
+    let error = dumped(&files, fixture.dir.path()).expect_err("its tail is corrupt");
     assert!(error.to_string().contains(&history.display().to_string()), "{error}");
 }
 

@@ -9,7 +9,7 @@ use super::format::{
 };
 use crate::KeptFrom;
 use crate::failpoints::Failpoint;
-use crate::storage::index::Change;
+use crate::storage::index::KeyChange;
 
 /// The heads that changed since a checkpoint.
 #[derive(Debug, Default)]
@@ -57,8 +57,8 @@ impl Memtable {
     }
 
     /// Merges memtables, oldest first, into a sorted batch with the newest change of each key.
-    pub(crate) fn merge<'a>(layers: impl DoubleEndedIterator<Item = &'a Self>) -> Vec<Change> {
-        let mut changes: Vec<Change> = layers.rev().flat_map(Self::changes).collect();
+    pub(crate) fn merge<'a>(layers: impl DoubleEndedIterator<Item = &'a Self>) -> Vec<KeyChange> {
+        let mut changes: Vec<KeyChange> = layers.rev().flat_map(Self::changes).collect();
         // The sort is stable, so the newest of equal keys comes first.
         changes.sort_by(|(one, _), (other, _)| one.cmp(other));
         changes.dedup_by(|older, newest| older.0 == newest.0);
@@ -66,7 +66,7 @@ impl Memtable {
     }
 
     /// All changes, encoded for the index.
-    pub(crate) fn changes(&self) -> impl Iterator<Item = Change> + '_ {
+    pub(crate) fn changes(&self) -> impl Iterator<Item = KeyChange> + '_ {
         let streams = self
             .state
             .streams()

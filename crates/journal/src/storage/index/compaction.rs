@@ -14,7 +14,7 @@ use super::merge::Merge;
 use super::older::OlderTables;
 use super::table::Table;
 use super::table_dir::TableDir;
-use super::{Change, IsExpired, Options, tiers};
+use super::{IsExpired, KeyChange, Options, tiers};
 use crate::storage::segment::SegmentError;
 
 /// The budget of merged bytes for a change of `bytes` bytes.
@@ -27,7 +27,7 @@ fn budget(dir: &TableDir, bytes: u64) -> u64 {
 pub(super) async fn add(
     dir: &TableDir,
     tables: &[Arc<Table>],
-    changes: Vec<Change>,
+    changes: Vec<KeyChange>,
     is_expired: IsExpired<'_>,
 ) -> Result<Vec<Arc<Table>>, SegmentError> {
     let mut tables = tables.to_vec();
@@ -52,7 +52,7 @@ pub(super) async fn add(
 /// Writes a change as a table; none if it is empty.
 async fn table_of(
     dir: &TableDir,
-    mut changes: Vec<Change>,
+    mut changes: Vec<KeyChange>,
     older: &[Arc<Table>],
 ) -> Result<Option<Arc<Table>>, SegmentError> {
     let mut older = OlderTables::new(older);

@@ -1,14 +1,14 @@
 use bytes::Bytes;
 
 use super::table::Table;
-use super::{Change, Index, block};
+use super::{Index, KeyChange, block};
 use crate::PAGE_BYTES;
 use crate::storage::segment::SegmentError;
 
 /// The first changes that one table has in a range of keys.
 #[derive(Debug, Default)]
 pub(crate) struct TableRange {
-    pub(crate) changes: Vec<Change>,
+    pub(crate) changes: Vec<KeyChange>,
     /// The key after them; none if the table has no more in the range.
     pub(crate) unread: Option<Bytes>,
 }

@@ -17,12 +17,12 @@ const OPTIONS: Options = Options { merge_bytes_min: 20_000, merge_factor: 1, tie
 
 type Model = BTreeMap<Bytes, Option<Bytes>>;
 
-struct Rig {
+struct Fixture {
     dir: TempDir,
     files: Arc<dyn Files>,
 }
 
-impl Rig {
+impl Fixture {
     fn new() -> Self {
         Self::on(Arc::new(Disk))
     }
@@ -84,8 +84,8 @@ fn check(index: &Index, model: &Model, keys: usize) {
 async fn index_equals_a_map_across_merges_and_restarts() {
     const KEYS: usize = 3000;
     for seed in 0..2 {
-        let (rig, mut random) = (Rig::new(), Random::new(seed));
-        let (mut index, mut model) = (rig.empty(), Model::new());
+        let (fixture, mut random) = (Fixture::new(), Random::new(seed));
+        let (mut index, mut model) = (fixture.empty(), Model::new());
         let mut sliced = false;
         for round in 0..60 {
             let count = 1 + random.below(400);
@@ -97,16 +97,19 @@ async fn index_equals_a_map_across_merges_and_restarts() {
             sliced |= running.is_some();
             index.dir.set_merge(running);
             index.remove_others(&index.tables()).expect("removed");
-            assert!(rig.names().len() <= index.tables().len() + 1, "and one that is being made");
+            assert!(
+                fixture.names().len() <= index.tables().len() + 1,
+                "and one that is being made"
+            );
             if round % 15 == 14 {
                 check(&index, &model, KEYS);
                 check(&old, &before, KEYS);
-                assert_eq!(rig.errors(&index), [""; 0]);
+                assert_eq!(fixture.errors(&index), [""; 0]);
             }
             if random.below(8) == 0 {
-                index = rig.reopen(&index).expect("opened");
+                index = fixture.reopen(&index).expect("opened");
                 index.remove_others(&index.tables()).expect("removed");
-                assert_eq!(rig.names().len(), index.tables().len());
+                assert_eq!(fixture.names().len(), index.tables().len());
             }
         }
         check(&index, &model, KEYS);
@@ -117,10 +120,11 @@ async fn index_equals_a_map_across_merges_and_restarts() {
 
 #[tokio::test]
 async fn compaction_bounds_tables_and_write_amplification() {
-    let rig = Rig::new();
+    let fixture = Fixture::new();
     // The ratio of a change to these limits is that of 100,000 keys to the default ones.
     let options = Options { merge_bytes_min: 24_000, merge_factor: 8, tier_bytes: 6_000 };
-    let mut index = Index::with_options(Arc::clone(&rig.files), rig.dir(), options).expect("empty");
+    let mut index =
+        Index::with_options(Arc::clone(&fixture.files), fixture.dir(), options).expect("empty");
     let (mut most, mut changed, mut written) = (0, 0, 0);
     for round in 0..250 {
         let keys = (0..100).map(|number| (key(number * 250 + round), Some(key(round))));
@@ -144,10 +148,10 @@ async fn compaction_bounds_tables_and_write_amplification() {
 
 #[tokio::test]
 async fn deletions_are_dropped_by_a_full_merge() {
-    let rig = Rig::new();
+    let fixture = Fixture::new();
     let keys = |value: Option<Bytes>| (0..400).map(|number| (key(number), value.clone())).collect();
     let some = Some(Bytes::from_static(b"value"));
-    let mut index = rig.empty();
+    let mut index = fixture.empty();
     for value in [some.clone(), None, some, None] {
         index = with(&index, &keys(value)).await;
     }
@@ -158,9 +162,9 @@ async fn deletions_are_dropped_by_a_full_merge() {
 
 #[tokio::test]
 async fn deletions_do_not_pile_up_above_a_large_table() {
-    let rig = Rig::new();
+    let fixture = Fixture::new();
     let kept = (0..20_000).map(|number| (key(number), Some(key(number))));
-    let mut index = with(&rig.empty(), &kept.collect()).await;
+    let mut index = with(&fixture.empty(), &kept.collect()).await;
     // These sort among the kept keys.
     let brief = |round: usize| (0..20).map(move |it| Bytes::from(format!("order-{it}/{round}")));
     for round in 1..=40 {
@@ -186,22 +190,22 @@ async fn deletions_do_not_pile_up_above_a_large_table() {
 
 #[tokio::test]
 async fn indexes_in_one_directory_use_distinct_names() {
-    let rig = Rig::new();
-    let index = with(&rig.empty(), &Model::from([(key(1), Some(key(2)))])).await;
-    for other in [rig.empty(), index.new_empty().expect("emptied")] {
+    let fixture = Fixture::new();
+    let index = with(&fixture.empty(), &Model::from([(key(1), Some(key(2)))])).await;
+    for other in [fixture.empty(), index.new_empty().expect("emptied")] {
         assert_eq!(other.get(&key(1)).expect("readable"), None);
         let other = with(&other, &Model::from([(key(1), Some(key(3)))])).await;
         assert_eq!(other.get(&key(1)).expect("readable"), Some(key(3)));
     }
     assert_eq!(index.get(&key(1)).expect("readable"), Some(key(2)));
-    assert_eq!(rig.names().len(), 3);
+    assert_eq!(fixture.names().len(), 3);
 }
 
 #[tokio::test]
 async fn corrupt_table_is_reported_and_renamed() {
-    let rig = Rig::new();
+    let fixture = Fixture::new();
     let keys = (0..2000).map(|number| (key(number), Some(key(number))));
-    let index = with(&rig.empty(), &keys.collect()).await;
+    let index = with(&fixture.empty(), &keys.collect()).await;
     let name = index.tables()[0];
     let path = index.dir.path(name);
     let flip = |at: u64| {
@@ -215,30 +219,30 @@ async fn corrupt_table_is_reported_and_renamed() {
     // The header, the filter, the footer and the trailer.
     for at in [20, index.tables[0].footer.blocks_end + 100, length - 100, length - 33] {
         flip(at);
-        let error = rig.reopen(&index).expect_err("corrupt").to_string();
+        let error = fixture.reopen(&index).expect_err("corrupt").to_string();
         assert!(error.contains(&format!("{} is corrupt at byte", path.display())), "{error}");
-        assert_eq!(rig.errors(&index), [error]);
+        assert_eq!(fixture.errors(&index), [error]);
         flip(at);
     }
     flip(end - 20);
-    let again = rig.reopen(&index).expect("blocks are not read");
+    let again = fixture.reopen(&index).expect("blocks are not read");
     let found = (0..2000).filter_map(|number| again.get(&key(number)).err());
     let errors: Vec<_> = found.map(|error| error.to_string()).collect();
     let expected = format!("{} is corrupt at byte {second}", path.display());
     assert!(errors.len() > 100 && errors.iter().all(|error| error.contains(&expected)));
-    let error = rig.reopen(&index).expect_err("it lost its name");
+    let error = fixture.reopen(&index).expect_err("it lost its name");
     assert!(error.is_not_found() && error.to_string().contains(&path.display().to_string()));
     let next_name = index.new_empty().expect("emptied");
     next_name.remove_others(&[]).expect("removed");
-    assert_eq!(rig.names(), [""; 0]);
+    assert_eq!(fixture.names(), [""; 0]);
 }
 
 #[tokio::test]
 async fn index_is_unchanged_after_a_full_disk() {
     let disk = Arc::new(FullDisk::new(u64::MAX));
-    let rig = Rig::on(disk.clone());
+    let fixture = Fixture::on(disk.clone());
     let mut random = Random::new(5);
-    let (mut index, mut model) = (rig.empty(), Model::new());
+    let (mut index, mut model) = (fixture.empty(), Model::new());
     let mut rejected = 0;
     for round in 0..60 {
         let batch = batch(&mut random, 1000, 200);
@@ -256,6 +260,6 @@ async fn index_is_unchanged_after_a_full_disk() {
     }
     assert!(rejected > 3);
     check(&index, &model, 1000);
-    check(&rig.reopen(&index).expect("opened"), &model, 1000);
-    assert_eq!(rig.errors(&index), [""; 0]);
+    check(&fixture.reopen(&index).expect("opened"), &model, 1000);
+    assert_eq!(fixture.errors(&index), [""; 0]);
 }

@@ -11,7 +11,7 @@ use super::Record;
 
 /// What compactions have removed from a record.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Removed {
+pub(crate) struct RemovedParts {
     /// The answer, with the idempotency key and the hashes by which a retry finds it.
     pub(crate) answer: bool,
     /// The indexes that the events had in their effect, ascending.
@@ -20,7 +20,7 @@ pub(crate) struct Removed {
     pub(crate) tags: Vec<Tag>,
 }
 
-impl Removed {
+impl RemovedParts {
     pub(crate) fn is_empty(&self) -> bool {
         !self.answer && self.events.is_empty()
     }

@@ -9,7 +9,7 @@ use super::{
     remove_unfinished, write_whole,
 };
 
-struct Rig {
+struct Fixture {
     _dir: TempDir,
     path: PathBuf,
 }
@@ -17,7 +17,7 @@ struct Rig {
 const HEAD: Head = Head { kind: FileKind::Log, first: 1, salt: 7, note: 9 };
 const CAPACITY: u64 = 1 << 20;
 
-impl Rig {
+impl Fixture {
     fn new() -> Self {
         let dir = tempfile::tempdir().expect("a directory");
         let path = dir.path().join("segment");
@@ -75,61 +75,61 @@ async fn flush(writer: &mut SegmentWriter) {
 
 #[tokio::test]
 async fn frames_are_read_by_position_and_in_order() {
-    let rig = Rig::new();
-    let mut writer = rig.create();
+    let fixture = Fixture::new();
+    let mut writer = fixture.create();
     let mut places = push(&mut writer, 1..10);
     flush(&mut writer).await;
     places.extend(push(&mut writer, 10..2000));
     flush(&mut writer).await;
-    assert_eq!(rig.positions(), Vec::from_iter(1..2000));
+    assert_eq!(fixture.positions(), Vec::from_iter(1..2000));
     for (position, at) in (1..).zip(places) {
-        let frame = rig.reader().read(at).expect("a frame");
+        let frame = fixture.reader().read(at).expect("a frame");
         assert_eq!((frame.position, &frame.payload[..]), (position, &payload(position)[..]));
     }
-    assert_eq!(rig.tail(), Tail::Clean { end: writer.end() });
+    assert_eq!(fixture.tail(), Tail::Clean { end: writer.end() });
     writer.seal();
     writer.write().expect("sealed");
-    assert_eq!(rig.tail(), Tail::Sealed { end: writer.end() });
-    assert_eq!(rig.reader().head(), HEAD);
+    assert_eq!(fixture.tail(), Tail::Sealed { end: writer.end() });
+    assert_eq!(fixture.reader().head(), HEAD);
 }
 
 #[tokio::test]
 async fn unsynced_incomplete_batch_is_truncated() {
-    let rig = Rig::new();
-    let mut writer = rig.create();
+    let fixture = Fixture::new();
+    let mut writer = fixture.create();
     push(&mut writer, 1..10);
     flush(&mut writer).await;
     let places = push(&mut writer, 10..100);
     writer.write().expect("written");
-    rig.flip(places[5] + 30);
-    assert_eq!(rig.positions(), Vec::from_iter(1..15));
-    assert_eq!(rig.tail(), Tail::Torn { end: places[5] });
-    let mut writer = SegmentWriter::resume(&Disk, &rig.reader(), places[5]).expect("resumed");
+    fixture.flip(places[5] + 30);
+    assert_eq!(fixture.positions(), Vec::from_iter(1..15));
+    assert_eq!(fixture.tail(), Tail::Torn { end: places[5] });
+    let mut writer = SegmentWriter::resume(&Disk, &fixture.reader(), places[5]).expect("resumed");
     writer.cut().expect("cut");
-    assert_eq!(rig.tail(), Tail::Clean { end: places[5] });
+    assert_eq!(fixture.tail(), Tail::Clean { end: places[5] });
     push(&mut writer, 15..16);
     flush(&mut writer).await;
-    assert_eq!(rig.positions(), Vec::from_iter(1..16), "the old frames were truncated");
+    assert_eq!(fixture.positions(), Vec::from_iter(1..16), "the old frames were truncated");
 }
 
 #[tokio::test]
 async fn invalid_frame_below_the_synced_position_is_corruption() {
-    let rig = Rig::new();
-    let mut writer = rig.create();
+    let fixture = Fixture::new();
+    let mut writer = fixture.create();
     let places = push(&mut writer, 1..50);
     flush(&mut writer).await;
     push(&mut writer, 50..60);
     writer.write().expect("written");
-    rig.flip(places[20] + 2);
-    assert_eq!(rig.tail(), Tail::Damaged { at: places[20] });
-    assert_eq!(rig.positions(), Vec::from_iter(1..21));
+    fixture.flip(places[20] + 2);
+    assert_eq!(fixture.tail(), Tail::Damaged { at: places[20] });
+    assert_eq!(fixture.positions(), Vec::from_iter(1..21));
 }
 
 #[tokio::test]
 async fn mark_protects_the_last_frame() {
     for marked in [false, true] {
-        let rig = Rig::new();
-        let mut writer = rig.create();
+        let fixture = Fixture::new();
+        let mut writer = fixture.create();
         let places = push(&mut writer, 1..3);
         flush(&mut writer).await;
         if marked {
@@ -138,45 +138,45 @@ async fn mark_protects_the_last_frame() {
             writer.mark().expect("nothing to mark");
             assert_eq!(writer.end(), end);
         }
-        assert_eq!(rig.tail(), Tail::Clean { end: writer.end() });
-        rig.flip(places[1] + 24);
+        assert_eq!(fixture.tail(), Tail::Clean { end: writer.end() });
+        fixture.flip(places[1] + 24);
         let at = places[1];
         let expected = if marked { Tail::Damaged { at } } else { Tail::Torn { end: at } };
-        assert_eq!(rig.tail(), expected);
+        assert_eq!(fixture.tail(), expected);
     }
 }
 
 #[tokio::test]
 async fn flipped_bits_below_a_mark_are_detected() {
-    let rig = Rig::new();
-    let mut writer = rig.create();
+    let fixture = Fixture::new();
+    let mut writer = fixture.create();
     push(&mut writer, 1..4);
     flush(&mut writer).await;
     writer.mark().expect("marked");
     let synced = writer.end() - 32;
     let payload_bytes: u64 = (1..4).map(|p| payload(p).len() as u64).sum();
     let mut unnoticed = 0;
-    for at in rig.reader().start()..synced {
-        rig.flip(at);
-        if !matches!(rig.tail(), Tail::Damaged { .. }) {
+    for at in fixture.reader().start()..synced {
+        fixture.flip(at);
+        if !matches!(fixture.tail(), Tail::Damaged { .. }) {
             unnoticed += 1;
         }
-        rig.flip(at);
+        fixture.flip(at);
     }
     // The padding is not verified.
-    let padding = synced - rig.reader().start() - 3 * 24 - payload_bytes - 32;
+    let padding = synced - fixture.reader().start() - 3 * 24 - payload_bytes - 32;
     assert_eq!(unnoticed, padding);
     for at in 0..64 {
-        rig.flip(at);
-        assert!(SegmentReader::open(&Disk, &rig.path, FileKind::Log).is_err(), "byte {at}");
-        rig.flip(at);
+        fixture.flip(at);
+        assert!(SegmentReader::open(&Disk, &fixture.path, FileKind::Log).is_err(), "byte {at}");
+        fixture.flip(at);
     }
 }
 
 #[tokio::test]
 async fn frames_do_not_exceed_the_allocated_size() {
-    let rig = Rig::new();
-    let mut writer = rig.create();
+    let fixture = Fixture::new();
+    let mut writer = fixture.create();
     let mut position = 0;
     while writer.has_room(1000) {
         position += 1;
@@ -195,26 +195,27 @@ async fn frames_do_not_exceed_the_allocated_size() {
 
 #[tokio::test]
 async fn small_file_is_replaced_atomically() {
-    let rig = Rig::new();
-    let read = || read_whole(&Disk, &rig.path, FileKind::Checkpoint);
+    let fixture = Fixture::new();
+    let read = || read_whole(&Disk, &fixture.path, FileKind::Checkpoint);
     assert!(matches!(read(), Ok(None)));
     for text in ["one", "another one"] {
-        let wrote = write_whole(&Disk, &rig.path, FileKind::Checkpoint, 5, text.as_bytes()).await;
+        let wrote =
+            write_whole(&Disk, &fixture.path, FileKind::Checkpoint, 5, text.as_bytes()).await;
         wrote.expect("written");
         let (position, payload) = read().expect("readable").expect("there");
         assert_eq!((position, &payload[..]), (5, text.as_bytes()));
     }
-    let other = read_whole(&Disk, &rig.path, FileKind::View).expect_err("of another kind");
+    let other = read_whole(&Disk, &fixture.path, FileKind::View).expect_err("of another kind");
     assert!(matches!(other, SegmentError::Foreign { .. }), "{other}");
-    rig.flip(64 + 24 + 3);
+    fixture.flip(64 + 24 + 3);
     let corrupt = read().expect_err("corrupt");
     assert!(corrupt.to_string().contains("corrupt at byte 64"), "{corrupt}");
 }
 
 #[test]
 fn only_unfinished_files_are_removed() {
-    let rig = Rig::new();
-    let dir = rig.path.parent().expect("a directory").to_owned();
+    let fixture = Fixture::new();
+    let dir = fixture.path.parent().expect("a directory").to_owned();
     for name in ["1.new", "1.checkpoint", "new"] {
         std::fs::write(dir.join(name), b"half").expect("a file");
     }

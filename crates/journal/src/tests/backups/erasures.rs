@@ -12,12 +12,12 @@ fn list_of(ids: &[&str]) -> ErasedPeople {
 #[test]
 fn missing_or_outdated_list_is_reported_and_stops_the_restore_of_earlier_backups() {
     catga_testkit::run(1, async |_| {
-        let rig = Rig::new(1).await;
-        let (files, dir) = (rig.files(), Path::new(DIR));
+        let fixture = Fixture::new(1).await;
+        let (files, dir) = (fixture.files(), Path::new(DIR));
         let with_both = || Backups::new(DIR).with_erased(list_of(&["ann", "bob"]));
         let whole = |number| Backups::new(DIR).whole(&files, Which::Number(number)).map(drop);
         let check = |what: &str| {
-            let faults = rig.faults();
+            let faults = fixture.faults();
             assert!(faults.len() == 1 && faults[0].path.ends_with("erased-people"), "{faults:?}");
             assert!(faults[0].found.as_ref().is_err_and(|why| why.contains(what)), "{faults:?}");
             let rejected = whole(1).expect_err("it has their keys");
@@ -27,14 +27,14 @@ fn missing_or_outdated_list_is_reported_and_stops_the_restore_of_earlier_backups
             );
             whole(2).expect("it has the erasures");
         };
-        rig.back_up().await;
-        rig.try_back_up(with_both()).await.expect("a backup");
+        fixture.back_up().await;
+        fixture.try_back_up(with_both()).await.expect("a backup");
         ErasedPeople::remove(&*files, dir).expect("removed");
         check("is missing");
         list_of(&["ann"]).write(&*files, dir).await.expect("written");
         check("is incomplete");
-        rig.try_back_up(with_both()).await.expect("a backup");
-        assert_eq!(rig.faults(), []);
+        fixture.try_back_up(with_both()).await.expect("a backup");
+        assert_eq!(fixture.faults(), []);
         whole(1).expect("the list is complete again");
     });
 }

@@ -7,16 +7,16 @@ fn power_failure_leaves_only_complete_backups() {
     let mut found = [0; 3];
     for seed in 0..3 {
         let (recording, entries, done) = catga_testkit::run(seed, async |_| {
-            let mut rig = Rig::new(seed).await;
-            rig.back_up().await;
-            rig.commit(25).await;
-            rig.host.disk().record();
-            rig.back_up().await;
-            let second = rig.host.disk().recorded();
-            rig.commit(10).await;
-            rig.try_back_up(Backups::new(DIR).keep(1)).await.expect("a backup");
-            let third = rig.host.disk().recorded();
-            (rig.host.disk().recording().expect("it records"), rig.entries, [second, third])
+            let mut fixture = Fixture::new(seed).await;
+            fixture.back_up().await;
+            fixture.commit(25).await;
+            fixture.host.disk().record();
+            fixture.back_up().await;
+            let second = fixture.host.disk().recorded();
+            fixture.commit(10).await;
+            fixture.try_back_up(Backups::new(DIR).keep(1)).await.expect("a backup");
+            let third = fixture.host.disk().recorded();
+            (fixture.host.disk().recording().expect("it records"), fixture.entries, [second, third])
         });
         for state in CrashStates::new(recording, seed).random(2) {
             catga_testkit::run(seed, async |_| {
@@ -56,12 +56,12 @@ fn power_failure_leaves_only_complete_backups() {
 #[test]
 fn interrupted_backup_is_resumed() {
     catga_testkit::run(1, async |_| {
-        let rig = Rig::new(1).await;
+        let fixture = Fixture::new(1).await;
         // Finds a state in which a power failure interrupted the backup near its end.
-        let whole = Rig::new(1).await.back_up().await;
-        rig.host.disk().record();
-        rig.back_up().await;
-        let recording = rig.host.disk().recording().expect("it records");
+        let whole = Fixture::new(1).await.back_up().await;
+        fixture.host.disk().record();
+        fixture.back_up().await;
+        let recording = fixture.host.disk().recording().expect("it records");
         let mut states = CrashStates::new(recording, 1).random(0);
         let is_cut = |disk: &SimDisk| {
             let paths = disk.paths().into_iter();
@@ -77,25 +77,25 @@ fn interrupted_backup_is_resumed() {
         let replica = open(&host, 7).await.expect("as it was");
         let backup = replica.backup(Backups::new(DIR), Offset::ZERO).await.expect("a backup");
         assert!(backup.new_pieces <= 2 && backup.pieces == whole.pieces, "{backup:?}");
-        check_restored(&host.files(), Which::Latest, &rig.entries).await;
+        check_restored(&host.files(), Which::Latest, &fixture.entries).await;
     });
 }
 
 #[test]
 fn backup_fails_on_a_full_disk_and_resumes_later() {
     catga_testkit::run(1, async |_| {
-        let rig = Rig::new(1).await;
-        rig.replica.log().checkpoint().await.expect("a checkpoint");
-        let disk = rig.host.disk();
+        let fixture = Fixture::new(1).await;
+        fixture.replica.log().checkpoint().await.expect("a checkpoint");
+        let disk = fixture.host.disk();
         let before = disk.used_bytes();
         disk.set_capacity(before + 24_000);
-        let full = rig.try_back_up(Backups::new(DIR)).await.expect_err("no room");
+        let full = fixture.try_back_up(Backups::new(DIR)).await.expect_err("no room");
         assert!(matches!(&full, BackupError::File(error) if error.is_full()), "{full}");
-        assert_eq!(listed(&rig.files()), []);
+        assert_eq!(listed(&fixture.files()), []);
         disk.set_capacity(1 << 30);
-        let backup = rig.back_up().await;
+        let backup = fixture.back_up().await;
         assert!(backup.new_pieces < backup.pieces, "{backup:?}");
-        check_restored(&rig.files(), Which::Latest, &rig.entries).await;
+        check_restored(&fixture.files(), Which::Latest, &fixture.entries).await;
     });
 }
 
@@ -103,20 +103,20 @@ fn backup_fails_on_a_full_disk_and_resumes_later() {
 #[test]
 fn backup_fails_while_no_checkpoint_can_be_written() {
     catga_testkit::run(1, async |_| {
-        let rig = Rig::new(1).await;
+        let fixture = Fixture::new(1).await;
         let on_data = |path: &Path| path.starts_with("/data");
-        rig.host.disk().fail(Fault::of(Call::Write).every().on(on_data).os_error(28));
+        fixture.host.disk().fail(Fault::of(Call::Write).every().on(on_data).os_error(28));
         // The first leaves a checkpoint behind that goes on waiting.
         for _ in 0..2 {
-            let full = rig.try_back_up(Backups::new(DIR)).await.expect_err("no space");
+            let full = fixture.try_back_up(Backups::new(DIR)).await.expect_err("no space");
             let BackupError::Journal(fault) = full else { panic!("{full}") };
             assert_eq!(fault.code(), FaultCode::StorageFull);
         }
-        let degraded = rig.replica.degraded().expect("it says so");
+        let degraded = fixture.replica.degraded().expect("it says so");
         assert!(degraded.contains("no checkpoint"), "{degraded}");
-        rig.host.disk().heal();
-        rig.back_up().await;
-        assert_eq!(rig.replica.degraded(), None);
+        fixture.host.disk().heal();
+        fixture.back_up().await;
+        assert_eq!(fixture.replica.degraded(), None);
     });
 }
 
@@ -126,17 +126,17 @@ fn files_of_a_failed_sync_are_not_reused() {
     for call in [Call::Sync, Call::SyncDir] {
         for nth in 1..16 {
             catga_testkit::run(nth, async |_| {
-                let rig = Rig::new(1).await;
-                rig.replica.log().checkpoint().await.expect("a checkpoint");
-                let disk = rig.host.disk();
+                let fixture = Fixture::new(1).await;
+                fixture.replica.log().checkpoint().await.expect("a checkpoint");
+                let disk = fixture.host.disk();
                 disk.fail(Fault::of(call).nth(nth).on(|path| path.starts_with(DIR)));
-                let failed = rig.try_back_up(Backups::new(DIR)).await;
+                let failed = fixture.try_back_up(Backups::new(DIR)).await;
                 assert!(nth > 13 || matches!(failed, Err(BackupError::File(_))), "{failed:?}");
                 disk.heal();
-                let backup = rig.back_up().await;
+                let backup = fixture.back_up().await;
                 assert!(nth < 4 || backup.new_pieces < backup.pieces, "{backup:?}");
                 let disk = disk.clone();
-                rig.host.crash().await;
+                fixture.host.crash().await;
                 disk.crash_losing(Lost::All);
                 let files: Arc<dyn Files> = machine(disk, 3).files();
                 let reports = Backups::new(DIR).verify(&files).expect("backups");

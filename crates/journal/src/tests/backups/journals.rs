@@ -5,31 +5,31 @@ use super::*;
 #[test]
 fn backups_of_another_journal_are_kept_and_reported() {
     catga_testkit::run(1, async |_| {
-        let rig = Rig::new(1).await;
-        rig.back_up().await;
-        rig.back_up().await;
+        let fixture = Fixture::new(1).await;
+        fixture.back_up().await;
+        fixture.back_up().await;
         // The same cluster, started on an empty data directory.
-        let disk = DiskOptions::new(rig.files(), "/other".into()).with_cluster("shop");
+        let disk = DiskOptions::new(fixture.files(), "/other".into()).with_cluster("shop");
         let others = options().with_incarnation(9).with_disk(disk);
-        let other = scripted_replica_on(Arc::clone(&rig.host) as Arc<dyn Host>, others).await;
+        let other = scripted_replica_on(Arc::clone(&fixture.host) as Arc<dyn Host>, others).await;
         let other = other.expect("a new directory");
         open_session(&*other, 1).await.expect("a session");
         for _ in 0..3 {
             other.backup(Backups::new(DIR).keep(2), Offset::ZERO).await.expect("a backup");
         }
-        let numbers: Vec<_> = listed(&rig.files()).iter().map(|backup| backup.number).collect();
+        let numbers: Vec<_> = listed(&fixture.files()).iter().map(|backup| backup.number).collect();
         assert_eq!(numbers, [1, 2, 4, 5]);
-        check_restored(&rig.files(), Which::Number(1), &rig.entries).await;
+        check_restored(&fixture.files(), Which::Number(1), &fixture.entries).await;
         for (which, expected) in [(Which::Latest, [1_u64, 2]), (Which::Number(2), [4, 5])] {
-            let whole = Backups::new(DIR).whole(&rig.files(), which).expect("it is whole");
+            let whole = Backups::new(DIR).whole(&fixture.files(), which).expect("it is whole");
             assert_eq!(whole.of_other_journals(), expected);
         }
 
         // An operator removes them as the manual says.
         for path in ["/backups/00000001.backup", "/backups/00000002.backup"] {
-            rig.files().remove(Path::new(path)).expect("removed");
+            fixture.files().remove(Path::new(path)).expect("removed");
         }
         let last = other.backup(Backups::new(DIR).keep(1), Offset::ZERO).await.expect("a backup");
-        assert_eq!(rig.pieces().len() as u64, last.pieces);
+        assert_eq!(fixture.pieces().len() as u64, last.pieces);
     });
 }

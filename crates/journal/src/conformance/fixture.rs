@@ -13,7 +13,7 @@ use super::{LogHarness, Recorder, Violation};
 use crate::{AppendError, Log, LogIndex, Watermark};
 
 /// A harness, with the state of a running check.
-pub(super) struct Rig<H: LogHarness> {
+pub(super) struct Fixture<H: LogHarness> {
     pub(super) harness: H,
     pub(super) recorder: Recorder,
     pub(super) ledger: Ledger,
@@ -29,20 +29,20 @@ pub(super) struct Client<L> {
     ledger: Ledger,
     patience: Duration,
     crashes: Arc<Watermark>,
-    life: Offset,
+    crashes_at_start: Offset,
     node: usize,
 }
 
-impl<H: LogHarness> Rig<H> {
+impl<H: LogHarness> Fixture<H> {
     /// Opens the harness and waits until an entry is acknowledged.
     pub(super) async fn open(mut harness: H) -> Result<Self, Violation> {
         let recorder = Recorder::default();
         harness.open(&recorder).await;
         let crashes = (0..harness.nodes()).map(|_| Arc::default()).collect();
-        let rig =
+        let fixture =
             Self { host: harness.host(), harness, recorder, ledger: Ledger::default(), crashes };
-        rig.acknowledge().await?;
-        Ok(rig)
+        fixture.acknowledge().await?;
+        Ok(fixture)
     }
 
     pub(super) fn nodes(&self) -> usize {
@@ -57,7 +57,7 @@ impl<H: LogHarness> Rig<H> {
             ledger: self.ledger.clone(),
             patience: self.harness.patience(),
             crashes: Arc::clone(&self.crashes[node]),
-            life: self.crashes[node].get(),
+            crashes_at_start: self.crashes[node].get(),
             node,
         })
     }
@@ -197,7 +197,7 @@ impl<L: Log> Client<L> {
         &self,
         answer: impl Future<Output = T>,
     ) -> Option<Result<T, Elapsed>> {
-        let mut crash = pin!(self.crashes.reach(self.life.next()));
+        let mut crash = pin!(self.crashes.reach(self.crashes_at_start.next()));
         let mut answer = pin!(timeout(&*self.host, self.patience, answer));
         poll_fn(|cx| {
             if let Poll::Ready(answer) = answer.as_mut().poll(cx) {

@@ -5,16 +5,20 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use catga_host::{Host, Task};
 
-use super::shared::Shared;
+use super::shared::ReplicaShared;
 use super::{compactor, summarizer};
 use crate::Log;
 
 /// The tasks that wait for such work.
 #[derive(Debug)]
-pub(super) struct Upkeep(Mutex<Vec<Task>>, Arc<Shared>);
+pub(super) struct MaintenanceTasks(Mutex<Vec<Task>>, Arc<ReplicaShared>);
 
-impl Upkeep {
-    pub(super) fn start<L: Log>(host: &Arc<dyn Host>, log: &Arc<L>, shared: &Arc<Shared>) -> Self {
+impl MaintenanceTasks {
+    pub(super) fn start<L: Log>(
+        host: &Arc<dyn Host>,
+        log: &Arc<L>,
+        shared: &Arc<ReplicaShared>,
+    ) -> Self {
         let mut tasks = Vec::new();
         if shared.disk.is_some() {
             let compactor = compactor::run(Arc::downgrade(log), Arc::clone(shared));
@@ -28,7 +32,7 @@ impl Upkeep {
     pub(super) async fn stop(&self) {
         self.abort();
         if let Some(disk) = &self.1.disk {
-            drop(disk.upkeep.write().await);
+            drop(disk.maintenance.write().await);
         }
     }
 
@@ -44,7 +48,7 @@ impl Upkeep {
     }
 }
 
-impl Drop for Upkeep {
+impl Drop for MaintenanceTasks {
     fn drop(&mut self) {
         self.abort();
     }
