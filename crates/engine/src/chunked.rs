@@ -7,7 +7,7 @@ const CHUNK: usize = 1024;
 /// A queue with cheap copies, which share all unchanged chunks. A checkpoint copies it while no entry can be
 /// applied.
 #[derive(Clone, Debug)]
-pub(crate) struct Chunked<T> {
+pub(crate) struct ChunkedQueue<T> {
     /// No chunk is empty, not counting the removed elements of the first.
     chunks: VecDeque<Arc<Vec<T>>>,
     /// The number of removed elements at the start of the first chunk.
@@ -22,13 +22,13 @@ pub(crate) struct ChunkIndex {
     at: usize,
 }
 
-impl<T> Default for Chunked<T> {
+impl<T> Default for ChunkedQueue<T> {
     fn default() -> Self {
         Self { chunks: VecDeque::new(), removed: 0, len: 0 }
     }
 }
 
-impl<T: Clone> Chunked<T> {
+impl<T: Clone> ChunkedQueue<T> {
     pub(crate) fn len(&self) -> usize {
         self.len
     }
@@ -134,7 +134,7 @@ mod tests {
                 .wrapping_add(1_442_695_040_888_963_407);
             (random >> 33) % below
         };
-        let (mut queue, mut model) = (Chunked::default(), VecDeque::new());
+        let (mut queue, mut model) = (ChunkedQueue::default(), VecDeque::new());
         let mut copies = Vec::new();
         let mut newest = 0;
         for step in 0..steps {
@@ -183,7 +183,7 @@ mod tests {
 
     #[test]
     fn an_emptied_chunk_is_dropped_when_it_is_split() {
-        let mut queue = Chunked::default();
+        let mut queue = ChunkedQueue::default();
         (0..CHUNK as u64).for_each(|it| queue.push_back(it * 10_000));
         (0..CHUNK - 1).for_each(|_| _ = queue.pop_front());
         for key in 1..=CHUNK as u64 {

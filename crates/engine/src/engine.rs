@@ -3,9 +3,9 @@ use std::sync::Arc;
 use catga_core::{MessageId, Offset, SessionId, Timestamp};
 
 use crate::condition;
-use crate::keys::{Alias, Keys};
+use crate::keys::{KeyAlias, Keys};
 use crate::rolling::RollingHash;
-use crate::session::{Recorded, SequenceState};
+use crate::session::{IdRecord, SequenceState};
 use crate::sessions::Sessions;
 use crate::{
     Applied, Directive, Effect, Entry, IdempotencyKey, InvalidEffect, KeyHead, Limits, Lookup,
@@ -300,7 +300,7 @@ impl<S: State> Engine<S> {
         }
         let payload_hash = effect.payload_hash;
         if let Some(session) = self.sessions.get_mut(effect.id.session) {
-            session.record(effect.id.sequence, Recorded { offset, payload_hash });
+            session.record(effect.id.sequence, IdRecord { offset, payload_hash });
             session.raise(effect.low_water, &effect.kept, self.time_ms, &self.limits);
         }
         if let Some(key) = &effect.key {
@@ -309,7 +309,8 @@ impl<S: State> Engine<S> {
                 let expires_ms = self.key_expiry_ms(effect);
                 self.state.put_key(key, KeyHead { id, offset, payload_hash, expires_ms });
             } else {
-                self.keys.record(key, Alias { id, offset, payload_hash, since_ms: self.time_ms });
+                self.keys
+                    .record(key, KeyAlias { id, offset, payload_hash, since_ms: self.time_ms });
             }
         }
         match &effect.directive {
@@ -369,7 +370,7 @@ impl<S: State> Engine<S> {
     /// The command of a key that has not expired.
     fn key(&self, key: &IdempotencyKey) -> Option<KeyHead> {
         self.state.get_key(key).filter(|head| head.is_live(self.time_ms)).or_else(|| {
-            let Alias { id, offset, payload_hash, since_ms } =
+            let KeyAlias { id, offset, payload_hash, since_ms } =
                 *self.keys.find(key, self.time_ms, &self.limits)?;
             let expires_ms = since_ms.saturating_add(self.limits.key_retention_ms);
             Some(KeyHead { id, offset, payload_hash, expires_ms })
@@ -380,11 +381,11 @@ impl<S: State> Engine<S> {
 impl KeyHead {
     /// What a command with this key and `payload_hash` is.
     pub fn lookup(&self, payload_hash: u64) -> Lookup {
-        recall(Recorded { offset: self.offset, payload_hash: self.payload_hash }, payload_hash)
+        recall(IdRecord { offset: self.offset, payload_hash: self.payload_hash }, payload_hash)
     }
 }
 
-fn recall(recorded: Recorded, payload_hash: u64) -> Lookup {
+fn recall(recorded: IdRecord, payload_hash: u64) -> Lookup {
     if recorded.payload_hash == payload_hash {
         Lookup::Known { offset: recorded.offset }
     } else {

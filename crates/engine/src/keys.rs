@@ -2,8 +2,8 @@ use std::sync::Arc;
 
 use catga_core::{MessageId, Offset};
 
-use crate::chunked::Chunked;
-use crate::sharded::Sharded;
+use crate::chunked::ChunkedQueue;
+use crate::sharded::ShardedMap;
 use crate::{IdempotencyKey, Limits, RememberedKeys};
 
 /// The most expired keys that one entry removes, to bound its cost. The others are ignored until then.
@@ -11,7 +11,7 @@ const PURGED_PER_ENTRY: usize = 256;
 
 /// The command that a key belongs to.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Alias {
+pub(crate) struct KeyAlias {
     pub(crate) id: MessageId,
     pub(crate) offset: Offset,
     pub(crate) payload_hash: u64,
@@ -22,10 +22,10 @@ pub(crate) struct Alias {
 /// The idempotency keys of entries before [`KEYS_IN_STATE`](crate::KEYS_IN_STATE). Each checkpoint contains them all.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Keys {
-    aliases: Sharded<Arc<IdempotencyKey>, Alias>,
+    aliases: ShardedMap<Arc<IdempotencyKey>, KeyAlias>,
     /// Sorted by the time of recording, and so by expiry. A key that was recorded again after it had expired is
     /// here twice; its alias has the valid time.
-    queue: Chunked<(u64, Arc<IdempotencyKey>)>,
+    queue: ChunkedQueue<(u64, Arc<IdempotencyKey>)>,
 }
 
 impl Keys {
@@ -35,7 +35,7 @@ impl Keys {
         key: &IdempotencyKey,
         time_ms: u64,
         limits: &Limits,
-    ) -> Option<&Alias> {
+    ) -> Option<&KeyAlias> {
         let alias = self.aliases.get(key)?;
         (!is_expired(alias.since_ms, time_ms, limits)).then_some(alias)
     }
@@ -59,7 +59,7 @@ impl Keys {
     }
 
     /// Records an alias. Returns false if it replaces an expired one.
-    pub(crate) fn record(&mut self, key: Arc<IdempotencyKey>, alias: Alias) -> bool {
+    pub(crate) fn record(&mut self, key: Arc<IdempotencyKey>, alias: KeyAlias) -> bool {
         self.queue.push_back((alias.since_ms, Arc::clone(&key)));
         self.aliases.put(&key, alias)
     }
@@ -74,7 +74,7 @@ impl Keys {
         &self,
         time_ms: u64,
         limits: &Limits,
-    ) -> impl Iterator<Item = (&IdempotencyKey, &Alias)> {
+    ) -> impl Iterator<Item = (&IdempotencyKey, &KeyAlias)> {
         self.queue.iter().filter_map(move |(since_ms, key)| {
             let alias = self.find(key, time_ms, limits)?;
             (alias.since_ms == *since_ms).then_some((&**key, alias))

@@ -3,16 +3,16 @@ use std::sync::Arc;
 use bytes::Bytes;
 use catga_core::{AttemptId, Offset, StreamName, Tag};
 
-use crate::sharded::Sharded;
+use crate::sharded::ShardedMap;
 use crate::{IdempotencyKey, KeyHead, RecordHead, State, StreamHead};
 
 /// A [`State`] in memory.
 #[derive(Clone, Debug, Default)]
 pub struct MemoryState {
-    pub(crate) streams: Sharded<StreamName, StreamHead>,
-    pub(crate) records: Sharded<StreamName, RecordHead>,
-    pub(crate) tags: Sharded<Tag, Offset>,
-    pub(crate) keys: Sharded<Arc<IdempotencyKey>, KeyHead>,
+    pub(crate) streams: ShardedMap<StreamName, StreamHead>,
+    pub(crate) records: ShardedMap<StreamName, RecordHead>,
+    pub(crate) tags: ShardedMap<Tag, Offset>,
+    pub(crate) keys: ShardedMap<Arc<IdempotencyKey>, KeyHead>,
 }
 
 impl MemoryState {

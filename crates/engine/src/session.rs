@@ -4,28 +4,28 @@ use std::sync::Arc;
 use catga_core::Offset;
 
 use crate::Limits;
-use crate::chunked::{ChunkIndex, Chunked};
+use crate::chunked::{ChunkIndex, ChunkedQueue};
 
 /// The effect that recorded an id.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Recorded {
+pub(crate) struct IdRecord {
     pub(crate) offset: Offset,
     pub(crate) payload_hash: u64,
 }
 
 /// An id below the low-water mark that may still be retried.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Kept {
+pub(crate) struct KeptId {
     /// The journal time at which the low-water mark passed the id.
     pub(crate) since_ms: u64,
     /// None if the id is not recorded; it still can be.
-    pub(crate) recorded: Option<Recorded>,
+    pub(crate) recorded: Option<IdRecord>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum SequenceState {
     New,
-    Recorded(Recorded),
+    Recorded(IdRecord),
     Expired,
 }
 
@@ -37,14 +37,14 @@ pub(crate) struct Session {
     pub(crate) low_water: u64,
     /// The recorded ids from the low-water mark on, in ascending order. Commands are applied nearly in the order
     /// of their ids, so almost every insertion is at the end.
-    pub(crate) ids: Chunked<(u64, Recorded)>,
+    pub(crate) ids: ChunkedQueue<(u64, IdRecord)>,
     /// Ids below the low-water mark. Expired ones are ignored, and removed when space is needed.
-    pub(crate) kept: BTreeMap<u64, Kept>,
+    pub(crate) kept: BTreeMap<u64, KeptId>,
 }
 
 impl Session {
     pub(crate) fn new(node: Arc<str>) -> Self {
-        Self { node, low_water: 0, ids: Chunked::default(), kept: BTreeMap::new() }
+        Self { node, low_water: 0, ids: ChunkedQueue::default(), kept: BTreeMap::new() }
     }
 
     pub(crate) fn find(&self, sequence: u64, time_ms: u64, limits: &Limits) -> SequenceState {
@@ -61,7 +61,7 @@ impl Session {
     }
 
     /// Records a new sequence.
-    pub(crate) fn record(&mut self, sequence: u64, recorded: Recorded) {
+    pub(crate) fn record(&mut self, sequence: u64, recorded: IdRecord) {
         if sequence < self.low_water {
             if let Some(kept) = self.kept.get_mut(&sequence) {
                 kept.recorded = Some(recorded);
@@ -109,14 +109,18 @@ impl Session {
             if self.kept.len() >= limits.kept {
                 return sequence;
             }
-            let kept = Kept { since_ms: time_ms, recorded: None };
+            let kept = KeptId { since_ms: time_ms, recorded: None };
             self.kept.insert(sequence, kept);
         }
         low_water
     }
 
     /// The kept sequences that have not expired, in ascending order.
-    pub(crate) fn kept(&self, time_ms: u64, limits: &Limits) -> impl Iterator<Item = (u64, &Kept)> {
+    pub(crate) fn kept(
+        &self,
+        time_ms: u64,
+        limits: &Limits,
+    ) -> impl Iterator<Item = (u64, &KeptId)> {
         let kept = self.kept.iter().map(|(sequence, kept)| (*sequence, kept));
         kept.filter(move |(_, kept)| !is_expired(kept, time_ms, limits))
     }
@@ -132,6 +136,6 @@ impl Session {
     }
 }
 
-fn is_expired(kept: &Kept, time_ms: u64, limits: &Limits) -> bool {
+fn is_expired(kept: &KeptId, time_ms: u64, limits: &Limits) -> bool {
     time_ms.saturating_sub(kept.since_ms) >= limits.kept_retention_ms
 }

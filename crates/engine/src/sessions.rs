@@ -28,7 +28,7 @@ pub struct SessionInfo {
 
 /// One start of a node.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Start {
+pub(crate) struct NodeStart {
     pub(crate) nonce: u64,
     pub(crate) offset: Offset,
 }
@@ -38,7 +38,7 @@ pub(crate) struct Start {
 pub(crate) struct Sessions {
     open: BTreeMap<SessionId, Session>,
     /// The starts of each node, oldest first. The last one opened its session.
-    starts: BTreeMap<Arc<str>, VecDeque<Start>>,
+    starts: BTreeMap<Arc<str>, VecDeque<NodeStart>>,
 }
 
 impl Sessions {
@@ -70,7 +70,7 @@ impl Sessions {
         if starts.len() == STARTS_REMEMBERED {
             starts.pop_front();
         }
-        starts.push_back(Start { nonce, offset });
+        starts.push_back(NodeStart { nonce, offset });
         self.open.insert(SessionId(offset.0), Session::new(node));
     }
 
@@ -88,7 +88,7 @@ impl Sessions {
     }
 
     /// The starts and the session of each node, sorted by name.
-    pub(crate) fn iter(&self) -> impl ExactSizeIterator<Item = (&VecDeque<Start>, &Session)> {
+    pub(crate) fn iter(&self) -> impl ExactSizeIterator<Item = (&VecDeque<NodeStart>, &Session)> {
         self.starts.values().map(|starts| {
             let last = starts.back().expect("each node has a start");
             let session = self.open.get(&SessionId(last.offset.0));
@@ -97,7 +97,7 @@ impl Sessions {
     }
 
     /// Restores a node from a checkpoint. Returns false if it contradicts another one.
-    pub(crate) fn restore(&mut self, starts: VecDeque<Start>, session: Session) -> bool {
+    pub(crate) fn restore(&mut self, starts: VecDeque<NodeStart>, session: Session) -> bool {
         let Some(last) = starts.back() else {
             return false;
         };

@@ -15,7 +15,7 @@ const SHARDS: usize = 64;
 ///
 /// It stores the hash of each key, so that growing does not read the keys, which are scattered in memory.
 #[derive(Clone, Debug)]
-pub(crate) struct Sharded<K, V> {
+pub(crate) struct ShardedMap<K, V> {
     shards: Box<[Arc<Table<K, V>>]>,
     len: usize,
 }
@@ -38,14 +38,14 @@ impl<K, V> Bucket<K, V> {
     }
 }
 
-impl<K, V> Default for Sharded<K, V> {
+impl<K, V> Default for ShardedMap<K, V> {
     fn default() -> Self {
         let shards = (0..SHARDS).map(|_| Arc::default());
         Self { shards: shards.collect(), len: 0 }
     }
 }
 
-impl<K: Hash + Eq + Clone, V: Clone> Sharded<K, V> {
+impl<K: Hash + Eq + Clone, V: Clone> ShardedMap<K, V> {
     pub(crate) fn len(&self) -> usize {
         self.len
     }
@@ -139,7 +139,7 @@ mod tests {
 
     #[test]
     fn copies_are_independent() {
-        let mut map = Sharded::default();
+        let mut map = ShardedMap::default();
         (0..1000_u64).for_each(|key| assert!(map.put(&key, key)));
         let copy = map.clone();
         (0..500).for_each(|key| map.remove(&key));

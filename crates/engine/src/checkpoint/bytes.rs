@@ -2,9 +2,9 @@ use super::RestoreError;
 
 /// Appends numbers and texts.
 #[derive(Default)]
-pub(super) struct Writer(pub(super) Vec<u8>);
+pub(super) struct ByteWriter(pub(super) Vec<u8>);
 
-impl Writer {
+impl ByteWriter {
     pub(super) fn number(&mut self, number: u64) {
         self.0.extend_from_slice(&number.to_le_bytes());
     }
@@ -20,9 +20,9 @@ impl Writer {
 }
 
 /// Reads numbers and texts, and validates them.
-pub(super) struct Reader<'a>(pub(super) &'a [u8]);
+pub(super) struct ByteReader<'a>(pub(super) &'a [u8]);
 
-impl<'a> Reader<'a> {
+impl<'a> ByteReader<'a> {
     pub(super) fn number(&mut self, what: &'static str) -> Result<u64, RestoreError> {
         let (number, rest) = self.0.split_first_chunk().ok_or(RestoreError::Corrupt { what })?;
         self.0 = rest;

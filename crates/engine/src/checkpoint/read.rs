@@ -5,12 +5,12 @@ use bytes::Bytes;
 use catga_core::{AttemptId, MessageId, Offset, SessionId, StreamName, Tag, Timestamp};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::bytes::Reader;
+use super::bytes::ByteReader;
 use super::{FORMAT, MAGIC, NUMBER_MAX, RestoreError};
-use crate::keys::Alias;
+use crate::keys::KeyAlias;
 use crate::rolling::RollingHash;
-use crate::session::{Kept, Recorded, Session};
-use crate::sessions::{STARTS_REMEMBERED, Start};
+use crate::session::{IdRecord, KeptId, Session};
+use crate::sessions::{NodeStart, STARTS_REMEMBERED};
 use crate::{
     ENGINE_VERSION, Engine, IdempotencyKey, KeyHead, Limits, MemoryState, RecordHead, State,
     StreamHead,
@@ -35,7 +35,7 @@ impl Engine<MemoryState> {
         if xxh3_64(written) != u64::from_le_bytes(*checksum) {
             return Err(RestoreError::Checksum);
         }
-        let mut from = Reader(body);
+        let mut from = ByteReader(body);
         let found = from.number("format")?;
         if found != FORMAT {
             return Err(RestoreError::Format { found });
@@ -59,7 +59,7 @@ impl Engine<MemoryState> {
         if from.0.is_empty() { Ok(engine) } else { Err(corrupt("end")) }
     }
 
-    fn read_sessions(&mut self, from: &mut Reader<'_>) -> Result<()> {
+    fn read_sessions(&mut self, from: &mut ByteReader<'_>) -> Result<()> {
         let mut former = "";
         for index in 0..from.count(8, "nodes")? {
             let node = ascending(from.text("node")?, &mut former, index, "node")?;
@@ -72,7 +72,7 @@ impl Engine<MemoryState> {
         Ok(())
     }
 
-    fn read_starts(&self, from: &mut Reader<'_>) -> Result<VecDeque<Start>> {
+    fn read_starts(&self, from: &mut ByteReader<'_>) -> Result<VecDeque<NodeStart>> {
         let count = from.count(16, "starts")?;
         let mut starts = VecDeque::with_capacity(count);
         let mut former = 0;
@@ -83,7 +83,7 @@ impl Engine<MemoryState> {
                 return Err(corrupt("start"));
             }
             former = offset.0;
-            starts.push_back(Start { nonce, offset });
+            starts.push_back(NodeStart { nonce, offset });
         }
         if starts.is_empty() || starts.len() > STARTS_REMEMBERED {
             return Err(corrupt("starts"));
@@ -91,7 +91,7 @@ impl Engine<MemoryState> {
         Ok(starts)
     }
 
-    fn read_session(&self, from: &mut Reader<'_>, node: &str) -> Result<Session> {
+    fn read_session(&self, from: &mut ByteReader<'_>, node: &str) -> Result<Session> {
         let mut session = Session::new(Arc::from(node));
         session.low_water = from.number("mark")?;
         let count = from.count(24, "ids")?;
@@ -113,12 +113,12 @@ impl Engine<MemoryState> {
                 return Err(corrupt("kept id"));
             }
             let recorded = self.read_recorded(from)?;
-            session.kept.insert(sequence, Kept { since_ms, recorded });
+            session.kept.insert(sequence, KeptId { since_ms, recorded });
         }
         Ok(session)
     }
 
-    fn read_keys(&mut self, from: &mut Reader<'_>) -> Result<()> {
+    fn read_keys(&mut self, from: &mut ByteReader<'_>) -> Result<()> {
         let mut former_ms = 0;
         for _ in 0..from.count(56, "keys")? {
             let (scope, key) = (from.text("key")?.to_owned(), from.text("key")?.to_owned());
@@ -126,8 +126,8 @@ impl Engine<MemoryState> {
             let id = read_id(from)?;
             let recorded = self.read_recorded(from)?.ok_or(corrupt("key"))?;
             let since_ms = from.number_to(self.time_ms, "key")?;
-            let Recorded { offset, payload_hash } = recorded;
-            let alias = Alias { id, offset, payload_hash, since_ms };
+            let IdRecord { offset, payload_hash } = recorded;
+            let alias = KeyAlias { id, offset, payload_hash, since_ms };
             if since_ms < former_ms || !self.keys.record(Arc::new(key), alias) {
                 return Err(corrupt("key"));
             }
@@ -136,7 +136,7 @@ impl Engine<MemoryState> {
         Ok(())
     }
 
-    fn read_state(&mut self, from: &mut Reader<'_>) -> Result<()> {
+    fn read_state(&mut self, from: &mut ByteReader<'_>) -> Result<()> {
         let mut former = "";
         for index in 0..from.count(56, "streams")? {
             let name = ascending(from.text("stream")?, &mut former, index, "stream")?;
@@ -165,7 +165,7 @@ impl Engine<MemoryState> {
         Ok(())
     }
 
-    fn read_key_heads(&mut self, from: &mut Reader<'_>) -> Result<()> {
+    fn read_key_heads(&mut self, from: &mut ByteReader<'_>) -> Result<()> {
         let mut former = None;
         for _ in 0..from.count(56, "keys")? {
             let (scope, key) = (from.text("key")?, from.text("key")?);
@@ -182,7 +182,7 @@ impl Engine<MemoryState> {
     }
 
     /// Reads the offset of a recorded effect.
-    fn read_offset(&self, from: &mut Reader<'_>) -> Result<Offset> {
+    fn read_offset(&self, from: &mut ByteReader<'_>) -> Result<Offset> {
         match from.number_to(self.offset.0, "offset")? {
             0 => Err(corrupt("offset")),
             offset => Ok(Offset(offset)),
@@ -190,15 +190,15 @@ impl Engine<MemoryState> {
     }
 
     /// Reads a recorded effect; offset zero means none.
-    fn read_recorded(&self, from: &mut Reader<'_>) -> Result<Option<Recorded>> {
+    fn read_recorded(&self, from: &mut ByteReader<'_>) -> Result<Option<IdRecord>> {
         let offset = Offset(from.number_to(self.offset.0, "offset")?);
         let payload_hash = from.number("payload hash")?;
-        let recorded = Recorded { offset, payload_hash };
+        let recorded = IdRecord { offset, payload_hash };
         Ok((offset != Offset::ZERO).then_some(recorded))
     }
 }
 
-fn read_id(from: &mut Reader<'_>) -> Result<MessageId> {
+fn read_id(from: &mut ByteReader<'_>) -> Result<MessageId> {
     let (session, sequence) = (from.number("id")?, from.number("id")?);
     Ok(MessageId::new(SessionId(session), sequence))
 }

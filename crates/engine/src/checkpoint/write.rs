@@ -2,9 +2,9 @@ use bytes::Bytes;
 use catga_core::{AttemptId, MessageId};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::bytes::Writer;
+use super::bytes::ByteWriter;
 use super::{FORMAT, MAGIC};
-use crate::session::{Recorded, Session};
+use crate::session::{IdRecord, Session};
 use crate::{Engine, MemoryState, State};
 
 impl Engine<MemoryState> {
@@ -18,7 +18,7 @@ impl<S: State> Engine<S> {
     /// Serializes the engine with the heads in `state` instead of its own. They are empty for a journal that
     /// stores the heads itself.
     pub fn checkpoint_with(&self, state: &MemoryState) -> Bytes {
-        let mut out = Writer::default();
+        let mut out = ByteWriter::default();
         out.0.extend_from_slice(MAGIC);
         out.number(FORMAT);
         out.number(u64::from(self.version));
@@ -35,7 +35,7 @@ impl<S: State> Engine<S> {
         out.0.into()
     }
 
-    fn write_sessions(&self, out: &mut Writer) {
+    fn write_sessions(&self, out: &mut ByteWriter) {
         let nodes = self.sessions.iter();
         out.count(nodes.len());
         for (starts, session) in nodes {
@@ -49,7 +49,7 @@ impl<S: State> Engine<S> {
         }
     }
 
-    fn write_session(&self, session: &Session, out: &mut Writer) {
+    fn write_session(&self, session: &Session, out: &mut ByteWriter) {
         out.number(session.low_water);
         out.count(session.ids.len());
         for (sequence, recorded) in session.ids.iter() {
@@ -65,7 +65,7 @@ impl<S: State> Engine<S> {
         }
     }
 
-    fn write_keys(&self, out: &mut Writer) {
+    fn write_keys(&self, out: &mut ByteWriter) {
         out.count(self.keys.iter(self.time_ms, &self.limits).count());
         for (key, alias) in self.keys.iter(self.time_ms, &self.limits) {
             out.bytes(key.scope.as_bytes());
@@ -78,7 +78,7 @@ impl<S: State> Engine<S> {
     }
 }
 
-fn write_state(state: &MemoryState, out: &mut Writer) {
+fn write_state(state: &MemoryState, out: &mut ByteWriter) {
     let streams = state.streams.sorted();
     out.count(streams.len());
     for (name, head) in streams {
@@ -106,7 +106,7 @@ fn write_state(state: &MemoryState, out: &mut Writer) {
 }
 
 /// Writes nothing without keys, so that builds before [`KEYS_IN_STATE`](crate::KEYS_IN_STATE) read the checkpoint.
-fn write_key_heads(state: &MemoryState, time_ms: u64, out: &mut Writer) {
+fn write_key_heads(state: &MemoryState, time_ms: u64, out: &mut ByteWriter) {
     let mut keys = state.keys.sorted();
     keys.retain(|(_, head)| head.is_live(time_ms));
     if keys.is_empty() {
@@ -123,12 +123,12 @@ fn write_key_heads(state: &MemoryState, time_ms: u64, out: &mut Writer) {
     }
 }
 
-fn write_recorded(recorded: Recorded, out: &mut Writer) {
+fn write_recorded(recorded: IdRecord, out: &mut ByteWriter) {
     out.number(recorded.offset.0);
     out.number(recorded.payload_hash);
 }
 
-fn write_id(id: MessageId, out: &mut Writer) {
+fn write_id(id: MessageId, out: &mut ByteWriter) {
     out.number(id.session.0);
     out.number(id.sequence);
 }
