@@ -9,15 +9,15 @@ use catga_journal::{Applier, LogSnapshot, PendingSnapshot, Role};
 use tokio::sync::mpsc;
 
 use crate::format::bookmark::Bookmark;
-use crate::messages::{Batch, Command, Work};
-use crate::shared::Shared;
+use crate::messages::{ApplyBatch, ApplyMessage, DriverMessage};
+use crate::shared::TapeShared;
 use crate::{DataDir, faults};
 
 /// The driver reads and builds no records while this many bytes wait for the applier.
 pub(crate) const BACKLOG_BYTES_MAX: usize = 16 << 20;
 
 pub(crate) struct ApplyThread {
-    pub(crate) shared: Arc<Shared>,
+    pub(crate) shared: Arc<TapeShared>,
     pub(crate) applier: Box<dyn Applier>,
     pub(crate) dir: Option<DataDir>,
     /// For restarts. It is at the last entry, or a whole window before the last record, so that the loss of a recent
@@ -30,16 +30,16 @@ pub(crate) struct ApplyThread {
 }
 
 impl ApplyThread {
-    pub(crate) async fn run(mut self, mut work: mpsc::UnboundedReceiver<Work>) {
+    pub(crate) async fn run(mut self, mut work: mpsc::UnboundedReceiver<ApplyMessage>) {
         let failure = loop {
             let done = match work.recv().await {
-                Some(Work::Stop(failure)) => break failure,
+                Some(ApplyMessage::Stop(failure)) => break failure,
                 None => break None,
                 Some(work) => self.handle(work).await,
             };
             if let Err(fault) = done {
                 // The driver may have stopped already.
-                let _ = self.shared.commands.send(Command::Fail(fault.clone()));
+                let _ = self.shared.commands.send(DriverMessage::Fail(fault.clone()));
                 break Some(fault);
             }
         };
@@ -50,33 +50,33 @@ impl ApplyThread {
         self.shared.state.change(|state| state.failure = failure);
     }
 
-    async fn handle(&mut self, work: Work) -> Result<(), Fault> {
+    async fn handle(&mut self, work: ApplyMessage) -> Result<(), Fault> {
         // A caller that gets no reply was dropped.
         match work {
-            Work::Apply(batch) => self.apply(*batch)?,
-            Work::Leadership(leadership) => {
+            ApplyMessage::Apply(batch) => self.apply(*batch)?,
+            ApplyMessage::Leadership(leadership) => {
                 self.shared.term.store(leadership.term, Ordering::Release);
                 self.shared.state.change(|state| state.leadership = leadership);
             }
-            Work::Ready => {
+            ApplyMessage::Ready => {
                 self.shared.state.change(|state| state.is_ready = true);
                 self.shared.wake_election.notify_one();
             }
-            Work::Snapshot(reply) => {
+            ApplyMessage::Snapshot(reply) => {
                 let snapshot = self.snapshot().await;
                 _ = reply.send(snapshot.map(|snapshot| (snapshot, self.latest.clone())));
             }
-            Work::Install(state, reply) => {
+            ApplyMessage::Install(state, reply) => {
                 let (snapshot, bookmark) = *state;
                 self.install(snapshot, bookmark).await?;
                 _ = reply.send(());
             }
-            Work::Stop(_) => {}
+            ApplyMessage::Stop(_) => {}
         }
         Ok(())
     }
 
-    fn apply(&mut self, batch: Batch) -> Result<(), Fault> {
+    fn apply(&mut self, batch: ApplyBatch) -> Result<(), Fault> {
         let shared = &self.shared;
         if let (Some(dir), Some(at_entry)) = (&self.dir, &batch.at_entry) {
             dir.note_applied(at_entry.cursor.at)?;
@@ -104,7 +104,7 @@ impl ApplyThread {
             self.latest = latest;
         }
         if shared.backlog.fetch_sub(batch.bytes, Ordering::AcqRel) >= BACKLOG_BYTES_MAX {
-            let _ = shared.commands.send(Command::Wake);
+            let _ = shared.commands.send(DriverMessage::Wake);
         }
         Ok(())
     }
@@ -147,7 +147,7 @@ impl Drop for ApplyThread {
     fn drop(&mut self) {
         let stopped = faults::unavailable("the apply thread has ended");
         let is_expected = self.shared.view().has_stopped;
-        let _ = self.shared.commands.send(Command::Fail(stopped.clone()));
+        let _ = self.shared.commands.send(DriverMessage::Fail(stopped.clone()));
         self.shared.state.change(|state| {
             if !is_expected {
                 state.failure.get_or_insert(stopped);

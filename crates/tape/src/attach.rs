@@ -8,17 +8,17 @@ use futures_util::StreamExt;
 
 use crate::format::record::{Point, Record, RecordError};
 use crate::pipeline::{WRITE_BYTES, WRITE_RECORDS_MAX};
-use crate::shared::Shared;
+use crate::shared::TapeShared;
 use crate::window::Window;
 use crate::{Ends, Records, StoreError, WriteError};
 
 /// How far behind the window the record is whose `seen` is checked. The nearest ones may be late writes of a lost history.
 const WITNESS_DISTANCE: u64 = 1024;
 
-/// What a node has read before.
+/// One attempt to compare the tape with the records that the node has read before.
 #[derive(Debug)]
-pub(crate) struct Attachment {
-    pub(crate) shared: Arc<Shared>,
+pub(crate) struct AttachAttempt {
+    pub(crate) shared: Arc<TapeShared>,
     pub(crate) window: Arc<Window>,
     /// After a restart the window is empty, and this is where it began.
     pub(crate) reload_from: Option<Point>,
@@ -29,7 +29,7 @@ pub(crate) struct Attachment {
 }
 
 /// A tape that agrees with what the node has read.
-pub(crate) struct Attached {
+pub(crate) struct AttachedTape {
     /// The records behind the window.
     pub(crate) records: Records,
     /// The last place of the tape before the comparison.
@@ -56,8 +56,8 @@ impl From<StoreError> for AttachError {
     }
 }
 
-impl Attachment {
-    pub(crate) async fn run(self) -> Result<Attached, AttachError> {
+impl AttachAttempt {
+    pub(crate) async fn run(self) -> Result<AttachedTape, AttachError> {
         let ends = self.shared.tape().ends().await?;
         let end = self.window.end();
         if ends.first > end.place + 1 {
@@ -76,7 +76,7 @@ impl Attachment {
             Some(from) => self.reload(from, ends).await.map(|(rest, all)| (rest, Some(all)))?,
             None => (self.compare(ends).await?, None),
         };
-        Ok(Attached { records, end: ends.last, reloaded })
+        Ok(AttachedTape { records, end: ends.last, reloaded })
     }
 
     /// Checks the end of a window of which no record can be compared, by the running hash of a later writer.
@@ -186,7 +186,7 @@ impl Attachment {
 
     /// Reads the record at `place`, which the tape is known to have.
     async fn next(&self, records: &mut Records, place: u64) -> Result<bytes::Bytes, AttachError> {
-        let Shared { host, options, store, .. } = &*self.shared;
+        let TapeShared { host, options, store, .. } = &*self.shared;
         // Longer than an adapter may take to begin reading.
         match timeout(&**host, 4 * options.timing.answer_timeout, records.next()).await {
             Ok(Some(Ok((at, bytes)))) if at == place => {

@@ -6,7 +6,7 @@ use catga_engine::MAX_ENTRY_BYTES;
 use catga_journal::failpoints::Failpoint;
 
 use crate::Address;
-use crate::format::record::{Header, Kind, Point, Record};
+use crate::format::record::{Header, Point, Record, RecordKind};
 
 #[cfg(test)]
 mod tests;
@@ -42,7 +42,7 @@ impl ClaimReason {
 
 /// The meaning of one record.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Outcome {
+pub(crate) enum RecordOutcome {
     /// The record does not count.
     Void,
     /// It counts and delivers nothing: the birth record, a barrier, or an early part of an entry.
@@ -83,7 +83,7 @@ impl Chain {
     }
 
     /// Reads the record at the next place.
-    pub(crate) fn read(&mut self, record: &Record) -> Outcome {
+    pub(crate) fn read(&mut self, record: &Record) -> RecordOutcome {
         self.cursor.at = self.cursor.at.next(record.hash);
         // The parts of an entry have consecutive places, so any other record ends it.
         let next_part = self.next_part.take();
@@ -91,16 +91,16 @@ impl Chain {
             if Failpoint::ChainOverVoidRecords.is_active() {
                 self.cursor.last_counted = record.hash;
             }
-            return Outcome::Void;
+            return RecordOutcome::Void;
         };
         self.cursor.last_counted = record.hash;
         match header.kind {
-            Kind::Birth | Kind::Barrier => Outcome::Counted,
-            Kind::Claim => self.claim(&header, &record.body()),
-            Kind::Entry => self.part(&header, record.body(), next_part),
-            Kind::End => {
+            RecordKind::Birth | RecordKind::Barrier => RecordOutcome::Counted,
+            RecordKind::Claim => self.claim(&header, &record.body()),
+            RecordKind::Entry => self.part(&header, record.body(), next_part),
+            RecordKind::End => {
                 self.has_ended = true;
-                Outcome::End
+                RecordOutcome::End
             }
         }
     }
@@ -109,42 +109,49 @@ impl Chain {
         let Cursor { at, last_counted, term, leader } = &self.cursor;
         let follows = header.after == *last_counted;
         let fits = match header.kind {
-            Kind::Birth => at.place == 1,
-            Kind::Claim => follows && header.term > *term,
-            Kind::Entry | Kind::Barrier => follows && header.term == *term && leader.is_some(),
+            RecordKind::Birth => at.place == 1,
+            RecordKind::Claim => follows && header.term > *term,
+            RecordKind::Entry | RecordKind::Barrier => {
+                follows && header.term == *term && leader.is_some()
+            }
             // A restore need not read the tape, and need not outrun a busy leader.
-            Kind::End => true,
+            RecordKind::End => true,
         };
         fits && header.place == at.place && !self.has_ended
     }
 
-    fn claim(&mut self, header: &Header, body: &[u8]) -> Outcome {
+    fn claim(&mut self, header: &Header, body: &[u8]) -> RecordOutcome {
         let (reason, name) = body.split_first().unwrap_or((&0, &[]));
         let name = NodeName::new(String::from_utf8_lossy(name));
         self.cursor.term = header.term;
         self.cursor.leader = Some(Address { name, life: header.life });
         let reasons = [ClaimReason::Silence, ClaimReason::Transfer];
         let reason = reasons.into_iter().find(|known| *known as u8 == *reason);
-        Outcome::Claim(reason.unwrap_or(ClaimReason::Vacant))
+        RecordOutcome::Claim(reason.unwrap_or(ClaimReason::Vacant))
     }
 
-    fn part(&mut self, header: &Header, body: Bytes, expected: Option<(u32, u32)>) -> Outcome {
+    fn part(
+        &mut self,
+        header: &Header,
+        body: Bytes,
+        expected: Option<(u32, u32)>,
+    ) -> RecordOutcome {
         let Header { part, parts, .. } = *header;
         if part == 1 && !Failpoint::PartsJoinedAcrossRewrite.is_active() {
             self.joined = Vec::new();
         }
         if (part, parts) == (1, 1) {
-            return Outcome::Entry(body);
+            return RecordOutcome::Entry(body);
         }
         let continues = part == 1 || expected == Some((part, parts));
         if !continues || part > parts || self.joined.len() + body.len() > MAX_ENTRY_BYTES {
-            return Outcome::Counted;
+            return RecordOutcome::Counted;
         }
         self.joined.extend_from_slice(&body);
         if part < parts {
             self.next_part = Some((part + 1, parts));
-            return Outcome::Counted;
+            return RecordOutcome::Counted;
         }
-        Outcome::Entry(std::mem::take(&mut self.joined).into())
+        RecordOutcome::Entry(std::mem::take(&mut self.joined).into())
     }
 }

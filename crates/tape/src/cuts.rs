@@ -6,20 +6,20 @@
 use std::sync::atomic::Ordering;
 
 use crate::lock::lock;
-use crate::shared::Shared;
+use crate::shared::TapeShared;
 use crate::{Ends, snapshots};
 
 /// The place up to which this node allows a cut; 0 for none.
-pub(crate) fn allowed_place(shared: &Shared) -> u64 {
+pub(crate) fn allowed_place(shared: &TapeShared) -> u64 {
     if is_allowed(shared) { shared.checkpointed.load(Ordering::Acquire) } else { 0 }
 }
 
-fn is_allowed(shared: &Shared) -> bool {
+fn is_allowed(shared: &TapeShared) -> bool {
     shared.options.cuts_tape && shared.options.data_dir.is_some()
 }
 
 /// As the leader, removes the records up to the place that all members allow. The next check repeats a failed cut.
-pub(crate) async fn cut(shared: &Shared, ends: Ends) {
+pub(crate) async fn cut(shared: &TapeShared, ends: Ends) {
     let of_peers = lock(&shared.members).cut_place(shared.host.now());
     let (node, place) = (shared.name(), allowed_place(shared).min(of_peers));
     // A tape that is too short is being repaired.
@@ -34,7 +34,7 @@ pub(crate) async fn cut(shared: &Shared, ends: Ends) {
 
 /// Writes a checkpoint if barriers have moved the bookmark, so that neither a restart nor a cut depends on an entry
 /// that may never come. The next check repeats a failed one.
-pub(crate) async fn checkpoint_barriers(shared: &Shared) {
+pub(crate) async fn checkpoint_barriers(shared: &TapeShared) {
     let due = shared.checkpoint_due.load(Ordering::Acquire);
     if shared.checkpointed.load(Ordering::Acquire) < due
         && let Err(fault) = snapshots::make(shared).await
@@ -45,7 +45,7 @@ pub(crate) async fn checkpoint_barriers(shared: &Shared) {
 
 /// Makes sure that a restart does not need the records below `first`, and reports their removal unless this node
 /// allows cuts. The next check repeats a failed checkpoint.
-pub(crate) async fn note_first_place(shared: &Shared, first: u64) {
+pub(crate) async fn note_first_place(shared: &TapeShared, first: u64) {
     let is_new = first > shared.view().removed_below.unwrap_or(1);
     if !is_new || first <= allowed_place(shared) + 1 {
         return;
@@ -64,12 +64,12 @@ pub(crate) async fn note_first_place(shared: &Shared, first: u64) {
 }
 
 /// The warning of a node that does not allow cuts, if records were removed.
-pub(crate) fn warning(shared: &Shared) -> Option<String> {
+pub(crate) fn warning(shared: &TapeShared) -> Option<String> {
     let first = shared.view().removed_below.filter(|_| !is_allowed(shared))?;
     Some(removed_records(shared, first))
 }
 
-fn removed_records(shared: &Shared, first: u64) -> String {
+fn removed_records(shared: &TapeShared, first: u64) -> String {
     format!(
         "the records before place {first} were removed from {}, so only the nodes have them: keep the data \
          directories, and make a backup",

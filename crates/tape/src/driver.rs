@@ -15,27 +15,27 @@ use catga_journal::{AppendRejection, LogIndex};
 use futures_util::stream::FuturesUnordered;
 use tokio::sync::{mpsc, oneshot};
 
-use self::reading::Reader;
-use self::writing::{Drain, Written};
+use self::reading::ReaderState;
+use self::writing::{Drain, WriteResult};
 use crate::chain::Chain;
 use crate::format::bookmark::Bookmark;
 use crate::format::record::Point;
-use crate::messages::{Batch, Claim, Command, Work};
+use crate::messages::{ApplyBatch, ApplyMessage, Claim, DriverMessage};
 use crate::pipeline::Pipeline;
-use crate::shared::Shared;
+use crate::shared::TapeShared;
 use crate::window::Window;
 
 /// How often the driver repeats its steps before it yields to other tasks.
 const TURNS_MAX: usize = 8;
 
 pub(crate) struct Driver {
-    shared: Arc<Shared>,
-    commands: mpsc::UnboundedReceiver<Command>,
+    shared: Arc<TapeShared>,
+    commands: mpsc::UnboundedReceiver<DriverMessage>,
     chain: Chain,
     /// Shared only with an attempt to attach, during which the chain does not advance.
     window: Arc<Window>,
     reload_from: Option<Point>,
-    reader: Reader,
+    reader: ReaderState,
     /// The place of the bookmark.
     resumed_at: u64,
     /// The place that the reader returned last. Own records take the chain beyond it.
@@ -56,9 +56,9 @@ pub(crate) struct Driver {
     /// True once the tape was read up to its end at the start.
     is_ready: bool,
     /// What the next message to the apply thread contains.
-    batch: Batch,
+    batch: ApplyBatch,
     pipeline: Pipeline,
-    writes: FuturesUnordered<BoxFuture<'static, Written>>,
+    writes: FuturesUnordered<BoxFuture<'static, WriteResult>>,
     drain: Option<Drain>,
     claim: Option<Claim>,
     hold: Option<(Duration, Option<oneshot::Sender<u64>>)>,
@@ -70,8 +70,8 @@ pub(crate) struct Driver {
 impl Driver {
     /// A driver that reads on at `bookmark`, and delivers the entries behind `applied`.
     pub(crate) fn new(
-        shared: Arc<Shared>,
-        commands: mpsc::UnboundedReceiver<Command>,
+        shared: Arc<TapeShared>,
+        commands: mpsc::UnboundedReceiver<DriverMessage>,
         bookmark: &Bookmark,
         applied: Option<LogIndex>,
         reached: Point,
@@ -81,7 +81,7 @@ impl Driver {
             chain: Chain::resume(bookmark.cursor.clone()),
             window: Arc::new(Window::new(bookmark.cursor.at, 0)),
             reload_from: None,
-            reader: Reader::Detached,
+            reader: ReaderState::Detached,
             resumed_at: 0,
             read_place: 0,
             compared_end: 0,
@@ -91,7 +91,7 @@ impl Driver {
             reached,
             began_empty: shared.birth().place(applied).max(reached.place) == 0,
             is_ready: false,
-            batch: Batch::default(),
+            batch: ApplyBatch::default(),
             pipeline: Pipeline::new(shared.address().clone(), shared.tape().properties()),
             writes: FuturesUnordered::new(),
             drain: None,
@@ -118,11 +118,11 @@ impl Driver {
         self.pipeline.clear(true, &AppendRejection::Stopped, why);
         self.commands.close();
         while let Ok(command) = self.commands.try_recv() {
-            if let Command::Append(append) = command {
+            if let DriverMessage::Append(append) = command {
                 append.fail(&AppendRejection::Stopped, why);
             }
         }
-        self.send(Work::Stop(failure));
+        self.send(ApplyMessage::Stop(failure));
     }
 
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Fault>> {
@@ -152,29 +152,33 @@ impl Driver {
         while let Poll::Ready(Some(command)) = self.commands.poll_recv(cx) {
             let accepts = self.leads() && self.stop_at.is_none();
             match command {
-                Command::Append(append) if accepts && append.term == self.chain.cursor().term => {
+                DriverMessage::Append(append)
+                    if accepts && append.term == self.chain.cursor().term =>
+                {
                     self.pipeline.push_append(append)
                 }
-                Command::Append(append) if self.stop_at.is_some() => {
+                DriverMessage::Append(append) if self.stop_at.is_some() => {
                     append.fail(&AppendRejection::Stopped, "");
                 }
-                Command::Append(append) => append.fail(&self.not_leader(), ""),
-                Command::Read(read) if accepts => self.pipeline.push_read(read),
-                Command::Hold(until, reply) if accepts => self.hold = Some((until, Some(reply))),
-                Command::Claim(claim) if !self.leads() && !self.pipeline.has_slots() => {
+                DriverMessage::Append(append) => append.fail(&self.not_leader(), ""),
+                DriverMessage::Read(read) if accepts => self.pipeline.push_read(read),
+                DriverMessage::Hold(until, reply) if accepts => {
+                    self.hold = Some((until, Some(reply)))
+                }
+                DriverMessage::Claim(claim) if !self.leads() && !self.pipeline.has_slots() => {
                     self.claim = Some(claim);
                 }
-                Command::Recheck(why) if self.reader.is_attached() => {
+                DriverMessage::Recheck(why) if self.reader.is_attached() => {
                     self.reattach(why.to_owned());
                 }
-                Command::Fail(fault) => return Err(fault),
-                Command::Stop => {
+                DriverMessage::Fail(fault) => return Err(fault),
+                DriverMessage::Stop => {
                     self.stop_at.get_or_insert(now + self.shared.options.timing.answer_timeout);
                     let why = "the log stopped before the entry counted";
                     self.pipeline.reject_queued(&AppendRejection::Stopped, why);
                 }
-                Command::Read(_) | Command::Hold(..) | Command::Claim(_) => {}
-                Command::Recheck(_) | Command::Wake => {}
+                DriverMessage::Read(_) | DriverMessage::Hold(..) | DriverMessage::Claim(_) => {}
+                DriverMessage::Recheck(_) | DriverMessage::Wake => {}
             }
         }
         Ok(())
@@ -215,7 +219,7 @@ impl Driver {
         AppendRejection::NotLeader { term: leadership.term, leader: leadership.leader }
     }
 
-    fn send(&self, work: Work) {
+    fn send(&self, work: ApplyMessage) {
         // The apply thread has ended if it failed. It then stops the driver.
         let _ = self.shared.work.send(work);
     }

@@ -9,9 +9,9 @@ use catga_journal::failpoints::Failpoint;
 use tokio::sync::oneshot;
 
 use crate::chain::ClaimReason;
-use crate::messages::{Claim, Command};
+use crate::messages::{Claim, DriverMessage};
 use crate::peers::heartbeats;
-use crate::shared::{Shared, View};
+use crate::shared::{DriverView, TapeShared};
 
 /// Claims after a silence that are closer than this double the election timeout.
 const CONTESTED_WITHIN: Duration = Duration::from_secs(10);
@@ -22,7 +22,7 @@ const TIMEOUT_FACTOR_MAX: u32 = 8;
 const VACANT_DELAY: Duration = Duration::from_millis(8);
 
 /// Notes a new leader. `reason` is none if its claim is older than this node's start.
-pub(crate) fn leader_changed(shared: &Shared, reason: Option<ClaimReason>) {
+pub(crate) fn leader_changed(shared: &TapeShared, reason: Option<ClaimReason>) {
     let (now, mut view) = (shared.host.now(), shared.view());
     (view.heard_at, view.is_leader_gone) = (now, false);
     view.is_leader_unconfirmed = reason.is_some();
@@ -35,7 +35,7 @@ pub(crate) fn leader_changed(shared: &Shared, reason: Option<ClaimReason>) {
 }
 
 /// Runs until it is aborted.
-pub(crate) async fn run(shared: Arc<Shared>) {
+pub(crate) async fn run(shared: Arc<TapeShared>) {
     let (host, timing) = (&*shared.host, shared.options.timing);
     loop {
         let share = (host.random() >> 32) as f64 / f64::from(u32::MAX);
@@ -59,15 +59,15 @@ pub(crate) async fn run(shared: Arc<Shared>) {
     }
 }
 
-fn is_candidate(shared: &Shared, view: &View) -> bool {
+fn is_candidate(shared: &TapeShared, view: &DriverView) -> bool {
     shared.is_ready() && !view.is_retired && !view.has_stopped && !shared.leads_at(&view.cursor)
 }
 
-fn is_vacant(view: &View) -> bool {
+fn is_vacant(view: &DriverView) -> bool {
     view.is_leader_gone || view.cursor.leader.is_none()
 }
 
-fn due_in(shared: &Shared, view: &View, share: f64) -> Duration {
+fn due_in(shared: &TapeShared, view: &DriverView, share: f64) -> Duration {
     if is_vacant(view) {
         return Duration::ZERO;
     }
@@ -80,7 +80,7 @@ fn due_in(shared: &Shared, view: &View, share: f64) -> Duration {
 }
 
 /// Claims, unless the leader shows a sign of life or a peer has read records that the tape lacks.
-async fn try_claim(shared: &Arc<Shared>, view: &View) {
+async fn try_claim(shared: &Arc<TapeShared>, view: &DriverView) {
     let timing = shared.options.timing;
     // Asked first: a place that a peer names must then be on the tape.
     let highest = heartbeats::survey(shared).await;
@@ -109,7 +109,7 @@ async fn try_claim(shared: &Arc<Shared>, view: &View) {
 
 /// Makes one attempt to end `term`, after reading up to the place `end`.
 pub(crate) async fn claim(
-    shared: &Shared,
+    shared: &TapeShared,
     reason: ClaimReason,
     term: u64,
     last_counted: Option<u64>,
@@ -118,6 +118,12 @@ pub(crate) async fn claim(
     shared.tape().announce(end);
     let (_done, done) = oneshot::channel();
     // The outcome shows in the view.
-    let _ = shared.commands.send(Command::Claim(Claim { reason, term, last_counted, end, _done }));
+    let _ = shared.commands.send(DriverMessage::Claim(Claim {
+        reason,
+        term,
+        last_counted,
+        end,
+        _done,
+    }));
     let _ = timeout(&*shared.host, shared.options.timing.answer_timeout, done).await;
 }

@@ -9,7 +9,7 @@ use catga_journal::DiskOptions;
 use futures_util::StreamExt;
 
 use crate::format::birth::{Birth, PointerValue};
-use crate::format::record::{Kind, Record};
+use crate::format::record::{Record, RecordKind};
 use crate::{Options, Store, StoreError, Tape, WriteError, faults};
 
 const RETRY: Backoff = Backoff::new(Duration::from_millis(20), Duration::from_secs(1));
@@ -128,7 +128,7 @@ pub async fn has_journal(host: &dyn Host, store: &dyn Store) -> Result<bool, Sto
         let Ok(Some(next)) = timeout(host, READ_TIMEOUT, records.next()).await else {
             return Err(StoreError::Unavailable(format!("{store} does not return its records")));
         };
-        if Record::decode(next?.1).is_ok_and(|record| record.kind() == Some(Kind::End)) {
+        if Record::decode(next?.1).is_ok_and(|record| record.kind() == Some(RecordKind::End)) {
             return Ok(false);
         }
     }

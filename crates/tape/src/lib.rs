@@ -64,7 +64,7 @@ pub mod simulated;
 pub use data_dir::{DataDir, Inspection};
 pub use incarnation::has_journal;
 pub use log::TapeLog;
-pub use open::{Opened, open};
+pub use open::{TapeNode, open};
 pub use options::{Options, Timing};
 pub use peers::members::Member;
 pub use peers::{Peers, RequestHandler};

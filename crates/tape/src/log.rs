@@ -17,10 +17,10 @@ use crate::driver::Driver;
 use crate::format::bookmark::Bookmark;
 use crate::format::record::Point;
 use crate::lock::lock;
-use crate::messages::Command;
+use crate::messages::DriverMessage;
 use crate::peers::heartbeats;
-use crate::pipeline::Append;
-use crate::shared::{APPENDS_MAX, READS_MAX, Receivers, Shared};
+use crate::pipeline::PendingAppend;
+use crate::shared::{APPENDS_MAX, READS_MAX, Receivers, TapeShared};
 use crate::tasks::OwnedTask;
 use crate::{
     Courier, DataDir, Options, Peers, Store, cuts, election, faults, open, read_index, snapshots,
@@ -37,7 +37,7 @@ const MEMORY_BYTES_DEGRADED: u64 = 1 << 30;
 ///
 /// Dropping the log ends its tasks as a crash does.
 pub struct TapeLog {
-    shared: Arc<Shared>,
+    shared: Arc<TapeShared>,
     dir: Option<DataDir>,
     /// Emptied by a shutdown.
     tasks: Mutex<Vec<OwnedTask>>,
@@ -57,7 +57,7 @@ impl TapeLog {
         applier: Box<dyn Applier>,
     ) -> BoxFuture<'static, Result<Self, Fault>> {
         Box::pin(async move {
-            let (shared, receivers) = Shared::new(host, store, Arc::clone(&courier), options);
+            let (shared, receivers) = TapeShared::new(host, store, Arc::clone(&courier), options);
             let opened = async {
                 open::join(&shared, None).await?;
                 Self::start(shared, receivers, applier, None).await
@@ -72,7 +72,7 @@ impl TapeLog {
 
     /// Starts the tasks, and waits until the node has caught up.
     pub(crate) async fn start(
-        shared: Arc<Shared>,
+        shared: Arc<TapeShared>,
         receivers: Receivers,
         applier: Box<dyn Applier>,
         dir: Option<DataDir>,
@@ -114,7 +114,7 @@ impl TapeLog {
     }
 
     async fn caught_up(&self) -> Result<(), Fault> {
-        let Shared { host, options, .. } = &*self.shared;
+        let TapeShared { host, options, .. } = &*self.shared;
         loop {
             let deadline = self.shared.view().progress_at.saturating_add(options.start_wait);
             let wait = deadline.saturating_sub(host.now());
@@ -146,7 +146,7 @@ impl TapeLog {
 
 impl Log for TapeLog {
     async fn append(&self, entry: Bytes) -> Result<LogIndex, AppendError> {
-        let Shared { host, options, append_permits, commands, .. } = &*self.shared;
+        let TapeShared { host, options, append_permits, commands, .. } = &*self.shared;
         let refused = |rejection| Err(AppendError::Refused(rejection));
         if entry.len() > options.entry_bytes_max {
             return refused(AppendRejection::TooLarge { limit: options.entry_bytes_max });
@@ -160,8 +160,8 @@ impl Log for TapeLog {
         let (reply, result) = oneshot::channel();
         let deadline = host.now().saturating_add(options.timing.answer_timeout);
         let append =
-            Append { entry, term: self.term(), deadline, reply, may_count: false, _permit };
-        if commands.send(Command::Append(append)).is_err() {
+            PendingAppend { entry, term: self.term(), deadline, reply, may_count: false, _permit };
+        if commands.send(DriverMessage::Append(append)).is_err() {
             return refused(AppendRejection::Stopped);
         }
         let stopped =
@@ -230,7 +230,7 @@ impl Log for TapeLog {
     }
 
     fn held(&self) -> Vec<FillLevel> {
-        let Shared { append_permits, read_permits, backlog, .. } = &*self.shared;
+        let TapeShared { append_permits, read_permits, backlog, .. } = &*self.shared;
         let mut held = vec![
             FillLevel::new(
                 "appends",
@@ -253,7 +253,7 @@ impl Log for TapeLog {
 
     async fn shutdown(&self) {
         // The driver may have stopped already.
-        let _ = self.shared.commands.send(Command::Stop);
+        let _ = self.shared.commands.send(DriverMessage::Stop);
         self.shared.state_where(|state| state.has_ended).await;
         let tasks = std::mem::take(&mut *lock(&self.tasks));
         if tasks.is_empty() {

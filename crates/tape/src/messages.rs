@@ -8,13 +8,13 @@ use tokio::sync::oneshot;
 
 use crate::chain::ClaimReason;
 use crate::format::bookmark::Bookmark;
-use crate::pipeline::{Append, AppendReply, Read};
+use crate::pipeline::{AppendReply, PendingAppend, PendingRead};
 
 /// A message to the driver.
 #[derive(Debug)]
-pub(crate) enum Command {
-    Append(Append),
-    Read(Read),
+pub(crate) enum DriverMessage {
+    Append(PendingAppend),
+    Read(PendingRead),
     Claim(Claim),
     /// Builds no records until this time or the next claim, so that another node can get a place.
     /// The reply is the last place, once all own records have counted.
@@ -43,8 +43,8 @@ pub(crate) struct Claim {
 
 /// A message to the apply thread.
 #[derive(Debug)]
-pub(crate) enum Work {
-    Apply(Box<Batch>),
+pub(crate) enum ApplyMessage {
+    Apply(Box<ApplyBatch>),
     /// Published here, so that a leader has applied the entries of all earlier terms.
     Leadership(Leadership),
     Ready,
@@ -56,7 +56,7 @@ pub(crate) enum Work {
 
 /// What the driver has read in one turn.
 #[derive(Debug, Default)]
-pub(crate) struct Batch {
+pub(crate) struct ApplyBatch {
     pub(crate) entries: Vec<Delivered>,
     pub(crate) replies: Vec<(AppendReply, LogIndex)>,
     /// The last place that was read.

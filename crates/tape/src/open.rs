@@ -14,9 +14,9 @@ use crate::format::birth::{Birth, PointerValue};
 use crate::incarnation::Setup;
 use crate::lock::lock;
 use crate::peers::heartbeats::{self, DISCOVER_WITHIN};
-use crate::peers::server::Server;
-use crate::peers::wire::Status;
-use crate::shared::{Receivers, Shared};
+use crate::peers::server::PeerServer;
+use crate::peers::wire::PeerStatus;
+use crate::shared::{Receivers, TapeShared};
 use crate::tasks::on_thread;
 use crate::{Address, CallError, Courier, DataDir, Options, Peers, Store, TapeLog, faults};
 
@@ -34,7 +34,7 @@ const APPENDS_IN_FLIGHT_MAX: usize = 4;
 /// A running node.
 #[derive(Debug)]
 #[non_exhaustive]
-pub struct Opened {
+pub struct TapeNode {
     /// The journal, with access to its log.
     pub replica: Arc<Replica<TapeLog>>,
     /// The same journal. A program that converts `replica` itself compiles all of its code again.
@@ -64,10 +64,10 @@ pub fn open(
     store: Arc<dyn Store>,
     courier: Arc<dyn Courier>,
     options: Options,
-) -> BoxFuture<'static, Result<Opened, Fault>> {
+) -> BoxFuture<'static, Result<TapeNode, Fault>> {
     Box::pin(async move {
         let (shared, receivers) =
-            Shared::new(Arc::clone(&host), store, Arc::clone(&courier), options);
+            TapeShared::new(Arc::clone(&host), store, Arc::clone(&courier), options);
         // Reading the last checkpoint may take long.
         let opened = on_thread(&*host, "open", open_here(shared, receivers)).await;
         if opened.is_err() {
@@ -77,7 +77,7 @@ pub fn open(
     })
 }
 
-async fn open_here(shared: Arc<Shared>, receivers: Receivers) -> Result<Opened, Fault> {
+async fn open_here(shared: Arc<TapeShared>, receivers: Receivers) -> Result<TapeNode, Fault> {
     let options = &shared.options;
     let dir = match &options.data_dir {
         Some(path) => Some(DataDir::open(&*shared.host, path, options).await?),
@@ -101,15 +101,15 @@ async fn open_here(shared: Arc<Shared>, receivers: Receivers) -> Result<Opened, 
     // So that the node can be started again at once.
     let replica = opened.await.inspect_err(|_| dir.iter().for_each(DataDir::release))?;
     let (journal, peers) = (Arc::clone(&replica) as Arc<dyn Journal>, replica.log().peers());
-    Ok(Opened { replica, journal, peers, dir })
+    Ok(TapeNode { replica, journal, peers, dir })
 }
 
 /// Takes the name of the node, and opens the tape of the current incarnation.
-pub(crate) async fn join(shared: &Arc<Shared>, dir: Option<&DataDir>) -> Result<(), Fault> {
+pub(crate) async fn join(shared: &Arc<TapeShared>, dir: Option<&DataDir>) -> Result<(), Fault> {
     check_options(shared)?;
-    let Shared { host, store, courier, options, .. } = &**shared;
+    let TapeShared { host, store, courier, options, .. } = &**shared;
     let setup = Setup { host: &**host, store: &**store, options };
-    let server = Arc::new(Server(Arc::downgrade(shared)));
+    let server = Arc::new(PeerServer(Arc::downgrade(shared)));
     setup.retry(|| courier.serve(Arc::clone(&server) as _)).await?;
     let others = Box::pin(find_others(shared)).await?;
     let birth = Box::pin(find_birth(setup, dir, &others)).await?;
@@ -129,7 +129,7 @@ pub(crate) async fn join(shared: &Arc<Shared>, dir: Option<&DataDir>) -> Result<
     Ok(())
 }
 
-fn check_options(shared: &Shared) -> Result<(), Fault> {
+fn check_options(shared: &TapeShared) -> Result<(), Fault> {
     let (options, name) = (&shared.options, shared.name());
     let why = if *name != options.replica.node {
         format!("the courier belongs to {name}, and the options name {}", options.replica.node)
@@ -153,7 +153,7 @@ fn check_options(shared: &Shared) -> Result<(), Fault> {
 }
 
 /// Returns the processes that answer, unless one of them has the name of this node.
-async fn find_others(shared: &Shared) -> Result<Vec<(Address, Status)>, Fault> {
+async fn find_others(shared: &TapeShared) -> Result<Vec<(Address, PeerStatus)>, Fault> {
     let found = shared.courier.discover(DISCOVER_WITHIN).await;
     let within = shared.options.timing.election_timeout * 2;
     let statuses = join_all(found.iter().map(|it| heartbeats::ask(shared, it, within))).await;
@@ -174,7 +174,7 @@ async fn find_others(shared: &Shared) -> Result<Vec<(Address, Status)>, Fault> {
 async fn find_birth(
     setup: Setup<'_>,
     dir: Option<&DataDir>,
-    others: &[(Address, Status)],
+    others: &[(Address, PeerStatus)],
 ) -> Result<Birth, Fault> {
     let store = setup.store;
     let known =

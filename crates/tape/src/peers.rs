@@ -24,7 +24,7 @@ use self::members::{Member, PROCESSES_MAX};
 use self::split::MESSAGES_MAX;
 use self::wire::Topic;
 use crate::lock::lock;
-use crate::shared::Shared;
+use crate::shared::TapeShared;
 use crate::{Address, CallError, faults};
 
 /// How often a transfer of the leadership is attempted.
@@ -33,7 +33,7 @@ const TRANSFER_ATTEMPTS: usize = 3;
 /// A handle to the other nodes of the application. They are the processes that this one has heard
 /// of: nodes come and go without a change of the log.
 #[derive(Clone, Debug)]
-pub struct Peers(Arc<Shared>);
+pub struct Peers(Arc<TapeShared>);
 
 /// Answers the requests that other nodes send with [`Peers::call`].
 pub trait RequestHandler: Send + Sync + 'static {
@@ -42,7 +42,7 @@ pub trait RequestHandler: Send + Sync + 'static {
 }
 
 impl Peers {
-    pub(crate) fn new(shared: Arc<Shared>) -> Self {
+    pub(crate) fn new(shared: Arc<TapeShared>) -> Self {
         Self(shared)
     }
 

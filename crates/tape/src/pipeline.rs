@@ -10,7 +10,7 @@ use catga_journal::{AppendError, AppendRejection, LogIndex, Survives};
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
 use crate::chain::{ClaimReason, Cursor};
-use crate::format::record::{HEADER_BYTES, Header, Kind, Record};
+use crate::format::record::{HEADER_BYTES, Header, Record, RecordKind};
 use crate::{Address, StoreError, TapeProperties, WriteError};
 
 /// The most records in one call of `Tape::write`.
@@ -25,7 +25,7 @@ pub(crate) type AppendReply = oneshot::Sender<Result<LogIndex, AppendError>>;
 
 /// An entry whose caller waits.
 #[derive(Debug)]
-pub(crate) struct Append {
+pub(crate) struct PendingAppend {
     pub(crate) entry: Bytes,
     /// The term that the caller has seen. It may have prepared the entry without those of a later one.
     pub(crate) term: u64,
@@ -36,7 +36,7 @@ pub(crate) struct Append {
     pub(crate) _permit: OwnedSemaphorePermit,
 }
 
-impl Append {
+impl PendingAppend {
     /// Rejects the entry, unless an attempt may still count.
     pub(crate) fn fail(self, rejection: &AppendRejection, why: &str) {
         let error = match self.may_count {
@@ -50,7 +50,7 @@ impl Append {
 
 /// A caller that waits for a read index. It is dropped if this node does not lead.
 #[derive(Debug)]
-pub(crate) struct Read {
+pub(crate) struct PendingRead {
     pub(crate) reply: oneshot::Sender<LogIndex>,
     pub(crate) _permit: OwnedSemaphorePermit,
 }
@@ -60,9 +60,9 @@ pub(crate) struct Read {
 pub(crate) struct WriteSlot {
     pub(crate) record: Record,
     /// The entry that the record completes, while its caller waits.
-    pub(crate) append: Option<Append>,
+    pub(crate) append: Option<PendingAppend>,
     /// The callers that asked before the record was built.
-    pub(crate) reads: Vec<Read>,
+    pub(crate) reads: Vec<PendingRead>,
     place: u64,
     state: SlotState,
     /// False while each write of it was refused.
@@ -79,7 +79,7 @@ enum SlotState {
 
 /// One call of `Tape::write`.
 #[derive(Debug)]
-pub(crate) struct Write {
+pub(crate) struct WriteCall {
     pub(crate) number: u64,
     pub(crate) first: u64,
     pub(crate) records: Vec<Bytes>,
@@ -90,8 +90,8 @@ pub(crate) struct Pipeline {
     writer: Address,
     properties: TapeProperties,
     /// The entries without a record, oldest first.
-    queue: VecDeque<Append>,
-    reads: Vec<Read>,
+    queue: VecDeque<PendingAppend>,
+    reads: Vec<PendingRead>,
     /// At consecutive places from the one after the cursor.
     slots: VecDeque<WriteSlot>,
     attempt: u32,
@@ -126,17 +126,17 @@ impl Pipeline {
         self.properties.record_bytes_max = bytes;
     }
 
-    pub(crate) fn push_append(&mut self, append: Append) {
+    pub(crate) fn push_append(&mut self, append: PendingAppend) {
         self.queue.push_back(append);
     }
 
-    pub(crate) fn push_read(&mut self, read: Read) {
+    pub(crate) fn push_read(&mut self, read: PendingRead) {
         self.reads.push(read);
     }
 
     pub(crate) fn push_claim(&mut self, cursor: &Cursor, reason: ClaimReason) {
         let body = reason.body(&self.writer.name);
-        self.build(cursor, Kind::Claim, (1, 1), &body);
+        self.build(cursor, RecordKind::Claim, (1, 1), &body);
     }
 
     pub(crate) fn has_slots(&self) -> bool {
@@ -154,7 +154,7 @@ impl Pipeline {
         cursor: &Cursor,
         may_build: bool,
         now: Duration,
-    ) -> Option<Write> {
+    ) -> Option<WriteCall> {
         let is_full = self.writes_in_flight >= self.properties.writes_in_flight_max.max(1);
         if self.is_draining || is_full || (self.retry_at.is_some() && !self.is_quiescent(now)) {
             return None;
@@ -177,7 +177,7 @@ impl Pipeline {
         }
         self.writes += 1;
         self.writes_in_flight += 1;
-        Some(Write { number, first, records })
+        Some(WriteCall { number, first, records })
     }
 
     fn build_waiting(&mut self, cursor: &Cursor) {
@@ -190,26 +190,31 @@ impl Pipeline {
             let parts = append.entry.len().div_ceil(part_bytes).max(1) as u32;
             let mut bodies = append.entry.chunks(part_bytes);
             for part in 1..=parts {
-                self.build(cursor, Kind::Entry, (part, parts), bodies.next().unwrap_or_default());
+                self.build(
+                    cursor,
+                    RecordKind::Entry,
+                    (part, parts),
+                    bodies.next().unwrap_or_default(),
+                );
             }
             bytes += append.entry.len();
             let last = self.slots.len() - 1;
             self.slots[last].append = Some(append);
         }
         if self.slots.is_empty() && !self.reads.is_empty() {
-            self.build(cursor, Kind::Barrier, (1, 1), &[]);
+            self.build(cursor, RecordKind::Barrier, (1, 1), &[]);
         }
         if let Some(slot) = self.slots.get_mut(first) {
             slot.reads = std::mem::take(&mut self.reads);
         }
     }
 
-    fn build(&mut self, cursor: &Cursor, kind: Kind, (part, parts): (u32, u32), body: &[u8]) {
+    fn build(&mut self, cursor: &Cursor, kind: RecordKind, (part, parts): (u32, u32), body: &[u8]) {
         let (place, after) = match self.slots.back() {
             Some(before) => (before.place + 1, before.record.hash),
             None => (cursor.at.place + 1, cursor.last_counted),
         };
-        let term = cursor.term + u64::from(kind == Kind::Claim);
+        let term = cursor.term + u64::from(kind == RecordKind::Claim);
         let (attempt, seen, life) = (self.attempt, cursor.at, self.writer.life);
         let header = Header { kind, attempt, term, place, after, seen, life, part, parts };
         self.slots.push_back(WriteSlot {
@@ -250,7 +255,7 @@ impl Pipeline {
         {
             // No repetition can succeed. The records may still count, so their entries get no new ones.
             for append in self.slots.range_mut(first..).filter_map(|slot| slot.append.take()) {
-                Append { may_count: true, ..append }.fail(&rejection(error), why);
+                PendingAppend { may_count: true, ..append }.fail(&rejection(error), why);
             }
             self.abandon(first, true);
         }
@@ -333,7 +338,7 @@ impl Pipeline {
         let rejection = AppendRejection::Unavailable(why.to_owned());
         for slot in &mut self.slots {
             if let Some(append) = slot.append.take_if(|append| append.deadline <= now) {
-                Append { may_count: true, ..append }.fail(&rejection, why);
+                PendingAppend { may_count: true, ..append }.fail(&rejection, why);
             }
         }
         while self.queue.front().is_some_and(|append| append.deadline <= now)

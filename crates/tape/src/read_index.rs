@@ -12,17 +12,17 @@ use tokio::sync::oneshot;
 
 use crate::faults;
 use crate::format::birth::IndexMessage;
-use crate::messages::Command;
+use crate::messages::DriverMessage;
 use crate::peers::calls;
 use crate::peers::wire::Topic;
-use crate::pipeline::Read;
-use crate::shared::Shared;
+use crate::pipeline::PendingRead;
+use crate::shared::TapeShared;
 
 /// The pause before a node asks again, when the leader may have changed.
 const RETRY_AFTER: Duration = Duration::from_millis(10);
 
 /// Returns a read index once this node has applied it.
-pub(crate) async fn read_index(shared: &Arc<Shared>) -> Result<LogIndex, Fault> {
+pub(crate) async fn read_index(shared: &Arc<TapeShared>) -> Result<LogIndex, Fault> {
     let mut why = None;
     let read = async {
         let index = loop {
@@ -46,7 +46,7 @@ pub(crate) async fn read_index(shared: &Arc<Shared>) -> Result<LogIndex, Fault> 
 }
 
 /// Asks the leader, which may be this node.
-async fn confirm(shared: &Arc<Shared>) -> Result<LogIndex, Fault> {
+async fn confirm(shared: &Arc<TapeShared>) -> Result<LogIndex, Fault> {
     let cursor = shared.view().cursor.clone();
     if shared.leads_at(&cursor) || shared.commands.is_closed() {
         return confirm_here(shared).await;
@@ -63,13 +63,13 @@ async fn confirm(shared: &Arc<Shared>) -> Result<LogIndex, Fault> {
 }
 
 /// Confirms the leadership of this node by a record.
-pub(crate) async fn confirm_here(shared: &Shared) -> Result<LogIndex, Fault> {
+pub(crate) async fn confirm_here(shared: &TapeShared) -> Result<LogIndex, Fault> {
     let Ok(_permit) = Arc::clone(&shared.read_permits).try_acquire_owned() else {
         let message = "too many reads wait for the log; retry later";
         return Err(Fault::new(FaultCode::Overloaded, message));
     };
     let (reply, index) = oneshot::channel();
     // A driver that has stopped drops the read.
-    let _ = shared.commands.send(Command::Read(Read { reply, _permit }));
+    let _ = shared.commands.send(DriverMessage::Read(PendingRead { reply, _permit }));
     index.await.map_err(|_| faults::unavailable(format!("{} does not lead", shared.name())))
 }

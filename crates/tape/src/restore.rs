@@ -10,7 +10,7 @@ use catga_journal::{
 use futures_util::future::join_all;
 
 use crate::format::birth::{Birth, PointerValue};
-use crate::format::record::{Header, Kind, Record};
+use crate::format::record::{Header, Record, RecordKind};
 use crate::incarnation::Setup;
 use crate::{DataDir, Options, Store, StoreError, WriteError, faults};
 
@@ -84,7 +84,10 @@ async fn end(setup: Setup<'_>, incarnation: u64) -> Result<(), Fault> {
     let write = || async {
         let last = tape.ends().await?.last;
         let writes = (last + 1..=last + END_PLACES).map(|place| {
-            tape.write(place, vec![Record::new(Header::unchained(Kind::End, place), &[]).bytes])
+            tape.write(
+                place,
+                vec![Record::new(Header::unchained(RecordKind::End, place), &[]).bytes],
+            )
         });
         let results = join_all(writes).await;
         match &results[0] {

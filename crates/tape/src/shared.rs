@@ -13,10 +13,10 @@ use tokio::sync::{Notify, Semaphore, mpsc};
 use crate::chain::Cursor;
 use crate::format::birth::Birth;
 use crate::lock::lock;
-use crate::messages::{Command, Work};
+use crate::messages::{ApplyMessage, DriverMessage};
 use crate::peers::members::Members;
 use crate::peers::split::SplitMessages;
-use crate::snapshots::Transfers;
+use crate::snapshots::SnapshotTransfers;
 use crate::watched::Watched;
 use crate::{Address, Courier, Options, RequestHandler, Space, Store, Tape};
 
@@ -26,7 +26,7 @@ pub(crate) const APPENDS_MAX: usize = 1024;
 /// The most callers that wait for a read index at a time, those of peers included.
 pub(crate) const READS_MAX: usize = 16_384;
 
-pub(crate) struct Shared {
+pub(crate) struct TapeShared {
     pub(crate) host: Arc<dyn Host>,
     pub(crate) store: Arc<dyn Store>,
     pub(crate) courier: Arc<dyn Courier>,
@@ -34,9 +34,9 @@ pub(crate) struct Shared {
     /// Set once the pointer was read. Until then the node only answers for its name.
     pub(crate) journal: OnceLock<(Birth, Arc<dyn Tape>)>,
     /// Bounded by the permits, and by one command for each task or request of a peer.
-    pub(crate) commands: mpsc::UnboundedSender<Command>,
+    pub(crate) commands: mpsc::UnboundedSender<DriverMessage>,
     /// Bounded by `backlog`.
-    pub(crate) work: mpsc::UnboundedSender<Work>,
+    pub(crate) work: mpsc::UnboundedSender<ApplyMessage>,
     /// The bytes that wait for the apply thread.
     pub(crate) backlog: AtomicUsize,
     pub(crate) applied_bytes: AtomicU64,
@@ -48,13 +48,13 @@ pub(crate) struct Shared {
     pub(crate) checkpoint_due: AtomicU64,
     pub(crate) append_permits: Arc<Semaphore>,
     pub(crate) read_permits: Arc<Semaphore>,
-    pub(crate) state: Watched<State>,
+    pub(crate) state: Watched<LogState>,
     /// The term of `state`.
     pub(crate) term: AtomicU64,
-    view: Mutex<View>,
+    view: Mutex<DriverView>,
     pub(crate) members: Mutex<Members>,
     pub(crate) split: Mutex<SplitMessages>,
-    pub(crate) transfers: Mutex<Transfers>,
+    pub(crate) transfers: Mutex<SnapshotTransfers>,
     pub(crate) handler: Mutex<Option<Arc<dyn RequestHandler>>>,
     pub(crate) lost: OnceLock<Vec<Delivered>>,
     pub(crate) wake_heartbeats: Notify,
@@ -63,7 +63,7 @@ pub(crate) struct Shared {
 
 /// What callers see of the log. It follows the apply thread.
 #[derive(Clone, Debug)]
-pub(crate) struct State {
+pub(crate) struct LogState {
     pub(crate) leadership: Leadership,
     /// True once the node has applied what the tape had at its start.
     pub(crate) is_ready: bool,
@@ -73,7 +73,7 @@ pub(crate) struct State {
 
 /// What the node has read and heard. It follows the driver.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct View {
+pub(crate) struct DriverView {
     pub(crate) cursor: Cursor,
     /// The highest place that this node is known to have read, also before a restart.
     pub(crate) highest_place: u64,
@@ -106,7 +106,7 @@ pub(crate) struct View {
     pub(crate) has_stopped: bool,
 }
 
-impl View {
+impl DriverView {
     /// Notes that the store is full or unusable for the record at `place`.
     pub(crate) fn note_rejection(&mut self, place: u64, why: &str) {
         let place = self.open_rejection().map_or(place, |(former, _)| place.min(*former));
@@ -126,11 +126,11 @@ impl View {
 /// The receivers of a node's channels, until its tasks start.
 #[derive(Debug)]
 pub(crate) struct Receivers {
-    pub(crate) commands: mpsc::UnboundedReceiver<Command>,
-    pub(crate) work: mpsc::UnboundedReceiver<Work>,
+    pub(crate) commands: mpsc::UnboundedReceiver<DriverMessage>,
+    pub(crate) work: mpsc::UnboundedReceiver<ApplyMessage>,
 }
 
-impl Shared {
+impl TapeShared {
     pub(crate) fn new(
         host: Arc<dyn Host>,
         store: Arc<dyn Store>,
@@ -140,9 +140,9 @@ impl Shared {
         let (commands, commands_rx) = mpsc::unbounded_channel();
         let (work, work_rx) = mpsc::unbounded_channel();
         let leadership = Leadership { term: 0, role: Role::Follower, leader: None };
-        let state = State { leadership, is_ready: false, failure: None, has_ended: false };
+        let state = LogState { leadership, is_ready: false, failure: None, has_ended: false };
         let shared = Self {
-            view: Mutex::new(View { progress_at: host.now(), ..View::default() }),
+            view: Mutex::new(DriverView { progress_at: host.now(), ..DriverView::default() }),
             members: Mutex::new(Members::new(options.announcement.clone())),
             host,
             store,
@@ -190,7 +190,7 @@ impl Shared {
         self.journal.get().map(|(birth, _)| birth.incarnation)
     }
 
-    pub(crate) fn view(&self) -> MutexGuard<'_, View> {
+    pub(crate) fn view(&self) -> MutexGuard<'_, DriverView> {
         lock(&self.view)
     }
 
@@ -225,12 +225,12 @@ impl Shared {
     }
 
     /// What keeps the node from making progress.
-    pub(crate) fn obstacle(&self, view: &View) -> String {
+    pub(crate) fn obstacle(&self, view: &DriverView) -> String {
         view.error.clone().unwrap_or_else(|| format!("{} does not answer", self.store))
     }
 
     /// Waits until the state meets `condition`.
-    pub(crate) async fn state_where(&self, condition: impl Fn(&State) -> bool) -> State {
+    pub(crate) async fn state_where(&self, condition: impl Fn(&LogState) -> bool) -> LogState {
         self.state.wait_for(|state| condition(state).then(|| state.clone())).await
     }
 
@@ -241,9 +241,9 @@ impl Shared {
     }
 }
 
-impl std::fmt::Debug for Shared {
+impl std::fmt::Debug for TapeShared {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Shared")
+        f.debug_struct("TapeShared")
             .field("address", self.address())
             .field("store", &self.store)
             .finish_non_exhaustive()

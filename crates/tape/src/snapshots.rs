@@ -8,17 +8,17 @@ use catga_journal::LogSnapshot;
 use tokio::sync::oneshot;
 
 use crate::format::bookmark::Bookmark;
-use crate::messages::Work;
-use crate::shared::Shared;
+use crate::messages::ApplyMessage;
+use crate::shared::TapeShared;
 
 pub(crate) use self::receiver::install;
-pub(crate) use self::sender::{Transfers, close, offer, read};
+pub(crate) use self::sender::{SnapshotTransfers, close, offer, read};
 
 /// Makes a snapshot of the applied state. With a data directory it is a durable checkpoint.
-pub(crate) async fn make(shared: &Shared) -> Result<(LogSnapshot, Bookmark), Fault> {
+pub(crate) async fn make(shared: &TapeShared) -> Result<(LogSnapshot, Bookmark), Fault> {
     let (reply, frozen) = oneshot::channel();
     // An apply thread that has ended drops the reply.
-    let _ = shared.work.send(Work::Snapshot(reply));
+    let _ = shared.work.send(ApplyMessage::Snapshot(reply));
     let (snapshot, bookmark) = frozen.await.map_err(|_| shared.stopped())??;
     Ok((snapshot.build().await?, bookmark))
 }

@@ -4,12 +4,12 @@
 use std::sync::Arc;
 
 use crate::format::birth::PointerValue;
-use crate::messages::Command;
-use crate::shared::Shared;
+use crate::messages::DriverMessage;
+use crate::shared::TapeShared;
 use crate::{cuts, faults};
 
 /// Runs until it is aborted. The driver reports a store that cannot be reached.
-pub(crate) async fn run(shared: Arc<Shared>) {
+pub(crate) async fn run(shared: Arc<TapeShared>) {
     let incarnation = shared.birth().incarnation;
     // The node's place and the end of the tape at the last check.
     let mut before = (0, 0);
@@ -21,16 +21,19 @@ pub(crate) async fn run(shared: Arc<Shared>) {
             && let Ok(pointer) = PointerValue::decode(&pointer.value)
             && pointer.birth.incarnation != incarnation
         {
-            return send(Command::Fail(faults::incarnation_ended(&*shared.store, incarnation)));
+            return send(DriverMessage::Fail(faults::incarnation_ended(
+                &*shared.store,
+                incarnation,
+            )));
         }
         let place = shared.view().cursor.at.place;
         let Ok(ends) = shared.tape().ends().await else { continue };
         forget_error(&shared);
         let is_applier_idle = shared.applied.get().0 == place;
         if ends.last < place {
-            send(Command::Recheck("the tape has become shorter"));
+            send(DriverMessage::Recheck("the tape has become shorter"));
         } else if before.0 == place && before.1 > place && is_applier_idle {
-            send(Command::Recheck("the tape has records that its reader does not return"));
+            send(DriverMessage::Recheck("the tape has records that its reader does not return"));
         }
         before = (place, ends.last);
         cuts::checkpoint_barriers(&shared).await;
@@ -42,7 +45,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
 }
 
 /// Forgets the last error of an idle node whose store answers, so that it is not named as the cause of a later wait.
-fn forget_error(shared: &Shared) {
+fn forget_error(shared: &TapeShared) {
     let (is_ready, mut view) = (shared.is_ready(), shared.view());
     if is_ready && view.waiting_since.is_none() {
         view.error = None;

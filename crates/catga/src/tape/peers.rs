@@ -11,7 +11,7 @@ use catga_runtime::{
     CertificateStatus, MemberState, MemberStatus, MembershipChange, MembershipError, PeerCalls,
     PeerError, PeerRequests,
 };
-use catga_tape::{CallError, Courier, Opened, Peers, RequestHandler};
+use catga_tape::{CallError, Courier, Peers, RequestHandler, TapeNode};
 
 use super::connect::{PeerPort, Transport};
 use super::former_members::FormerMembers;
@@ -34,8 +34,8 @@ pub(super) struct TapePeers {
 }
 
 impl TapePeers {
-    pub(super) fn new(host: Arc<dyn Host>, opened: Opened, transport: Transport) -> Self {
-        let (Opened { journal, peers, .. }, Transport { courier, port }) = (opened, transport);
+    pub(super) fn new(host: Arc<dyn Host>, opened: TapeNode, transport: Transport) -> Self {
+        let (TapeNode { journal, peers, .. }, Transport { courier, port }) = (opened, transport);
         Self { host, journal, peers, courier, port: port.map(|it| it.1), former: Arc::default() }
     }
 

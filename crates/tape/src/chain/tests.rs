@@ -8,32 +8,32 @@ impl Tape {
     /// A tape with a birth record and the claim of term 1.
     fn led() -> Self {
         let mut tape = Self(Chain::resume(Cursor::default()));
-        tape.add(Header::unchained(Kind::Birth, 1), b"");
-        assert_eq!(tape.claim(1), Outcome::Claim(ClaimReason::Silence));
+        tape.add(Header::unchained(RecordKind::Birth, 1), b"");
+        assert_eq!(tape.claim(1), RecordOutcome::Claim(ClaimReason::Silence));
         tape
     }
 
-    fn next(&self, kind: Kind) -> Header {
+    fn next(&self, kind: RecordKind) -> Header {
         let Cursor { at, last_counted: after, term, .. } = self.0.cursor().clone();
         Header { term, after, life: Life(7), ..Header::unchained(kind, at.place + 1) }
     }
 
-    fn add(&mut self, header: Header, body: &[u8]) -> Outcome {
+    fn add(&mut self, header: Header, body: &[u8]) -> RecordOutcome {
         self.0.read(&Record::new(header, body))
     }
 
-    fn claim(&mut self, term: u64) -> Outcome {
+    fn claim(&mut self, term: u64) -> RecordOutcome {
         let body = ClaimReason::Silence.body(&NodeName::new("node1"));
-        self.add(Header { term, ..self.next(Kind::Claim) }, &body)
+        self.add(Header { term, ..self.next(RecordKind::Claim) }, &body)
     }
 
-    fn part(&mut self, part: u32, parts: u32, body: &[u8]) -> Outcome {
-        self.add(Header { part, parts, ..self.next(Kind::Entry) }, body)
+    fn part(&mut self, part: u32, parts: u32, body: &[u8]) -> RecordOutcome {
+        self.add(Header { part, parts, ..self.next(RecordKind::Entry) }, body)
     }
 }
 
-fn entry(bytes: &'static [u8]) -> Outcome {
-    Outcome::Entry(Bytes::from_static(bytes))
+fn entry(bytes: &'static [u8]) -> RecordOutcome {
+    RecordOutcome::Entry(Bytes::from_static(bytes))
 }
 
 #[test]
@@ -42,9 +42,9 @@ fn entry_counts_only_at_its_place_after_its_predecessor_in_the_current_term() {
         [|it| it.place += 1, |it| it.after ^= 1, |it| it.term += 1, |it| it.term -= 1];
     let mut tape = Tape::led();
     for change in changes {
-        let mut header = tape.next(Kind::Entry);
+        let mut header = tape.next(RecordKind::Entry);
         change(&mut header);
-        assert_eq!(tape.add(header, b"a"), Outcome::Void);
+        assert_eq!(tape.add(header, b"a"), RecordOutcome::Void);
     }
     assert_eq!(tape.part(1, 1, b"a"), entry(b"a"));
 }
@@ -52,8 +52,8 @@ fn entry_counts_only_at_its_place_after_its_predecessor_in_the_current_term() {
 #[test]
 fn claim_counts_only_with_a_later_term() {
     let mut tape = Tape::led();
-    assert_eq!(tape.claim(1), Outcome::Void);
-    assert_ne!(tape.claim(2), Outcome::Void);
+    assert_eq!(tape.claim(1), RecordOutcome::Void);
+    assert_ne!(tape.claim(2), RecordOutcome::Void);
     let leader = Address { name: NodeName::new("node1"), life: Life(7) };
     assert_eq!((tape.0.cursor().term, &tape.0.cursor().leader), (2, &Some(leader)));
 }
@@ -61,24 +61,24 @@ fn claim_counts_only_with_a_later_term() {
 #[test]
 fn successor_of_a_void_record_is_void() {
     let mut tape = Tape::led();
-    let void = Record::new(Header { after: 1, ..tape.next(Kind::Entry) }, b"a");
-    assert_eq!(tape.0.read(&void), Outcome::Void);
+    let void = Record::new(Header { after: 1, ..tape.next(RecordKind::Entry) }, b"a");
+    assert_eq!(tape.0.read(&void), RecordOutcome::Void);
     assert_eq!(
-        tape.add(Header { after: void.hash, ..tape.next(Kind::Entry) }, b"b"),
-        Outcome::Void
+        tape.add(Header { after: void.hash, ..tape.next(RecordKind::Entry) }, b"b"),
+        RecordOutcome::Void
     );
 }
 
 #[test]
 fn entry_is_delivered_with_its_last_part_and_only_whole() {
     let mut tape = Tape::led();
-    assert_eq!(tape.part(1, 3, b"x"), Outcome::Counted);
+    assert_eq!(tape.part(1, 3, b"x"), RecordOutcome::Counted);
     assert!(tape.0.is_inside_entry());
-    assert_eq!(tape.part(3, 3, b"z"), Outcome::Counted, "a part is missing");
-    assert_eq!(tape.part(1, 2, b"x"), Outcome::Counted);
-    assert_eq!(tape.add(tape.next(Kind::Barrier), b""), Outcome::Counted);
-    assert_eq!(tape.part(2, 2, b"y"), Outcome::Counted, "another record is in between");
-    assert_eq!(tape.part(1, 2, b"a"), Outcome::Counted);
+    assert_eq!(tape.part(3, 3, b"z"), RecordOutcome::Counted, "a part is missing");
+    assert_eq!(tape.part(1, 2, b"x"), RecordOutcome::Counted);
+    assert_eq!(tape.add(tape.next(RecordKind::Barrier), b""), RecordOutcome::Counted);
+    assert_eq!(tape.part(2, 2, b"y"), RecordOutcome::Counted, "another record is in between");
+    assert_eq!(tape.part(1, 2, b"a"), RecordOutcome::Counted);
     assert_eq!(tape.part(2, 2, b"b"), entry(b"ab"));
     assert!(!tape.0.is_inside_entry());
 }
@@ -86,7 +86,7 @@ fn entry_is_delivered_with_its_last_part_and_only_whole() {
 #[test]
 fn nothing_counts_after_an_end() {
     let mut tape = Tape::led();
-    assert_eq!(tape.add(Header::unchained(Kind::End, 3), b""), Outcome::End);
-    assert_eq!(tape.part(1, 1, b"a"), Outcome::Void);
-    assert_eq!(tape.claim(2), Outcome::Void);
+    assert_eq!(tape.add(Header::unchained(RecordKind::End, 3), b""), RecordOutcome::End);
+    assert_eq!(tape.part(1, 1, b"a"), RecordOutcome::Void);
+    assert_eq!(tape.claim(2), RecordOutcome::Void);
 }

@@ -14,11 +14,11 @@ use futures_util::StreamExt;
 
 use super::Driver;
 use crate::apply::BACKLOG_BYTES_MAX;
-use crate::attach::{AttachError, Attached, Attachment};
-use crate::chain::{Chain, ClaimReason, Outcome};
+use crate::attach::{AttachAttempt, AttachError, AttachedTape};
+use crate::chain::{Chain, ClaimReason, RecordOutcome};
 use crate::format::bookmark::Bookmark;
 use crate::format::record::Record;
-use crate::messages::Work;
+use crate::messages::ApplyMessage;
 use crate::pipeline::WriteSlot;
 use crate::window::Window;
 use crate::{Records, election, faults, snapshots};
@@ -28,15 +28,15 @@ const RECORDS_PER_TURN: usize = 256;
 
 const REATTACH: Backoff = Backoff::new(Duration::from_millis(10), Duration::from_millis(500));
 
-pub(super) enum Reader {
+pub(super) enum ReaderState {
     Detached,
-    Attaching(BoxFuture<'static, Result<Attached, AttachError>>),
+    Attaching(BoxFuture<'static, Result<AttachedTape, AttachError>>),
     /// The tape lacks the records behind the state, so a snapshot of a peer replaces it.
     Installing(BoxFuture<'static, Result<Bookmark, Fault>>),
     Attached(Records),
 }
 
-impl Reader {
+impl ReaderState {
     pub(super) fn is_attached(&self) -> bool {
         matches!(self, Self::Attached(_))
     }
@@ -53,7 +53,7 @@ impl Driver {
         self.window = Arc::new(Window::new(cursor.at, self.shared.options.retained_bytes));
         self.resumed_at = cursor.at.place;
         self.chain = Chain::resume(cursor);
-        self.reader = Reader::Detached;
+        self.reader = ReaderState::Detached;
         self.batch.is_due = true;
         self.leader_changed(None);
     }
@@ -65,18 +65,18 @@ impl Driver {
         now: Duration,
     ) -> Result<bool, Fault> {
         match &mut self.reader {
-            Reader::Attached(_) => return self.poll_records(cx),
-            Reader::Detached if self.delivered < self.shared.birth().origin => self.install(),
-            Reader::Detached => self.attach(),
-            Reader::Attaching(attaching) => {
+            ReaderState::Attached(_) => return self.poll_records(cx),
+            ReaderState::Detached if self.delivered < self.shared.birth().origin => self.install(),
+            ReaderState::Detached => self.attach(),
+            ReaderState::Attaching(attaching) => {
                 let Poll::Ready(attached) = attaching.as_mut().poll(cx) else { return Ok(false) };
-                self.reader = Reader::Detached;
+                self.reader = ReaderState::Detached;
                 match attached {
                     Ok(attached) => self.attached(attached),
                     Err(error) => self.attach_failed(error, now)?,
                 }
             }
-            Reader::Installing(installing) => {
+            ReaderState::Installing(installing) => {
                 let Poll::Ready(bookmark) = installing.as_mut().poll(cx) else { return Ok(false) };
                 let bookmark = bookmark?;
                 self.delivered = bookmark.applied;
@@ -90,7 +90,7 @@ impl Driver {
         let host = &self.shared.host;
         let repeated = self.attach_failures.checked_sub(1);
         let pause = repeated.map(|repeated| host.sleep(REATTACH.delay(repeated, host.random())));
-        let attachment = Attachment {
+        let attachment = AttachAttempt {
             shared: Arc::clone(&self.shared),
             window: Arc::clone(&self.window),
             reload_from: self.reload_from,
@@ -98,7 +98,7 @@ impl Driver {
             last_counted: self.chain.cursor().last_counted,
         };
         self.attach_failures += 1;
-        self.reader = Reader::Attaching(Box::pin(async move {
+        self.reader = ReaderState::Attaching(Box::pin(async move {
             if let Some(pause) = pause {
                 pause.await;
             }
@@ -110,10 +110,10 @@ impl Driver {
         self.flush();
         let why = "the entry's place was cut from the tape before this node read it";
         self.pipeline.clear(true, &AppendRejection::Unavailable(why.to_owned()), why);
-        self.reader = Reader::Installing(snapshots::install(&self.shared, self.delivered));
+        self.reader = ReaderState::Installing(snapshots::install(&self.shared, self.delivered));
     }
 
-    fn attached(&mut self, Attached { records, end, reloaded }: Attached) {
+    fn attached(&mut self, AttachedTape { records, end, reloaded }: AttachedTape) {
         if let Some(window) = reloaded {
             self.window = Arc::new(window);
         }
@@ -121,7 +121,7 @@ impl Driver {
         (self.read_place, self.compared_end) = (self.chain.place(), end);
         self.shared.view().compared_place = 0;
         self.pipeline.distrust();
-        self.reader = Reader::Attached(records);
+        self.reader = ReaderState::Attached(records);
     }
 
     fn attach_failed(&mut self, error: AttachError, now: Duration) -> Result<(), Fault> {
@@ -165,7 +165,7 @@ impl Driver {
 
     pub(super) fn reattach(&mut self, why: String) {
         self.note_error(why);
-        self.reader = Reader::Detached;
+        self.reader = ReaderState::Detached;
     }
 
     fn note_error(&self, error: String) {
@@ -192,7 +192,7 @@ impl Driver {
             if self.batch.bytes >= BACKLOG_BYTES_MAX {
                 break;
             }
-            let Reader::Attached(records) = &mut self.reader else { break };
+            let ReaderState::Attached(records) = &mut self.reader else { break };
             let next = if has_room { records.poll_next_unpin(cx) } else { Poll::Pending };
             match next {
                 Poll::Pending => return Ok(false),
@@ -250,26 +250,28 @@ impl Driver {
         let outcome = self.chain.read(&record);
         let index = self.shared.birth().index(self.chain.cursor().term, self.chain.place());
         let mut own = self.pipeline.take_own(&record);
-        let (is_entry, is_joined) =
-            (matches!(outcome, Outcome::Entry(_)), record.header.is_some_and(|it| it.parts > 1));
+        let (is_entry, is_joined) = (
+            matches!(outcome, RecordOutcome::Entry(_)),
+            record.header.is_some_and(|it| it.parts > 1),
+        );
         let joined = match &outcome {
-            Outcome::Entry(entry) if is_joined => Some(entry.clone()),
+            RecordOutcome::Entry(entry) if is_joined => Some(entry.clone()),
             _ => None,
         };
         Arc::make_mut(&mut self.window).push(record, is_entry.then_some(index), joined);
         self.attach_failures = 0;
         self.batch.is_due = true;
-        self.batch.has_counted |= outcome != Outcome::Void;
+        self.batch.has_counted |= outcome != RecordOutcome::Void;
         match outcome {
-            Outcome::End => {
+            RecordOutcome::End => {
                 let why = "a restore ended the journal before the entry counted";
                 self.pipeline.depose(&AppendRejection::Stopped, why);
                 let store = &self.shared.store;
                 return Err(faults::incarnation_ended(&**store, self.shared.birth().incarnation));
             }
-            Outcome::Claim(reason) => self.leader_changed(Some(reason)),
-            Outcome::Entry(entry) => self.deliver(index, entry, own.as_mut()),
-            Outcome::Counted | Outcome::Void => {}
+            RecordOutcome::Claim(reason) => self.leader_changed(Some(reason)),
+            RecordOutcome::Entry(entry) => self.deliver(index, entry, own.as_mut()),
+            RecordOutcome::Counted | RecordOutcome::Void => {}
         }
         match own {
             // The callers may have been dropped.
@@ -312,7 +314,7 @@ impl Driver {
             let (node, term) = (shared.name(), leadership.term);
             tracing::info!(%node, term, leader, ?reason, "a node has claimed the leadership");
         }
-        self.send(Work::Leadership(leadership));
+        self.send(ApplyMessage::Leadership(leadership));
     }
 
     /// The highest place that this node has applied, also before a restart.
@@ -333,7 +335,7 @@ impl Driver {
             batch.place = place;
             let is_whole = !self.chain.is_inside_entry() && place >= applied;
             batch.latest = is_whole.then(|| self.bookmark());
-            batch.bytes += size_of::<Work>();
+            batch.bytes += size_of::<ApplyMessage>();
             let (now, mut view) = (self.shared.host.now(), self.shared.view());
             view.cursor.clone_from(self.chain.cursor());
             (view.highest_place, view.progress_at, view.error) =
@@ -343,11 +345,11 @@ impl Driver {
             }
             drop(view);
             self.shared.backlog.fetch_add(batch.bytes, Ordering::AcqRel);
-            self.send(Work::Apply(Box::new(batch)));
+            self.send(ApplyMessage::Apply(Box::new(batch)));
         }
         if !self.is_ready && self.reader.is_attached() && place >= self.compared_end.max(1) {
             self.is_ready = true;
-            self.send(Work::Ready);
+            self.send(ApplyMessage::Ready);
         }
     }
 }

@@ -9,7 +9,7 @@ use futures_util::StreamExt;
 
 use super::Driver;
 use crate::open::LIMIT_BYTES_MIN;
-use crate::pipeline::Write;
+use crate::pipeline::WriteCall;
 use crate::{StoreError, WriteError};
 
 /// The wait for the end of the tape, after records were abandoned.
@@ -18,8 +18,8 @@ pub(super) enum Drain {
     Reading(u64),
 }
 
-/// The result of a [`Write`].
-pub(super) struct Written {
+/// The result of a [`WriteCall`].
+pub(super) struct WriteResult {
     number: u64,
     first: u64,
     result: Result<(), WriteError>,
@@ -28,7 +28,7 @@ pub(super) struct Written {
 impl Driver {
     pub(super) fn poll_writes(&mut self, cx: &mut Context<'_>, now: Duration) {
         while let Poll::Ready(Some(written)) = self.writes.poll_next_unpin(cx) {
-            let Written { number, first, result } = written;
+            let WriteResult { number, first, result } = written;
             if let Err(WriteError::Rejected(StoreError::Full(why) | StoreError::Unusable(why))) =
                 &result
             {
@@ -68,10 +68,11 @@ impl Driver {
         }
         let before = self.writes.len();
         while let Some(write) = self.pipeline.next_write(self.chain.cursor(), may_build, now) {
-            let Write { number, first, records } = write;
+            let WriteCall { number, first, records } = write;
             let written = self.shared.tape().write(first, records);
-            self.writes
-                .push(Box::pin(async move { Written { number, first, result: written.await } }));
+            self.writes.push(Box::pin(async move {
+                WriteResult { number, first, result: written.await }
+            }));
         }
         self.writes.len() > before
     }

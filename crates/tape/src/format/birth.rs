@@ -5,7 +5,7 @@ use catga_engine::Limits;
 use catga_journal::LogIndex;
 use prost::Message;
 
-use super::record::{FORMAT, Header, Kind, Record, RecordError};
+use super::record::{FORMAT, Header, Record, RecordError, RecordKind};
 
 /// What all nodes of one incarnation must agree on.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -71,7 +71,7 @@ impl Birth {
             segment_bytes: self.segment_bytes,
             origin: self.origin.map(Into::into),
         };
-        Record::new(Header::unchained(Kind::Birth, 1), &message.encode_to_vec())
+        Record::new(Header::unchained(RecordKind::Birth, 1), &message.encode_to_vec())
     }
 
     /// The index of the record at `place`.
@@ -114,7 +114,7 @@ impl PointerValue {
     pub(crate) fn decode(bytes: &Bytes) -> Result<Self, PointerError> {
         let Some(flag @ (0 | 1)) = bytes.first() else { return Err(PointerError::Foreign) };
         let record = match Record::decode(bytes.slice(1..)) {
-            Ok(record) if record.kind() == Some(Kind::Birth) => record,
+            Ok(record) if record.kind() == Some(RecordKind::Birth) => record,
             Err(RecordError::NewerFormat(format)) => return Err(PointerError::NewerFormat(format)),
             _ => return Err(PointerError::Foreign),
         };

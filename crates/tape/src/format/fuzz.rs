@@ -7,7 +7,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::birth::{Birth, PointerValue};
 use super::bookmark::Bookmark;
-use super::record::{Header, Kind, Point, Record};
+use super::record::{Header, Point, Record, RecordKind};
 use crate::chain::{Chain, Cursor};
 use crate::{Address, Life};
 
@@ -35,7 +35,7 @@ fn record_round_trips_and_a_changed_one_is_rejected_or_foreign() {
     catga_fuzz::target!(5_000, 512, |input: &[u8]| {
         let mut choices = Choices::new(input);
         let header = Header {
-            kind: *choices.one_of(&Kind::ALL),
+            kind: *choices.one_of(&RecordKind::ALL),
             attempt: choices.number() as u32,
             term: choices.number(),
             place: choices.number() % 3,

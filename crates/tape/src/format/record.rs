@@ -33,7 +33,7 @@ impl Point {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Kind {
+pub(crate) enum RecordKind {
     /// The first record of a tape.
     Birth = 1,
     /// Makes its writer the leader of a new term.
@@ -46,14 +46,14 @@ pub(crate) enum Kind {
     Barrier = 5,
 }
 
-impl Kind {
+impl RecordKind {
     pub(crate) const ALL: [Self; 5] =
         [Self::Birth, Self::Claim, Self::End, Self::Entry, Self::Barrier];
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Header {
-    pub(crate) kind: Kind,
+    pub(crate) kind: RecordKind,
     /// How often the writer has abandoned records. So a new record never equals an abandoned one,
     /// whose successors would count behind it.
     pub(crate) attempt: u32,
@@ -72,7 +72,7 @@ pub(crate) struct Header {
 
 impl Header {
     /// The header of a record that follows no other and has no writer.
-    pub(crate) fn unchained(kind: Kind, place: u64) -> Self {
+    pub(crate) fn unchained(kind: RecordKind, place: u64) -> Self {
         let (seen, life) = (Point::default(), Life(0));
         Self { kind, attempt: 0, term: 0, place, after: 0, seen, life, part: 1, parts: 1 }
     }
@@ -133,7 +133,7 @@ impl Record {
         }
     }
 
-    pub(crate) fn kind(&self) -> Option<Kind> {
+    pub(crate) fn kind(&self) -> Option<RecordKind> {
         self.header.map(|header| header.kind)
     }
 
@@ -150,7 +150,7 @@ fn decode_header(mut rest: &[u8]) -> Result<Header, RecordError> {
         _ => return Err(RecordError::Corrupt),
     }
     let code = rest.get_u8();
-    let kind = Kind::ALL.into_iter().find(|kind| *kind as u8 == code);
+    let kind = RecordKind::ALL.into_iter().find(|kind| *kind as u8 == code);
     Ok(Header {
         kind: kind.ok_or(RecordError::Corrupt)?,
         attempt: rest.get_u32_le(),

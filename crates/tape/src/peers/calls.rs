@@ -4,27 +4,27 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::wire::{self, ENVELOPE_BYTES, Request, Response, Topic};
+use super::wire::{self, ENVELOPE_BYTES, PeerRequest, PeerResponse, Topic};
 use crate::lock::lock;
-use crate::shared::Shared;
+use crate::shared::TapeShared;
 use crate::{Address, CallError};
 
 /// The longest wait for one response. Couriers add it to their clocks, which must not overflow.
 const CALL_TIME_MAX: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 
 /// The size of the largest request or response.
-pub(crate) fn message_bytes_max(shared: &Shared) -> usize {
+pub(crate) fn message_bytes_max(shared: &TapeShared) -> usize {
     shared.options.entry_bytes_max + (1 << 20)
 }
 
 /// The most bytes of a message that go into one call of the courier.
-pub(crate) fn part_bytes(shared: &Shared) -> usize {
+pub(crate) fn part_bytes(shared: &TapeShared) -> usize {
     shared.courier.message_bytes_max() - ENVELOPE_BYTES - shared.name().as_str().len()
 }
 
 /// Sends `body`, and returns the response. A rejection by the peer is [`CallError::NotSent`].
 pub(crate) async fn call(
-    shared: &Shared,
+    shared: &TapeShared,
     to: &Address,
     topic: Topic,
     mut body: Bytes,
@@ -41,7 +41,7 @@ pub(crate) async fn call(
     }
     while body.len() > part_bytes {
         let part =
-            Request { id, offset, has_more: true, ..request(topic, body.split_to(part_bytes)) };
+            PeerRequest { id, offset, has_more: true, ..request(topic, body.split_to(part_bytes)) };
         // The handler gets the request only with its last part.
         exchange.send(part).await.map_err(|error| match error {
             CallError::Unknown(why) => CallError::NotSent(why),
@@ -49,14 +49,14 @@ pub(crate) async fn call(
         })?;
         offset += part_bytes as u64;
     }
-    let mut response = exchange.send(Request { id, offset, ..request(topic, body) }).await?;
+    let mut response = exchange.send(PeerRequest { id, offset, ..request(topic, body) }).await?;
     if response.rest.is_none() {
         return Ok(response.body);
     }
     let mut whole = response.body.to_vec();
     while let Some(id) = response.rest {
         let next =
-            exchange.send(Request { id, ..request(Topic::ResponsePart, Bytes::new()) }).await;
+            exchange.send(PeerRequest { id, ..request(Topic::ResponsePart, Bytes::new()) }).await;
         response =
             next.map_err(|error| CallError::Unknown(format!("a part is missing: {error}")))?;
         whole.extend_from_slice(&response.body);
@@ -67,25 +67,25 @@ pub(crate) async fn call(
     Ok(whole.into())
 }
 
-fn request(topic: Topic, body: Bytes) -> Request {
-    Request { topic: topic.into(), body, ..Request::default() }
+fn request(topic: Topic, body: Bytes) -> PeerRequest {
+    PeerRequest { topic: topic.into(), body, ..PeerRequest::default() }
 }
 
 /// The calls of the courier for one request.
 struct Exchange<'a> {
-    shared: &'a Shared,
+    shared: &'a TapeShared,
     to: &'a Address,
     deadline: Duration,
 }
 
 impl Exchange<'_> {
-    async fn send(&self, request: Request) -> Result<Response, CallError> {
+    async fn send(&self, request: PeerRequest) -> Result<PeerResponse, CallError> {
         let shared = self.shared;
         let within = self.deadline.saturating_sub(shared.host.now()).min(CALL_TIME_MAX);
         if within.is_zero() {
             return Err(CallError::NotSent("its time has passed".to_owned()));
         }
-        let request = Request {
+        let request = PeerRequest {
             name: shared.name().to_string(),
             life: shared.address().life.0,
             incarnation: shared.incarnation(),
@@ -93,7 +93,7 @@ impl Exchange<'_> {
             ..request
         };
         let response = shared.courier.call(self.to, wire::encode(&request), within).await?;
-        let response: Response = wire::decode(response).map_err(CallError::Unknown)?;
+        let response: PeerResponse = wire::decode(response).map_err(CallError::Unknown)?;
         if let Some(why) = response.rejection {
             return Err(CallError::NotSent(why));
         }
@@ -106,7 +106,7 @@ impl Exchange<'_> {
 }
 
 /// Tells the tape that a peer has read `place`, if this node has not.
-pub(crate) fn announce(shared: &Shared, place: u64) {
+pub(crate) fn announce(shared: &TapeShared, place: u64) {
     let is_ahead = place > shared.view().cursor.at.place;
     if let Some((_, tape)) = shared.journal.get().filter(|_| is_ahead) {
         tape.announce(place);

@@ -7,19 +7,19 @@ use catga_host::Host;
 use catga_journal::Log;
 use catga_journal::conformance::Recorder;
 
-use super::wire::{self, Request, Response, SnapshotRead, Status};
+use super::wire::{self, PeerRequest, PeerResponse, PeerStatus, SnapshotRead};
 use crate::simulated::Server;
 use crate::{Options, Store, TapeLog};
 
 fn request(choices: &mut Choices<'_>, incarnation: u64) -> Bytes {
     let body = match choices.below(3) {
-        0 => wire::encode(&Status {
+        0 => wire::encode(&PeerStatus {
             incarnation: Some(incarnation),
             phase: choices.below(6) as i32,
             applied_place: choices.number(),
             announcement_number: choices.number(),
             announcement: choices.flip().then(|| choices.bytes(20).to_vec().into()),
-            ..Status::default()
+            ..PeerStatus::default()
         }),
         1 => {
             let (id, piece) = (choices.below(3) as u64, choices.flip().then_some(0));
@@ -27,7 +27,7 @@ fn request(choices: &mut Choices<'_>, incarnation: u64) -> Bytes {
         }
         _ => choices.bytes(40).to_vec().into(),
     };
-    let request = Request {
+    let request = PeerRequest {
         name: choices.text(5),
         life: choices.below(2) as u64,
         incarnation: Some(incarnation),
@@ -67,7 +67,7 @@ fn node_answers_any_request_and_goes_on() {
             for _ in 0..8 {
                 let response =
                     peer.call(&address, request(&mut choices, incarnation), within).await;
-                wire::decode::<Response>(response.expect("a response")).expect("a valid one");
+                wire::decode::<PeerResponse>(response.expect("a response")).expect("a valid one");
             }
             log.read_index().await.expect("the node leads");
         });

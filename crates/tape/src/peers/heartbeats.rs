@@ -10,9 +10,9 @@ use futures_util::future::{join_all, select};
 use futures_util::stream::FuturesUnordered;
 
 use super::calls;
-use super::wire::{self, Phase, Status, Topic};
+use super::wire::{self, PeerPhase, PeerStatus, Topic};
 use crate::lock::lock;
-use crate::shared::Shared;
+use crate::shared::TapeShared;
 use crate::{Address, CallError, cuts};
 
 /// How long a node waits for the processes that it looks for.
@@ -22,7 +22,7 @@ pub(crate) const DISCOVER_WITHIN: Duration = Duration::from_millis(150);
 const FOLLOWER_INTERVALS: u32 = 10;
 
 /// Runs until it is aborted.
-pub(crate) async fn run(shared: Arc<Shared>) {
+pub(crate) async fn run(shared: Arc<TapeShared>) {
     let (host, interval) = (&*shared.host, shared.options.timing.heartbeat_interval);
     // One for each process, and the search for new ones, which never ends.
     let mut running = FuturesUnordered::<BoxFuture<'_, ()>>::new();
@@ -45,7 +45,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
     }
 }
 
-async fn discover(shared: &Shared) {
+async fn discover(shared: &TapeShared) {
     loop {
         shared.host.sleep(shared.options.timing.check_interval).await;
         let found = shared.courier.discover(DISCOVER_WITHIN).await;
@@ -59,20 +59,20 @@ async fn discover(shared: &Shared) {
 }
 
 /// Asks all peers at once. Returns the highest place that a running one has read.
-pub(crate) async fn survey(shared: &Shared) -> u64 {
+pub(crate) async fn survey(shared: &TapeShared) -> u64 {
     let peers = lock(&shared.members).addresses();
     let within = shared.options.timing.heartbeat_interval * 2;
     let statuses = join_all(peers.iter().map(|peer| ask(shared, peer, within))).await;
     let running = statuses.into_iter().flatten().filter(|status| {
-        status.incarnation == shared.incarnation() && status.phase() < Phase::Stopped
+        status.incarnation == shared.incarnation() && status.phase() < PeerPhase::Stopped
     });
     running.map(|status| status.place).max().unwrap_or(0)
 }
 
 /// Tells all peers that this node has shut down.
-pub(crate) async fn leave(shared: &Shared) {
+pub(crate) async fn leave(shared: &TapeShared) {
     let peers = lock(&shared.members).addresses();
-    let status = Status { phase: Phase::Left.into(), ..own_status(shared) };
+    let status = PeerStatus { phase: PeerPhase::Left.into(), ..own_status(shared) };
     let within = shared.options.timing.election_timeout;
     let tell = |peer| calls::call(shared, peer, Topic::Status, wire::encode(&status), within);
     join_all(peers.iter().map(tell)).await;
@@ -80,14 +80,15 @@ pub(crate) async fn leave(shared: &Shared) {
 
 /// Exchanges the status with `to`, and notes the result.
 pub(crate) async fn ask(
-    shared: &Shared,
+    shared: &TapeShared,
     to: &Address,
     within: Duration,
-) -> Result<Status, CallError> {
+) -> Result<PeerStatus, CallError> {
     let own = own_status(shared);
     let own = wire::encode(&lock(&shared.members).complete(to, own));
     let response = calls::call(shared, to, Topic::Status, own, within).await;
-    let status = response.and_then(|body| wire::decode::<Status>(body).map_err(CallError::Unknown));
+    let status =
+        response.and_then(|body| wire::decode::<PeerStatus>(body).map_err(CallError::Unknown));
     match &status {
         Ok(status) => heard(shared, to, status.clone()),
         Err(error) => {
@@ -101,17 +102,17 @@ pub(crate) async fn ask(
 }
 
 /// Notes the status of `from`, and returns that of this node.
-pub(crate) fn answer(shared: &Shared, from: &Address, status: Status) -> Bytes {
+pub(crate) fn answer(shared: &TapeShared, from: &Address, status: PeerStatus) -> Bytes {
     heard(shared, from, status);
     let own = own_status(shared);
     wire::encode(&lock(&shared.members).complete(from, own))
 }
 
-fn heard(shared: &Shared, from: &Address, status: Status) {
+fn heard(shared: &TapeShared, from: &Address, status: PeerStatus) {
     if status.incarnation.is_none() || status.incarnation != shared.incarnation() {
         return lock(&shared.members).unanswered(from, false);
     }
-    let (now, has_stopped) = (shared.host.now(), status.phase() >= Phase::Stopped);
+    let (now, has_stopped) = (shared.host.now(), status.phase() >= PeerPhase::Stopped);
     let mut view = shared.view();
     if view.cursor.leader.as_ref() == Some(from) && status.leads {
         (view.heard_at, view.is_leader_unconfirmed, view.is_leader_gone) = (now, false, false);
@@ -125,7 +126,7 @@ fn heard(shared: &Shared, from: &Address, status: Status) {
 }
 
 /// Starts an election if `address` is that of the leader.
-fn leader_gone(shared: &Shared, address: &Address, is_certain: bool) {
+fn leader_gone(shared: &TapeShared, address: &Address, is_certain: bool) {
     let mut view = shared.view();
     if view.cursor.leader.as_ref() == Some(address) && (is_certain || !view.is_leader_unconfirmed) {
         view.is_leader_gone = true;
@@ -133,17 +134,17 @@ fn leader_gone(shared: &Shared, address: &Address, is_certain: bool) {
     }
 }
 
-fn own_status(shared: &Shared) -> Status {
+fn own_status(shared: &TapeShared) -> PeerStatus {
     // A leader that has lost the store must not keep the others from claiming.
     let is_stalled = shared.stalled(shared.options.timing.answer_timeout / 3).is_some();
     let (is_ready, view) = (shared.is_ready(), shared.view());
     let phase = match (view.has_stopped, view.is_retired, is_ready) {
-        (true, ..) => Phase::Stopped,
-        (_, true, _) => Phase::Retired,
-        (.., true) => Phase::Running,
-        _ => Phase::Starting,
+        (true, ..) => PeerPhase::Stopped,
+        (_, true, _) => PeerPhase::Retired,
+        (.., true) => PeerPhase::Running,
+        _ => PeerPhase::Starting,
     };
-    Status {
+    PeerStatus {
         incarnation: shared.incarnation(),
         phase: phase.into(),
         place: view.highest_place,
@@ -151,6 +152,6 @@ fn own_status(shared: &Shared) -> Status {
         leads: shared.leads_at(&view.cursor) && !is_stalled && !view.has_stopped,
         cut_place: cuts::allowed_place(shared),
         engine_version: shared.options.replica.engine_version_max,
-        ..Status::default()
+        ..PeerStatus::default()
     }
 }

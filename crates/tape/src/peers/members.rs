@@ -7,7 +7,7 @@ use bytes::Bytes;
 use catga_core::NodeName;
 use catga_journal::{MemberState, MemberStatus};
 
-use super::wire::{Phase, Status};
+use super::wire::{PeerPhase, PeerStatus};
 use crate::Address;
 
 /// The most processes in the table. A further one replaces the longest-silent unreachable one, or is ignored.
@@ -46,7 +46,7 @@ pub(crate) struct Members {
 struct Process {
     /// Its last status, with the newest announcement that was received. None until it has answered
     /// as a node of this incarnation.
-    status: Option<Status>,
+    status: Option<PeerStatus>,
     heard_at: Duration,
     is_gone: bool,
     is_lagging: bool,
@@ -56,16 +56,16 @@ struct Process {
 }
 
 impl Process {
-    fn phase(&self) -> Option<Phase> {
-        self.status.as_ref().map(Status::phase)
+    fn phase(&self) -> Option<PeerPhase> {
+        self.status.as_ref().map(PeerStatus::phase)
     }
 
     fn is_member(&self) -> bool {
-        self.phase().is_some_and(|phase| phase != Phase::Left)
+        self.phase().is_some_and(|phase| phase != PeerPhase::Left)
     }
 
     fn is_reachable(&self, now: Duration) -> bool {
-        let is_alive = self.phase().is_some_and(|phase| phase < Phase::Stopped);
+        let is_alive = self.phase().is_some_and(|phase| phase < PeerPhase::Stopped);
         is_alive && !self.is_gone && now.saturating_sub(self.heard_at) < SILENT_AFTER
     }
 }
@@ -103,11 +103,11 @@ impl Members {
     }
 
     /// Adds the announcements to a status for `to`.
-    pub(crate) fn complete(&self, to: &Address, status: Status) -> Status {
+    pub(crate) fn complete(&self, to: &Address, status: PeerStatus) -> PeerStatus {
         let known = self.processes.get(to).and_then(|process| process.status.as_ref());
         let (announcement, number) = &self.announcement;
         let has_ours = known.is_some_and(|known| known.known_number == *number);
-        Status {
+        PeerStatus {
             announcement_number: *number,
             announcement: (!has_ours).then(|| announcement.clone()),
             known_number: known.map_or(0, |known| known.announcement_number),
@@ -116,10 +116,16 @@ impl Members {
     }
 
     /// Notes the status of a node of this incarnation. This node has read up to `place`.
-    pub(crate) fn heard(&mut self, from: &Address, mut status: Status, place: u64, now: Duration) {
+    pub(crate) fn heard(
+        &mut self,
+        from: &Address,
+        mut status: PeerStatus,
+        place: u64,
+        now: Duration,
+    ) {
         self.add(from, now);
         let Some(process) = self.processes.get_mut(from) else { return };
-        if process.phase() == Some(Phase::Left) {
+        if process.phase() == Some(PeerPhase::Left) {
             return;
         }
         let former = process.status.take().unwrap_or_default();
@@ -128,7 +134,7 @@ impl Members {
             status.announcement_number = former.announcement_number;
             status.announcement = former.announcement;
         }
-        process.is_lagging = status.phase() == Phase::Starting
+        process.is_lagging = status.phase() == PeerPhase::Starting
             || place.saturating_sub(status.applied_place) > LAG_PLACES;
         (process.status, process.heard_at, process.is_gone) = (Some(status), now, false);
     }
@@ -155,7 +161,7 @@ impl Members {
             let is_leader = leader == Some(address);
             let interval = if is_leader { leader_interval } else { interval };
             let is_due = process.asked_at.is_none_or(|at| now.saturating_sub(at) >= interval);
-            let has_left = process.phase() == Some(Phase::Left) && !is_leader;
+            let has_left = process.phase() == Some(PeerPhase::Left) && !is_leader;
             if is_due && !process.is_being_asked && !has_left {
                 (process.asked_at, process.is_being_asked) = (Some(now), true);
                 due.push(address.clone());
@@ -172,14 +178,14 @@ impl Members {
 
     /// The processes that may be running.
     pub(crate) fn addresses(&self) -> Vec<Address> {
-        let running = self.processes.iter().filter(|(_, it)| it.phase() != Some(Phase::Left));
+        let running = self.processes.iter().filter(|(_, it)| it.phase() != Some(PeerPhase::Left));
         running.map(|(address, _)| address.clone()).collect()
     }
 
     /// The reachable peers that have caught up and may lead, the most advanced first.
     pub(crate) fn candidates(&self, now: Duration) -> Vec<Address> {
         let mut running: Vec<_> = self.processes.iter().collect();
-        running.retain(|(_, it)| it.is_reachable(now) && it.phase() == Some(Phase::Running));
+        running.retain(|(_, it)| it.is_reachable(now) && it.phase() == Some(PeerPhase::Running));
         running.sort_by_key(|(_, it)| {
             std::cmp::Reverse(it.status.as_ref().map(|it| it.applied_place))
         });
@@ -191,7 +197,7 @@ impl Members {
     pub(crate) fn cut_place(&self, now: Duration) -> u64 {
         let members = || self.processes.values().filter(|it| it.is_member());
         let lowest = members().filter_map(|it| Some(it.status.as_ref()?.cut_place)).min();
-        let runs = |it: &Process| it.is_reachable(now) && it.phase() == Some(Phase::Running);
+        let runs = |it: &Process| it.is_reachable(now) && it.phase() == Some(PeerPhase::Running);
         lowest.filter(|_| members().any(runs)).unwrap_or(0)
     }
 
@@ -246,7 +252,7 @@ impl Members {
                 });
             match process.phase() {
                 None => false,
-                Some(Phase::Left) => silence >= LEFT_FOR,
+                Some(PeerPhase::Left) => silence >= LEFT_FOR,
                 Some(_) => silence >= LISTED_FOR || (is_replaced && !process.is_reachable(now)),
             }
         };
@@ -266,7 +272,7 @@ mod tests {
         let address = |n: u64| Address { name: NodeName::new("node"), life: Life(n) };
         let (mut members, most) = (Members::new(Bytes::new()), PROCESSES_MAX as u64);
         for n in 0..most {
-            members.heard(&address(most - n), Status::default(), 0, Duration::from_micros(n));
+            members.heard(&address(most - n), PeerStatus::default(), 0, Duration::from_micros(n));
         }
         let has = |members: &Members, n| members.processes.contains_key(&address(n));
         members.add(&address(0), SILENT_AFTER / 2);

@@ -7,18 +7,18 @@ use catga_core::NodeName;
 use catga_host::{BoxFuture, timeout};
 use tokio::sync::oneshot;
 
-use super::wire::{self, Request, Response, Topic};
+use super::wire::{self, PeerRequest, PeerResponse, Topic};
 use super::{calls, heartbeats, transfer};
 use crate::format::birth::IndexMessage;
 use crate::lock::lock;
-use crate::shared::Shared;
+use crate::shared::TapeShared;
 use crate::{Address, CourierHandler, Life, read_index, snapshots};
 
 /// The longest text of a rejection, so that it fits into any message.
 const TEXT_BYTES_MAX: usize = 800;
 
 /// The reference is weak because the node holds the courier, which holds this.
-pub(crate) struct Server(pub(crate) Weak<Shared>);
+pub(crate) struct PeerServer(pub(crate) Weak<TapeShared>);
 
 enum Unanswered {
     /// The request was not handled.
@@ -27,7 +27,7 @@ enum Unanswered {
     Failed(String),
 }
 
-impl CourierHandler for Server {
+impl CourierHandler for PeerServer {
     fn handle(&self, request: Bytes) -> BoxFuture<'static, Bytes> {
         let shared = self.0.upgrade();
         Box::pin(async move {
@@ -43,16 +43,18 @@ impl CourierHandler for Server {
             };
             wire::encode(&response.unwrap_or_else(|unanswered| match unanswered {
                 Unanswered::Rejected(why) => {
-                    Response { rejection: short(why), ..Response::default() }
+                    PeerResponse { rejection: short(why), ..PeerResponse::default() }
                 }
-                Unanswered::Failed(why) => Response { failure: short(why), ..Response::default() },
+                Unanswered::Failed(why) => {
+                    PeerResponse { failure: short(why), ..PeerResponse::default() }
+                }
             }))
         })
     }
 }
 
-async fn respond(shared: &Arc<Shared>, request: Bytes) -> Result<Response, Unanswered> {
-    let request: Request = wire::decode(request).map_err(Unanswered::Rejected)?;
+async fn respond(shared: &Arc<TapeShared>, request: Bytes) -> Result<PeerResponse, Unanswered> {
+    let request: PeerRequest = wire::decode(request).map_err(Unanswered::Rejected)?;
     let (topic, life) = (request.topic(), Life(request.life));
     let is_peer = request.incarnation.is_some() && request.incarnation == shared.incarnation();
     if is_peer {
@@ -81,11 +83,11 @@ async fn respond(shared: &Arc<Shared>, request: Bytes) -> Result<Response, Unans
             Some(lock(&shared.split).keep_response(life, later, now).map_err(Unanswered::Failed)?);
     }
     let place = if is_peer { shared.view().cursor.at.place } else { 0 };
-    Ok(Response { place, rest, body, ..Response::default() })
+    Ok(PeerResponse { place, rest, body, ..PeerResponse::default() })
 }
 
 /// The whole body of a request; none if further parts follow.
-fn assemble(shared: &Shared, request: &Request) -> Result<Option<Bytes>, String> {
+fn assemble(shared: &TapeShared, request: &PeerRequest) -> Result<Option<Bytes>, String> {
     if request.offset == 0 && !request.has_more {
         return Ok(Some(request.body.clone()));
     }
@@ -103,7 +105,7 @@ fn assemble(shared: &Shared, request: &Request) -> Result<Option<Bytes>, String>
 }
 
 async fn dispatch(
-    shared: &Arc<Shared>,
+    shared: &Arc<TapeShared>,
     from: Address,
     topic: Topic,
     body: Bytes,
@@ -138,7 +140,11 @@ async fn dispatch(
 }
 
 /// Runs the application's handler on the node's host: this future may run on the courier's thread.
-async fn application(shared: &Shared, from: NodeName, body: Bytes) -> Result<Bytes, Unanswered> {
+async fn application(
+    shared: &TapeShared,
+    from: NodeName,
+    body: Bytes,
+) -> Result<Bytes, Unanswered> {
     let Some(handler) = lock(&shared.handler).clone() else {
         return Err(Unanswered::Rejected(format!("{} does not serve requests", shared.name())));
     };

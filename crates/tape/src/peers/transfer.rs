@@ -12,23 +12,23 @@ use super::wire::{self, ClaimRequest, Topic};
 use crate::chain::ClaimReason;
 use crate::election;
 use crate::lock::lock;
-use crate::messages::Command;
-use crate::shared::Shared;
+use crate::messages::DriverMessage;
+use crate::shared::TapeShared;
 
 /// How long one attempt may take. Appends wait meanwhile, and must not time out.
-pub(crate) fn attempt_time(shared: &Shared) -> Duration {
+pub(crate) fn attempt_time(shared: &TapeShared) -> Duration {
     shared.options.timing.answer_timeout / 2
 }
 
 /// Makes one attempt to pass the leadership from this node to `name`.
-pub(crate) async fn pass_to(shared: &Shared, name: &NodeName) -> Result<(), String> {
+pub(crate) async fn pass_to(shared: &TapeShared, name: &NodeName) -> Result<(), String> {
     let to = lock(&shared.members).resolve(name).cloned();
     let to = to.ok_or_else(|| format!("{} does not know {name}", shared.name()))?;
     let (term, within) = (shared.view().cursor.term, attempt_time(shared));
     let hold = |until| {
         let (reply, place) = oneshot::channel();
         // A driver that has stopped drops the reply.
-        let _ = shared.commands.send(Command::Hold(until, reply));
+        let _ = shared.commands.send(DriverMessage::Hold(until, reply));
         place
     };
     let pass = async {
@@ -46,7 +46,7 @@ pub(crate) async fn pass_to(shared: &Shared, name: &NodeName) -> Result<(), Stri
 }
 
 /// Claims the leadership, as its holder requests.
-pub(crate) async fn claim_leadership(shared: &Shared, request: Bytes) -> Result<(), String> {
+pub(crate) async fn claim_leadership(shared: &TapeShared, request: Bytes) -> Result<(), String> {
     let ClaimRequest { term, place } = wire::decode(request)?;
     if !shared.is_ready() || shared.view().is_retired {
         return Err("it is starting or stopping".to_owned());

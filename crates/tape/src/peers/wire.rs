@@ -6,14 +6,14 @@ use prost::Message;
 
 use crate::format::birth::IndexMessage;
 
-/// The most bytes of a [`Request`] or a [`Response`] besides its body and the sender's name.
+/// The most bytes of a [`PeerRequest`] or a [`PeerResponse`] besides its body and the sender's name.
 pub(crate) const ENVELOPE_BYTES: usize = 96;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, prost::Enumeration)]
 #[repr(i32)]
 pub(crate) enum Topic {
     Unknown = 0,
-    /// Exchanges a [`Status`].
+    /// Exchanges a [`PeerStatus`].
     Status = 1,
     /// Asks the leader for a read index.
     ReadIndex = 2,
@@ -26,7 +26,7 @@ pub(crate) enum Topic {
     Claim = 6,
     /// Removes the member that the body names.
     Forget = 7,
-    /// Asks for an [`Offer`].
+    /// Asks for a [`SnapshotOffer`].
     SnapshotOpen = 8,
     /// A [`SnapshotRead`].
     SnapshotRead = 9,
@@ -36,7 +36,7 @@ pub(crate) enum Topic {
 
 /// A request, or a part of one.
 #[derive(Clone, PartialEq, Message)]
-pub(crate) struct Request {
+pub(crate) struct PeerRequest {
     #[prost(string, tag = "1")]
     pub(crate) name: String,
     #[prost(fixed64, tag = "2")]
@@ -62,7 +62,7 @@ pub(crate) struct Request {
 
 /// A response, or a part of one.
 #[derive(Clone, PartialEq, Message)]
-pub(crate) struct Response {
+pub(crate) struct PeerResponse {
     /// Why the request was not handled.
     #[prost(string, optional, tag = "1")]
     pub(crate) rejection: Option<String>,
@@ -80,7 +80,7 @@ pub(crate) struct Response {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, prost::Enumeration)]
 #[repr(i32)]
-pub(crate) enum Phase {
+pub(crate) enum PeerPhase {
     /// The node has not reached the end of the tape yet.
     Starting = 0,
     Running = 1,
@@ -94,11 +94,11 @@ pub(crate) enum Phase {
 
 /// What a node tells its peers about itself.
 #[derive(Clone, PartialEq, Message)]
-pub(crate) struct Status {
+pub(crate) struct PeerStatus {
     /// None until the node has read the pointer.
     #[prost(fixed64, optional, tag = "1")]
     pub(crate) incarnation: Option<u64>,
-    #[prost(enumeration = "Phase", tag = "2")]
+    #[prost(enumeration = "PeerPhase", tag = "2")]
     pub(crate) phase: i32,
     /// The highest place that it has read.
     #[prost(uint64, tag = "3")]
@@ -136,7 +136,7 @@ pub(crate) struct ClaimRequest {
 
 /// A snapshot that a node holds ready for a peer.
 #[derive(Clone, PartialEq, Message)]
-pub(crate) struct Offer {
+pub(crate) struct SnapshotOffer {
     #[prost(uint64, tag = "1")]
     pub(crate) id: u64,
     #[prost(message, optional, tag = "2")]
@@ -151,7 +151,7 @@ pub(crate) struct Offer {
     pub(crate) has_pieces: bool,
 }
 
-impl Offer {
+impl SnapshotOffer {
     pub(crate) fn last_entry(&self) -> Option<LogIndex> {
         self.upto.map(Into::into)
     }

@@ -9,10 +9,10 @@ use tokio::sync::oneshot;
 
 use crate::format::bookmark::Bookmark;
 use crate::lock::lock;
-use crate::messages::Work;
-use crate::peers::wire::{self, Offer, SnapshotRead, Topic};
+use crate::messages::ApplyMessage;
+use crate::peers::wire::{self, SnapshotOffer, SnapshotRead, Topic};
 use crate::peers::{calls, heartbeats};
-use crate::shared::Shared;
+use crate::shared::TapeShared;
 use crate::tasks::on_thread;
 use crate::{Address, CallError};
 
@@ -25,7 +25,7 @@ const ATTEMPTS: u32 = 5;
 /// Installs the snapshot of a peer that has at least the entries up to `applied`, and returns its
 /// bookmark. Tries until one peer has it.
 pub(crate) fn install(
-    shared: &Arc<Shared>,
+    shared: &Arc<TapeShared>,
     applied: Option<LogIndex>,
 ) -> BoxFuture<'static, Result<Bookmark, Fault>> {
     let (host, shared) = (&*shared.host, Arc::clone(shared));
@@ -33,13 +33,14 @@ pub(crate) fn install(
         let (snapshot, bookmark) = fetch_from_any(&shared, applied).await;
         let (reply, installed) = oneshot::channel();
         // An apply thread that has ended drops the reply.
-        let _ = shared.work.send(Work::Install(Box::new((snapshot, bookmark.clone())), reply));
+        let _ =
+            shared.work.send(ApplyMessage::Install(Box::new((snapshot, bookmark.clone())), reply));
         installed.await.map_err(|_| shared.stopped())?;
         Ok(bookmark)
     })
 }
 
-async fn fetch_from_any(shared: &Shared, applied: Option<LogIndex>) -> (LogSnapshot, Bookmark) {
+async fn fetch_from_any(shared: &TapeShared, applied: Option<LogIndex>) -> (LogSnapshot, Bookmark) {
     loop {
         heartbeats::survey(shared).await;
         let peers = lock(&shared.members).candidates(shared.host.now());
@@ -63,12 +64,12 @@ async fn fetch_from_any(shared: &Shared, applied: Option<LogIndex>) -> (LogSnaps
 }
 
 async fn fetch(
-    shared: &Shared,
+    shared: &TapeShared,
     peer: &Address,
     applied: Option<LogIndex>,
 ) -> Result<(LogSnapshot, Bookmark), String> {
     let offer = calls::call(shared, peer, Topic::SnapshotOpen, Bytes::new(), OFFER_WITHIN).await;
-    let offer: Offer = wire::decode(offer.map_err(|error| error.to_string())?)?;
+    let offer: SnapshotOffer = wire::decode(offer.map_err(|error| error.to_string())?)?;
     let source = Source { shared, peer, offer: &offer };
     let fetched = source.fetch(applied).await;
     // Otherwise the snapshot expires.
@@ -78,9 +79,9 @@ async fn fetch(
 
 /// A snapshot that a peer holds open.
 struct Source<'a> {
-    shared: &'a Shared,
+    shared: &'a TapeShared,
     peer: &'a Address,
-    offer: &'a Offer,
+    offer: &'a SnapshotOffer,
 }
 
 impl Source<'_> {

@@ -8,8 +8,8 @@ use catga_journal::{Outgoing, PieceOffset, SnapshotChunks};
 
 use crate::lock::lock;
 use crate::peers::calls;
-use crate::peers::wire::{self, Offer, SnapshotRead};
-use crate::shared::Shared;
+use crate::peers::wire::{self, SnapshotOffer, SnapshotRead};
+use crate::shared::TapeShared;
 use crate::tasks::on_thread;
 
 /// The most snapshots that a node holds open for its peers.
@@ -23,7 +23,7 @@ const PART_BYTES: usize = 1 << 20;
 
 /// The snapshots that peers are fetching.
 #[derive(Default)]
-pub(crate) struct Transfers {
+pub(crate) struct SnapshotTransfers {
     /// Those of the applier, where its snapshots have pieces.
     pub(crate) pieces: Option<Arc<dyn SnapshotChunks>>,
     /// By id, with the time of the last request.
@@ -37,7 +37,7 @@ struct Transfer {
     pieces: Option<Mutex<Box<dyn Outgoing>>>,
 }
 
-impl Transfers {
+impl SnapshotTransfers {
     pub(crate) fn expire(&mut self, now: Duration) {
         self.open.retain(|_, (_, at)| now.saturating_sub(*at) < IDLE_MAX);
     }
@@ -51,7 +51,7 @@ impl Transfers {
 }
 
 /// Makes a snapshot, and holds it open.
-pub(crate) async fn offer(shared: &Shared) -> Result<Bytes, String> {
+pub(crate) async fn offer(shared: &TapeShared) -> Result<Bytes, String> {
     if !shared.is_ready() {
         return Err("it is starting".to_owned());
     }
@@ -69,7 +69,7 @@ pub(crate) async fn offer(shared: &Shared) -> Result<Bytes, String> {
     let mut transfers = lock(&shared.transfers);
     transfers.check_room()?;
     transfers.last_id += 1;
-    let offer = Offer {
+    let offer = SnapshotOffer {
         id: transfers.last_id,
         upto: upto.map(Into::into),
         bookmark: bookmark.encode(),
@@ -81,7 +81,7 @@ pub(crate) async fn offer(shared: &Shared) -> Result<Bytes, String> {
 }
 
 /// Returns a part of an open snapshot.
-pub(crate) async fn read(shared: &Shared, request: Bytes) -> Result<Bytes, String> {
+pub(crate) async fn read(shared: &TapeShared, request: Bytes) -> Result<Bytes, String> {
     let SnapshotRead { id, piece, offset } = wire::decode(request)?;
     let transfer = lock(&shared.transfers).open.get_mut(&id).map(|(transfer, at)| {
         *at = shared.host.now();
@@ -101,7 +101,7 @@ pub(crate) async fn read(shared: &Shared, request: Bytes) -> Result<Bytes, Strin
     part.await.map_err(|fault| fault.to_string())
 }
 
-pub(crate) fn close(shared: &Shared, request: Bytes) -> Result<(), String> {
+pub(crate) fn close(shared: &TapeShared, request: Bytes) -> Result<(), String> {
     let SnapshotRead { id, .. } = wire::decode(request)?;
     lock(&shared.transfers).open.remove(&id);
     Ok(())

@@ -8,7 +8,7 @@ use catga_engine::{Directive, Effect, Verdict};
 use catga_host::Host;
 use catga_journal::{Journal, Role};
 use catga_tape::simulated::Server;
-use catga_tape::{Opened, Options};
+use catga_tape::{Options, TapeNode};
 use catga_testkit::VirtualHost;
 
 use crate::cluster::{name, spawn, wait_until};
@@ -17,7 +17,7 @@ pub(crate) struct Nodes {
     pub(crate) host: Arc<VirtualHost>,
     pub(crate) server: Server,
     pub(crate) machines: Vec<Arc<VirtualHost>>,
-    pub(crate) opened: Vec<Option<Opened>>,
+    pub(crate) opened: Vec<Option<TapeNode>>,
     session: Option<SessionId>,
     sequence: u64,
 }
@@ -115,7 +115,7 @@ impl Nodes {
     /// Checks that all running nodes have the same history, with `events` events.
     pub(crate) async fn assert_events(&self, events: u64) {
         let mut hashes = Vec::new();
-        for Opened { journal, .. } in self.opened.iter().flatten() {
+        for TapeNode { journal, .. } in self.opened.iter().flatten() {
             let head = journal.head(ReadLevel::Linearizable).await.expect("the node catches up");
             assert_eq!(head.offset, Offset(events + 1));
             let stream = journal.stream(&StreamName::from_stored("order-1")).await;
