@@ -75,7 +75,8 @@ impl NatsCourier {
         let link = self.connection.link();
         let discoveries = link.subscribe(self.application.discovery())?;
         let requests = link.subscribe(self.application.process(&self.address))?;
-        let server = serve::Server::new(self.connection.client().clone(), &self.address, handler);
+        let server =
+            serve::RequestServer::new(self.connection.client().clone(), &self.address, handler);
         self.replace_task(Some(self.connection.thread().detach(server.run(requests, discoveries))));
         self.probe().await.map(drop)
     }

@@ -8,7 +8,7 @@ use futures_util::StreamExt;
 use futures_util::stream::try_unfold;
 
 use super::JetStream;
-use super::pull::{Pull, Pulled, received};
+use super::pull::{PullMessages, PulledMessage, received};
 
 /// A durable pull consumer that an inbox uses as a queue, from [`JetStream::consumer`].
 #[derive(Clone, Debug)]
@@ -41,14 +41,16 @@ impl Queue for JetStreamConsumer {
                     "it could lose messages: set its `ack_policy` to `explicit` and its `max_deliver` to -1",
                 ));
             }
-            Ok(try_unfold(Pull::start(connection, consumer).await?, next_delivery).boxed())
+            Ok(try_unfold(PullMessages::start(connection, consumer).await?, next_delivery).boxed())
         })
     }
 }
 
-async fn next_delivery(mut pull: Pull) -> Result<Option<(Delivery, Pull)>, Unavailable> {
+async fn next_delivery(
+    mut pull: PullMessages,
+) -> Result<Option<(Delivery, PullMessages)>, Unavailable> {
     let delivered = loop {
-        if let Pulled::Message(message) = pull.next().await? {
+        if let PulledMessage::Message(message) = pull.next().await? {
             break message;
         }
     };

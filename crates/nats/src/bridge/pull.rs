@@ -15,19 +15,19 @@ const BATCH: usize = 32;
 const IDLE: Duration = Duration::from_secs(2);
 
 /// The messages of a pull consumer.
-pub(super) struct Pull {
+pub(super) struct PullMessages {
     consumer: PullConsumer,
     messages: pull::Stream,
     pub(super) connection: NatsConnection,
 }
 
-pub(super) enum Pulled {
+pub(super) enum PulledMessage {
     Message(Box<jetstream::Message>),
     /// No message came for a while, and the consumer has this state.
     Idle(Box<Info>),
 }
 
-impl Pull {
+impl PullMessages {
     pub(super) async fn start(
         connection: NatsConnection,
         consumer: PullConsumer,
@@ -44,13 +44,15 @@ impl Pull {
     }
 
     /// The client connects again by itself, so only a request shows that the server or the consumer is gone.
-    pub(super) async fn next(&mut self) -> Result<Pulled, Unavailable> {
+    pub(super) async fn next(&mut self) -> Result<PulledMessage, Unavailable> {
         match timeout(IDLE, self.messages.next()).await {
-            Ok(Some(message)) => Ok(Pulled::Message(message.map_err(Unavailable::new)?.into())),
+            Ok(Some(message)) => {
+                Ok(PulledMessage::Message(message.map_err(Unavailable::new)?.into()))
+            }
             Ok(None) => Err(Unavailable::new("the consumer has ended")),
             Err(_) => {
                 let info = self.consumer.info().await.map_err(Unavailable::new)?;
-                Ok(Pulled::Idle(info.clone().into()))
+                Ok(PulledMessage::Idle(info.clone().into()))
             }
         }
     }

@@ -11,7 +11,7 @@ use futures_util::StreamExt;
 use futures_util::stream::try_unfold;
 
 use super::JetStream;
-use super::pull::{Pull, Pulled, received};
+use super::pull::{PullMessages, PulledMessage, received};
 
 /// How long the server keeps the consumer of a read that asks for no messages.
 const INACTIVE_THRESHOLD: Duration = Duration::from_secs(120);
@@ -69,19 +69,19 @@ impl JetStreamStream {
             ..pull::Config::default()
         };
         let consumer = stream.create_consumer(config).await.map_err(Unavailable::new)?;
-        Ok(try_unfold((Pull::start(connection, consumer).await?, 0), next_entry).boxed())
+        Ok(try_unfold((PullMessages::start(connection, consumer).await?, 0), next_entry).boxed())
     }
 }
 
 /// The consumer numbers its deliveries, so one that was lost with a connection is a gap after `delivered`.
 async fn next_entry(
-    (mut pull, delivered): (Pull, u64),
-) -> Result<Option<(Entry, (Pull, u64))>, Unavailable> {
+    (mut pull, delivered): (PullMessages, u64),
+) -> Result<Option<(Entry, (PullMessages, u64))>, Unavailable> {
     loop {
         match pull.next().await? {
-            Pulled::Idle(info) if info.delivered.consumer_sequence == delivered => {}
-            Pulled::Idle(_) => break,
-            Pulled::Message(message) => {
+            PulledMessage::Idle(info) if info.delivered.consumer_sequence == delivered => {}
+            PulledMessage::Idle(_) => break,
+            PulledMessage::Message(message) => {
                 let info = message.info().map_err(Unavailable::new)?;
                 if info.consumer_sequence != delivered + 1 {
                     break;

@@ -15,8 +15,8 @@ use tokio::task::unconstrained;
 use tokio::time::{sleep, timeout};
 
 use super::connect::connect;
-pub(crate) use super::requests::Pending;
-use super::requests::{Requests, WAITING_MAX};
+pub(crate) use super::requests::PendingRequest;
+use super::requests::{RequestTable, WAITING_MAX};
 use super::thread::IoThread;
 use crate::NatsOptions;
 
@@ -38,7 +38,7 @@ pub(crate) struct Link {
 struct LinkState {
     /// The URLs, for logs and errors.
     servers: String,
-    requests: Arc<Requests>,
+    requests: Arc<RequestTable>,
     /// Changes whenever the connection is lost.
     losses: watch::Sender<()>,
     /// The last violation of permissions, which the server reports without naming the request.
@@ -110,7 +110,7 @@ impl Link {
         subject: String,
         headers: HeaderMap,
         body: Bytes,
-    ) -> Result<Pending, RequestError> {
+    ) -> Result<PendingRequest, RequestError> {
         let pending = self.state.requests.add().ok_or_else(|| {
             RequestError::NotSent(format!("{WAITING_MAX} requests wait for their responses"))
         })?;
@@ -209,7 +209,7 @@ impl LinkState {
     }
 }
 
-impl Pending {
+impl PendingRequest {
     /// Waits `within` for the response.
     pub(crate) async fn wait(
         self,

@@ -14,7 +14,7 @@ pub(super) const WAITING_MAX: usize = 8192;
 
 /// The requests that wait for their responses, by number.
 #[derive(Default)]
-pub(super) struct Requests(Mutex<Table>);
+pub(super) struct RequestTable(Mutex<Table>);
 
 #[derive(Default)]
 struct Table {
@@ -23,15 +23,15 @@ struct Table {
 }
 
 /// A request that waits for its response. Dropping it frees its entry.
-pub(crate) struct Pending {
+pub(crate) struct PendingRequest {
     pub(super) number: u64,
     response: oneshot::Receiver<Message>,
-    requests: Arc<Requests>,
+    requests: Arc<RequestTable>,
 }
 
-impl Requests {
+impl RequestTable {
     /// Adds a request, unless too many wait.
-    pub(super) fn add(self: &Arc<Self>) -> Option<Pending> {
+    pub(super) fn add(self: &Arc<Self>) -> Option<PendingRequest> {
         let mut table = self.lock();
         if table.waiting.len() >= WAITING_MAX {
             return None;
@@ -39,7 +39,7 @@ impl Requests {
         table.last += 1;
         let (number, (sender, response)) = (table.last, oneshot::channel());
         table.waiting.insert(number, sender);
-        Some(Pending { number, response, requests: self.clone() })
+        Some(PendingRequest { number, response, requests: self.clone() })
     }
 
     /// Passes `response` to the request whose number is the last token of its subject.
@@ -62,14 +62,14 @@ impl Requests {
     }
 }
 
-impl Pending {
+impl PendingRequest {
     /// The response, or None if the connection was lost.
     pub(super) async fn response(mut self) -> Option<Message> {
         (&mut self.response).await.ok()
     }
 }
 
-impl Drop for Pending {
+impl Drop for PendingRequest {
     fn drop(&mut self) {
         self.requests.lock().waiting.remove(&self.number);
     }
@@ -81,7 +81,7 @@ mod tests {
 
     #[test]
     fn a_dropped_request_frees_its_entry() {
-        let requests = Arc::new(Requests::default());
+        let requests = Arc::new(RequestTable::default());
         let mut all: Vec<_> = std::iter::from_fn(|| requests.add()).collect();
         assert_eq!(all.len(), WAITING_MAX);
         all.pop();

@@ -13,7 +13,7 @@ use crate::names::write_address;
 const RUNNING_MAX: usize = 4096;
 
 /// Answers the requests to one process. It holds no connection, so that it does not keep its own thread alive.
-pub(super) struct Server {
+pub(super) struct RequestServer {
     client: Client,
     /// The answer to a discovery.
     address: Bytes,
@@ -21,7 +21,7 @@ pub(super) struct Server {
     running: Arc<Semaphore>,
 }
 
-impl Server {
+impl RequestServer {
     pub(super) fn new(client: Client, address: &Address, handler: Arc<dyn CourierHandler>) -> Self {
         let running = Arc::new(Semaphore::new(RUNNING_MAX));
         Self { client, address: write_address(address).into(), handler, running }

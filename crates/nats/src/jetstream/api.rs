@@ -184,7 +184,7 @@ impl ApiError {
             _ if self.is_full() => StoreError::Full(format!(
                 "{failed}: raise the storage limit of the stream, the account or the server"
             )),
-            // A stream that does not exist is reported by `Stream`, which confirms that first.
+            // A stream that does not exist is reported by `JournalStream`, which confirms that first.
             code::NO_STREAM => StoreError::Unavailable(failed),
             _ if rejection.status == 400 => StoreError::Unusable(failed),
             _ => StoreError::Unavailable(failed),

@@ -3,7 +3,7 @@ use catga_tape::StoreError;
 use futures_util::future::join_all;
 
 use super::monitor::{self, ServerSettings};
-use super::stream::{Info, Stream};
+use super::stream::{JournalStream, StreamInfo};
 use super::version;
 use crate::NatsConnection;
 
@@ -19,7 +19,7 @@ pub(super) struct Durability {
 
 impl Durability {
     /// Asks the monitoring ports about the servers of `stream`.
-    pub(super) async fn of(stream: &Stream, info: &Info) -> Result<Self, StoreError> {
+    pub(super) async fn of(stream: &JournalStream, info: &StreamInfo) -> Result<Self, StoreError> {
         let servers: Vec<String> = match &info.cluster {
             Some(group) if !group.leader.is_empty() => {
                 let followers = group.replicas.iter().map(|replica| replica.name.clone());
@@ -55,7 +55,7 @@ impl Durability {
     }
 
     /// Logs what an operator may want to change.
-    pub(super) fn log(&self, stream: &Stream) {
+    pub(super) fn log(&self, stream: &JournalStream) {
         let (name, survives) = (&stream.name.stream, self.survives());
         if !self.not_syncing.is_empty() {
             tracing::warn!(

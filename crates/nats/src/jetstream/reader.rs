@@ -15,7 +15,7 @@ use tokio::sync::watch;
 use tokio::task::unconstrained;
 
 use super::api::{self, ApiError, code};
-use super::stream::Stream;
+use super::stream::JournalStream;
 use crate::connection::link::Link;
 
 const NATS_CONSUMER_STALLED: HeaderName = HeaderName::from_static("Nats-Consumer-Stalled");
@@ -32,7 +32,7 @@ const COMPARE_INTERVAL: Duration = Duration::from_secs(2);
 const INACTIVE_THRESHOLD: Duration = Duration::from_secs(5);
 
 /// Reads the records behind `after`. The consumer is created when the first one is requested.
-pub(super) fn read(stream: Arc<Stream>, pace: ReadPace, after: u64) -> Records {
+pub(super) fn read(stream: Arc<JournalStream>, pace: ReadPace, after: u64) -> Records {
     let records = try_unfold(None, move |reader: Option<Reader>| {
         let (stream, pace) = (stream.clone(), pace.clone());
         async move {
@@ -56,12 +56,16 @@ struct Reader {
     place: u64,
     /// The number of records so far. The consumer counts them too.
     delivered: u64,
-    stream: Arc<Stream>,
+    stream: Arc<JournalStream>,
     pace: ReadPace,
 }
 
 impl Reader {
-    async fn open(stream: Arc<Stream>, pace: ReadPace, after: u64) -> Result<Self, StoreError> {
+    async fn open(
+        stream: Arc<JournalStream>,
+        pace: ReadPace,
+        after: u64,
+    ) -> Result<Self, StoreError> {
         let link = stream.connection.reader_link().await?;
         let created =
             api::repeat(&stream.connection, |within| subscribe(&stream, link, after, within)).await;
@@ -164,7 +168,7 @@ impl Reader {
 
 /// Creates a consumer. Each attempt has its own subject, since the consumer of an unanswered attempt may exist.
 async fn subscribe(
-    stream: &Stream,
+    stream: &JournalStream,
     link: &Link,
     after: u64,
     within: Duration,
@@ -196,7 +200,7 @@ async fn subscribe(
 ///
 /// The consumer is on any server of the stream. It goes on sending heartbeats if that server no longer follows the
 /// leader, and if the stream has lost its last records.
-async fn divergence(stream: &Stream, place: u64) -> StoreError {
+async fn divergence(stream: &JournalStream, place: u64) -> StoreError {
     let mut differed = false;
     loop {
         stream.connection.thread().sleep(COMPARE_INTERVAL).await;
@@ -216,7 +220,7 @@ async fn divergence(stream: &Stream, place: u64) -> StoreError {
     }
 }
 
-fn interrupted(stream: &Stream, reason: &str) -> StoreError {
+fn interrupted(stream: &JournalStream, reason: &str) -> StoreError {
     let (name, servers) = (&stream.name.stream, stream.connection.options());
     StoreError::Unavailable(format!(
         "cannot read on in the stream {name} in NATS at {servers} ({reason})"

@@ -11,7 +11,7 @@ use crate::names::StreamName;
 /// The settings of an existing stream that matter to a journal. A limit of 0 or -1 is none.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
-pub(super) struct Settings {
+pub(super) struct StreamSettings {
     subjects: Vec<String>,
     storage: String,
     retention: String,
@@ -45,7 +45,7 @@ pub(super) fn for_new_stream(name: &StreamName, replicas: usize, max_bytes: Opti
     })
 }
 
-impl Settings {
+impl StreamSettings {
     /// Fails if the stream is that of another program, or may lose records.
     pub(super) fn check(&self, name: &StreamName) -> Result<(), StoreError> {
         let stream = &name.stream;

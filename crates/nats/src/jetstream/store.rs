@@ -7,7 +7,7 @@ use catga_tape::{Pointer, Store, StoreError, Tape};
 
 use super::api::{self, ApiError};
 use super::durability::Durability;
-use super::stream::Stream;
+use super::stream::JournalStream;
 use super::tape::JetStreamTape;
 use super::version;
 use crate::NatsConnection;
@@ -21,14 +21,14 @@ const POINTER_BYTES_MAX: u64 = 1 << 20;
 #[derive(Debug)]
 pub(crate) struct JetStreamStore {
     application: Application,
-    pointer: Stream,
+    pointer: JournalStream,
     /// The durability is logged for the first tape.
     logged: Once,
 }
 
 impl JetStreamStore {
     pub(crate) fn new(connection: NatsConnection, application: Application) -> Self {
-        let pointer = Stream { connection, name: application.pointer() };
+        let pointer = JournalStream { connection, name: application.pointer() };
         Self { application, pointer, logged: Once::new() }
     }
 
@@ -36,9 +36,9 @@ impl JetStreamStore {
         &self.pointer.connection
     }
 
-    fn tape(&self, incarnation: u64) -> Result<Stream, StoreError> {
+    fn tape(&self, incarnation: u64) -> Result<JournalStream, StoreError> {
         version::check(self.connection())?;
-        Ok(Stream {
+        Ok(JournalStream {
             connection: self.connection().clone(),
             name: self.application.tape(incarnation),
         })

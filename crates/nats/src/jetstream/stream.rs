@@ -10,9 +10,9 @@ use serde::de::IgnoredAny;
 use serde_json::json;
 
 use super::api::{self, ApiError, code};
-use super::settings::{self, Settings};
+use super::settings::{self, StreamSettings};
 use crate::NatsConnection;
-use crate::connection::link::{Pending, RequestError};
+use crate::connection::link::{PendingRequest, RequestError};
 use crate::names::StreamName;
 
 /// How long the server may take to acknowledge the next message.
@@ -22,15 +22,15 @@ const REPLICAS_IN_A_CLUSTER: usize = 3;
 
 /// A stream of a journal, which may not exist.
 #[derive(Clone, Debug)]
-pub(super) struct Stream {
+pub(super) struct JournalStream {
     pub(super) connection: NatsConnection,
     pub(super) name: StreamName,
 }
 
 /// The response to `STREAM.INFO`.
 #[derive(Debug, Deserialize)]
-pub(super) struct Info {
-    pub(super) config: Settings,
+pub(super) struct StreamInfo {
+    pub(super) config: StreamSettings,
     state: State,
     pub(super) cluster: Option<Group>,
 }
@@ -56,21 +56,23 @@ pub(super) struct Replica {
     pub(super) name: String,
 }
 
-impl Stream {
+impl JournalStream {
     /// Asks the leader of the stream for its settings and state. None if the stream does not exist.
-    pub(super) async fn find(&self) -> Result<Option<Info>, StoreError> {
+    pub(super) async fn find(&self) -> Result<Option<StreamInfo>, StoreError> {
         let found = api::repeat(&self.connection, |within| self.find_once(within)).await;
         found.map_err(|error| self.failure("query", &error))
     }
 
-    async fn find_once(&self, within: Duration) -> Result<Option<Info>, ApiError> {
+    async fn find_once(&self, within: Duration) -> Result<Option<StreamInfo>, ApiError> {
         #[derive(Deserialize)]
         struct Names {
             streams: Option<Vec<String>>,
         }
         let (connection, link) = (&self.connection, self.connection.link());
         let operation = format!("STREAM.INFO.{}", self.name.stream);
-        match api::request_once::<Info>(connection, link, &operation, &json!({}), within).await {
+        match api::request_once::<StreamInfo>(connection, link, &operation, &json!({}), within)
+            .await
+        {
             // Without a leader, each server of the stream answers with its own state, which may be old.
             Ok(info) if info.config.num_replicas > 1 && !info.has_leader() => {
                 Err(ApiError::NoLeader)
@@ -90,7 +92,7 @@ impl Stream {
     }
 
     /// As [`find`](Self::find), for a stream that must exist.
-    pub(super) async fn info(&self) -> Result<Info, StoreError> {
+    pub(super) async fn info(&self) -> Result<StreamInfo, StoreError> {
         self.find().await?.ok_or_else(|| {
             StoreError::Missing(format!(
                 "stream {} does not exist in NATS at {}: check Nats__Url and the account, or restore a backup",
@@ -138,7 +140,11 @@ impl Stream {
     }
 
     /// Sends `message`, which the server stores only if its sequence is `sequence`.
-    pub(super) fn publish(&self, sequence: u64, message: Bytes) -> Result<Pending, RequestError> {
+    pub(super) fn publish(
+        &self,
+        sequence: u64,
+        message: Bytes,
+    ) -> Result<PendingRequest, RequestError> {
         let mut headers = HeaderMap::new();
         headers.insert(NATS_EXPECTED_LAST_SEQUENCE, (sequence - 1).to_string());
         self.connection.link().send(self.name.subject.clone(), headers, message)
@@ -148,7 +154,7 @@ impl Stream {
     pub(super) async fn acknowledged(
         &self,
         sequence: u64,
-        pending: Pending,
+        pending: PendingRequest,
     ) -> Result<bool, ApiError> {
         #[derive(Deserialize)]
         struct Ack {
@@ -207,7 +213,7 @@ impl Stream {
     }
 }
 
-impl Info {
+impl StreamInfo {
     pub(super) fn ends(&self) -> Ends {
         // A stream that never had a message has the first sequence 0.
         Ends { first: self.state.first_seq.max(1), last: self.state.last_seq }

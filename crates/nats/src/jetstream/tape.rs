@@ -9,9 +9,9 @@ use catga_tape::{Ends, ReadPace, Records, StoreError, Tape, TapeProperties, Writ
 use super::api::{ApiError, code};
 use super::durability::Durability;
 use super::reader;
-use super::settings::Settings;
-use super::stream::Stream;
-use crate::connection::link::{Pending, RequestError};
+use super::settings::StreamSettings;
+use super::stream::JournalStream;
+use crate::connection::link::{PendingRequest, RequestError};
 
 /// The default of `max_payload`. Larger messages would delay the heartbeats on the same connection.
 const MESSAGE_BYTES_MAX: usize = 1 << 20;
@@ -27,7 +27,7 @@ const WRITES_IN_FLIGHT_MAX: usize = 4;
 /// A stream whose sequences are the places of the tape.
 #[derive(Debug)]
 pub(super) struct JetStreamTape {
-    stream: Arc<Stream>,
+    stream: Arc<JournalStream>,
     /// Without the limit of the server, which may differ on each connection.
     properties: TapeProperties,
     /// Half of the smallest record that the stream has refused for its size, after its `max_msg_size` was lowered.
@@ -36,7 +36,11 @@ pub(super) struct JetStreamTape {
 }
 
 impl JetStreamTape {
-    pub(super) fn new(stream: Stream, settings: &Settings, durability: &Durability) -> Self {
+    pub(super) fn new(
+        stream: JournalStream,
+        settings: &StreamSettings,
+        durability: &Durability,
+    ) -> Self {
         let of_stream = usize::try_from(settings.max_msg_size).ok().filter(|max| *max > 0);
         let message_bytes_max = of_stream.unwrap_or(usize::MAX).min(MESSAGE_BYTES_MAX);
         let properties = TapeProperties {
@@ -50,7 +54,11 @@ impl JetStreamTape {
     }
 
     /// Passes all records to the client. Returns the length of each with its pending answer.
-    fn send(&self, first: u64, records: Vec<Bytes>) -> Result<Vec<(usize, Pending)>, WriteError> {
+    fn send(
+        &self,
+        first: u64,
+        records: Vec<Bytes>,
+    ) -> Result<Vec<(usize, PendingRequest)>, WriteError> {
         let max = self.properties().record_bytes_max;
         if let Some(length) = records.iter().map(Bytes::len).find(|length| *length > max) {
             let stream = &self.stream.name.stream;
@@ -80,9 +88,9 @@ impl JetStreamTape {
 
 /// Waits for the answers to the records from `first` on.
 async fn outcome(
-    stream: &Stream,
+    stream: &JournalStream,
     first: u64,
-    sent: Vec<(usize, Pending)>,
+    sent: Vec<(usize, PendingRequest)>,
     learned_bytes_max: &AtomicUsize,
 ) -> Result<(), WriteError> {
     let (mut any_stored, mut any_taken, mut refusal) = (false, false, None);
