@@ -10,7 +10,7 @@ use crate::log;
 use crate::log::registry::Registry;
 use crate::server::Server;
 use crate::tables::readers::Readers;
-use crate::tables::store::PostgresStore;
+use crate::tables::store::PostgresTableStore;
 
 /// The environment variable with the URL.
 const VARIABLE: &str = "DATABASE_URL";
@@ -141,7 +141,7 @@ impl From<String> for Postgres {
 impl TableBackend for Postgres {
     fn open(&self, place: TablePlace) -> TableFuture<'_, Result<Arc<dyn TableStore>, TableError>> {
         Box::pin(async move {
-            let store = PostgresStore::open(self.readers()?, &place).await?;
+            let store = PostgresTableStore::open(self.readers()?, &place).await?;
             Ok(store as Arc<dyn TableStore>)
         })
     }

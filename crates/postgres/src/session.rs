@@ -53,9 +53,9 @@ impl Session {
 }
 
 /// A request that is on its way. Several in a row take no longer than one.
-pub(crate) struct Sent<F: Future>(Pin<Box<MaybeDone<F>>>);
+pub(crate) struct SentRequest<F: Future>(Pin<Box<MaybeDone<F>>>);
 
-impl<F: Future> Sent<F> {
+impl<F: Future> SentRequest<F> {
     /// Sends the request of `call`: the driver does that when it is first polled, if nothing has to be prepared.
     pub(crate) async fn new(call: F) -> Self {
         let mut call = Box::pin(maybe_done(call));

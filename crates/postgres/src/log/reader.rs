@@ -20,7 +20,7 @@ const PAGE_RECORDS_MAX: usize = 512;
 const PAGE_BYTES: usize = 4 << 20;
 
 /// Reads a tape page by page. It reads the next page only when the last one was taken.
-pub(super) struct Reader {
+pub(super) struct TapeReader {
     connections: Arc<Connections>,
     table: String,
     select: Arc<str>,
@@ -37,7 +37,7 @@ pub(super) struct Reader {
     origin: Option<String>,
 }
 
-impl Reader {
+impl TapeReader {
     pub(super) fn new(
         connections: Arc<Connections>,
         table: &str,

@@ -10,7 +10,7 @@ use tokio_postgres::error::SqlState;
 use tokio_postgres::types::Type;
 
 use super::connections::Connections;
-use super::reader::Reader;
+use super::reader::TapeReader;
 
 /// A condition that is true, and lets the transaction wait for its sync and for synchronous standbys, whatever the
 /// default of the server or the user is.
@@ -86,7 +86,8 @@ impl Tape for PostgresTape {
     }
 
     fn read(&self, after: u64) -> Records {
-        Reader::new(self.connections.clone(), &self.table, self.announced.clone(), after).records()
+        TapeReader::new(self.connections.clone(), &self.table, self.announced.clone(), after)
+            .records()
     }
 
     fn announce(&self, place: u64) {

@@ -6,7 +6,7 @@ use futures_util::{FutureExt, TryStreamExt};
 use tokio_postgres::Error;
 
 use crate::error::{is_disconnected, statement_error, store_error};
-use crate::session::Sent;
+use crate::session::SentRequest;
 use crate::tables::readers::{Lease, Readers};
 use crate::tables::schema::SELECT_POSITION;
 use crate::tables::values::{Param, read};
@@ -69,10 +69,10 @@ async fn read_rows(
         return Ok(Err(TableError::Statement { index: 0, reason }));
     }
     let client = &session.client;
-    let begin = Sent::new(client.batch_execute(BEGIN)).await;
-    let position = Sent::new(client.query_one(&select_position, &[])).await;
-    let rows = Sent::new(client.query_raw(&statement, Param::all(&query.params))).await;
-    let end = Sent::new(client.batch_execute("rollback")).await;
+    let begin = SentRequest::new(client.batch_execute(BEGIN)).await;
+    let position = SentRequest::new(client.query_one(&select_position, &[])).await;
+    let rows = SentRequest::new(client.query_raw(&statement, Param::all(&query.params))).await;
+    let end = SentRequest::new(client.batch_execute("rollback")).await;
 
     begin.answer().await.map_err(ours)?;
     let position =

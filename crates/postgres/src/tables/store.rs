@@ -20,7 +20,7 @@ use crate::tables::readers::Readers;
 use crate::tables::schema::{
     SELECT_FINAL_POSITION, SELECT_POSITION, TOUCH, open, remove_former, schema_name, search_path,
 };
-use crate::tables::writer::{self, Failure};
+use crate::tables::writer::{self, TransactionError};
 
 /// Ends the transaction of a node that has stopped in the middle, so that another one can go on. A node sends the next
 /// statement at once.
@@ -35,7 +35,7 @@ const DURABLE: &str = "select set_config('synchronous_commit', 'local', false) \
 const TOUCH_INTERVAL: Duration = Duration::from_secs(60 * 60);
 
 /// One table in its own schema, whose row in `catga_progress` has the position.
-pub(crate) struct PostgresStore {
+pub(crate) struct PostgresTableStore {
     schema: String,
     readers: Arc<Readers>,
     writer: Mutex<Writer>,
@@ -52,7 +52,7 @@ struct Writer {
     transaction: Option<(Offset, Offset)>,
 }
 
-impl PostgresStore {
+impl PostgresTableStore {
     /// Opens the table at `place`, and creates it if it does not exist.
     pub(crate) async fn open(
         readers: Arc<Readers>,
@@ -172,12 +172,12 @@ impl PostgresStore {
         };
         let Err(failure) = writer::run(session, statements).await else { return Ok(()) };
         match failure {
-            Failure::Driver(index, error) => {
+            TransactionError::Driver(index, error) => {
                 let convert =
                     |session: &_| statement_error(session, &error, index, self.location());
                 Err(self.fail(&mut writer, &error, convert).await)
             }
-            Failure::Values(index) => {
+            TransactionError::Values(index) => {
                 writer.transaction = None;
                 writer.session = None;
                 let reason = "it has another number of placeholders than values".to_owned();
@@ -226,7 +226,7 @@ impl PostgresStore {
     }
 }
 
-async fn touch_while_used(store: Weak<PostgresStore>) {
+async fn touch_while_used(store: Weak<PostgresTableStore>) {
     loop {
         tokio::time::sleep(TOUCH_INTERVAL).await;
         let Some(store) = store.upgrade() else { return };
@@ -234,7 +234,7 @@ async fn touch_while_used(store: Weak<PostgresStore>) {
     }
 }
 
-impl TableStore for PostgresStore {
+impl TableStore for PostgresTableStore {
     fn position(&self) -> TableFuture<'_, Result<Offset, TableError>> {
         Box::pin(async {
             let mut writer = self.writer.lock().await;
@@ -277,9 +277,9 @@ impl TableStore for PostgresStore {
     }
 }
 
-impl fmt::Debug for PostgresStore {
+impl fmt::Debug for PostgresTableStore {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("PostgresStore")
+        f.debug_struct("PostgresTableStore")
             .field("schema", &self.schema)
             .field("location", self.location())
             .finish_non_exhaustive()

@@ -3,7 +3,7 @@ use std::collections::VecDeque;
 use catga_core::{Offset, Statement};
 use tokio_postgres::Error;
 
-use crate::session::{Sent, Session};
+use crate::session::{SentRequest, Session};
 use crate::tables::schema::MOVE_POSITION;
 use crate::tables::values::Param;
 
@@ -11,7 +11,7 @@ use crate::tables::values::Param;
 const SENT_MAX: usize = 1024;
 
 /// Why statements of a transaction have failed.
-pub(crate) enum Failure {
+pub(crate) enum TransactionError {
     /// The statement with this index.
     Driver(usize, Error),
     /// The statement with this index has another number of placeholders than values.
@@ -22,10 +22,11 @@ pub(crate) enum Failure {
 pub(crate) async fn begin(session: &mut Session, from: Offset, to: Offset) -> Result<bool, Error> {
     let move_position = session.prepare(MOVE_POSITION).await?;
     let client = &session.client;
-    let begin = Sent::new(client.batch_execute("begin isolation level read committed")).await;
+    let begin =
+        SentRequest::new(client.batch_execute("begin isolation level read committed")).await;
     let (from, to) = (from.0 as i64, to.0 as i64);
     let params: [&(dyn tokio_postgres::types::ToSql + Sync); 2] = [&from, &to];
-    let moved = Sent::new(client.execute(&move_position, &params)).await;
+    let moved = SentRequest::new(client.execute(&move_position, &params)).await;
     begin.answer().await?;
     let moved = moved.answer().await? == 1;
     if !moved {
@@ -35,13 +36,16 @@ pub(crate) async fn begin(session: &mut Session, from: Offset, to: Offset) -> Re
 }
 
 /// Runs `statements` in order. Does not wait for one before it sends the next.
-pub(crate) async fn run(session: &mut Session, statements: &[Statement]) -> Result<(), Failure> {
+pub(crate) async fn run(
+    session: &mut Session,
+    statements: &[Statement],
+) -> Result<(), TransactionError> {
     let mut prepared = Vec::with_capacity(statements.len());
     for (index, statement) in statements.iter().enumerate() {
         let found = session.prepare(statement.sql).await;
-        let found = found.map_err(|error| Failure::Driver(index, error))?;
+        let found = found.map_err(|error| TransactionError::Driver(index, error))?;
         if found.params().len() != statement.values.len() {
-            return Err(Failure::Values(index));
+            return Err(TransactionError::Values(index));
         }
         prepared.push(found);
     }
@@ -53,7 +57,7 @@ pub(crate) async fn run(session: &mut Session, statements: &[Statement]) -> Resu
         }
         let call =
             async move { client.execute_raw(&prepared, Param::all(&statement.values)).await };
-        sent.push_back(Sent::new(call).await);
+        sent.push_back(SentRequest::new(call).await);
     }
     for index in statements.len() - sent.len()..statements.len() {
         answer(&mut sent, index).await?;
@@ -63,12 +67,12 @@ pub(crate) async fn run(session: &mut Session, statements: &[Statement]) -> Resu
 
 /// Waits for the first statement that was `sent`, which has this index.
 async fn answer<F: Future<Output = Result<u64, Error>>>(
-    sent: &mut VecDeque<Sent<F>>,
+    sent: &mut VecDeque<SentRequest<F>>,
     index: usize,
-) -> Result<(), Failure> {
+) -> Result<(), TransactionError> {
     match sent.pop_front() {
         Some(first) => {
-            first.answer().await.map(drop).map_err(|error| Failure::Driver(index, error))
+            first.answer().await.map(drop).map_err(|error| TransactionError::Driver(index, error))
         }
         None => Ok(()),
     }

@@ -23,10 +23,10 @@ pub(crate) struct TlsToHost {
 }
 
 /// A connection with TLS.
-pub(crate) struct Encrypted(client::TlsStream<Socket>);
+pub(crate) struct EncryptedStream(client::TlsStream<Socket>);
 
 impl MakeTlsConnect<Socket> for Tls {
-    type Stream = Encrypted;
+    type Stream = EncryptedStream;
     type TlsConnect = TlsToHost;
     type Error = io::Error;
 
@@ -36,26 +36,26 @@ impl MakeTlsConnect<Socket> for Tls {
 }
 
 impl TlsConnect<Socket> for TlsToHost {
-    type Stream = Encrypted;
+    type Stream = EncryptedStream;
     type Error = io::Error;
-    type Future = TableFuture<'static, io::Result<Encrypted>>;
+    type Future = TableFuture<'static, io::Result<EncryptedStream>>;
 
     fn connect(self, stream: Socket) -> Self::Future {
         Box::pin(async move {
             let name = ServerName::try_from(self.host).map_err(io::Error::other)?;
-            TlsConnector::from(self.config).connect(name, stream).await.map(Encrypted)
+            TlsConnector::from(self.config).connect(name, stream).await.map(EncryptedStream)
         })
     }
 }
 
-impl TlsStream for Encrypted {
+impl TlsStream for EncryptedStream {
     /// The driver then proves the password without binding it to the certificate.
     fn channel_binding(&self) -> ChannelBinding {
         ChannelBinding::none()
     }
 }
 
-impl AsyncRead for Encrypted {
+impl AsyncRead for EncryptedStream {
     fn poll_read(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -65,7 +65,7 @@ impl AsyncRead for Encrypted {
     }
 }
 
-impl AsyncWrite for Encrypted {
+impl AsyncWrite for EncryptedStream {
     fn poll_write(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,

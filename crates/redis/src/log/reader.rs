@@ -24,7 +24,7 @@ const EXISTS: &str = "#!lua flags=allow-oom
 type Entry = (String, Vec<Vec<u8>>);
 
 /// Reads a tape page by page, on one connection of its own. It reads the next page only when the last one was taken.
-pub(super) struct Reader {
+pub(super) struct TapeReader {
     connections: Arc<Connections>,
     key: String,
     /// None before the first page, and while one is read.
@@ -37,7 +37,7 @@ pub(super) struct Reader {
     has_caught_up: bool,
 }
 
-impl Reader {
+impl TapeReader {
     pub(super) fn new(
         connections: Arc<Connections>,
         key: &str,

@@ -9,7 +9,7 @@ use redis::cmd;
 
 use super::connections::{Connections, script};
 use super::info::Info;
-use super::reader::Reader;
+use super::reader::TapeReader;
 
 /// Small, because `XREAD` limits only the number of the records in a page.
 const RECORD_BYTES_MAX: usize = 256 << 10;
@@ -85,7 +85,7 @@ impl Tape for RedisTape {
     }
 
     fn read(&self, after: u64) -> Records {
-        Reader::new(self.connections.clone(), &self.key, self.pace.clone(), after).records()
+        TapeReader::new(self.connections.clone(), &self.key, self.pace.clone(), after).records()
     }
 
     fn announce(&self, place: u64) {
