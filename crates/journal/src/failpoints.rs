@@ -111,7 +111,7 @@ pub enum Failpoint {
     PartsJoinedAcrossRewrite,
     /// A deposed leader rejects its pending entries although the store may lose the claim.
     RejectionByLostClaim,
-    /// A node takes the birth record from the tape, where a cut may have removed it.
+    /// A node takes the genesis record from the tape, where a cut may have removed it.
     BirthOnlyOnTape,
 }
 

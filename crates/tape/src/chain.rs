@@ -45,7 +45,7 @@ impl ClaimReason {
 pub(crate) enum RecordOutcome {
     /// The record does not count.
     Void,
-    /// It counts and delivers nothing: the birth record, a barrier, or an early part of an entry.
+    /// It counts and delivers nothing: the genesis record, a barrier, or an early part of an entry.
     Counted,
     Claim(ClaimReason),
     Entry(Bytes),
@@ -95,7 +95,7 @@ impl Chain {
         };
         self.cursor.last_counted = record.hash;
         match header.kind {
-            RecordKind::Birth | RecordKind::Barrier => RecordOutcome::Counted,
+            RecordKind::Genesis | RecordKind::Barrier => RecordOutcome::Counted,
             RecordKind::Claim => self.claim(&header, &record.body()),
             RecordKind::Entry => self.part(&header, record.body(), next_part),
             RecordKind::End => {
@@ -109,7 +109,7 @@ impl Chain {
         let Cursor { at, last_counted, term, leader } = &self.cursor;
         let follows = header.after == *last_counted;
         let fits = match header.kind {
-            RecordKind::Birth => at.place == 1,
+            RecordKind::Genesis => at.place == 1,
             RecordKind::Claim => follows && header.term > *term,
             RecordKind::Entry | RecordKind::Barrier => {
                 follows && header.term == *term && leader.is_some()

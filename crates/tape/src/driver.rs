@@ -89,7 +89,7 @@ impl Driver {
             short_since: None,
             delivered: applied,
             reached,
-            began_empty: shared.birth().place(applied).max(reached.place) == 0,
+            began_empty: shared.genesis().place(applied).max(reached.place) == 0,
             is_ready: false,
             batch: ApplyBatch::default(),
             pipeline: Pipeline::new(shared.address().clone(), shared.tape().properties()),

@@ -43,9 +43,9 @@ pub(crate) fn unreadable_record(store: &dyn Store, place: u64, error: RecordErro
     unreadable(format!("cannot read the record at place {place} of {store}: {error}"))
 }
 
-pub(crate) fn other_birth(store: &dyn Store) -> Fault {
+pub(crate) fn other_genesis(store: &dyn Store) -> Fault {
     unreadable(format!(
-        "the journal in {store} does not begin with its birth record: another program writes \
+        "the journal in {store} does not begin with its genesis record: another program writes \
          there; choose another name for the application"
     ))
 }

@@ -8,7 +8,7 @@ use catga_host::{Backoff, Host, timeout};
 use catga_journal::DiskOptions;
 use futures_util::StreamExt;
 
-use crate::format::birth::{Birth, PointerValue};
+use crate::format::genesis::{Genesis, PointerValue};
 use crate::format::record::{Record, RecordKind};
 use crate::{Options, Store, StoreError, Tape, WriteError, faults};
 
@@ -58,7 +58,7 @@ impl Setup<'_> {
         let value = PointerValue::decode(&pointer.value);
         let value =
             value.map_err(|why| faults::unreadable(format!("cannot open {store}: {why}")))?;
-        let (found, own) = (&value.birth.application, &options.application);
+        let (found, own) = (&value.genesis.application, &options.application);
         if found != own {
             return Err(faults::unavailable(format!(
                 "{store} holds the journal of the application `{found}`, and this is `{own}`: \
@@ -74,9 +74,9 @@ impl Setup<'_> {
         Ok(())
     }
 
-    /// The birth of a new, empty incarnation.
-    pub(crate) fn new_birth(self) -> Birth {
-        Birth {
+    /// The genesis record of a new, empty incarnation.
+    pub(crate) fn new_genesis(self) -> Genesis {
+        Genesis {
             application: self.options.application.clone(),
             incarnation: self.host.random(),
             limits: self.options.replica.limits,
@@ -85,11 +85,11 @@ impl Setup<'_> {
         }
     }
 
-    /// Creates the tape of `birth` with its first record. Several nodes may do so at once.
-    pub(crate) async fn create_tape(self, birth: &Birth) -> Result<(), Fault> {
-        let tape = self.retry(|| self.store.create(birth.incarnation)).await?;
+    /// Creates the tape of `genesis` with its first record. Several nodes may do so at once.
+    pub(crate) async fn create_tape(self, genesis: &Genesis) -> Result<(), Fault> {
+        let tape = self.retry(|| self.store.create(genesis.incarnation)).await?;
         let write = || async {
-            match tape.write(1, vec![birth.record().bytes]).await {
+            match tape.write(1, vec![genesis.record().bytes]).await {
                 Ok(()) | Err(WriteError::Taken) => Ok(()),
                 Err(WriteError::Rejected(error)) => Err(error),
                 Err(WriteError::Unknown(why)) => Err(StoreError::Unavailable(why)),
@@ -98,8 +98,8 @@ impl Setup<'_> {
         Ok(self.retry(write).await?)
     }
 
-    pub(crate) async fn open_tape(self, birth: &Birth) -> Result<Arc<dyn Tape>, Fault> {
-        match self.retry(|| self.store.open(birth.incarnation)).await {
+    pub(crate) async fn open_tape(self, genesis: &Genesis) -> Result<Arc<dyn Tape>, Fault> {
+        match self.retry(|| self.store.open(genesis.incarnation)).await {
             Err(StoreError::Missing(why)) => Err(faults::unreadable(format!(
                 "{} has lost the journal ({why}): bring its data back, or restore a backup",
                 self.store
@@ -117,7 +117,7 @@ pub async fn has_journal(host: &dyn Host, store: &dyn Store) -> Result<bool, Sto
     let Some(pointer) = store.pointer().await? else { return Ok(false) };
     // A newer build may have written it.
     let Ok(pointer) = PointerValue::decode(&pointer.value) else { return Ok(true) };
-    let tape = match store.open(pointer.birth.incarnation).await {
+    let tape = match store.open(pointer.genesis.incarnation).await {
         Err(StoreError::Missing(_)) => return Ok(true),
         opened => opened?,
     };

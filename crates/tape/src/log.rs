@@ -79,7 +79,7 @@ impl TapeLog {
     ) -> Result<Self, Fault> {
         let (host, applied) = (&shared.host, applier.applied());
         let saved = dir.as_ref().and_then(|dir| dir.bookmark(applied));
-        let bookmark = saved.unwrap_or_else(|| Bookmark::start_of(shared.birth()));
+        let bookmark = saved.unwrap_or_else(|| Bookmark::start_of(shared.genesis()));
         shared.checkpointed.store(bookmark.compare_from.place, Ordering::Release);
         lock(&shared.transfers).pieces = applier.pieces();
         let reached = match &dir {

@@ -10,7 +10,7 @@ use catga_journal::failpoints::Failpoint;
 use catga_journal::{Journal, Replica};
 use futures_util::future::join_all;
 
-use crate::format::birth::{Birth, PointerValue};
+use crate::format::genesis::{Genesis, PointerValue};
 use crate::incarnation::Setup;
 use crate::lock::lock;
 use crate::peers::heartbeats::{self, DISCOVER_WITHIN};
@@ -86,13 +86,13 @@ async fn open_here(shared: Arc<TapeShared>, receivers: Receivers) -> Result<Tape
     let opened = async {
         dir.iter().try_for_each(DataDir::check_no_lost_entries)?;
         Box::pin(join(&shared, dir.as_ref())).await?;
-        let birth = shared.birth();
-        let mut replica = options.replica.clone().with_incarnation(birth.incarnation);
-        replica.limits = birth.limits;
+        let genesis = shared.genesis();
+        let mut replica = options.replica.clone().with_incarnation(genesis.incarnation);
+        replica.limits = genesis.limits;
         let writes = shared.tape().properties().writes_in_flight_max;
         replica.appends_in_flight_max = writes.clamp(1, APPENDS_IN_FLIGHT_MAX);
         replica.disk =
-            dir.as_ref().map(|dir| dir.disk(options).with_segment_bytes(birth.segment_bytes));
+            dir.as_ref().map(|dir| dir.disk(options).with_segment_bytes(genesis.segment_bytes));
         let start = |applier| {
             TapeLog::start(Arc::clone(&shared), receivers, Box::new(applier), dir.clone())
         };
@@ -112,19 +112,19 @@ pub(crate) async fn join(shared: &Arc<TapeShared>, dir: Option<&DataDir>) -> Res
     let server = Arc::new(PeerServer(Arc::downgrade(shared)));
     setup.retry(|| courier.serve(Arc::clone(&server) as _)).await?;
     let others = Box::pin(find_others(shared)).await?;
-    let birth = Box::pin(find_birth(setup, dir, &others)).await?;
-    let tape = setup.open_tape(&birth).await?;
+    let genesis = Box::pin(find_genesis(setup, dir, &others)).await?;
+    let tape = setup.open_tape(&genesis).await?;
     if tape.properties().record_bytes_max < LIMIT_BYTES_MIN {
         let why = format!("{store} must take records of {LIMIT_BYTES_MIN} bytes: raise its limit");
         return Err(faults::unavailable(why));
     }
     if Failpoint::BirthOnlyOnTape.is_active() && tape.ends().await?.first > 1 {
-        return Err(faults::other_birth(&**store));
+        return Err(faults::other_genesis(&**store));
     }
     if let Some(dir) = dir.filter(|dir| dir.identity.is_none()) {
-        dir.save_identity(options, &birth, false).await?;
+        dir.save_identity(options, &genesis, false).await?;
     }
-    shared.journal.get_or_init(|| (birth, tape));
+    shared.journal.get_or_init(|| (genesis, tape));
     shared.view().progress_at = host.now();
     Ok(())
 }
@@ -170,12 +170,12 @@ async fn find_others(shared: &TapeShared) -> Result<Vec<(Address, PeerStatus)>, 
     Ok(others)
 }
 
-/// Reads the pointer. The first node sets it, and any node completes the birth that it names.
-async fn find_birth(
+/// Reads the pointer. The first node sets it, and any node creates the tape that it names.
+async fn find_genesis(
     setup: Setup<'_>,
     dir: Option<&DataDir>,
     others: &[(Address, PeerStatus)],
-) -> Result<Birth, Fault> {
+) -> Result<Genesis, Fault> {
     let store = setup.store;
     let known =
         dir.and_then(|dir| Some((dir.path().display(), dir.identity.as_ref()?.incarnation)));
@@ -183,18 +183,18 @@ async fn find_birth(
     loop {
         let (revision, pointer) = setup.pointer().await?;
         let pointer = match (pointer, &known, running) {
-            (Some(pointer), Some((dir, own)), _) if pointer.birth.incarnation != *own => {
-                let current = pointer.birth.incarnation;
+            (Some(pointer), Some((dir, own)), _) if pointer.genesis.incarnation != *own => {
+                let current = pointer.genesis.incarnation;
                 return Err(faults::unavailable(format!(
                     "the data directory {dir} belongs to the incarnation {own:016x} of the journal, \
                      and {store} has {current:016x}: after a restore, start this node with an empty \
                      directory; else check the address of the server"
                 )));
             }
-            (Some(pointer), ..) if pointer.has_tape => return Ok(pointer.birth),
-            (Some(PointerValue { birth, .. }), ..) => {
-                setup.create_tape(&birth).await?;
-                PointerValue { birth, has_tape: true }
+            (Some(pointer), ..) if pointer.has_tape => return Ok(pointer.genesis),
+            (Some(PointerValue { genesis, .. }), ..) => {
+                setup.create_tape(&genesis).await?;
+                PointerValue { genesis, has_tape: true }
             }
             (None, Some((dir, _)), _) => {
                 return Err(no_journal(store, &format!("the data directory {dir} belongs to one")));
@@ -202,7 +202,7 @@ async fn find_birth(
             (None, _, Some((other, _))) => {
                 return Err(no_journal(store, &format!("{} runs with one", other.name)));
             }
-            (None, None, None) => PointerValue { birth: setup.new_birth(), has_tape: false },
+            (None, None, None) => PointerValue { genesis: setup.new_genesis(), has_tape: false },
         };
         setup.swap(revision, &pointer).await?;
     }

@@ -11,7 +11,7 @@ use prost::Message;
 use tokio::sync::oneshot;
 
 use crate::faults;
-use crate::format::birth::IndexMessage;
+use crate::format::genesis::IndexMessage;
 use crate::messages::DriverMessage;
 use crate::peers::calls;
 use crate::peers::wire::Topic;
@@ -35,7 +35,7 @@ pub(crate) async fn read_index(shared: &Arc<TapeShared>) -> Result<LogIndex, Fau
             shared.host.sleep(RETRY_AFTER).await;
         };
         why = Some("this node is behind the leader".to_owned());
-        let is_reached = shared.applied.reach(Offset(shared.birth().place(Some(index)))).await;
+        let is_reached = shared.applied.reach(Offset(shared.genesis().place(Some(index)))).await;
         if is_reached && !shared.applied.is_closed() { Ok(index) } else { Err(shared.stopped()) }
     };
     let read = timeout(&*shared.host, shared.options.timing.answer_timeout, read).await;

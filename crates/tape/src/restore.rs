@@ -9,7 +9,7 @@ use catga_journal::{
 };
 use futures_util::future::join_all;
 
-use crate::format::birth::{Birth, PointerValue};
+use crate::format::genesis::{Genesis, PointerValue};
 use crate::format::record::{Header, Record, RecordKind};
 use crate::incarnation::Setup;
 use crate::{DataDir, Options, Store, StoreError, WriteError, faults};
@@ -46,33 +46,33 @@ pub fn restore<'a>(
         }
         // Before anything is written, so that a wrong address leaves the directory empty.
         setup.pointer().await?;
-        let mut birth = setup.new_birth();
-        dir.save_identity(options, &birth, true).await?;
+        let mut genesis = setup.new_genesis();
+        dir.save_identity(options, &genesis, true).await?;
         let (files, erased) = (dir.files(), backup.erased_people().map_err(backup_fault)?);
         if !erased.is_empty() {
             // The node erases them again when it starts.
             erased.write(&*files, dir.path()).await.map_err(|error| backup_fault(error.into()))?;
         }
-        let state = backup.restore(&files, &dir.disk(options).dir, birth.incarnation).await;
-        birth.origin = state.map_err(backup_fault)?.upto;
-        Box::pin(switch_to(setup, &birth)).await?;
-        dir.save_identity(options, &birth, false).await?;
-        Ok(birth.incarnation)
+        let state = backup.restore(&files, &dir.disk(options).dir, genesis.incarnation).await;
+        genesis.origin = state.map_err(backup_fault)?.upto;
+        Box::pin(switch_to(setup, &genesis)).await?;
+        dir.save_identity(options, &genesis, false).await?;
+        Ok(genesis.incarnation)
     })
 }
 
-/// Ends the current incarnation, if there is one, and points the store to that of `birth`.
-async fn switch_to(setup: Setup<'_>, birth: &Birth) -> Result<(), Fault> {
+/// Ends the current incarnation, if there is one, and points the store to that of `genesis`.
+async fn switch_to(setup: Setup<'_>, genesis: &Genesis) -> Result<(), Fault> {
     // First, so that a store without room for it keeps its journal.
-    setup.create_tape(birth).await?;
+    setup.create_tape(genesis).await?;
     loop {
         let (revision, pointer) = setup.pointer().await?;
         match pointer {
-            Some(pointer) if pointer.birth == *birth => return Ok(()),
-            Some(former) => end(setup, former.birth.incarnation).await?,
+            Some(pointer) if pointer.genesis == *genesis => return Ok(()),
+            Some(former) => end(setup, former.genesis.incarnation).await?,
             None => {}
         }
-        setup.swap(revision, &PointerValue { birth: birth.clone(), has_tape: true }).await?;
+        setup.swap(revision, &PointerValue { genesis: genesis.clone(), has_tape: true }).await?;
     }
 }
 

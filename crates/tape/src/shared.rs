@@ -11,7 +11,7 @@ use catga_journal::{Delivered, Leadership, Role, Watermark};
 use tokio::sync::{Notify, Semaphore, mpsc};
 
 use crate::chain::Cursor;
-use crate::format::birth::Birth;
+use crate::format::genesis::Genesis;
 use crate::lock::lock;
 use crate::messages::{ApplyMessage, DriverMessage};
 use crate::peers::members::Members;
@@ -32,7 +32,7 @@ pub(crate) struct TapeShared {
     pub(crate) courier: Arc<dyn Courier>,
     pub(crate) options: Options,
     /// Set once the pointer was read. Until then the node only answers for its name.
-    pub(crate) journal: OnceLock<(Birth, Arc<dyn Tape>)>,
+    pub(crate) journal: OnceLock<(Genesis, Arc<dyn Tape>)>,
     /// Bounded by the permits, and by one command for each task or request of a peer.
     pub(crate) commands: mpsc::UnboundedSender<DriverMessage>,
     /// Bounded by `backlog`.
@@ -178,7 +178,7 @@ impl TapeShared {
         &self.address().name
     }
 
-    pub(crate) fn birth(&self) -> &Birth {
+    pub(crate) fn genesis(&self) -> &Genesis {
         &self.journal.get().expect("the tasks start after the pointer was read").0
     }
 
@@ -187,7 +187,7 @@ impl TapeShared {
     }
 
     pub(crate) fn incarnation(&self) -> Option<u64> {
-        self.journal.get().map(|(birth, _)| birth.incarnation)
+        self.journal.get().map(|(genesis, _)| genesis.incarnation)
     }
 
     pub(crate) fn view(&self) -> MutexGuard<'_, DriverView> {

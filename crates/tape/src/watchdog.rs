@@ -3,14 +3,14 @@
 
 use std::sync::Arc;
 
-use crate::format::birth::PointerValue;
+use crate::format::genesis::PointerValue;
 use crate::messages::DriverMessage;
 use crate::shared::TapeShared;
 use crate::{cuts, faults};
 
 /// Runs until it is aborted. The driver reports a store that cannot be reached.
 pub(crate) async fn run(shared: Arc<TapeShared>) {
-    let incarnation = shared.birth().incarnation;
+    let incarnation = shared.genesis().incarnation;
     // The node's place and the end of the tape at the last check.
     let mut before = (0, 0);
     // The driver may have stopped.
@@ -19,7 +19,7 @@ pub(crate) async fn run(shared: Arc<TapeShared>) {
         shared.host.sleep(shared.options.timing.check_interval).await;
         if let Ok(Some(pointer)) = shared.store.pointer().await
             && let Ok(pointer) = PointerValue::decode(&pointer.value)
-            && pointer.birth.incarnation != incarnation
+            && pointer.genesis.incarnation != incarnation
         {
             return send(DriverMessage::Fail(faults::incarnation_ended(
                 &*shared.store,

@@ -5,10 +5,10 @@ use crate::Life;
 struct Tape(Chain);
 
 impl Tape {
-    /// A tape with a birth record and the claim of term 1.
+    /// A tape with a genesis record and the claim of term 1.
     fn led() -> Self {
         let mut tape = Self(Chain::resume(Cursor::default()));
-        tape.add(Header::unchained(RecordKind::Birth, 1), b"");
+        tape.add(Header::unchained(RecordKind::Genesis, 1), b"");
         assert_eq!(tape.claim(1), RecordOutcome::Claim(ClaimReason::Silence));
         tape
     }

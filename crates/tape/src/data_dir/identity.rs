@@ -6,7 +6,7 @@ use catga_journal::segment::{FileKind, read_whole, write_whole};
 use prost::Message;
 
 use super::{DataDir, LAYOUT, file_fault};
-use crate::format::birth::Birth;
+use crate::format::genesis::Genesis;
 use crate::{Options, faults};
 
 /// A Raft node has a file of the same name and another kind, so neither takes the directory of the
@@ -90,18 +90,18 @@ impl DataDir {
         Ok(Identity::read(files, dir)?.map(|it| (it.application, NodeName::new(it.name))))
     }
 
-    /// Binds the directory to the node of `options` and to the incarnation of `birth`.
+    /// Binds the directory to the node of `options` and to the incarnation of `genesis`.
     pub(crate) async fn save_identity(
         &self,
         options: &Options,
-        birth: &Birth,
+        genesis: &Genesis,
         is_restoring: bool,
     ) -> Result<(), Fault> {
         let identity = Identity {
             name: options.replica.node.to_string(),
-            application: birth.application.clone(),
-            incarnation: birth.incarnation,
-            segment_bytes: birth.segment_bytes,
+            application: genesis.application.clone(),
+            incarnation: genesis.incarnation,
+            segment_bytes: genesis.segment_bytes,
             is_restoring,
         };
         let (path, payload) = (self.dir.join(IDENTITY), identity.encode_to_vec());

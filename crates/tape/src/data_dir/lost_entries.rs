@@ -9,7 +9,7 @@ use prost::Message;
 
 use super::{DataDir, LAYOUT, file_fault};
 use crate::faults;
-use crate::format::birth::IndexMessage;
+use crate::format::genesis::IndexMessage;
 
 pub(super) const LOST_ENTRIES: &str = "lost-entries";
 

@@ -66,7 +66,9 @@ impl Driver {
     ) -> Result<bool, Fault> {
         match &mut self.reader {
             ReaderState::Attached(_) => return self.poll_records(cx),
-            ReaderState::Detached if self.delivered < self.shared.birth().origin => self.install(),
+            ReaderState::Detached if self.delivered < self.shared.genesis().origin => {
+                self.install()
+            }
             ReaderState::Detached => self.attach(),
             ReaderState::Attaching(attaching) => {
                 let Poll::Ready(attached) = attaching.as_mut().poll(cx) else { return Ok(false) };
@@ -219,8 +221,8 @@ impl Driver {
         let record = Record::decode(bytes);
         let record =
             record.map_err(|error| faults::unreadable_record(&*self.shared.store, place, error))?;
-        if place == 1 && record != self.shared.birth().record() {
-            return Err(faults::other_birth(&*self.shared.store));
+        if place == 1 && record != self.shared.genesis().record() {
+            return Err(faults::other_genesis(&*self.shared.store));
         }
         // Either the writer or this node has read records that the store has lost since.
         let is_contradicted = record.header.is_some_and(|it| self.window.contradicts(it.seen));
@@ -248,7 +250,7 @@ impl Driver {
             return Err(faults::lost_records(&*self.shared.store, self.resumed_at + 1));
         }
         let outcome = self.chain.read(&record);
-        let index = self.shared.birth().index(self.chain.cursor().term, self.chain.place());
+        let index = self.shared.genesis().index(self.chain.cursor().term, self.chain.place());
         let mut own = self.pipeline.take_own(&record);
         let (is_entry, is_joined) = (
             matches!(outcome, RecordOutcome::Entry(_)),
@@ -267,7 +269,7 @@ impl Driver {
                 let why = "a restore ended the journal before the entry counted";
                 self.pipeline.depose(&AppendRejection::Stopped, why);
                 let store = &self.shared.store;
-                return Err(faults::incarnation_ended(&**store, self.shared.birth().incarnation));
+                return Err(faults::incarnation_ended(&**store, self.shared.genesis().incarnation));
             }
             RecordOutcome::Claim(reason) => self.leader_changed(Some(reason)),
             RecordOutcome::Entry(entry) => self.deliver(index, entry, own.as_mut()),
@@ -319,7 +321,7 @@ impl Driver {
 
     /// The highest place that this node has applied, also before a restart.
     fn applied_place(&self) -> u64 {
-        self.shared.birth().place(self.delivered).max(self.reached.place)
+        self.shared.genesis().place(self.delivered).max(self.reached.place)
     }
 
     fn bookmark(&self) -> Bookmark {
@@ -329,7 +331,7 @@ impl Driver {
 
     /// Passes what was read to the apply thread and the other tasks.
     pub(super) fn flush(&mut self) {
-        let (place, applied) = (self.chain.place(), self.shared.birth().place(self.delivered));
+        let (place, applied) = (self.chain.place(), self.shared.genesis().place(self.delivered));
         if self.batch.is_due {
             let mut batch = std::mem::take(&mut self.batch);
             batch.place = place;

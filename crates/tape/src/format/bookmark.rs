@@ -3,7 +3,7 @@ use catga_core::NodeName;
 use catga_journal::LogIndex;
 use prost::Message;
 
-use super::birth::{Birth, IndexMessage};
+use super::genesis::{Genesis, IndexMessage};
 use super::record::Point;
 use crate::chain::Cursor;
 use crate::{Address, Life};
@@ -43,9 +43,9 @@ struct BookmarkMessage {
 
 impl Bookmark {
     /// The bookmark before the first record.
-    pub(crate) fn start_of(birth: &Birth) -> Self {
-        let cursor = Cursor { term: birth.origin.unwrap_or_default().term, ..Cursor::default() };
-        Self { applied: birth.origin, cursor, compare_from: Point::default() }
+    pub(crate) fn start_of(genesis: &Genesis) -> Self {
+        let cursor = Cursor { term: genesis.origin.unwrap_or_default().term, ..Cursor::default() };
+        Self { applied: genesis.origin, cursor, compare_from: Point::default() }
     }
 
     pub(crate) fn encode(&self) -> Bytes {

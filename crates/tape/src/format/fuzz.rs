@@ -5,8 +5,8 @@ use catga_fuzz::{Choices, Counting, allocated};
 use catga_journal::LogIndex;
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::birth::{Birth, PointerValue};
 use super::bookmark::Bookmark;
+use super::genesis::{Genesis, PointerValue};
 use super::record::{Header, Point, Record, RecordKind};
 use crate::chain::{Chain, Cursor};
 use crate::{Address, Life};
@@ -69,14 +69,14 @@ fn record_round_trips_and_a_changed_one_is_rejected_or_foreign() {
 fn pointer_round_trips_or_is_rejected() {
     catga_fuzz::target!(5_000, 256, |input: &[u8]| {
         let mut choices = Choices::new(input);
-        let birth = Birth {
+        let genesis = Genesis {
             application: choices.text(20),
             incarnation: choices.number(),
             limits: Limits { key_retention_ms: choices.number(), ..Limits::default() },
             segment_bytes: choices.number(),
             origin: index(&mut choices),
         };
-        let pointer = PointerValue { birth, has_tape: choices.flip() };
+        let pointer = PointerValue { genesis, has_tape: choices.flip() };
         assert_eq!(PointerValue::decode(&pointer.encode()).as_ref(), Ok(&pointer));
         let (mut changed, is_sealed) = (pointer.encode().to_vec(), choices.flip());
         choices.change(&mut changed);
@@ -84,7 +84,7 @@ fn pointer_round_trips_or_is_rejected() {
             seal(&mut changed[1..]);
         }
         if let Ok(read) = PointerValue::decode(&changed.into()) {
-            assert!(is_sealed || read.birth == pointer.birth, "a changed birth was accepted");
+            assert!(is_sealed || read.genesis == pointer.genesis, "a changed genesis was accepted");
             assert_eq!(PointerValue::decode(&read.encode()), Ok(read));
         }
     });

@@ -5,7 +5,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use crate::Life;
 
-/// The format of records, pointers and birth records that this build writes and reads.
+/// The format of records, pointers and genesis records that this build writes and reads.
 pub(crate) const FORMAT: u8 = 1;
 
 /// The size of a record without its body.
@@ -35,7 +35,7 @@ impl Point {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RecordKind {
     /// The first record of a tape.
-    Birth = 1,
+    Genesis = 1,
     /// Makes its writer the leader of a new term.
     Claim = 2,
     /// Ends the incarnation.
@@ -48,7 +48,7 @@ pub(crate) enum RecordKind {
 
 impl RecordKind {
     pub(crate) const ALL: [Self; 5] =
-        [Self::Birth, Self::Claim, Self::End, Self::Entry, Self::Barrier];
+        [Self::Genesis, Self::Claim, Self::End, Self::Entry, Self::Barrier];
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -47,7 +47,7 @@ fn request(choices: &mut Choices<'_>, incarnation: u64) -> Bytes {
 
 async fn incarnation(store: &dyn Store) -> u64 {
     let pointer = store.pointer().await.expect("a store").expect("a journal");
-    crate::format::birth::PointerValue::decode(&pointer.value).expect("ours").birth.incarnation
+    crate::format::genesis::PointerValue::decode(&pointer.value).expect("ours").genesis.incarnation
 }
 
 #[test]

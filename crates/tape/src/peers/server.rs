@@ -9,7 +9,7 @@ use tokio::sync::oneshot;
 
 use super::wire::{self, PeerRequest, PeerResponse, Topic};
 use super::{calls, heartbeats, transfer};
-use crate::format::birth::IndexMessage;
+use crate::format::genesis::IndexMessage;
 use crate::lock::lock;
 use crate::shared::TapeShared;
 use crate::{Address, CourierHandler, Life, read_index, snapshots};

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use catga_journal::LogIndex;
 use prost::Message;
 
-use crate::format::birth::IndexMessage;
+use crate::format::genesis::IndexMessage;
 
 /// The most bytes of a [`PeerRequest`] or a [`PeerResponse`] besides its body and the sender's name.
 pub(crate) const ENVELOPE_BYTES: usize = 96;

@@ -45,7 +45,7 @@ fn restart_reads_only_the_end_of_the_tape_unless_its_bookmarks_are_lost() {
         nodes.try_start(0, eager(0)).await.unwrap();
         nodes.commit(50).await;
         nodes.stop(0).await;
-        let birth = nodes.server.edit(|records| std::mem::take(&mut records[0]));
+        let genesis = nodes.server.edit(|records| std::mem::take(&mut records[0]));
         nodes.start(0).await;
         nodes.commit(1).await;
         nodes.stop(0).await;
@@ -54,8 +54,8 @@ fn restart_reads_only_the_end_of_the_tape_unless_its_bookmarks_are_lost() {
         for bookmark in files.list(Path::new("/data/bookmarks")).unwrap() {
             files.remove(&Path::new("/data/bookmarks").join(bookmark)).unwrap();
         }
-        assert!(nodes.refusal(0, on_disk(0)).await.contains("birth record"));
-        nodes.server.edit(|records| records[0] = birth);
+        assert!(nodes.refusal(0, on_disk(0)).await.contains("genesis record"));
+        nodes.server.edit(|records| records[0] = genesis);
         nodes.start(0).await;
         nodes.commit(1).await;
         nodes.assert_events(52).await;

@@ -39,7 +39,7 @@ fn detector(failpoint: Failpoint) -> (fn(), &'static str) {
             "a refused entry counts",
         ),
         BirthOnlyOnTape => {
-            (starts::new_node_fetches_the_state_below_a_cut_from_a_peer, "birth record")
+            (starts::new_node_fetches_the_state_below_a_cut_from_a_peer, "genesis record")
         }
         other => panic!("no test detects {}", other.name()),
     }

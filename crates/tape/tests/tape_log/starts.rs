@@ -104,7 +104,7 @@ fn journal_of_another_application_or_a_newer_format_or_with_a_corrupt_record_is_
         assert!(refusal(&mut cluster, 0).await.contains("(format 2, this build reads 1)"));
 
         cluster.server.edit(|records| records[0] = "foreign".into());
-        assert!(refusal(&mut cluster, 0).await.contains("does not begin with its birth record"));
+        assert!(refusal(&mut cluster, 0).await.contains("does not begin with its genesis record"));
         assert_eq!(cluster.end(), 3, "nothing was written");
     });
 }

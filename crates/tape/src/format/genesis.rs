@@ -1,4 +1,4 @@
-//! The birth record of a tape, and the pointer, which contains a copy of it.
+//! The genesis record of a tape, and the pointer, which contains a copy of it.
 
 use bytes::{BufMut, Bytes};
 use catga_engine::Limits;
@@ -9,7 +9,7 @@ use super::record::{FORMAT, Header, Record, RecordError, RecordKind};
 
 /// What all nodes of one incarnation must agree on.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Birth {
+pub(crate) struct Genesis {
     pub(crate) application: String,
     pub(crate) incarnation: u64,
     pub(crate) limits: Limits,
@@ -21,7 +21,7 @@ pub(crate) struct Birth {
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
-struct BirthMessage {
+struct GenesisMessage {
     #[prost(string, tag = "1")]
     application: String,
     #[prost(fixed64, tag = "2")]
@@ -59,10 +59,10 @@ impl From<IndexMessage> for LogIndex {
     }
 }
 
-impl Birth {
+impl Genesis {
     /// The record at place 1. Every node builds the same bytes.
     pub(crate) fn record(&self) -> Record {
-        let message = BirthMessage {
+        let message = GenesisMessage {
             application: self.application.clone(),
             incarnation: self.incarnation,
             key_retention_ms: self.limits.key_retention_ms,
@@ -71,7 +71,7 @@ impl Birth {
             segment_bytes: self.segment_bytes,
             origin: self.origin.map(Into::into),
         };
-        Record::new(Header::unchained(RecordKind::Birth, 1), &message.encode_to_vec())
+        Record::new(Header::unchained(RecordKind::Genesis, 1), &message.encode_to_vec())
     }
 
     /// The index of the record at `place`.
@@ -85,11 +85,11 @@ impl Birth {
     }
 }
 
-/// The value of a store's pointer: a flag, then the birth record.
+/// The value of a store's pointer: a flag, then the genesis record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct PointerValue {
-    pub(crate) birth: Birth,
-    /// True once the tape has its birth record. From then on, a missing tape is a loss.
+    pub(crate) genesis: Genesis,
+    /// True once the tape has its genesis record. From then on, a missing tape is a loss.
     pub(crate) has_tape: bool,
 }
 
@@ -107,19 +107,19 @@ pub(crate) enum PointerError {
 impl PointerValue {
     pub(crate) fn encode(&self) -> Bytes {
         let mut bytes = vec![u8::from(self.has_tape)];
-        bytes.put_slice(&self.birth.record().bytes);
+        bytes.put_slice(&self.genesis.record().bytes);
         bytes.into()
     }
 
     pub(crate) fn decode(bytes: &Bytes) -> Result<Self, PointerError> {
         let Some(flag @ (0 | 1)) = bytes.first() else { return Err(PointerError::Foreign) };
         let record = match Record::decode(bytes.slice(1..)) {
-            Ok(record) if record.kind() == Some(RecordKind::Birth) => record,
+            Ok(record) if record.kind() == Some(RecordKind::Genesis) => record,
             Err(RecordError::NewerFormat(format)) => return Err(PointerError::NewerFormat(format)),
             _ => return Err(PointerError::Foreign),
         };
-        let message = BirthMessage::decode(record.body()).map_err(|_| PointerError::Foreign)?;
-        let birth = Birth {
+        let message = GenesisMessage::decode(record.body()).map_err(|_| PointerError::Foreign)?;
+        let genesis = Genesis {
             application: message.application,
             incarnation: message.incarnation,
             limits: Limits {
@@ -130,6 +130,6 @@ impl PointerValue {
             segment_bytes: message.segment_bytes,
             origin: message.origin.map(Into::into),
         };
-        Ok(Self { birth, has_tape: *flag == 1 })
+        Ok(Self { genesis, has_tape: *flag == 1 })
     }
 }
