@@ -3,7 +3,7 @@
 use async_nats::ServerAddr;
 use catga_core::NodeName;
 use catga_fuzz::Choices;
-use catga_tape::{Address, Life};
+use catga_tape::{Address, InstanceId};
 
 use crate::NatsOptions;
 use crate::jetstream::{monitor, reader, version};
@@ -36,13 +36,18 @@ fn urls_are_shown_without_their_password_and_read_back() {
 fn an_address_is_two_tokens_and_reads_back() {
     catga_fuzz::target!(10_000, 64, |input: &[u8]| {
         let mut choices = Choices::new(input);
-        let address =
-            Address { life: Life(choices.number()), name: NodeName::new(choices.text(24)) };
+        let address = Address {
+            instance: InstanceId(choices.number()),
+            name: NodeName::new(choices.text(24)),
+        };
         let text = write_address(&address);
         let is_token = |token: &str| {
             !token.is_empty() && !token.contains(['.', '*', '>', ' ', '\t', '\r', '\n'])
         };
-        assert!(text.split_once('.').is_some_and(|(name, life)| is_token(name) && is_token(life)));
+        assert!(
+            text.split_once('.')
+                .is_some_and(|(name, instance)| is_token(name) && is_token(instance))
+        );
         let mut bytes = text.clone().into_bytes();
         assert_eq!(read_address(&bytes), Some(address.clone()));
         choices.change(&mut bytes);

@@ -68,7 +68,7 @@ pub use open::{TapeNode, open};
 pub use options::{Options, Timing};
 pub use peers::members::Member;
 pub use peers::{Peers, RequestHandler};
-pub use port::courier::{Address, CallError, Courier, CourierHandler, Life};
+pub use port::courier::{Address, CallError, Courier, CourierHandler, InstanceId};
 pub use port::error::{StoreError, StoreFailure, WriteError};
 pub use port::read_pace::ReadPace;
 pub use port::store::{Pointer, Store};

@@ -18,7 +18,7 @@ use tokio::sync::mpsc;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::watched::Watched;
-use crate::{Address, Courier, Ends, Life, Pointer, Store, StoreError, TapeProperties};
+use crate::{Address, Courier, Ends, InstanceId, Pointer, Store, StoreError, TapeProperties};
 
 /// The time of a message in one direction.
 const LATENCY: Duration = Duration::from_millis(1);
@@ -141,7 +141,7 @@ impl Server {
         host: &Arc<dyn Host>,
         name: NodeName,
     ) -> (Arc<dyn Store>, Arc<dyn Courier>) {
-        let address = Address { name: name.clone(), life: Life(self.state().random()) };
+        let address = Address { name: name.clone(), instance: InstanceId(self.state().random()) };
         let courier =
             courier::SimulatedCourier { server: self.clone(), host: Arc::clone(host), address };
         (Arc::new(store::SimulatedStore { server: self.clone(), client: name }), Arc::new(courier))

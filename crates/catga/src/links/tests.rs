@@ -10,7 +10,7 @@ use catga_host::{BoxFuture, Environment, Host, TokioHost};
 use catga_postgres::Postgres;
 use catga_servers::{Port, Postgres as Server};
 use catga_tape::conformance::courier_suite;
-use catga_tape::{Address, CallError, Courier, CourierHandler, Life, StoreError};
+use catga_tape::{Address, CallError, Courier, CourierHandler, InstanceId, StoreError};
 
 use super::courier::transport_options;
 use super::{LinkOptions, LinkTransport};
@@ -32,7 +32,7 @@ fn host() -> Arc<dyn Host> {
 }
 
 fn new_process(name: &str) -> Address {
-    Address { name: NodeName::new(name), life: Life(host().random()) }
+    Address { name: NodeName::new(name), instance: InstanceId(host().random()) }
 }
 
 fn at(port: u16) -> LinkOptions {

@@ -7,7 +7,7 @@ use catga_host::{BoxFuture, Connection, Host};
 use catga_journal::FillLevel;
 use catga_runtime::{CertificateStatus, OpenListener};
 #[cfg(any(feature = "nats", feature = "postgres"))]
-use catga_tape::{Address, Life, StoreError};
+use catga_tape::{Address, InstanceId, StoreError};
 use catga_tape::{Courier, Store, has_journal};
 
 #[cfg(feature = "nats")]
@@ -143,7 +143,7 @@ impl Servers {
         name: &NodeName,
     ) -> Result<Transport, Fault> {
         #[cfg(any(feature = "nats", feature = "postgres"))]
-        let address = || Address { name: name.clone(), life: Life(host.random()) };
+        let address = || Address { name: name.clone(), instance: InstanceId(host.random()) };
         match &self.kind {
             #[cfg(feature = "nats")]
             Kind::Nats(_) => {

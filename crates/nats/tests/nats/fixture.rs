@@ -5,7 +5,7 @@ use bytes::Bytes;
 use catga_core::NodeName;
 use catga_host::BoxFuture;
 use catga_nats::NatsOptions;
-use catga_tape::{Address, Courier, CourierHandler, Life, Store, StoreError, Tape};
+use catga_tape::{Address, Courier, CourierHandler, InstanceId, Store, StoreError, Tape};
 use serde_json::Value;
 
 pub(crate) const APPLICATION: &str = "orders";
@@ -36,7 +36,7 @@ pub(crate) async fn courier(
             Box::pin(async move { request })
         }
     }
-    let address = Address { name: NodeName::new(name), life: Life(1) };
+    let address = Address { name: NodeName::new(name), instance: InstanceId(1) };
     let courier = options.into().connect().await?.courier(APPLICATION, address)?;
     courier.serve(Arc::new(Echo)).await.map(|()| courier)
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use catga_core::NodeName;
-use catga_tape::{Address, Life, StoreError};
+use catga_tape::{Address, InstanceId, StoreError};
 use tokio::net::{UdpSocket, lookup_host};
 use tokio_postgres::config::Host;
 use tokio_postgres::types::Type;
@@ -44,7 +44,7 @@ pub struct Registry {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Registration {
-    /// Its node and its life.
+    /// Its node and its instance id, which is stored in the column `life`.
     pub address: Address,
     /// Where other processes reach it: `host:port`.
     pub endpoint: String,
@@ -109,13 +109,13 @@ impl Registry {
              where (select count(*) from others where expires_at >= now()) < {max} and {NOT_DURABLE}
              on conflict (name, life) do update set renewals = stored.renewals + 1, expires_at = excluded.expires_at"
         );
-        let (name, life) = (address.name.to_string(), address.life.0 as i64);
+        let (name, instance) = (address.name.to_string(), address.instance.0 as i64);
         let (endpoint, seconds) = (endpoint.to_owned(), lifetime.as_secs_f64());
         let registered = self.connections.run(move |client| {
             Box::pin(async move {
-                let (name, life) = ((&name as _, Type::TEXT), (&life as _, Type::INT8));
+                let (name, instance) = ((&name as _, Type::TEXT), (&instance as _, Type::INT8));
                 let params =
-                    [name, life, (&endpoint as _, Type::TEXT), (&seconds as _, Type::FLOAT8)];
+                    [name, instance, (&endpoint as _, Type::TEXT), (&seconds as _, Type::FLOAT8)];
                 client.execute_typed(&sql, &params).await
             })
         });
@@ -135,10 +135,10 @@ impl Registry {
     pub async fn remove(&self, address: &Address) -> Result<(), StoreError> {
         let table = self.connections.names.qualified(PROCESSES);
         let sql = format!("delete from {table} where name = $1 and life = $2 and {NOT_DURABLE}");
-        let (name, life) = (address.name.to_string(), address.life.0 as i64);
+        let (name, instance) = (address.name.to_string(), address.instance.0 as i64);
         let removed = self.connections.run(move |client| {
             Box::pin(async move {
-                client.execute_typed(&sql, &[(&name, Type::TEXT), (&life, Type::INT8)]).await
+                client.execute_typed(&sql, &[(&name, Type::TEXT), (&instance, Type::INT8)]).await
             })
         });
         Ok(removed.await.map(drop)?)
@@ -159,7 +159,8 @@ impl Registry {
                 let mut listed = Vec::new();
                 for row in client.query_typed(&sql, &[]).await? {
                     let name = NodeName::new(row.try_get::<_, &str>(0)?);
-                    let address = Address { name, life: Life(row.try_get::<_, i64>(1)? as u64) };
+                    let address =
+                        Address { name, instance: InstanceId(row.try_get::<_, i64>(1)? as u64) };
                     let renewals = row.try_get::<_, i64>(3)? as u64;
                     listed.push(Registration { address, endpoint: row.try_get(2)?, renewals });
                 }

@@ -1,5 +1,5 @@
 use super::*;
-use crate::Life;
+use crate::InstanceId;
 
 /// Builds records as a writer does that has read all of the chain.
 struct Tape(Chain);
@@ -15,7 +15,7 @@ impl Tape {
 
     fn next(&self, kind: RecordKind) -> Header {
         let Cursor { at, last_counted: after, term, .. } = self.0.cursor().clone();
-        Header { term, after, life: Life(7), ..Header::unchained(kind, at.place + 1) }
+        Header { term, after, instance: InstanceId(7), ..Header::unchained(kind, at.place + 1) }
     }
 
     fn add(&mut self, header: Header, body: &[u8]) -> RecordOutcome {
@@ -54,7 +54,7 @@ fn claim_counts_only_with_a_later_term() {
     let mut tape = Tape::led();
     assert_eq!(tape.claim(1), RecordOutcome::Void);
     assert_ne!(tape.claim(2), RecordOutcome::Void);
-    let leader = Address { name: NodeName::new("node1"), life: Life(7) };
+    let leader = Address { name: NodeName::new("node1"), instance: InstanceId(7) };
     assert_eq!((tape.0.cursor().term, &tape.0.cursor().leader), (2, &Some(leader)));
 }
 

@@ -10,7 +10,7 @@ use futures_util::future::join_all;
 
 use super::Subject;
 use crate::simulated::Server;
-use crate::{Address, Life, Options, TapeLog};
+use crate::{Address, InstanceId, Options, TapeLog};
 
 const NODES: usize = 3;
 
@@ -55,7 +55,7 @@ impl LogHarness for Harness<'_> {
         let (app, network) = (subject.new_app(), Server::new(host.clone(), host.random()));
         let starts = (0..NODES).map(async |node| {
             let name = NodeName::new(format!("node{node}"));
-            let address = Address { name: name.clone(), life: Life(host.random()) };
+            let address = Address { name: name.clone(), instance: InstanceId(host.random()) };
             let courier = match &subject.courier {
                 Some(connect) => connect(app.clone(), address).await,
                 None => network.connect(&host, name.clone()).1,

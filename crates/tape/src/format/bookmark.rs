@@ -6,7 +6,7 @@ use prost::Message;
 use super::genesis::{Genesis, IndexMessage};
 use super::record::Point;
 use crate::chain::Cursor;
-use crate::{Address, Life};
+use crate::{Address, InstanceId};
 
 /// Where a node reads on that has the state up to an entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -34,7 +34,7 @@ struct BookmarkMessage {
     #[prost(string, optional, tag = "6")]
     leader: Option<String>,
     #[prost(fixed64, tag = "7")]
-    leader_life: u64,
+    leader_instance: u64,
     #[prost(uint64, tag = "8")]
     compare_place: u64,
     #[prost(fixed64, tag = "9")]
@@ -57,7 +57,7 @@ impl Bookmark {
             last_counted: *last_counted,
             term: *term,
             leader: leader.as_ref().map(|leader| leader.name.to_string()),
-            leader_life: leader.as_ref().map_or(0, |leader| leader.life.0),
+            leader_instance: leader.as_ref().map_or(0, |leader| leader.instance.0),
             compare_place: self.compare_from.place,
             compare_hash: self.compare_from.hash,
         };
@@ -66,12 +66,12 @@ impl Bookmark {
 
     pub(crate) fn decode(bytes: Bytes) -> Option<Self> {
         let message = BookmarkMessage::decode(bytes).ok()?;
-        let life = Life(message.leader_life);
+        let instance = InstanceId(message.leader_instance);
         let cursor = Cursor {
             at: Point { place: message.place, hash: message.hash },
             last_counted: message.last_counted,
             term: message.term,
-            leader: message.leader.map(|name| Address { name: NodeName::new(name), life }),
+            leader: message.leader.map(|name| Address { name: NodeName::new(name), instance }),
         };
         let compare_from = Point { place: message.compare_place, hash: message.compare_hash };
         let applied = message.applied.map(Into::into);

@@ -9,7 +9,7 @@ use super::bookmark::Bookmark;
 use super::genesis::{Genesis, PointerValue};
 use super::record::{Header, Point, Record, RecordKind};
 use crate::chain::{Chain, Cursor};
-use crate::{Address, Life};
+use crate::{Address, InstanceId};
 
 #[global_allocator]
 static ALLOCATOR: Counting = Counting;
@@ -41,7 +41,7 @@ fn record_round_trips_and_a_changed_one_is_rejected_or_foreign() {
             place: choices.number() % 3,
             after: choices.number(),
             seen: point(&mut choices),
-            life: Life(choices.number()),
+            instance: InstanceId(choices.number()),
             part: choices.number() as u32,
             parts: choices.number() as u32,
         };
@@ -57,7 +57,7 @@ fn record_round_trips_and_a_changed_one_is_rejected_or_foreign() {
             assert!(is_sealed || read == record, "a changed record was accepted");
             assert_eq!(Record::new(header, &read.body()), read);
         }
-        let leader = Some(Address { name: NodeName::new("a"), life: header.life });
+        let leader = Some(Address { name: NodeName::new("a"), instance: header.instance });
         let cursor =
             Cursor { last_counted: header.after, term: header.term, leader, ..Cursor::default() };
         let (_, took) = allocated(|| Chain::resume(cursor).read(&read));
@@ -96,7 +96,10 @@ fn bookmark_round_trips_or_is_rejected() {
         let mut choices = Choices::new(input);
         let (one, other) = (point(&mut choices), point(&mut choices));
         let (compare_from, at) = if one.place <= other.place { (one, other) } else { (other, one) };
-        let leader = Address { name: NodeName::new(choices.text(9)), life: Life(choices.number()) };
+        let leader = Address {
+            name: NodeName::new(choices.text(9)),
+            instance: InstanceId(choices.number()),
+        };
         let leader = choices.flip().then_some(leader);
         let cursor = Cursor { at, last_counted: choices.number(), term: choices.number(), leader };
         let bookmark = Bookmark { applied: index(&mut choices), cursor, compare_from };

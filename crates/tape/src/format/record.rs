@@ -3,7 +3,7 @@
 use bytes::{Buf, BufMut, Bytes};
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::Life;
+use crate::InstanceId;
 
 /// The format of records, pointers and genesis records that this build writes and reads.
 pub(crate) const FORMAT: u8 = 1;
@@ -64,7 +64,7 @@ pub(crate) struct Header {
     pub(crate) after: u64,
     /// How far the writer had read.
     pub(crate) seen: Point,
-    pub(crate) life: Life,
+    pub(crate) instance: InstanceId,
     /// The number of this part of an entry, from 1.
     pub(crate) part: u32,
     pub(crate) parts: u32,
@@ -73,8 +73,8 @@ pub(crate) struct Header {
 impl Header {
     /// The header of a record that follows no other and has no writer.
     pub(crate) fn unchained(kind: RecordKind, place: u64) -> Self {
-        let (seen, life) = (Point::default(), Life(0));
-        Self { kind, attempt: 0, term: 0, place, after: 0, seen, life, part: 1, parts: 1 }
+        let (seen, instance) = (Point::default(), InstanceId(0));
+        Self { kind, attempt: 0, term: 0, place, after: 0, seen, instance, part: 1, parts: 1 }
     }
 }
 
@@ -108,8 +108,8 @@ impl Record {
         bytes.put_u8(FORMAT);
         bytes.put_u8(header.kind as u8);
         bytes.put_u32_le(header.attempt);
-        let Header { term, place, after, seen, life, .. } = header;
-        for number in [term, place, after, seen.place, seen.hash, life.0] {
+        let Header { term, place, after, seen, instance, .. } = header;
+        for number in [term, place, after, seen.place, seen.hash, instance.0] {
             bytes.put_u64_le(number);
         }
         bytes.put_u32_le(header.part);
@@ -158,7 +158,7 @@ fn decode_header(mut rest: &[u8]) -> Result<Header, RecordError> {
         place: rest.get_u64_le(),
         after: rest.get_u64_le(),
         seen: Point { place: rest.get_u64_le(), hash: rest.get_u64_le() },
-        life: Life(rest.get_u64_le()),
+        instance: InstanceId(rest.get_u64_le()),
         part: rest.get_u32_le(),
         parts: rest.get_u32_le(),
     })

@@ -29,7 +29,7 @@ fn request(choices: &mut Choices<'_>, incarnation: u64) -> Bytes {
     };
     let request = PeerRequest {
         name: choices.text(5),
-        life: choices.below(2) as u64,
+        instance: choices.below(2) as u64,
         incarnation: Some(incarnation),
         place: choices.number(),
         topic: choices.below(12) as i32,

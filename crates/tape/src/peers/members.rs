@@ -265,11 +265,11 @@ impl Members {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Life;
+    use crate::InstanceId;
 
     #[test]
     fn full_table_replaces_only_the_longest_silent_unreachable_process() {
-        let address = |n: u64| Address { name: NodeName::new("node"), life: Life(n) };
+        let address = |n: u64| Address { name: NodeName::new("node"), instance: InstanceId(n) };
         let (mut members, most) = (Members::new(Bytes::new()), PROCESSES_MAX as u64);
         for n in 0..most {
             members.heard(&address(most - n), PeerStatus::default(), 0, Duration::from_micros(n));

@@ -12,7 +12,7 @@ use super::{calls, heartbeats, transfer};
 use crate::format::genesis::IndexMessage;
 use crate::lock::lock;
 use crate::shared::TapeShared;
-use crate::{Address, CourierHandler, Life, read_index, snapshots};
+use crate::{Address, CourierHandler, InstanceId, read_index, snapshots};
 
 /// The longest text of a rejection, so that it fits into any message.
 const TEXT_BYTES_MAX: usize = 800;
@@ -55,7 +55,7 @@ impl CourierHandler for PeerServer {
 
 async fn respond(shared: &Arc<TapeShared>, request: Bytes) -> Result<PeerResponse, Unanswered> {
     let request: PeerRequest = wire::decode(request).map_err(Unanswered::Rejected)?;
-    let (topic, life) = (request.topic(), Life(request.life));
+    let (topic, instance) = (request.topic(), InstanceId(request.instance));
     let is_peer = request.incarnation.is_some() && request.incarnation == shared.incarnation();
     if is_peer {
         calls::announce(shared, request.place);
@@ -65,12 +65,12 @@ async fn respond(shared: &Arc<TapeShared>, request: Bytes) -> Result<PeerRespons
     }
     let mut body = match topic {
         Topic::ResponsePart => {
-            let rest = lock(&shared.split).take_response((life, request.id));
+            let rest = lock(&shared.split).take_response((instance, request.id));
             rest.ok_or_else(|| Unanswered::Failed("the response has expired".to_owned()))?
         }
         _ => match assemble(shared, &request).map_err(Unanswered::Rejected)? {
             Some(body) => {
-                let from = Address { name: NodeName::new(request.name), life };
+                let from = Address { name: NodeName::new(request.name), instance };
                 dispatch(shared, from, topic, body).await?
             }
             None => Bytes::new(),
@@ -79,8 +79,9 @@ async fn respond(shared: &Arc<TapeShared>, request: Bytes) -> Result<PeerRespons
     let (part_bytes, mut rest) = (calls::part_bytes(shared), None);
     if body.len() > part_bytes {
         let (later, now) = (body.split_off(part_bytes), shared.host.now());
-        rest =
-            Some(lock(&shared.split).keep_response(life, later, now).map_err(Unanswered::Failed)?);
+        rest = Some(
+            lock(&shared.split).keep_response(instance, later, now).map_err(Unanswered::Failed)?,
+        );
     }
     let place = if is_peer { shared.view().cursor.at.place } else { 0 };
     Ok(PeerResponse { place, rest, body, ..PeerResponse::default() })
@@ -91,7 +92,7 @@ fn assemble(shared: &TapeShared, request: &PeerRequest) -> Result<Option<Bytes>,
     if request.offset == 0 && !request.has_more {
         return Ok(Some(request.body.clone()));
     }
-    let key = (Life(request.life), request.id);
+    let key = (InstanceId(request.instance), request.id);
     let mut body = lock(&shared.split).take_request(key, request.offset)?;
     let limit = calls::message_bytes_max(shared);
     if body.len() + request.body.len() > limit {

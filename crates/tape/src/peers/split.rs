@@ -3,7 +3,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use crate::Life;
+use crate::InstanceId;
 
 /// The most messages whose parts are in transit.
 pub(crate) const MESSAGES_MAX: usize = 256;
@@ -18,9 +18,9 @@ const IDLE_MAX: Duration = Duration::from_secs(10);
 #[derive(Debug, Default)]
 pub(crate) struct SplitMessages {
     /// The parts so far, by sender and id, with the time of the last.
-    requests: BTreeMap<(Life, u64), (Vec<u8>, Duration)>,
+    requests: BTreeMap<(InstanceId, u64), (Vec<u8>, Duration)>,
     /// The parts that were not fetched yet.
-    responses: BTreeMap<(Life, u64), (Bytes, Duration)>,
+    responses: BTreeMap<(InstanceId, u64), (Bytes, Duration)>,
     last_id: u64,
 }
 
@@ -37,7 +37,7 @@ impl SplitMessages {
     /// Removes the first `offset` bytes of a request, which its earlier parts have brought.
     pub(crate) fn take_request(
         &mut self,
-        key: (Life, u64),
+        key: (InstanceId, u64),
         offset: u64,
     ) -> Result<Vec<u8>, String> {
         let start = self.requests.remove(&key).map(|(start, _)| start).unwrap_or_default();
@@ -49,7 +49,7 @@ impl SplitMessages {
 
     pub(crate) fn keep_request(
         &mut self,
-        key: (Life, u64),
+        key: (InstanceId, u64),
         start: Vec<u8>,
         now: Duration,
     ) -> Result<(), String> {
@@ -58,14 +58,14 @@ impl SplitMessages {
         Ok(())
     }
 
-    pub(crate) fn take_response(&mut self, key: (Life, u64)) -> Option<Bytes> {
+    pub(crate) fn take_response(&mut self, key: (InstanceId, u64)) -> Option<Bytes> {
         self.responses.remove(&key).map(|(rest, _)| rest)
     }
 
     /// Returns the id under which `caller` fetches `rest`.
     pub(crate) fn keep_response(
         &mut self,
-        caller: Life,
+        caller: InstanceId,
         rest: Bytes,
         now: Duration,
     ) -> Result<u64, String> {

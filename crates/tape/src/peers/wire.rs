@@ -40,7 +40,7 @@ pub(crate) struct PeerRequest {
     #[prost(string, tag = "1")]
     pub(crate) name: String,
     #[prost(fixed64, tag = "2")]
-    pub(crate) life: u64,
+    pub(crate) instance: u64,
     #[prost(fixed64, optional, tag = "3")]
     pub(crate) incarnation: Option<u64>,
     /// The last place that the sender has read, for tapes that poll.

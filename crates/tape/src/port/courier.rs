@@ -62,13 +62,13 @@ pub trait CourierHandler: Send + Sync + 'static {
 pub struct Address {
     /// The name of the node.
     pub name: NodeName,
-    /// Which of its processes.
-    pub life: Life,
+    /// Distinguishes the processes of the node.
+    pub instance: InstanceId,
 }
 
-/// A random number that a process draws at its start.
+/// Identifies one process of a node: a random number that is drawn at its start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Life(pub u64);
+pub struct InstanceId(pub u64);
 
 /// The reason why a request has no response.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

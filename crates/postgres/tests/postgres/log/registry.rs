@@ -2,7 +2,7 @@ use std::time::Duration;
 
 use catga_core::NodeName;
 use catga_postgres::{Postgres, Registry};
-use catga_tape::{Address, Life, StoreError};
+use catga_tape::{Address, InstanceId, StoreError};
 
 use crate::table::{admin, execute, server};
 
@@ -17,7 +17,10 @@ async fn the_registry_has_one_secret_and_a_bounded_number_of_processes() {
     assert!(one.is_ok() && one == two, "{one:?} {two:?}");
     assert_eq!(open().prepare("three".into()).await, one);
 
-    let address = |life| Address { name: NodeName::new("it's"), life: Life(u64::MAX - life) };
+    let address = |instance| Address {
+        name: NodeName::new("it's"),
+        instance: InstanceId(u64::MAX - instance),
+    };
     for _ in 0..2 {
         registry.register(&address(0), "a:1", HOUR).await.expect("registered");
     }
@@ -25,8 +28,8 @@ async fn the_registry_has_one_secret_and_a_bounded_number_of_processes() {
     let listed = Vec::from_iter(listed.iter().map(|it| (&it.address, &*it.endpoint, it.renewals)));
     assert_eq!(listed, [(&address(0), "a:1", 1)]);
 
-    for life in 1..Registry::PROCESSES_MAX as u64 {
-        registry.register(&address(life), "b:1", HOUR).await.expect("registered");
+    for instance in 1..Registry::PROCESSES_MAX as u64 {
+        registry.register(&address(instance), "b:1", HOUR).await.expect("registered");
     }
     let one_more = registry.register(&address(999), "c:1", HOUR).await;
     assert!(matches!(one_more, Err(StoreError::Full(_))), "{one_more:?}");
