@@ -7,14 +7,13 @@ use std::fmt;
 use std::sync::Arc;
 
 use async_nats::Client;
-use catga_tape::{Address, Courier, Store, StoreError};
+use catga_tape::{Address, Courier, StoreError};
 use tokio::sync::OnceCell;
 
 use self::link::Link;
 use self::thread::IoThread;
 use crate::NatsOptions;
 use crate::courier::NatsCourier;
-use crate::jetstream::JetStreamStore;
 use crate::names::Application;
 
 /// A connection to NATS, which is opened again whenever it is lost.
@@ -45,14 +44,6 @@ impl NatsConnection {
         let thread = IoThread::start()?;
         let link = thread.run(Link::open(options.clone(), "catga")).await??;
         Ok(Self(Arc::new(Shared { options, link, reader_link: OnceCell::new(), thread })))
-    }
-
-    /// The journal of `application` in JetStream. Sends nothing.
-    ///
-    /// # Errors
-    /// When the name has other characters than letters, digits, `-` and `_`, or more than 64.
-    pub fn store(&self, application: &str) -> Result<Arc<dyn Store>, StoreError> {
-        Ok(Arc::new(JetStreamStore::new(self.clone(), Application::new(application)?)))
     }
 
     /// The courier of the process at `address`, for requests between the nodes of `application`. Sends nothing.

@@ -12,5 +12,3 @@ mod store;
 mod stream;
 mod tape;
 pub(crate) mod version;
-
-pub(crate) use store::JetStreamStore;

@@ -17,9 +17,19 @@ use crate::names::Application;
 /// The limit of the pointer's stream, where streams have limits. The server reserves it, and only a restore adds to it.
 const POINTER_BYTES_MAX: u64 = 1 << 20;
 
+impl NatsConnection {
+    /// The journal of `application` in JetStream. Sends nothing.
+    ///
+    /// # Errors
+    /// When the name has other characters than letters, digits, `-` and `_`, or more than 64.
+    pub fn store(&self, application: &str) -> Result<Arc<dyn Store>, StoreError> {
+        Ok(Arc::new(JetStreamStore::new(self.clone(), Application::new(application)?)))
+    }
+}
+
 /// The streams of one application. The revision of the pointer is the sequence of the last message in its stream.
 #[derive(Debug)]
-pub(crate) struct JetStreamStore {
+struct JetStreamStore {
     application: Application,
     pointer: JournalStream,
     /// The durability is logged for the first tape.
@@ -27,7 +37,7 @@ pub(crate) struct JetStreamStore {
 }
 
 impl JetStreamStore {
-    pub(crate) fn new(connection: NatsConnection, application: Application) -> Self {
+    fn new(connection: NatsConnection, application: Application) -> Self {
         let pointer = JournalStream { connection, name: application.pointer() };
         Self { application, pointer, logged: Once::new() }
     }
