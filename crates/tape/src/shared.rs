@@ -16,7 +16,7 @@ use crate::lock::lock;
 use crate::messages::{ApplyMessage, DriverMessage};
 use crate::peers::members::Members;
 use crate::peers::split::SplitMessages;
-use crate::snapshots::SnapshotTransfers;
+use crate::snapshots::transfers::SnapshotTransfers;
 use crate::watched::Watched;
 use crate::{Address, Courier, Options, RequestHandler, Space, Store, Tape};
 

@@ -2,6 +2,7 @@
 
 mod receiver;
 mod sender;
+pub(crate) mod transfers;
 
 use catga_core::Fault;
 use catga_journal::LogSnapshot;
@@ -12,7 +13,7 @@ use crate::messages::ApplyMessage;
 use crate::shared::TapeShared;
 
 pub(crate) use self::receiver::install;
-pub(crate) use self::sender::{SnapshotTransfers, close, offer, read};
+pub(crate) use self::sender::{close, offer, read};
 
 /// Makes a snapshot of the applied state. With a data directory it is a durable checkpoint.
 pub(crate) async fn make(shared: &TapeShared) -> Result<(LogSnapshot, Bookmark), Fault> {

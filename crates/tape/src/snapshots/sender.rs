@@ -1,54 +1,18 @@
-use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
 
 use bytes::Bytes;
 use catga_core::Fault;
-use catga_journal::{Outgoing, PieceOffset, SnapshotChunks};
+use catga_journal::PieceOffset;
 
+use super::transfers::Transfer;
 use crate::lock::lock;
 use crate::peers::calls;
 use crate::peers::wire::{self, SnapshotOffer, SnapshotRead};
 use crate::shared::TapeShared;
 use crate::tasks::on_thread;
 
-/// The most snapshots that a node holds open for its peers.
-const TRANSFERS_MAX: usize = 4;
-
-/// How long a snapshot stays open without a request.
-const IDLE_MAX: Duration = Duration::from_secs(60);
-
 /// The size of the largest part.
 const PART_BYTES: usize = 1 << 20;
-
-/// The snapshots that peers are fetching.
-#[derive(Default)]
-pub(crate) struct SnapshotTransfers {
-    /// Those of the applier, where its snapshots have pieces.
-    pub(crate) pieces: Option<Arc<dyn SnapshotChunks>>,
-    /// By id, with the time of the last request.
-    open: BTreeMap<u64, (Arc<Transfer>, Duration)>,
-    last_id: u64,
-}
-
-struct Transfer {
-    data: Bytes,
-    /// Locked while a part is read.
-    pieces: Option<Mutex<Box<dyn Outgoing>>>,
-}
-
-impl SnapshotTransfers {
-    pub(crate) fn expire(&mut self, now: Duration) {
-        self.open.retain(|_, (_, at)| now.saturating_sub(*at) < IDLE_MAX);
-    }
-
-    fn check_room(&self) -> Result<(), String> {
-        match self.open.len() {
-            TRANSFERS_MAX.. => Err(format!("it is sending {TRANSFERS_MAX} snapshots already")),
-            _ => Ok(()),
-        }
-    }
-}
 
 /// Makes a snapshot, and holds it open.
 pub(crate) async fn offer(shared: &TapeShared) -> Result<Bytes, String> {
