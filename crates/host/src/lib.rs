@@ -39,7 +39,7 @@ pub use localhost::listen_with_localhost;
 pub use machine::{MachineCheck, MachineNeeds, Severity};
 pub use network::{Accept, Connection, Duplex, Listener};
 pub use stop_signals::StopSignals;
-pub use task::{Task, TaskEnd, TaskHandle};
+pub use task::{AbortOnDrop, Task, TaskEnd, TaskHandle};
 pub use text::{NotUtf8, read_text, saved_text, without_mark};
 pub use timeout::{Elapsed, Timeout, timeout};
 pub use tokio_host::TokioHost;

@@ -5,6 +5,22 @@ use std::task::{Context, Poll};
 /// A running task. Awaiting it returns how it ended; dropping it does not stop it.
 pub struct Task(Box<dyn TaskHandle>);
 
+/// Aborts a [`Task`] when it is dropped.
+///
+/// ```
+/// # fn example(host: &dyn catga_host::Host) {
+/// let _task = catga_host::AbortOnDrop(host.spawn("idle", Box::pin(std::future::pending::<()>())));
+/// # }
+/// ```
+#[derive(Debug)]
+pub struct AbortOnDrop(pub Task);
+
+impl Drop for AbortOnDrop {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
+}
+
 /// The part of a [`Task`] that a host implements.
 pub trait TaskHandle: Send + Unpin {
     /// Stops the task at its next await.

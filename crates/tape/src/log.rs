@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use catga_core::Fault;
-use catga_host::{BoxFuture, Host, timeout};
+use catga_host::{AbortOnDrop, BoxFuture, Host, timeout};
 use catga_journal::{
     AppendError, AppendRejection, Applier, Delivered, FillLevel, Guarantees, Leadership, Log,
     LogIndex, Survives,
@@ -21,7 +21,6 @@ use crate::messages::DriverMessage;
 use crate::peers::heartbeats;
 use crate::pipeline::PendingAppend;
 use crate::shared::{APPENDS_MAX, READS_MAX, Receivers, TapeShared};
-use crate::tasks::OwnedTask;
 use crate::{
     Courier, DataDir, Options, Peers, Store, cuts, election, faults, open, read_index, snapshots,
     watchdog,
@@ -40,7 +39,7 @@ pub struct TapeLog {
     shared: Arc<TapeShared>,
     dir: Option<DataDir>,
     /// Emptied by a shutdown.
-    tasks: Mutex<Vec<OwnedTask>>,
+    tasks: Mutex<Vec<AbortOnDrop>>,
 }
 
 impl TapeLog {
@@ -103,7 +102,7 @@ impl TapeLog {
             host.spawn("tape-election", Box::pin(election::run(Arc::clone(&shared)))),
             host.spawn("tape-watchdog", Box::pin(watchdog::run(Arc::clone(&shared)))),
         ];
-        let log = Self { shared, dir, tasks: Mutex::new(tasks.map(OwnedTask).into()) };
+        let log = Self { shared, dir, tasks: Mutex::new(tasks.map(AbortOnDrop).into()) };
         if let Err(fault) = log.caught_up().await {
             log.shutdown().await;
             return Err(fault);

@@ -1,16 +1,6 @@
 use catga_core::Fault;
-use catga_host::{BoxFuture, Host, Task};
+use catga_host::{AbortOnDrop, BoxFuture, Host};
 use tokio::sync::oneshot;
-
-/// A task that ends when this is dropped.
-#[derive(Debug)]
-pub(crate) struct OwnedTask(pub(crate) Task);
-
-impl Drop for OwnedTask {
-    fn drop(&mut self) {
-        self.0.abort();
-    }
-}
 
 /// Runs `work` on a thread of its own, where it may wait for the disk. Dropping the future stops it.
 pub(crate) fn on_thread<T: Send + 'static>(
@@ -21,7 +11,7 @@ pub(crate) fn on_thread<T: Send + 'static>(
     let (done, result) = oneshot::channel();
     let work = Box::pin(work);
     // The caller may have been dropped.
-    let task = OwnedTask(host.spawn_thread(name, Box::pin(async { _ = done.send(work.await) })));
+    let task = AbortOnDrop(host.spawn_thread(name, Box::pin(async { _ = done.send(work.await) })));
     Box::pin(async move {
         let _task = task;
         result.await.unwrap_or_else(|_| Err(Fault::internal(format!("the task {name} has ended"))))

@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_host::{BoxFuture, Connection, Deadlines, Host, Listener, Task, timeout};
+use catga_host::{AbortOnDrop, BoxFuture, Connection, Deadlines, Host, Listener, Task, timeout};
 use catga_journal::{FillLevel, PeerError};
 use tokio::sync::watch;
 
@@ -280,14 +280,6 @@ impl Inner {
         }
         drop(task);
         Ok(link)
-    }
-}
-
-struct AbortOnDrop(Task);
-
-impl Drop for AbortOnDrop {
-    fn drop(&mut self) {
-        self.0.abort();
     }
 }
 
