@@ -173,14 +173,6 @@ impl RaftLog {
         self.initialize(members).await.map_err(|error| Fault::internal(error.to_string()))
     }
 
-    /// Starts an election with this node as candidate, even if there is a leader.
-    ///
-    /// # Errors
-    /// When the log has stopped.
-    pub async fn campaign(&self) -> Result<(), Fault> {
-        self.raft.trigger().elect(false).await.map_err(stopped)
-    }
-
     /// The handler of the peers' requests, of all topics but
     /// [`Membership`](crate::Topic::Membership) and [`Application`](crate::Topic::Application).
     pub fn serve(&self) -> Arc<dyn Serve> {
