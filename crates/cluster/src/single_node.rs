@@ -16,7 +16,7 @@ use crate::storage::open::{open_journal, run_on_thread};
 use crate::{BootstrapError, DataDir, DataOptions, InitialMembership, Node, Options, Peer};
 
 /// How long a start may take until the node leads and has applied its log: many times what the log
-/// behind a checkpoint needs. The first entry of its term may wait for disk space.
+/// after a checkpoint needs. The first entry of its term may wait for disk space.
 const START_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The journal of a single node, and its directory.

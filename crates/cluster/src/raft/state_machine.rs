@@ -138,7 +138,7 @@ impl fmt::Debug for StateMachine {
 /// The metadata of a snapshot, and its captured state.
 type PendingBuild = (SnapshotMetaOf<TypeConfig>, io::Result<PendingSnapshot>);
 
-/// Builds a snapshot of a captured state, while the state machine goes on.
+/// Builds a snapshot of a captured state, while the state machine continues.
 pub struct SnapshotBuilder {
     /// Taken by the build. Never locked: openraft requires a `Sync` builder.
     pending: Mutex<Option<PendingBuild>>,

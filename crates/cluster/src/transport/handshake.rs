@@ -243,7 +243,7 @@ fn verify_certificate<S>(
     let verified = match (tls, &framed.certificate) {
         (None, _) => return Ok(()),
         (Some(_), Some(names)) => names.verify(cluster, name),
-        (Some(_), None) => Err("there is none".to_owned()),
+        (Some(_), None) => Err("it is missing".to_owned()),
     };
     verified.map_err(|why| Abort::Reject(format!("the certificate of node {name}: {why}")))
 }

@@ -58,7 +58,7 @@ fn parse_response(bytes: &[u8]) -> Result<Option<usize>, HandshakeError> {
         let reason = response.reason.unwrap_or_default();
         return Err(HandshakeError::Rejected(match code {
             404 => format!(
-                "what listens there is no member of a cluster, as it answered {code} {reason}: \
+                "the server at this address is not a cluster member (it answered {code} {reason}): \
                  stop it, or correct the addresses of the members"
             ),
             _ => format!("the peer rejected the HTTP upgrade: {code} {reason}"),

@@ -169,7 +169,7 @@ pub(crate) fn encode(kind: MessageKind, record: &impl prost::Message) -> Bytes {
 
 fn encode_fields(bytes: &mut BytesMut, record: &impl prost::Message) {
     let encoded = record.encode(bytes);
-    encoded.expect("the buffer grows");
+    encoded.expect("a growable buffer has no limit");
 }
 
 /// The content of a message, which must be of `kind`.

@@ -93,7 +93,9 @@ impl MembershipChanger {
                 (ChangeMembers::RemoveVoters(BTreeSet::from([id])), false)
             }
             unknown => {
-                return StepOutcome::Rejected { why: format!("this build cannot make {unknown}") };
+                return StepOutcome::Rejected {
+                    why: format!("this build does not support {unknown}"),
+                };
             }
         };
         tracing::info!(?change, "changing the membership");

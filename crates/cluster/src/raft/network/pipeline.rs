@@ -140,7 +140,7 @@ impl<S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Pipeline<'_, S>
         });
         let (sent, is_pipelined) = (SentAppend::of(request), !self.in_flight.is_empty());
         self.in_flight.push_back(InFlight { sent, bytes: bytes.sum(), is_pipelined });
-        // Behind others, it waits for the sync that is under way at the follower, and then for its own.
+        // Behind others, it waits for the sync that is in progress at the follower, and then for its own.
         let timeout = self.client.append_timeout(&self.option) * if is_pipelined { 2 } else { 1 };
         self.outcomes.push_back(self.client.send_append(request, timeout));
     }

@@ -73,7 +73,7 @@ impl SpareSegment {
         self.zeroing = Some(Zeroing { running, ended });
     }
 
-    /// Stops the zeros, and waits until no write or sync of them is under way: a later one would
+    /// Stops the zeros, and waits until no write or sync of them is in progress: a later one would
     /// erase records. None if one has failed, which leaves the state of the file unknown.
     pub(super) async fn finish(self) -> Option<SegmentWriter> {
         let Self { segment, zeroing, .. } = self;

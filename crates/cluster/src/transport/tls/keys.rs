@@ -172,7 +172,9 @@ impl Verifiers {
             Err(Error::InvalidCertificate(CertificateError::ExpiredContext {
                 not_after, ..
             })) => Ok([not_before, not_after.as_secs()].map(Duration::from_secs)),
-            other => Err(wrong_certificate(tls, &format!("it has no end of validity: {other:?}"))),
+            other => {
+                Err(wrong_certificate(tls, &format!("cannot determine its expiry time: {other:?}")))
+            }
         }
     }
 
