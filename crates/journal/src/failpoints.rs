@@ -99,7 +99,7 @@ pub enum Failpoint {
     ClaimOutlivesProcess,
     /// A leader that finds another record at its place writes its entries again at once.
     WriteOnAfterMismatch,
-    /// A restart that reads on before the place of its state delivers the entries in between again.
+    /// A restart that resumes reading before the place of its state delivers the entries in between again.
     ResumeAtEarlierPlace,
     /// A node compares only its last record with the tape.
     LastRecordCompared,

@@ -278,12 +278,12 @@ pub trait Journal: fmt::Debug + Send + Sync + 'static {
         None
     }
 
-    /// The error that stopped the journal for good, if one did.
+    /// The error that stopped the journal permanently, if one did.
     fn failure(&self) -> Option<Fault> {
         None
     }
 
-    /// Resolves to the error that stopped the journal for good. The process should then exit and be
+    /// Resolves to the error that stopped the journal permanently. The process should then exit and be
     /// restarted.
     ///
     /// # Cancel safety

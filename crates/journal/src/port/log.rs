@@ -95,7 +95,7 @@ pub trait Log: Send + Sync + 'static {
         None
     }
 
-    /// Resolves to the error that stopped the log for good.
+    /// Resolves to the error that stopped the log permanently.
     fn failed(&self) -> impl Future<Output = Fault> + Send {
         pending()
     }

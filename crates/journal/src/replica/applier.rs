@@ -22,7 +22,7 @@ use crate::{
 
 /// The applier of a replica.
 ///
-/// Any failure, a panic included, stops the replica for good. The log must then stop as well.
+/// Any failure, a panic included, stops the replica permanently. The log must then stop as well.
 pub struct ReplicaApplier {
     shared: Arc<ReplicaShared>,
     /// Reused for each entry, to avoid allocations.

@@ -251,7 +251,7 @@ pub(super) fn requested(shared: &ReplicaShared, own: &SealedSegment) -> Option<S
 #[cold]
 fn differs(CompactionRequest { first, last, .. }: CompactionRequest, why: &str) -> Fault {
     let message = format!(
-        "the segment with the offsets {first} to {last} is left as it is: {why}; verify the data directory"
+        "the history segment with the offsets {first} to {last} was not compacted: {why}; verify the data directory"
     );
     Fault::new(FaultCode::Unreadable, message)
 }

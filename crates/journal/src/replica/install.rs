@@ -19,7 +19,10 @@ pub(super) async fn install(
     shared: &Arc<ReplicaShared>,
     snapshot: &LogSnapshot,
 ) -> Result<(), Fault> {
-    let disk = shared.disk.as_ref().ok_or_else(|| Fault::internal("it needs a disk"))?;
+    let disk = shared
+        .disk
+        .as_ref()
+        .ok_or_else(|| Fault::internal("cannot install the snapshot: the replica has no disk"))?;
     let (index, limits) = shared.read(|state| (state.index, state.engine.limits()))?;
     if snapshot.upto <= index {
         // A restart begins with the local checkpoint, which the log's snapshot only names.
@@ -29,7 +32,8 @@ pub(super) async fn install(
     let _pieces = disk.staging.exclusive().await;
     let _guard = disk.write_lock.lock().await;
     let current = shared.read(|state| state.durable.clone())?;
-    let current = current.ok_or_else(|| Fault::internal("it needs a disk"))?;
+    let current = current
+        .ok_or_else(|| Fault::internal("cannot install the snapshot: the replica has no disk"))?;
     let engine = loop {
         match disk.staging.engine(&manifest) {
             Err(error) if error.is_temporary() => wait(shared, disk, &error).await?,

@@ -210,7 +210,7 @@ impl<L: Log> Journal for Replica<L> {
                         disk.compactor.fault()?
                     ));
                 };
-                Some(format!("no checkpoint can be written, so that the log grows: {fault}"))
+                Some(format!("no checkpoint can be written, so the log cannot be trimmed: {fault}"))
             }),
         }
     }

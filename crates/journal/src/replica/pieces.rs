@@ -51,7 +51,9 @@ impl SnapshotChunks for ReplicaChunks {
             let shared = shared?;
             let disk = disk(&shared)?;
             let (index, durable) = shared.read(|state| (state.index, state.durable.clone()))?;
-            let durable = durable.ok_or_else(|| Fault::internal("pieces need a disk"))?;
+            let durable = durable.ok_or_else(|| {
+                Fault::internal("cannot transfer snapshot pieces: the replica has no disk")
+            })?;
             let manifest = match snapshot.upto > index {
                 true => Some(install::read(&shared, &snapshot)?),
                 false => None,
@@ -63,5 +65,8 @@ impl SnapshotChunks for ReplicaChunks {
 }
 
 pub(super) fn disk(shared: &ReplicaShared) -> Result<&ReplicaDisk, Fault> {
-    shared.disk.as_ref().ok_or_else(|| Fault::internal("pieces need a disk"))
+    shared
+        .disk
+        .as_ref()
+        .ok_or_else(|| Fault::internal("cannot transfer snapshot pieces: the replica has no disk"))
 }

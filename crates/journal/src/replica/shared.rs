@@ -77,7 +77,7 @@ impl ReplicaShared {
         }
     }
 
-    /// Locks the state for writing. A panic under the lock makes the state inaccessible for good.
+    /// Locks the state for writing. A panic under the lock makes the state permanently inaccessible.
     pub(super) fn write(&self) -> Result<RwLockWriteGuard<'_, ReplicaState>, Fault> {
         self.check_running()?;
         self.state.write().map_err(|_| faults::half_applied())
@@ -139,7 +139,7 @@ impl ReplicaShared {
         known.into_iter().for_each(|(waiter, offset)| waiter.complete(offset));
     }
 
-    /// Stops the replica for good.
+    /// Stops the replica permanently.
     #[cold]
     pub(super) fn fail(&self, fault: &Fault) {
         tracing::error!(node = %self.node, %fault, "the journal has stopped");

@@ -9,7 +9,7 @@ use quick_cache::sync::{Cache, DefaultLifecycle};
 /// Effects in the middle of long streams, from which their events are read back.
 ///
 /// An event knows only the one before it. Without landmarks, each page from the beginning of a stream would
-/// pass all events behind it. They follow from the history, which never changes, so one that is lost costs
+/// pass all events after it. They follow from the history, which never changes, so one that is lost costs
 /// time alone.
 pub(super) struct StreamLandmarks(Cache<StreamName, Arc<[Offset]>, Bytes, Hasher>);
 

@@ -41,7 +41,7 @@ pub(super) async fn run(shared: Arc<ReplicaShared>) {
     }
 }
 
-/// Fills the gaps between the summaries, and goes on after the last one. Returns the incomplete summary at the end.
+/// Fills the gaps between the summaries, and continues after the last one. Returns the incomplete summary at the end.
 async fn summarize(
     shared: &ReplicaShared,
     disk: &ReplicaDisk,

@@ -48,7 +48,7 @@ struct StreamEffect {
     bytes: usize,
 }
 
-/// Where a walk goes on.
+/// Where a walk continues.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum WalkFrom {
     /// The last event that this part of the history has.
@@ -62,7 +62,7 @@ pub(crate) enum WalkFrom {
 pub(crate) enum WalkEnd {
     /// The page is complete.
     Complete,
-    /// The walk was long enough for one turn, and goes on at this effect.
+    /// The walk was long enough for one turn, and continues at this effect.
     Paused(Offset),
     /// This part has no earlier events of the stream.
     Below,

@@ -2,7 +2,7 @@
 //!
 //! Callers that send a command as soon as they have the last answer return within microseconds of
 //! each other. Without a wait the first ones get small entries of their own, and each entry costs a
-//! sync and a round of consensus. Two groups of such callers would take turns for good, each waiting
+//! sync and a round of consensus. Two groups of such callers would take turns forever, each waiting
 //! for the sync of the other, so the entry also waits for the callers of the appends in flight.
 //!
 //! Callers that do not wait for answers gain nothing. So a wait that expires suspends all waiting,

@@ -63,7 +63,10 @@ impl SegmentCheck {
         debug_assert!(reader.head().kind == FileKind::History, "SegmentReader::of checks the kind");
         if reader.head().first != first {
             let path = reader.path().to_owned();
-            return Err(SegmentError::Foreign { path, what: "its first offset is another" });
+            return Err(SegmentError::Foreign {
+                path,
+                what: "its first offset is not the expected one",
+            });
         }
         let mut scan = reader.scan_received(self.verified, has);
         while self.verifier.next() <= last && self.verifier.next_record(reader, &mut scan)? {

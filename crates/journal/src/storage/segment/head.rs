@@ -52,7 +52,7 @@ pub enum FileKind {
     ErasedPeople,
     /// The identity of a data directory whose log is on a server.
     TapeIdentity,
-    /// The point of a log on a server from which a restart reads on.
+    /// The point of a log on a server from which a restart resumes reading.
     Bookmark,
     /// The entries that a node has applied and its server has lost.
     LostEntries,
