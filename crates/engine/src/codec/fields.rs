@@ -68,14 +68,15 @@ impl<'a> Fields<'a> {
     }
 
     fn chunk<const BYTES: usize>(&mut self) -> Result<[u8; BYTES]> {
-        let (chunk, rest) = self.0.split_first_chunk().ok_or(malformed("a cut number"))?;
+        let (chunk, rest) = self.0.split_first_chunk().ok_or(malformed("a truncated number"))?;
         self.0 = rest;
         Ok(*chunk)
     }
 
     fn bytes(&mut self) -> Result<&'a [u8]> {
         let length = usize::try_from(self.varint()?).unwrap_or(usize::MAX);
-        let (bytes, rest) = self.0.split_at_checked(length).ok_or(malformed("a cut field"))?;
+        let (bytes, rest) =
+            self.0.split_at_checked(length).ok_or(malformed("a truncated field"))?;
         self.0 = rest;
         Ok(bytes)
     }
