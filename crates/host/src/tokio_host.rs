@@ -92,7 +92,7 @@ impl Host for TokioHost {
     }
 
     fn random(&self) -> u64 {
-        getrandom::u64().expect("the operating system gives random bytes")
+        getrandom::u64().expect("the operating system provides random bytes")
     }
 
     fn listen(&self, address: SocketAddr) -> BoxFuture<'static, io::Result<Listener>> {
