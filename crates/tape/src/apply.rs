@@ -25,7 +25,7 @@ pub(crate) struct ApplyThread {
     pub(crate) restart: Bookmark,
     /// Replaces `restart` when it leaves the window.
     pub(crate) next_restart: Bookmark,
-    /// For peers. The tape may be cut behind the last entry.
+    /// For peers. The tape may be cut beyond the last entry.
     pub(crate) latest: Bookmark,
 }
 

@@ -12,7 +12,7 @@ use crate::shared::TapeShared;
 use crate::window::Window;
 use crate::{Ends, Records, StoreError, WriteError};
 
-/// How far behind the window the record is whose `seen` is checked. The nearest ones may be late writes of a lost history.
+/// How far after the window the record is whose `seen` is checked. The nearest ones may be late writes of a lost history.
 const WITNESS_DISTANCE: u64 = 1024;
 
 /// One attempt to compare the tape with the records that the node has read before.
@@ -22,7 +22,7 @@ pub(crate) struct AttachAttempt {
     pub(crate) window: Arc<Window>,
     /// After a restart the window is empty, and this is where it began.
     pub(crate) reload_from: Option<Point>,
-    /// The place of the last applied entry, which may be behind the window.
+    /// The place of the last applied entry, which may be beyond the window.
     pub(crate) applied: u64,
     /// The hash of the last record that counted, up to the end of the window.
     pub(crate) last_counted: u64,
@@ -30,7 +30,7 @@ pub(crate) struct AttachAttempt {
 
 /// A tape that agrees with what the node has read.
 pub(crate) struct AttachedTape {
-    /// The records behind the window.
+    /// The records after the window.
     pub(crate) records: Records,
     /// The last place of the tape before the comparison.
     pub(crate) end: u64,
@@ -41,7 +41,7 @@ pub(crate) struct AttachedTape {
 pub(crate) enum AttachError {
     /// Another attempt may succeed.
     Store(String),
-    /// The tape begins behind the next place, or has nothing left that confirms what the node has read.
+    /// The tape begins after the next place, or has nothing left that confirms what the node has read.
     Cut,
     /// The tape ends at this place, and this node lacks the next record, which it has read before.
     Short(u64),

@@ -40,7 +40,7 @@ const PARTS: [(&str, &str); 4] =
 /// identity      the node, the application and the incarnation
 /// lock          locked by the process that uses the directory
 /// journal/      checkpoints, history and indexes
-/// bookmarks/    for each checkpoint, where the node reads on
+/// bookmarks/    for each checkpoint, where the node resumes reading
 /// applied       the place of the last applied entry, and the running hash there
 /// views/        the state of projections
 /// subscribers/  the cursors of subscribers that run on every node

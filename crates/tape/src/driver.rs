@@ -68,7 +68,7 @@ pub(crate) struct Driver {
 }
 
 impl Driver {
-    /// A driver that reads on at `bookmark`, and delivers the entries behind `applied`.
+    /// A driver that resumes reading at `bookmark`, and delivers the entries after `applied`.
     pub(crate) fn new(
         shared: Arc<TapeShared>,
         commands: mpsc::UnboundedReceiver<DriverMessage>,

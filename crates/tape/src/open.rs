@@ -52,7 +52,7 @@ pub struct TapeNode {
 /// - Another process answers to the name of the node.
 /// - The data directory is in use, or belongs to another node, application or incarnation.
 /// - The store has lost records that the node has applied, or a newer build has written them.
-/// - The tape was cut behind the state in the data directory, and the store does not survive a failover.
+/// - The tape was cut beyond the state in the data directory, and the store does not survive a failover.
 /// - The start made no progress for [`Options::start_wait`].
 ///
 /// The courier is closed then.
@@ -197,10 +197,16 @@ async fn find_genesis(
                 PointerValue { genesis, has_tape: true }
             }
             (None, Some((dir, _)), _) => {
-                return Err(no_journal(store, &format!("the data directory {dir} belongs to one")));
+                return Err(no_journal(
+                    store,
+                    &format!("the data directory {dir} has the data of a journal"),
+                ));
             }
             (None, _, Some((other, _))) => {
-                return Err(no_journal(store, &format!("{} runs with one", other.name)));
+                return Err(no_journal(
+                    store,
+                    &format!("node {} is running with a journal", other.name),
+                ));
             }
             (None, None, None) => PointerValue { genesis: setup.new_genesis(), has_tape: false },
         };

@@ -189,7 +189,7 @@ impl Peers {
         };
         let within = shared.options.timing.answer_timeout;
         match cursor.leader.as_ref().filter(|_| !is_gone) {
-            None => return Err("no node leads".to_owned()),
+            None => return Err("no leader is known".to_owned()),
             Some(leader) if leader.name == *to => {}
             Some(_) if shared.leads_at(&cursor) => transfer::pass_to(shared, to).await?,
             Some(leader) => {

@@ -51,7 +51,7 @@ async fn confirm(shared: &Arc<TapeShared>) -> Result<LogIndex, Fault> {
     if shared.leads_at(&cursor) || shared.commands.is_closed() {
         return confirm_here(shared).await;
     }
-    let leader = cursor.leader.ok_or_else(|| faults::unavailable("no node leads"))?;
+    let leader = cursor.leader.ok_or_else(|| faults::unavailable("no leader is known"))?;
     // A paused leader is replaced sooner than the caller gives up.
     let within = shared.options.timing.answer_timeout / 3;
     let reply = calls::call(shared, &leader, Topic::ReadIndex, Bytes::new(), within).await;
@@ -71,5 +71,5 @@ pub(crate) async fn confirm_here(shared: &TapeShared) -> Result<LogIndex, Fault>
     let (reply, index) = oneshot::channel();
     // A driver that has stopped drops the read.
     let _ = shared.commands.send(DriverMessage::Read(PendingRead { reply, _permit }));
-    index.await.map_err(|_| faults::unavailable(format!("{} does not lead", shared.name())))
+    index.await.map_err(|_| faults::unavailable(format!("{} is not the leader", shared.name())))
 }

@@ -31,7 +31,7 @@ const REATTACH: Backoff = Backoff::new(Duration::from_millis(10), Duration::from
 pub(super) enum ReaderState {
     Detached,
     Attaching(BoxFuture<'static, Result<AttachedTape, AttachError>>),
-    /// The tape lacks the records behind the state, so a snapshot of a peer replaces it.
+    /// The tape lacks the records after the state, so a snapshot of a peer replaces it.
     Installing(BoxFuture<'static, Result<Bookmark, Fault>>),
     Attached(Records),
 }
@@ -43,7 +43,7 @@ impl ReaderState {
 }
 
 impl Driver {
-    /// Reads on at `bookmark`.
+    /// Resumes reading at `bookmark`.
     pub(super) fn resume(&mut self, bookmark: &Bookmark) {
         let cursor = bookmark.cursor.clone();
         self.reload_from = Some(bookmark.compare_from);
@@ -145,7 +145,7 @@ impl Driver {
                     return Err(self.lost(end + 1));
                 }
                 self.note_error(format!(
-                    "{store} has lost the records behind place {end}; waiting for a node that has \
+                    "{store} has lost the records after place {end}; waiting for a node that has \
                      them"
                 ));
             }
@@ -246,7 +246,7 @@ impl Driver {
     fn advance(&mut self, record: Record) -> Result<(), Fault> {
         let next = self.chain.cursor().at.next(record.hash);
         if next.place == self.reached.place && next != self.reached {
-            // Only the running hash is known, so the loss may begin at any place behind the state.
+            // Only the running hash is known, so the loss may begin at any place after the state.
             return Err(faults::lost_records(&*self.shared.store, self.resumed_at + 1));
         }
         let outcome = self.chain.read(&record);

@@ -55,7 +55,7 @@ impl RecordKind {
 pub(crate) struct Header {
     pub(crate) kind: RecordKind,
     /// How often the writer has abandoned records. So a new record never equals an abandoned one,
-    /// whose successors would count behind it.
+    /// whose successors would count after it.
     pub(crate) attempt: u32,
     pub(crate) term: u64,
     /// The place that the record was written for.
@@ -137,7 +137,7 @@ impl Record {
         self.header.map(|header| header.kind)
     }
 
-    /// The bytes behind the header; empty for those of another program.
+    /// The bytes after the header; empty for those of another program.
     pub(crate) fn body(&self) -> Bytes {
         self.header.map(|_| self.bytes.slice(HEADER_BYTES..)).unwrap_or_default()
     }

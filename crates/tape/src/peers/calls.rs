@@ -83,7 +83,7 @@ impl Exchange<'_> {
         let shared = self.shared;
         let within = self.deadline.saturating_sub(shared.host.now()).min(CALL_TIME_MAX);
         if within.is_zero() {
-            return Err(CallError::NotSent("its time has passed".to_owned()));
+            return Err(CallError::NotSent("its deadline has passed".to_owned()));
         }
         let request = PeerRequest {
             name: shared.name().to_string(),

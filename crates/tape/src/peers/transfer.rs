@@ -33,7 +33,7 @@ pub(crate) async fn pass_to(shared: &TapeShared, name: &NodeName) -> Result<(), 
     };
     let pass = async {
         let place = hold(shared.host.now() + within).await;
-        let place = place.map_err(|_| format!("{} does not lead", shared.name()))?;
+        let place = place.map_err(|_| format!("{} is not the leader", shared.name()))?;
         let request = wire::encode(&ClaimRequest { term, place });
         let claimed = calls::call(shared, &to, Topic::Claim, request, within).await;
         claimed.map_err(|error| format!("{name} has not claimed the leadership: {error}"))?;

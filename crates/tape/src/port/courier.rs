@@ -80,7 +80,7 @@ pub enum CallError {
     #[error("the request was not sent: {0}")]
     NotSent(String),
     /// The process runs, and takes no request from a process that has its own name.
-    #[error("the process has the name of this one")]
+    #[error("the peer has the same node name as this process")]
     SameName,
     /// The request may have been handled, or may still be.
     #[error("no response: {0}")]

@@ -21,7 +21,7 @@ pub enum StoreError {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum WriteError {
     /// A record's place was not the next one. An earlier attempt may have stored the same record there.
-    #[error("the place is not the next one")]
+    #[error("the place is not the next free one of the tape")]
     Taken,
     /// Nothing was stored, and nothing will be.
     #[error("{0}")]

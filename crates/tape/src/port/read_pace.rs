@@ -21,7 +21,7 @@ impl ReadPace {
         self.0.advance(Offset(place));
     }
 
-    /// Resolves once a place behind `after` was announced.
+    /// Resolves once a place after `after` was announced.
     pub async fn needed(&self, after: u64) {
         self.0.reach(Offset(after.saturating_add(1))).await;
     }

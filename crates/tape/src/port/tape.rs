@@ -29,7 +29,7 @@ pub trait Tape: fmt::Debug + Send + Sync + 'static {
     /// Dropping the future leaves the outcome unknown.
     fn write(&self, first: u64, records: Vec<Bytes>) -> BoxFuture<'static, Result<(), WriteError>>;
 
-    /// Reads the records behind the place `after`, and then each new one.
+    /// Reads the records after the place `after`, and then each new one.
     fn read(&self, after: u64) -> Records;
 
     /// Says that `place` was written and that the node needs it, so that readers do not wait for their next poll or for

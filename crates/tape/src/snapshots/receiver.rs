@@ -98,7 +98,7 @@ impl Source<'_> {
         let bookmark = bookmark.ok_or("its bookmark does not match its snapshot")?;
         let ends = shared.tape().ends().await.map_err(|error| error.to_string())?;
         if upto < applied || bookmark.cursor.at.place + 1 < ends.first {
-            return Err("it is behind too".to_owned());
+            return Err("its snapshot is too old".to_owned());
         }
         let mut data = Vec::new();
         while (data.len() as u64) < offer.length {

@@ -34,7 +34,9 @@ impl SnapshotTransfers {
 
     pub(super) fn check_room(&self) -> Result<(), String> {
         match self.open.len() {
-            TRANSFERS_MAX.. => Err(format!("it is sending {TRANSFERS_MAX} snapshots already")),
+            TRANSFERS_MAX.. => {
+                Err(format!("it has reached its limit of {TRANSFERS_MAX} snapshot transfers"))
+            }
             _ => Ok(()),
         }
     }
