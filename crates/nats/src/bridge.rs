@@ -50,7 +50,7 @@ impl JetStream {
         match names.iter().find(|name| name.is_empty() || name.contains(is_reserved)) {
             None => Ok(()),
             Some(name) => Err(format!(
-                "{name:?} is no name of a stream or a consumer: it must have no blanks, `.`, `*`, `>` and slashes"
+                "{name:?} is not a valid name of a stream or consumer: it must not contain blanks, `.`, `*`, `>` or slashes"
             )),
         }
     }

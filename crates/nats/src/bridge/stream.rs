@@ -43,7 +43,7 @@ impl JetStreamStream {
         let info = stream.cached_info();
         if info.config.retention != RetentionPolicy::Limits {
             return Err(Unavailable::new(
-                "it removes messages once they are delivered: take them by `JetStream::consumer`",
+                "it removes messages once they are delivered: read them with `JetStream::consumer`",
             ));
         }
         let (first, end) = (info.state.first_sequence, info.state.last_sequence + 1);

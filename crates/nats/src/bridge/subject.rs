@@ -65,7 +65,7 @@ impl Destination for JetStreamSubject {
         if self.prefix.split('.').any(|token| token.is_empty() || token.contains(is_reserved)) {
             let prefix = &self.prefix;
             return Err(format!(
-                "{prefix:?} is no subject without wildcards, such as `shop.events`"
+                "{prefix:?} is not a valid prefix: use a subject without wildcards, such as `shop.events`"
             ));
         }
         Ok(())
@@ -112,7 +112,7 @@ impl SubjectPublisher {
                     false => Unavailable::new(format!("{description} (error {err_code})")).into(),
                 })
             }
-            _ => Err(Unavailable::new("a subscriber answers that is no stream").into()),
+            _ => Err(Unavailable::new("the response is not a JetStream acknowledgement: check that no other subscriber replies on this subject").into()),
         }
     }
 }

@@ -185,7 +185,7 @@ impl LinkState {
         let servers = &self.servers;
         match event {
             Event::Disconnected => {
-                tracing::warn!(%servers, client, "lost the connection to NATS, and reconnects");
+                tracing::warn!(%servers, client, "lost the connection to NATS; reconnecting");
                 self.requests.abandon();
                 self.losses.send_replace(());
             }

@@ -69,7 +69,7 @@ impl IoThread {
     }
 
     fn runtime(&self) -> &Runtime {
-        self.runtime.as_ref().expect("it is there until this is dropped")
+        self.runtime.as_ref().expect("the runtime is only taken in `drop`")
     }
 }
 

@@ -47,7 +47,8 @@ impl RequestServer {
             return respond(&self.client, reply, Bytes::new()).await;
         }
         let Ok(permit) = self.running.clone().try_acquire_owned() else {
-            let reason = format!("the node handles {RUNNING_MAX} requests already");
+            let reason =
+                format!("the node has reached its limit of {RUNNING_MAX} concurrent requests");
             return fail(&self.client, reply, REFUSED, reason).await;
         };
         let (client, handler) = (self.client.clone(), self.handler.clone());

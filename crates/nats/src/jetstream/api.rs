@@ -228,7 +228,9 @@ impl fmt::Display for ApiError {
             Self::Rejected(Rejection { code, description, .. }) => {
                 write!(f, "{description}, error {code}")
             }
-            Self::Malformed(reason) => write!(f, "the response is not one of JetStream: {reason}"),
+            Self::Malformed(reason) => {
+                write!(f, "cannot decode the response of JetStream: {reason}")
+            }
         }
     }
 }

@@ -31,7 +31,7 @@ const COMPARE_INTERVAL: Duration = Duration::from_secs(2);
 /// The server deletes a consumer that has had no subscriber for this long.
 const INACTIVE_THRESHOLD: Duration = Duration::from_secs(5);
 
-/// Reads the records behind `after`. The consumer is created when the first one is requested.
+/// Reads the records after `after`. The consumer is created when the first one is requested.
 pub(super) fn read(stream: Arc<JournalStream>, pace: ReadPace, after: u64) -> Records {
     let records = try_unfold(None, move |reader: Option<Reader>| {
         let (stream, pace) = (stream.clone(), pace.clone());
@@ -129,7 +129,10 @@ impl Reader {
 
     async fn accept(&mut self, message: Message) -> Result<(u64, Bytes), StoreError> {
         let Some((place, delivered)) = message.reply.as_deref().and_then(sequences) else {
-            return Err(interrupted(&self.stream, "a message is not one of its consumer"));
+            return Err(interrupted(
+                &self.stream,
+                "received a message that does not belong to its consumer",
+            ));
         };
         let next = self.place.saturating_add(1);
         if (place, delivered) == (next, self.delivered + 1) {
@@ -198,7 +201,7 @@ async fn subscribe(
 
 /// Ends if the stream does not end at `place` although no record arrives.
 ///
-/// The consumer is on any server of the stream. It goes on sending heartbeats if that server no longer follows the
+/// The consumer is on any server of the stream. It keeps sending heartbeats if that server no longer follows the
 /// leader, and if the stream has lost its last records.
 async fn divergence(stream: &JournalStream, place: u64) -> StoreError {
     let mut differed = false;
@@ -223,7 +226,7 @@ async fn divergence(stream: &JournalStream, place: u64) -> StoreError {
 fn interrupted(stream: &JournalStream, reason: &str) -> StoreError {
     let (name, servers) = (&stream.name.stream, stream.connection.options());
     StoreError::Unavailable(format!(
-        "cannot read on in the stream {name} in NATS at {servers} ({reason})"
+        "cannot continue reading the stream {name} in NATS at {servers} ({reason})"
     ))
 }
 
