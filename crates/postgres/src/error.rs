@@ -41,7 +41,7 @@ pub(crate) fn store_error(
     match statement_error(session, error, 0, location) {
         TableError::Statement { reason, .. } => TableError::Damaged(format!(
             "{location}: {reason}; drop the schema `{schema}`, if it is there, and start the node again, which \
-             folds all events anew"
+             rebuilds the table from all events"
         )),
         error => error,
     }
@@ -65,7 +65,7 @@ pub(crate) fn is_disconnected(error: &Error) -> bool {
 
 /// Sorts errors by their codes (<https://www.postgresql.org/docs/current/errcodes-appendix.html>).
 ///
-/// A table stops for good after an error of a statement. So everything that an operator can correct counts as one of
+/// A table stops permanently after an error of a statement. So everything that an operator can correct counts as one of
 /// the server.
 fn cause(error: &Error) -> Cause {
     let Some(code) = error.code().map(SqlState::code) else {

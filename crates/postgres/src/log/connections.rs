@@ -42,7 +42,7 @@ impl Connections {
     /// Runs `call` with a connection of its own, on the threads of the server.
     ///
     /// # Cancel safety
-    /// The call goes on after the future is dropped.
+    /// The call continues after the future is dropped.
     pub(super) fn run<T, F>(
         self: &Arc<Self>,
         call: F,

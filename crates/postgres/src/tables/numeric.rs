@@ -16,7 +16,7 @@ const NEGATIVE_INFINITY: u16 = 0xf000;
 /// `f64`.
 ///
 /// Its format is in `numeric_send` of PostgreSQL: the number of digits, the weight of the first one, the sign, the
-/// digits behind the point to show, and the digits, which are of base 10,000.
+/// digits after the point to show, and the digits, which are of base 10,000.
 ///
 /// # Errors
 /// When it is a whole number above those of an `i64`.
@@ -24,7 +24,7 @@ pub(crate) fn read(raw: &[u8]) -> Result<SqlValue, Box<dyn Error + Sync + Send>>
     let words: Vec<u16> =
         raw.chunks_exact(2).map(|word| u16::from_be_bytes([word[0], word[1]])).collect();
     let [count, weight, sign, _scale, digits @ ..] = &*words else {
-        return Err("is no number".into());
+        return Err("is not a number".into());
     };
     match *sign {
         NAN => return Ok(SqlValue::Real(f64::NAN)),
@@ -33,7 +33,7 @@ pub(crate) fn read(raw: &[u8]) -> Result<SqlValue, Box<dyn Error + Sync + Send>>
         _ => {}
     }
     let weight = i32::from(*weight as i16);
-    // Zeros at the end are not stored, so a number with digits behind the point has more than `weight + 1`.
+    // Zeros at the end are not stored, so a number with digits after the point has more than `weight + 1`.
     let is_whole = i32::from(*count) <= weight + 1;
     if !is_whole {
         let sign = if *sign == NEGATIVE { "-" } else { "" };

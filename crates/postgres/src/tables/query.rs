@@ -44,7 +44,7 @@ pub(crate) async fn run(
         session.forget_statements();
         return Err(match error.code().map(|code| code.code()) {
             Some("25006") => {
-                TableError::Statement { index: 0, reason: "a query writes nothing".to_owned() }
+                TableError::Statement { index: 0, reason: "a query must not write".to_owned() }
             }
             _ if is_ours => store_error(session, &error, schema, location),
             _ => statement_error(session, &error, 0, location),

@@ -101,7 +101,7 @@ impl Readers {
 impl Lease {
     /// Returns the connection, whose statements find the tables in `schema`.
     pub(crate) async fn session(&mut self, schema: &str) -> Result<&mut Session, Error> {
-        let reader = self.reader.as_mut().expect("it is there until this is dropped");
+        let reader = self.reader.as_mut().expect("the connection is only taken in `drop`");
         if reader.schema != schema {
             reader.session.forget_statements();
             reader.schema.clear();

@@ -82,7 +82,7 @@ impl PostgresTableStore {
             let settings = format!("{SETTINGS}; {DURABLE}; {}", search_path(&self.schema));
             writer.session = Some(self.readers.server.connect(&settings).await?);
         }
-        Ok(writer.session.as_mut().expect("it is open"))
+        Ok(writer.session.as_mut().expect("the session was opened above"))
     }
 
     /// Ends the transaction after `error`, and returns what that means: `convert` is not called for a lost connection.
@@ -133,7 +133,9 @@ impl PostgresTableStore {
             Err(error) => {
                 let convert =
                     |session: &_| store_error(session, &error, &self.schema, self.location());
-                let converted = convert(writer.session.as_ref().expect("it has failed"));
+                let converted = convert(
+                    writer.session.as_ref().expect("the failed statement ran on this session"),
+                );
                 writer.session = None;
                 Err(converted)
             }

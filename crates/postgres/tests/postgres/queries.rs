@@ -50,7 +50,7 @@ async fn a_query_that_writes_is_refused() {
         query(&*store, sql, Vec::new()).await.expect_err(sql);
     }
     let refused = query(&*store, "select nextval('numbers')", Vec::new()).await;
-    assert_eq!(refused.expect_err("it writes").to_string(), "a query writes nothing");
+    assert_eq!(refused.expect_err("it writes").to_string(), "a query must not write");
     // A setting does not outlast its query.
     let set = "select set_config('default_transaction_read_only', 'off', false)";
     query(&*store, set, Vec::new()).await.expect("read");

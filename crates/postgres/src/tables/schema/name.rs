@@ -4,7 +4,7 @@ use catga_core::{TablePlace, payload_hash};
 /// take up to 28 of its 63 bytes.
 const TABLE_MAX: usize = 35;
 
-/// The hash that ends a shortened name: 8 digits behind an underscore.
+/// The hash that ends a shortened name: 8 digits after an underscore.
 const HASH_LENGTH: usize = 9;
 
 /// The schema of a table, such as `sales_2_7` for version 2 and the incarnation 7 of the journal.

@@ -61,7 +61,7 @@ async fn create(
     let begin = format!("begin isolation level read committed; {}", lock(place.name));
     client.batch_execute(&begin).await.map_err(failed)?;
     let hash = format!("{:016x}", place.schema_hash());
-    // Not by the `search_path`, which goes on to other schemas.
+    // Not by the `search_path`, which continues to other schemas.
     let progress = format!("{}.catga_progress", quoted(&schema, '"'));
     let exists = client.query_one("select to_regclass($1) is not null", &[&progress]).await;
     if exists.and_then(|row| row.try_get(0)).map_err(failed)? {
