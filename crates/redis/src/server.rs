@@ -55,7 +55,7 @@ impl Server {
     }
 
     pub(crate) fn runtime(&self) -> &Runtime {
-        self.runtime.as_ref().expect("it is there until this is dropped")
+        self.runtime.as_ref().expect("the runtime is only taken in `drop`")
     }
 }
 
