@@ -12,7 +12,7 @@ pub(crate) fn statement_error(error: &Error, index: usize, location: &Location) 
     let reason = reason(error);
     match error.sqlite_error_code() {
         Some(DatabaseCorrupt | NotADatabase) => TableError::Damaged(format!(
-            "{reason}; stop the node, remove {} and start it again, which folds all events anew",
+            "{reason}; stop the node, remove {} and start it again, which rebuilds the table from all events",
             location.name()
         )),
         Some(

@@ -52,7 +52,7 @@ impl LogLimit {
         };
         self.due.store(bytes + LOG_BYTES, Ordering::Relaxed);
         let (log, mib) = (log.display(), bytes >> 20);
-        tracing::warn!(%log, mib, reason, "cannot empty the log of a table yet; it grows until then");
+        tracing::warn!(%log, mib, reason, "cannot truncate the write-ahead log of a table; retrying later");
     }
 }
 

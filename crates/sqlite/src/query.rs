@@ -22,7 +22,7 @@ pub(crate) fn run(
         }
         // Of the connection: it is opened so.
         Some(ErrorCode::ReadOnly) => {
-            TableError::Statement { index: 0, reason: "a query writes nothing".to_owned() }
+            TableError::Statement { index: 0, reason: "a query must not write".to_owned() }
         }
         _ => statement_error(error, 0, location),
     };
@@ -41,7 +41,7 @@ pub(crate) fn run(
             let value = row.get_ref(column).map_err(|error| failed(&error))?;
             values.push(read(value).map_err(|error| TableError::Statement {
                 index: 0,
-                reason: format!("column {} of a row is no Unicode text: {error}", column + 1),
+                reason: format!("column {} of a row is not valid Unicode: {error}", column + 1),
             })?);
         }
         result.push(values).map_err(TableError::TooLarge)?;

@@ -79,7 +79,7 @@ fn an_error_has_the_message_of_sqlite() {
     assert_eq!(twice.to_string(), "UNIQUE constraint failed: sales.sku");
     let delete = "with a as (select 1) delete from sales returning 1";
     let refused = query(&*store, delete, Vec::new()).expect_err("it writes");
-    assert_eq!(refused.to_string(), "a query writes nothing");
+    assert_eq!(refused.to_string(), "a query must not write");
 }
 
 #[test]
