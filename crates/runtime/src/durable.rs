@@ -28,7 +28,7 @@ use catga_journal::failpoints::Failpoint;
 
 use self::attempt::Conflict;
 use self::calls::EdgeCall;
-use self::command_log::{log, result};
+use self::command_log::log;
 use self::encoding::{has_unordered_data, payload};
 use self::outcome::{decode_outcome, emitted_without_load, undecodable};
 use self::routing::Route;
@@ -37,7 +37,7 @@ use crate::commit::{AdmittedCommand, CommandLookup, Committer};
 use crate::forward::is_retried_at_leader;
 use crate::metrics::HandlerMetrics;
 use crate::node::check_incarnation;
-use crate::telemetry::{Ledger, Origin, Stage};
+use crate::telemetry::{CommandResult, Ledger, Origin, Stage};
 use crate::views::Views;
 
 /// Runs handlers that take a [`Tx`]. A handler may run several times; its effect is recorded once.
@@ -120,7 +120,7 @@ where
                 }
             };
             let took = self.committer.host.now().saturating_sub(started);
-            self.metrics.record(result(&answer), took);
+            self.metrics.record(CommandResult::of(&answer), took);
             log::<M>(&answer, report.as_ref(), took);
             if let Some(ledger) = ledger {
                 ledger.finish(&answer, report.map(|report| report.message_id));

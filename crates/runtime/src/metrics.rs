@@ -14,7 +14,7 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::{Registry, Unit};
 
-use crate::telemetry::{CommandObserver, Ledger, Origin, TelemetryMetrics};
+use crate::telemetry::{CommandObserver, CommandResult, Ledger, Origin, TelemetryMetrics};
 use crate::{CertificateStatus, Node};
 
 impl Node {
@@ -124,13 +124,6 @@ pub(crate) struct HandlerMetrics {
     duration: Histogram,
     /// None without telemetry.
     observer: Option<Arc<CommandObserver>>,
-}
-
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum CommandResult {
-    Done,
-    Rejected,
-    Failed,
 }
 
 impl Metrics {
@@ -386,11 +379,11 @@ impl HandlerMetrics {
         Some(Ledger::begin(self.observer.as_ref()?, origin, context))
     }
 
-    pub(crate) fn record(&self, result: CommandResult, took: Duration) {
+    pub(crate) fn record(&self, result: CommandResult<'_>, took: Duration) {
         match result {
             CommandResult::Done => self.done.inc(),
-            CommandResult::Rejected => self.rejected.inc(),
-            CommandResult::Failed => self.failed.inc(),
+            CommandResult::Rejected(_) => self.rejected.inc(),
+            CommandResult::Failed(_) | CommandResult::Dropped => self.failed.inc(),
         };
         self.duration.observe(took.as_secs_f64());
     }

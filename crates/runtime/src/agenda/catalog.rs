@@ -8,8 +8,8 @@ use std::sync::{Arc, LazyLock};
 use bytes::Bytes;
 use catga_core::saga::{AttemptError, Driver, SagaInfo, StepResult};
 use catga_core::{
-    Context, CurrentCall, Dispatch, EncodedCommand, Envelope, Fault, Format, Handle, Journalled,
-    Offset, Request, Slot,
+    Context, CurrentCall, Dispatch, EncodedCommand, Envelope, Failure, Fault, Format, Handle,
+    Journalled, Offset, Request, Slot,
 };
 use catga_engine::IdempotencyKey;
 use catga_host::BoxFuture;
@@ -45,15 +45,8 @@ pub(crate) trait JoinedHandler: Send + Sync + 'static {
     }
 }
 
-/// Why a joined command has no effect.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum JoinedError {
-    #[error(transparent)]
-    Fault(#[from] Fault),
-    /// A rejection that is not recorded.
-    #[error("{0}")]
-    Transient(String),
-}
+/// Why a joined command has no effect: a fault, or the text of a rejection that is not recorded.
+pub(crate) type JoinedError = Failure<String>;
 
 pub(crate) type JoinedHandlers = BTreeMap<&'static str, Box<dyn JoinedHandler>>;
 

@@ -3,17 +3,6 @@ use std::time::Duration;
 use catga_core::{Answer, DomainError, Failure, FaultCode, Report, Request};
 
 use crate::commit::is_of_backlog;
-use crate::metrics::CommandResult;
-
-pub(crate) fn result<R, E>(answer: &Answer<R, E>) -> CommandResult {
-    match answer {
-        Ok(_) => CommandResult::Done,
-        Err(Failure::Domain(_)) => CommandResult::Rejected,
-        // The saga has begun, which is no failure.
-        Err(Failure::Fault(fault)) if fault.code() == FaultCode::SagaRunning => CommandResult::Done,
-        Err(Failure::Fault(_)) => CommandResult::Failed,
-    }
-}
 
 pub(crate) fn log<M: Request>(
     answer: &Answer<M::Reply, M::Error>,

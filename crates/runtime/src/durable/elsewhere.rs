@@ -9,14 +9,14 @@ use catga_core::{
     Outcome, Report, Request, Slot, check,
 };
 
-use super::command_log::{log, result};
+use super::command_log::log;
 use super::encoding::payload;
 use super::outcome::decode_outcome;
 use crate::agenda::Agenda;
 use crate::metrics::HandlerMetrics;
 use crate::node::check_incarnation;
 use crate::saga::call_saga;
-use crate::telemetry::{Ledger, Origin, Stage};
+use crate::telemetry::{CommandResult, Ledger, Origin, Stage};
 use crate::views::Views;
 
 pub(crate) struct RemoteDispatch<E> {
@@ -58,7 +58,7 @@ impl<M: Request, E: Layer> Dispatch<M> for RemoteDispatch<E> {
                 Err(fault.with_outcome(outcome).into())
             });
             let took = committer.host.now().saturating_sub(started);
-            self.metrics.record(result(&answer), took);
+            self.metrics.record(CommandResult::of(&answer), took);
             log::<M>(&answer, report.as_ref(), took);
             if let Some(ledger) = ledger {
                 ledger.finish(&answer, report.map(|report| report.message_id));

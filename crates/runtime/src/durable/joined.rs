@@ -3,11 +3,10 @@ use catga_core::{Context, CurrentCall, Durable, Failure, Handle, Layer, Offset, 
 use catga_engine::IdempotencyKey;
 use catga_host::BoxFuture;
 
-use super::command_log::result;
 use super::{Execution, UntypedDispatch};
 use crate::agenda::catalog::{JoinedError, JoinedHandler};
 use crate::commit::{JoinedJob, PayloadHashes};
-use crate::telemetry::Origin;
+use crate::telemetry::{CommandResult, Origin};
 
 impl<M, S, E, H> JoinedHandler for UntypedDispatch<M, S, E, H>
 where
@@ -52,14 +51,14 @@ where
                     (Err(Failure::Fault(fault)), None)
                 }
             };
-            dispatch.metrics.record(result(&answer), committer.host.now().saturating_sub(started));
+            let took = committer.host.now().saturating_sub(started);
+            dispatch.metrics.record(CommandResult::of(&answer), took);
             if let Some(ledger) = &ledger {
                 ledger.finish(&answer, Some(call.id));
             }
             offset.ok_or_else(|| match answer {
-                Err(Failure::Fault(fault)) => JoinedError::Fault(fault),
-                Err(rejection) => JoinedError::Transient(rejection.to_string()),
-                Ok(_) => JoinedError::Transient(String::new()),
+                Err(failure) => failure.map_rejection(|rejection| rejection.to_string()),
+                Ok(_) => Failure::Domain(String::new()),
             })
         })
     }

@@ -22,11 +22,11 @@ use crate::agenda::schemas::Schemas;
 use crate::agenda::stored::{StoredContext, read};
 use crate::agenda::time::Now;
 use crate::commit::{AdmittedCommand, PayloadHashes};
-use crate::durable::command_log::{log, result};
+use crate::durable::command_log::log;
 use crate::metrics::HandlerMetrics;
 use crate::node::check_incarnation;
 use crate::race::unless;
-use crate::telemetry::Origin;
+use crate::telemetry::{CommandResult, Origin};
 use crate::views::Views;
 
 /// The most bytes of the key and the principal of a saga together. Each of its events has both.
@@ -66,7 +66,7 @@ impl<M: Request, L: Layer> Dispatch<M> for SagaDispatch<L> {
                 Err(fault.with_outcome(Outcome::Unknown).into())
             });
             let took = host.now().saturating_sub(started);
-            self.metrics.record(result(&answer), took);
+            self.metrics.record(CommandResult::of(&answer), took);
             log::<M>(&answer, report.as_ref(), took);
             if let Some(ledger) = ledger {
                 ledger.finish(&answer, report.map(|report| report.message_id));

@@ -5,7 +5,7 @@ use catga_core::{Context, NodeName};
 use catga_telemetry::{NodeTracer, OpenSpan, Span, SpanKind, Work};
 use prometheus_client::metrics::counter::Counter;
 
-use super::finished::{Ending, Finished, Origin};
+use super::finished::{CommandResult, Finished, Origin};
 use super::stages::{STAGE_NAMES, Stage, Stages};
 
 /// The target of the lines about slow commands, so that a filter can exclude them.
@@ -34,7 +34,7 @@ impl CommandObserver {
                 self.log_slow(command);
             }
         }
-        let has_failed = matches!(command.ending, Ending::Failed(_));
+        let has_failed = matches!(command.result, CommandResult::Failed(_));
         let kept = command.span.filter(|span| self.tracer.keeps(work, *span, is_slow, has_failed));
         kept.map(|span| self.tracer.export(self.spans(span, command))).is_some()
     }
@@ -48,7 +48,7 @@ impl CommandObserver {
             command = self.message,
             id = command.id.map(display),
             node = %self.tracer.node(),
-            outcome = command.ending.outcome(),
+            outcome = command.result.outcome(),
             duration_ms = command.stages.total().as_micros() as f64 / 1e3,
             stages = %command.stages,
             forwarded_to = peer.map(|(node, _)| display(node)),
@@ -63,13 +63,13 @@ impl CommandObserver {
         if command.origin == Origin::Peer {
             span.kind = SpanKind::Server;
         }
-        span.set_text("catga.outcome", command.ending.outcome());
+        span.set_text("catga.outcome", command.result.outcome());
         if let Some(id) = command.id {
             span.set_text("catga.message_id", id);
         }
-        match command.ending {
-            Ending::Rejected(Some(code)) => span.set_text("catga.code", code),
-            Ending::Failed(fault) => {
+        match command.result {
+            CommandResult::Rejected(Some(code)) => span.set_text("catga.code", code),
+            CommandResult::Failed(fault) => {
                 span.set_text("error.type", fault.code().as_str());
                 span.set_error(fault.message());
             }
@@ -119,7 +119,7 @@ impl CommandObserver {
     }
 }
 
-impl Ending<'_> {
+impl CommandResult<'_> {
     fn outcome(self) -> &'static str {
         match self {
             Self::Done => "done",

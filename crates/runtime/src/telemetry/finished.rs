@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use catga_core::{Fault, MessageId, NodeName};
+use catga_core::{Answer, DomainError, Failure, Fault, FaultCode, MessageId, NodeName};
 use catga_telemetry::OpenSpan;
 
 use super::stages::{PeerStages, Stages};
@@ -16,9 +16,9 @@ pub(crate) enum Origin {
     Peer,
 }
 
-/// How a command has ended.
+/// The result of a command without its types, for metrics, logs and spans.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Ending<'a> {
+pub(crate) enum CommandResult<'a> {
     Done,
     /// The code of the rejection, unless it is encoded already.
     Rejected(Option<&'a str>),
@@ -27,11 +27,23 @@ pub(super) enum Ending<'a> {
     Dropped,
 }
 
+impl<'a> CommandResult<'a> {
+    pub(crate) fn of<R, E: DomainError>(answer: &'a Answer<R, E>) -> Self {
+        match answer {
+            Ok(_) => Self::Done,
+            Err(Failure::Domain(error)) => Self::Rejected(Some(error.code())),
+            // The saga has begun, which is no failure.
+            Err(Failure::Fault(fault)) if fault.code() == FaultCode::SagaRunning => Self::Done,
+            Err(Failure::Fault(fault)) => Self::Failed(fault),
+        }
+    }
+}
+
 /// A command that has ended.
 pub(super) struct Finished<'a> {
     pub(super) origin: Origin,
     pub(super) id: Option<MessageId>,
-    pub(super) ending: Ending<'a>,
+    pub(super) result: CommandResult<'a>,
     pub(super) span: Option<OpenSpan>,
     pub(super) started: Duration,
     pub(super) stages: Stages,

@@ -1,14 +1,12 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use catga_core::{
-    Answer, Context, CurrentCall, DomainError, Failure, FaultCode, MessageId, NodeName,
-};
+use catga_core::{Answer, Context, CurrentCall, DomainError, MessageId, NodeName};
 use catga_journal::{Committed, Journal};
 use catga_telemetry::OpenSpan;
 
 use super::CommandObserver;
-use super::finished::{Ending, Finished, Origin};
+use super::finished::{CommandResult, Finished, Origin};
 use super::stages::{PeerStages, Stage, StageClock};
 use crate::forward::ForwardResponse;
 
@@ -100,18 +98,12 @@ impl Ledger {
     }
 
     pub(crate) fn finish<R, E: DomainError>(&self, answer: &Answer<R, E>, id: Option<MessageId>) {
-        let ending = match answer {
-            Ok(_) => Ending::Done,
-            Err(Failure::Domain(error)) => Ending::Rejected(Some(error.code())),
-            Err(Failure::Fault(fault)) if fault.code() == FaultCode::SagaRunning => Ending::Done,
-            Err(Failure::Fault(fault)) => Ending::Failed(fault),
-        };
-        self.report(ending, id);
+        self.report(CommandResult::of(answer), id);
     }
 
     /// Ends a command that an earlier attempt has recorded.
     pub(crate) fn finish_recorded(&self, id: MessageId) {
-        self.report(Ending::Done, Some(id));
+        self.report(CommandResult::Done, Some(id));
     }
 
     /// Ends the command of a peer, and adds its stages to the response.
@@ -121,18 +113,19 @@ impl Ledger {
             ForwardResponse::Completed(_) if !self.lock().has_run => self.lock().is_reported = true,
             ForwardResponse::Completed(answer) => {
                 let is_rejected = answer.outcome.refused;
-                let ending = if is_rejected { Ending::Rejected(None) } else { Ending::Done };
-                answer.stages = self.report(ending, Some(id)).map(Box::new);
+                let result =
+                    if is_rejected { CommandResult::Rejected(None) } else { CommandResult::Done };
+                answer.stages = self.report(result, Some(id)).map(Box::new);
             }
             ForwardResponse::Failed { fault, .. } => {
-                _ = self.report(Ending::Failed(fault), Some(id))
+                _ = self.report(CommandResult::Failed(fault), Some(id))
             }
-            _ => _ = self.report(Ending::Dropped, Some(id)),
+            _ => _ = self.report(CommandResult::Dropped, Some(id)),
         }
     }
 
     /// None if the command is reported already.
-    fn report(&self, ending: Ending<'_>, id: Option<MessageId>) -> Option<PeerStages> {
+    fn report(&self, result: CommandResult<'_>, id: Option<MessageId>) -> Option<PeerStages> {
         let mut state = self.lock();
         if std::mem::replace(&mut state.is_reported, true) {
             return None;
@@ -141,7 +134,7 @@ impl Ledger {
         let (stages, peer, is_saga) = (state.clock.stages, state.peer.take(), state.is_saga);
         drop(state);
         let &Self { origin, span, started, .. } = self;
-        let finished = Finished { origin, id, ending, span, started, stages, peer, is_saga };
+        let finished = Finished { origin, id, result, span, started, stages, peer, is_saga };
         Some(PeerStages { stages, is_exported: self.observer.report(&finished) })
     }
 
@@ -152,6 +145,6 @@ impl Ledger {
 
 impl Drop for Ledger {
     fn drop(&mut self) {
-        self.report(Ending::Dropped, None);
+        self.report(CommandResult::Dropped, None);
     }
 }
