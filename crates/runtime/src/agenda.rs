@@ -14,6 +14,7 @@ pub(crate) mod listing;
 mod metrics;
 pub(crate) mod owner;
 pub(crate) mod pointer;
+pub(crate) mod prefixes;
 pub(crate) mod restore;
 mod scanner;
 pub(crate) mod schemas;
@@ -25,7 +26,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use catga_core::{Offset, StreamName, Timestamp};
+use catga_core::{Offset, Timestamp};
 use catga_journal::Watermark;
 
 use self::catalog::{Catalog, JoinedHandlers};
@@ -38,21 +39,6 @@ use crate::schedule::{CheckedSchedule, LATE_MAX_MS};
 
 /// The value of a watermark that serves as a signal.
 const SIGNALLED: Offset = Offset(1);
-
-/// The prefixes of all records and streams of the agenda.
-const PREFIXES: [&str; 6] = [
-    pointer::PREFIX,
-    crate::saga::PREFIX,
-    crate::saga::CANCEL_PREFIX,
-    crate::saga::WAIT_PREFIX,
-    crate::schedule::PREFIX,
-    crate::sends::PREFIX,
-];
-
-/// True for a record or stream of the agenda.
-pub(crate) fn is_of_agenda(name: &StreamName) -> bool {
-    PREFIXES.iter().any(|prefix| name.as_str().starts_with(prefix))
-}
 
 /// What a node needs to run sends, schedules and sagas.
 pub(crate) struct Agenda {

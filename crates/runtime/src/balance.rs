@@ -11,7 +11,7 @@ mod reservations;
 
 pub(crate) use self::announcement::Announcement;
 pub(crate) use self::directory::Directory;
-pub(crate) use self::leader_head::{LastHead, LeaderHead};
+pub(crate) use self::leader_head::LastHead;
 pub(crate) use self::ownership::Duty;
 pub(crate) use self::reservations::Reservations;
 

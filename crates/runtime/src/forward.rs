@@ -8,6 +8,7 @@ mod leader_call;
 mod open_session;
 mod order;
 mod release;
+mod remote_handler;
 mod request;
 mod request_batcher;
 mod request_handler;
@@ -26,13 +27,12 @@ pub(crate) use leader_call::{
 pub(crate) use open_session::{catch_up, open_session};
 pub(crate) use order::Order;
 pub(crate) use release::{ReleaseAnswer, release_of};
+pub(crate) use remote_handler::{RemoteHandler, RemoteHandlers};
 pub(crate) use request::{
     ForwardedCommand, announce_request, command_request, effect_request, head_request,
 };
 pub(crate) use request_batcher::RequestBatcher;
-pub(crate) use request_handler::{
-    PeerRequestHandler, RemoteHandler, RemoteHandlers, journal_fault_response,
-};
+pub(crate) use request_handler::{PeerRequestHandler, journal_fault_response};
 pub(crate) use response::{EncodedAnswer, ForwardResponse};
 pub(crate) use wall_clock::wall_clock_of;
-pub(crate) use wire::{OnConflict, Placement};
+pub(crate) use wire::{LeaderHead, OnConflict, Placement};

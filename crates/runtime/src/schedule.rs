@@ -12,12 +12,14 @@ use catga_core::{Command, EncodedCommand, Fault, StreamName, Timestamp};
 use prost::Message;
 
 use self::cron::Cron;
-pub(crate) use self::firing::LATE_MAX_MS;
 pub use self::status::ScheduleStatus;
 use crate::StartFault;
 use crate::agenda::catalog::Catalog;
 
 pub(crate) const PREFIX: &str = "catga.schedule/";
+
+/// How late an occurrence may be with [`Missed::None`], and before the health of the node names it.
+pub(crate) const LATE_MAX_MS: u64 = 60_000;
 
 const NAME_BYTES_MAX: usize = 128;
 

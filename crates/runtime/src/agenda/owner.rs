@@ -33,7 +33,7 @@ const RECORD_TIME_INTERVAL: Duration = Duration::from_secs(60);
 /// The owner of the agenda for as long as this node owns the same jobs.
 pub(crate) struct Owner {
     pub(crate) agenda: Arc<Agenda>,
-    pub(crate) event_waits: EventWaits,
+    event_waits: EventWaits,
     sends: Workers,
     sagas: Workers,
     /// Ends the workers.
@@ -188,7 +188,7 @@ impl Owner {
         let run = || -> BoxFuture<'_, _> {
             match kind {
                 JobKind::Send => Box::pin(sends::run(&self.agenda, mailbox)),
-                JobKind::Saga => Box::pin(saga::run(self, mailbox)),
+                JobKind::Saga => Box::pin(saga::run(&self.agenda, &self.event_waits, mailbox)),
             }
         };
         while !self.workers(kind).release(mailbox) {

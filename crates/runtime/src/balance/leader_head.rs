@@ -2,31 +2,11 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use catga_core::Offset;
-use prost::Message;
 
 use crate::commit::Committer;
-use crate::forward::{ForwardResponse, head_request};
+use crate::forward::{ForwardResponse, LeaderHead, head_request};
 
 const RETRY_AFTER: Duration = Duration::from_millis(5);
-
-/// What only the leader knows exactly, at the time at which it was asked.
-#[derive(Clone, Copy, PartialEq, Eq, Message)]
-pub(crate) struct LeaderHead {
-    #[prost(uint64, tag = "1")]
-    pub(crate) term: u64,
-    /// The offset that the leader has applied.
-    #[prost(uint64, tag = "2")]
-    pub(crate) applied: u64,
-    /// The journal time.
-    #[prost(uint64, tag = "3")]
-    pub(crate) time_ms: u64,
-    /// The number of sends that wait.
-    #[prost(uint64, tag = "4")]
-    pub(crate) sends: u64,
-    /// True if the leader has the handler that the request named.
-    #[prost(bool, tag = "5")]
-    pub(crate) has_handler: bool,
-}
 
 /// The latest head that a leader has reported to this node, and when.
 #[derive(Debug, Default)]

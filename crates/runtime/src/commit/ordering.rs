@@ -8,9 +8,8 @@ use catga_journal::{Committed, Pending};
 
 use super::faults::in_doubt;
 use super::{AdmittedCommand, Committer};
-use crate::balance::LeaderHead;
 use crate::forward::{
-    ForwardResponse, LeaderCall, OnConflict, Order, Target, journal_fault_response,
+    ForwardResponse, LeaderCall, LeaderHead, OnConflict, Order, Target, journal_fault_response,
 };
 use crate::stream_queues::EffectDecision;
 

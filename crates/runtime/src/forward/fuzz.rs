@@ -17,8 +17,9 @@ use super::{
     EncodedAnswer, ForwardResponse, ForwardedCommand, OnConflict, Order, Placement,
     announce_request, command_request, effect_request, head_request,
 };
-use crate::balance::{Announcement, LeaderHead};
+use crate::balance::Announcement;
 use crate::commit::PayloadHashes;
+use crate::forward::LeaderHead;
 use crate::session::{KEPT_MAX, SessionAcks};
 
 #[global_allocator]

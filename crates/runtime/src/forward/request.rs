@@ -10,7 +10,7 @@ use prost::Message;
 
 use super::order::{ORDER_BYTES_MAX, Order};
 use super::wire::{self, Body, Placement, VERSION, encode};
-use crate::agenda::is_of_agenda;
+use crate::agenda::prefixes::is_of_agenda;
 use crate::balance::Announcement;
 use crate::commit::{PayloadHashes, is_of_person, key_retention_ms};
 use crate::releases::is_registration;

@@ -1,4 +1,3 @@
-use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -14,21 +13,13 @@ use super::release::release_response;
 use super::request::{Incoming, ReadRequestError, Request, RequestBody};
 use super::response::batch_response;
 use super::wall_clock::wall_clock_response;
-use super::{ForwardResponse, ForwardedCommand, Placement};
+use super::{ForwardResponse, Placement};
 use crate::PeerRequests;
 use crate::node::{Inner, shutting_down};
 
 /// How long the response to a batch waits for its last command. One log entry usually completes all of
 /// them, and the sender also completes a recorded command when it applies the effect.
 const BATCH_RESPONSE_WAIT: Duration = Duration::from_millis(25);
-
-/// Runs the handler of one command that peers forward. The edge layers have run at the sender.
-pub(crate) trait RemoteHandler: Send + Sync + 'static {
-    fn run(&self, command: Box<ForwardedCommand>) -> BoxFuture<'_, ForwardResponse>;
-}
-
-/// The handlers for forwarded commands by command name; empty without peers.
-pub(crate) type RemoteHandlers = BTreeMap<&'static str, Box<dyn RemoteHandler>>;
 
 /// Handles the requests of peers until the node is dropped.
 pub(crate) struct PeerRequestHandler(pub(crate) Weak<Inner>);

@@ -5,8 +5,8 @@ use catga_core::{Fault, FaultCode, FieldFault, MessageId, NodeName, Offset, Outc
 use catga_journal::{Committed, Leadership, RecordedOutcome};
 use prost::Message;
 
-use super::wire::{self, ResponseBody, VERSION};
-use crate::balance::{Announcement, LeaderHead};
+use super::wire::{self, LeaderHead, ResponseBody, VERSION};
+use crate::balance::Announcement;
 use crate::telemetry::PeerStages;
 
 /// The response of a node to a forwarded request.

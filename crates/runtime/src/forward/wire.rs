@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use prost::{Enumeration, Message, Oneof};
 
-use crate::balance::{Announcement, LeaderHead};
+use crate::balance::Announcement;
 use crate::releases::Release;
 
 /// The version that a reader must support at least.
@@ -84,6 +84,25 @@ pub(crate) enum Placement {
     Any = 1,
     /// The leader has reserved the command's stream for it.
     Queue = 2,
+}
+
+/// What only the leader knows exactly, at the time at which it was asked.
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
+pub(crate) struct LeaderHead {
+    #[prost(uint64, tag = "1")]
+    pub(crate) term: u64,
+    /// The offset that the leader has applied.
+    #[prost(uint64, tag = "2")]
+    pub(crate) applied: u64,
+    /// The journal time.
+    #[prost(uint64, tag = "3")]
+    pub(crate) time_ms: u64,
+    /// The number of sends that wait.
+    #[prost(uint64, tag = "4")]
+    pub(crate) sends: u64,
+    /// True if the leader has the handler that the request named.
+    #[prost(bool, tag = "5")]
+    pub(crate) has_handler: bool,
 }
 
 /// The request and the response of an exchange of announcements.

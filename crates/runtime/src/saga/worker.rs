@@ -16,13 +16,13 @@ use futures_util::stream::FuturesUnordered;
 use tokio::sync::oneshot;
 use tracing::Instrument;
 
-use super::SagaId;
 use super::event::SagaEvent;
 use super::handover::RecordedAnswer;
 use super::hook::Moment;
 use super::instance::Instance;
 use super::machine::Machine;
-use crate::agenda::owner::Owner;
+use super::{EventWaits, SagaId};
+use crate::agenda::Agenda;
 use crate::agenda::stored::{StoredCommand, unreadable};
 use crate::agenda::time::Now;
 use crate::agenda::workers::Mailbox;
@@ -36,8 +36,12 @@ const LINGER: Duration = Duration::from_secs(1);
 const LONG_REPLAY_STEPS: usize = 32;
 
 /// Runs the saga of `mailbox`.
-pub(crate) async fn run(owner: &Owner, mailbox: &Mailbox) -> Result<(), Fault> {
-    let (agenda, id) = (&*owner.agenda, SagaId::of_job(&mailbox.job));
+pub(crate) async fn run(
+    agenda: &Agenda,
+    event_waits: &EventWaits,
+    mailbox: &Mailbox,
+) -> Result<(), Fault> {
+    let id = SagaId::of_job(&mailbox.job);
     let (journal, mut may_run_ahead) = (&*agenda.committer.journal, true);
     loop {
         let (saga, function, caller) = match agenda.handovers.take(&id, journal).await? {
@@ -63,7 +67,8 @@ pub(crate) async fn run(owner: &Owner, mailbox: &Mailbox) -> Result<(), Fault> {
         machine.function = function;
         let machine = Mutex::new(machine);
         let mut worker = Worker {
-            owner,
+            agenda,
+            event_waits,
             mailbox,
             machine,
             context,
@@ -103,7 +108,8 @@ impl From<Fault> for Stop {
 }
 
 struct Worker<'a> {
-    owner: &'a Owner,
+    agenda: &'a Agenda,
+    event_waits: &'a EventWaits,
     mailbox: &'a Mailbox,
     /// Shared by the futures of one task, so the lock is never contended.
     machine: Mutex<Machine<'a>>,
@@ -117,7 +123,7 @@ struct Worker<'a> {
 
 impl<'a> Worker<'a> {
     async fn run(&mut self) -> Result<(), Stop> {
-        let (owner, agenda) = (self.owner, &*self.owner.agenda);
+        let (agenda, event_waits) = (self.agenda, self.event_waits);
         self.machine().has_unread_signals = true;
         loop {
             let pointers = self.mailbox.take();
@@ -128,7 +134,7 @@ impl<'a> Worker<'a> {
             if machine.has_unread_signals
                 && (machine.saga.pending.events.is_empty() || Failpoint::WaitAfterRead.is_active())
             {
-                machine.read_signals(&owner.event_waits).await?;
+                machine.read_signals(event_waits).await?;
                 machine.advance();
             }
             if machine.saga.has_changes() {
@@ -163,13 +169,13 @@ impl<'a> Worker<'a> {
     }
 
     async fn call_hook(&self, moment: Moment) -> Result<(), Fault> {
-        let Some(hook) = &self.owner.agenda.hook else { return Ok(()) };
+        let Some(hook) = &self.agenda.hook else { return Ok(()) };
         self.while_calling(pin!(hook.at(moment))).await
     }
 
     /// Commits the next effect. Faults are retried here, since loading the saga again would repeat its calls.
     async fn commit(&mut self) -> Result<(), Fault> {
-        let (agenda, writes) = (&self.owner.agenda, self.machine().saga.take_writes());
+        let (agenda, writes) = (self.agenda, self.machine().saga.take_writes());
         let commit = || agenda.committer.commit_writes(writes.clone(), &self.context);
         let task = ("saga", self.mailbox.job.as_str());
         let committed = self.while_calling(pin!(agenda.retrying(task, commit))).await;
@@ -194,7 +200,7 @@ impl<'a> Worker<'a> {
     /// If no other attempt runs, the function gets the answer before the commit, so that the same effect has the next
     /// plans.
     async fn run_command(&mut self, step: u32, command: &StoredCommand) -> Result<(), Stop> {
-        let agenda = &*self.owner.agenda;
+        let agenda = self.agenda;
         let (runs_ahead, span) =
             (self.may_run_ahead && self.machine().is_idle(), self.machine().span(step));
         let saga = &self.machine().saga;
@@ -245,7 +251,7 @@ impl<'a> Worker<'a> {
     }
 
     async fn wait_for_attempts(&self) {
-        let committer = &self.owner.agenda.committer;
+        let committer = &self.agenda.committer;
         let timer = async {
             let times = lock(&self.machine).next_times();
             let mut waits: FuturesUnordered<_> =
@@ -262,7 +268,7 @@ impl<'a> Worker<'a> {
 
     /// Keeps a waiting saga in memory for a moment, if that saves work. Returns true if it was woken meanwhile.
     async fn linger(&mut self) -> bool {
-        let (agenda, machine) = (&self.owner.agenda, self.machine());
+        let (agenda, machine) = (self.agenda, self.machine());
         let time = match machine.is_idle() {
             true if machine.saga.history.steps.len() < LONG_REPLAY_STEPS => return false,
             true => LINGER,

@@ -1,6 +1,6 @@
 use catga_core::{Fault, NO_CONTEXT, Timestamp};
 
-use super::{CheckedSchedule, Missed, ScheduleRecord, key};
+use super::{CheckedSchedule, LATE_MAX_MS, Missed, ScheduleRecord, key};
 use crate::agenda::Agenda;
 use crate::agenda::restore::RESUMED;
 use crate::agenda::stored::{StoredContext, encode, read};
@@ -10,9 +10,6 @@ use crate::saga::SagaId;
 use crate::sends::{self, SendRecord};
 
 const MISSED_MAX: usize = 100;
-
-/// How late an occurrence may be with [`Missed::None`], and before the health of the node names it.
-pub(crate) const LATE_MAX_MS: u64 = 60_000;
 
 /// A record that is further ahead of the leader's clock was written by a wrong clock.
 const AHEAD_MAX_MS: u64 = 3_600_000;

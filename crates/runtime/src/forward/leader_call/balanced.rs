@@ -11,9 +11,11 @@ use futures_util::future::Either;
 
 use super::{Leader, LeaderCall, Resolution};
 use crate::PeerError;
-use crate::balance::{Directory, LeaderHead};
+use crate::balance::Directory;
 use crate::commit::Committer;
-use crate::forward::{EncodedAnswer, ForwardResponse, Order, RequestBatcher, head_request};
+use crate::forward::{
+    EncodedAnswer, ForwardResponse, LeaderHead, Order, RequestBatcher, head_request,
+};
 use crate::race::unless;
 
 /// How long a node that has applied an effect waits for the response before it asks for the leader's head.
