@@ -42,6 +42,7 @@ mod stream_queues;
 mod views;
 
 mod agenda;
+mod mutex;
 mod race;
 mod retention;
 mod saga;

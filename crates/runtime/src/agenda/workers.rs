@@ -1,9 +1,11 @@
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use catga_core::StreamName;
 use catga_journal::Journal;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
+
+use crate::mutex::lock;
 
 /// The running jobs of one kind: at most one worker for each job, and a limit for all.
 #[derive(Debug)]
@@ -103,8 +105,4 @@ impl Mailbox {
     pub(crate) fn is_empty(&self) -> bool {
         lock(&self.pointers).is_empty()
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -104,17 +104,7 @@ impl Committer {
         Ok(admitted)
     }
 
-    pub(super) async fn admit_forwarded(
-        &self,
-        id: MessageId,
-        bytes: usize,
-        remaining: Duration,
-        forwarded: Box<Forwarded>,
-    ) -> Result<AdmittedCommand<'_>, Fault> {
-        self.admit_of_peer(None, id, bytes, remaining, forwarded).await
-    }
-
-    async fn admit_of_peer(
+    pub(super) async fn admit_of_peer(
         &self,
         key: Option<IdempotencyKey>,
         id: MessageId,

@@ -29,10 +29,6 @@ impl Committer {
         }
     }
 
-    pub(crate) async fn append_event(&self, event: NewEvent) -> Result<(), Fault> {
-        self.append_with_records(event, Vec::new()).await
-    }
-
     /// Appends an event to its stream, and writes `records` with it.
     pub(crate) async fn append_with_records(
         &self,
@@ -113,7 +109,7 @@ impl Committer {
         remaining: Duration,
     ) -> ForwardResponse {
         let (id, bytes) = (effect.id, effect.events.iter().map(|event| event.payload.len()).sum());
-        let mut call = match self.admit_forwarded(id, bytes, remaining, Box::default()).await {
+        let mut call = match self.admit_of_peer(None, id, bytes, remaining, Box::default()).await {
             Ok(call) => call,
             Err(fault) => return journal_fault_response(&*self.journal, fault),
         };

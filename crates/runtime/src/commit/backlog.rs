@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicU64, AtomicUsize};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use catga_host::Host;
@@ -11,6 +11,7 @@ use catga_host::Host;
 use super::evidence::{Counts, Evidence};
 use super::pace::{PaceMeter, Sample};
 use crate::in_flight::{CommandIdentity, InFlightCommands};
+use crate::mutex::lock;
 
 /// A command gets this many times its estimated wait. The estimate is from the best pace: without a margin, a slightly
 /// slower node would reach each command just after its deadline, and complete none.
@@ -212,8 +213,4 @@ fn is_due(next: &AtomicU64, now: Duration, interval: Duration) -> bool {
 
 fn micros(time: Duration) -> u64 {
     u64::try_from(time.as_micros()).unwrap_or(u64::MAX)
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

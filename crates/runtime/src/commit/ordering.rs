@@ -127,7 +127,7 @@ impl Committer {
         remaining: Duration,
     ) -> ForwardResponse {
         let bytes = effect.events.iter().map(|event| event.payload.len()).sum();
-        let admitted = self.admit_forwarded(effect.id, bytes, remaining, Box::default());
+        let admitted = self.admit_of_peer(None, effect.id, bytes, remaining, Box::default());
         let mut call = match admitted.await {
             Ok(call) => call,
             Err(fault) => return journal_fault_response(&*self.journal, fault),

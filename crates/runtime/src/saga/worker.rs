@@ -3,7 +3,7 @@
 use std::future::{pending, poll_fn};
 use std::pin::{Pin, pin};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, PoisonError};
 use std::task::Poll;
 use std::time::Duration;
 
@@ -27,6 +27,7 @@ use crate::agenda::stored::{StoredCommand, unreadable};
 use crate::agenda::time::Now;
 use crate::agenda::workers::Mailbox;
 use crate::commit::{JoinedJob, changed_meanwhile};
+use crate::mutex::lock;
 use crate::race::{unless, yield_now};
 
 /// How long a waiting saga stays in memory if a replay would be long.
@@ -283,8 +284,4 @@ impl<'a> Worker<'a> {
     fn machine(&mut self) -> &mut Machine<'a> {
         self.machine.get_mut().unwrap_or_else(PoisonError::into_inner)
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -129,6 +129,6 @@ impl Node {
             return Err(Fault::new(FaultCode::InvalidMessage, message));
         }
         let event = EventPosition { offset: position.offset, index };
-        self.0.committer.append_event(request.event(subscriber, event)).await
+        self.0.committer.append_with_records(request.event(subscriber, event), Vec::new()).await
     }
 }

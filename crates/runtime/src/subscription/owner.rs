@@ -31,7 +31,7 @@ impl Subscription {
                     Target::Inbox(target) => Box::pin(epoch.run_with_intake(target, now)).await,
                     _ => epoch.run(now).await,
                 };
-                if epoch.has_recorded() {
+                if epoch.has_recorded {
                     failures = 0;
                 }
                 reason

@@ -16,6 +16,7 @@ use super::progress::Progress;
 use super::records::RecordKeys;
 use super::{PAGE, SIGNALLED, Subscription, WINDOW};
 use crate::SubscriberState;
+use crate::agenda::failures::shortened;
 use crate::commit::Committer;
 use crate::forward::confirmed_head;
 use crate::projector::{HISTORY_RETRY_WAIT, is_retried_read};
@@ -24,9 +25,6 @@ use crate::retention::MissCheck;
 /// The most effects without a matching event before the cursor is recorded. A new owner would read them
 /// again.
 const SKIPPED_MAX: u64 = 65_536;
-
-/// The most characters of an error that a dead letter keeps.
-const ERROR_CHARS_MAX: usize = 500;
 
 /// One period in which this node owns a subscriber.
 ///
@@ -75,10 +73,6 @@ impl<'s> OwnershipEpoch<'s> {
             publisher: None,
             miss_check: committer.misses.check_of("subscriber", subscription.name),
         }
-    }
-
-    pub(super) fn has_recorded(&self) -> bool {
-        self.has_recorded
     }
 
     /// Delivers events until the epoch ends. `now` is the head of the journal when the node started.
@@ -271,7 +265,7 @@ impl<'s> OwnershipEpoch<'s> {
             position: EventPosition::of(event),
             event_name: event.name.to_string(),
             attempts,
-            last_error: error.chars().take(ERROR_CHARS_MAX).collect(),
+            last_error: shortened(error),
             at: self.wall_time(),
         };
         if next.queue().is_empty() {

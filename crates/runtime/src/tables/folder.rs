@@ -1,6 +1,4 @@
-use std::future::poll_fn;
 use std::sync::Arc;
-use std::task::Poll;
 use std::time::Duration;
 
 use catga_core::{Fault, Offset, Position, Quarantined, RecordedEvent, TableError, TableStore};
@@ -10,6 +8,7 @@ use catga_journal::{Filter, Journal};
 use super::TableState;
 use super::batch::{Batch, has_no_rows};
 use crate::projector::{HISTORY_RETRY_WAIT, is_retried_read};
+use crate::race::yield_now;
 use crate::releases::Releases;
 use crate::retention::{MissCheck, Misses};
 
@@ -101,6 +100,7 @@ impl TableFolder {
                 Err(fault) if is_retried_read(&fault) => host.sleep(HISTORY_RETRY_WAIT).await,
                 Err(fault) => return self.stop(folded.next(), fault.to_string(), &*journal),
             }
+            // So that the task can be aborted while it is behind.
             yield_now().await;
         }
     }
@@ -278,17 +278,4 @@ impl TableFolder {
         let position = Position { incarnation: journal.incarnation(), partition: 0, offset };
         self.table.stop(Quarantined { projection: self.table.definition.name, position, reason });
     }
-}
-
-/// Lets the task be aborted, which folds without a pause while it is behind.
-async fn yield_now() {
-    let mut yielded = false;
-    poll_fn(|cx| {
-        if std::mem::replace(&mut yielded, true) {
-            return Poll::Ready(());
-        }
-        cx.waker().wake_by_ref();
-        Poll::Pending
-    })
-    .await;
 }

@@ -1,5 +1,5 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use catga_core::{Cancelled, Fault, FaultCode, RowSet, TableError, TableQuery, TableStore};
@@ -7,6 +7,7 @@ use catga_host::{Host, timeout};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
 use crate::Limits;
+use crate::mutex::lock;
 use crate::node::shutting_down;
 
 /// The queries of one table that run at once, each on its own thread.
@@ -195,8 +196,4 @@ impl Queries {
     fn invalid(&self, sql: &str, reason: &str) -> Fault {
         Fault::internal(format!("a query of table `{}` failed: {reason}; `{sql}`", self.table))
     }
-}
-
-fn lock(shared: &Mutex<Shared>) -> MutexGuard<'_, Shared> {
-    shared.lock().unwrap_or_else(PoisonError::into_inner)
 }
