@@ -6,7 +6,7 @@ use catga_core::{Answer, Context, Query, ReadLevel};
 
 use crate::CallOptions;
 use crate::call_future::CallFuture;
-use crate::node::Inner;
+use crate::node::NodeInner;
 
 pin_project_lite::pin_project! {
     /// A query that is not sent yet: set [options](CallOptions) and await it for the answer.
@@ -20,7 +20,7 @@ pin_project_lite::pin_project! {
 
 impl<'a, M: Query> Asking<'a, M> {
     #[inline]
-    pub(crate) fn new(node: &'a Inner, message: M) -> Self {
+    pub(crate) fn new(node: &'a NodeInner, message: M) -> Self {
         Self { level: M::LEVEL, call: CallFuture::new(node, message, None) }
     }
 

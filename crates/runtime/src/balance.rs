@@ -12,7 +12,7 @@ mod reservations;
 pub(crate) use self::announcement::Announcement;
 pub(crate) use self::directory::Directory;
 pub(crate) use self::leader_head::LastHead;
-pub(crate) use self::ownership::Duty;
+pub(crate) use self::ownership::Workload;
 pub(crate) use self::reservations::Reservations;
 
 use std::sync::Arc;

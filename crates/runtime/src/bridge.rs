@@ -26,11 +26,11 @@ use catga_broker::Unavailable;
 use catga_host::{Host, timeout};
 
 pub use self::event_set::EventSet;
-pub(crate) use self::execution::Execution;
+pub(crate) use self::execution::MessageEffect;
 pub(crate) use self::failed_message::{FAILED, FailedMessage};
 pub use self::inbox::Inbox;
 pub(crate) use self::intake::{InboxTarget, Intake};
-pub(crate) use self::monitor::Monitor;
+pub(crate) use self::monitor::BridgeMonitor;
 pub use self::outbox::Outbox;
 pub(crate) use self::outbox_target::{OutboxTarget, Unpublishable};
 
@@ -41,7 +41,7 @@ pub type MapError = Box<dyn std::error::Error + Send + Sync>;
 const CALL_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Limits the time of a call of a broker.
-async fn answered<T>(
+async fn with_call_timeout<T>(
     host: &dyn Host,
     call: impl Future<Output = Result<T, Unavailable>>,
 ) -> Result<T, Unavailable> {

@@ -4,12 +4,12 @@ use std::task::{self, Poll};
 
 use catga_core::{Answer, Context, CurrentCall, Envelope, ReadLevel, Request, Slot};
 
-use crate::node::Inner;
+use crate::node::NodeInner;
 
 pin_project_lite::pin_project! {
     /// The future of one call.
     pub(crate) struct CallFuture<'a, M: Request> {
-        node: &'a Inner,
+        node: &'a NodeInner,
         // Taken at the first poll.
         message: Option<M>,
         envelope: Option<Box<Envelope>>,
@@ -22,7 +22,7 @@ pin_project_lite::pin_project! {
 
 impl<'a, M: Request> CallFuture<'a, M> {
     #[inline]
-    pub(crate) fn new(node: &'a Inner, message: M, envelope: Option<Box<Envelope>>) -> Self {
+    pub(crate) fn new(node: &'a NodeInner, message: M, envelope: Option<Box<Envelope>>) -> Self {
         Self {
             node,
             message: Some(message),
@@ -105,7 +105,7 @@ fn inherit(envelope: Option<Box<Envelope>>) -> Box<Envelope> {
     envelope
 }
 
-fn current_call(node: &Inner, context: &Context) -> CurrentCall {
+fn current_call(node: &NodeInner, context: &Context) -> CurrentCall {
     let Some(deadline) = context.deadline else { return CurrentCall::of(context) };
     let host = Arc::clone(&node.host);
     let until = host.now().saturating_add(deadline);

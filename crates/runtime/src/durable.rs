@@ -1,16 +1,16 @@
 mod attempt;
 mod calls;
 pub(crate) mod command_log;
-mod elsewhere;
 mod encoding;
 mod joined;
 mod outcome;
-mod remote;
+mod remote_dispatch;
 mod routing;
 mod stream_reader;
+mod untyped_dispatch;
 
-pub(crate) use self::elsewhere::RemoteDispatch;
-pub(crate) use self::remote::UntypedDispatch;
+pub(crate) use self::remote_dispatch::RemoteDispatch;
+pub(crate) use self::untyped_dispatch::UntypedDispatch;
 
 use std::future::poll_fn;
 use std::pin::{Pin, pin};
@@ -37,7 +37,7 @@ use crate::commit::{AdmittedCommand, CommandLookup, Committer};
 use crate::forward::is_retried_at_leader;
 use crate::metrics::HandlerMetrics;
 use crate::node::check_incarnation;
-use crate::telemetry::{CommandResult, Ledger, Origin, Stage};
+use crate::telemetry::{CommandOrigin, CommandResult, Ledger, Stage};
 use crate::views::Views;
 
 /// Runs handlers that take a [`Tx`]. A handler may run several times; its effect is recorded once.
@@ -94,7 +94,7 @@ where
         slot.start(cx, || async move {
             let ledger = self
                 .metrics
-                .ledger(Origin::Local, || &mut envelope.get_or_insert_default().context);
+                .ledger(CommandOrigin::Local, || &mut envelope.get_or_insert_default().context);
             let context = envelope.as_ref().map_or(&NO_CONTEXT, |envelope| &envelope.context);
             let started = self.committer.host.now();
             let mut report = None;

@@ -14,7 +14,7 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::{Registry, Unit};
 
-use crate::telemetry::{CommandObserver, CommandResult, Ledger, Origin, TelemetryMetrics};
+use crate::telemetry::{CommandObserver, CommandOrigin, CommandResult, Ledger, TelemetryMetrics};
 use crate::{CertificateStatus, Node};
 
 impl Node {
@@ -56,19 +56,19 @@ type Table = Box<dyn Fn() -> Option<FillLevel> + Send + Sync>;
 pub(crate) struct Metrics {
     registry: Mutex<Registry>,
     pub(crate) telemetry: TelemetryMetrics,
-    commands: Family<Outcome, Counter>,
-    durations: Family<Message, Histogram>,
-    reruns: Family<Message, Counter>,
+    commands: Family<OutcomeLabels, Counter>,
+    durations: Family<MessageLabel, Histogram>,
+    reruns: Family<MessageLabel, Counter>,
     applied: Gauge,
-    behind: Family<Name, Gauge>,
-    checkpointed: Family<Name, Gauge>,
-    paused: Family<Name, Gauge>,
-    owned: Family<Name, Gauge>,
-    dead_letters: Family<Name, Gauge>,
-    subscriber_behind: Family<Name, Gauge>,
-    parked: Family<Name, Gauge>,
-    held: Family<What, Gauge>,
-    held_most: Family<What, Gauge>,
+    behind: Family<NameLabel, Gauge>,
+    checkpointed: Family<NameLabel, Gauge>,
+    paused: Family<NameLabel, Gauge>,
+    owned: Family<NameLabel, Gauge>,
+    dead_letters: Family<NameLabel, Gauge>,
+    subscriber_behind: Family<NameLabel, Gauge>,
+    parked: Family<NameLabel, Gauge>,
+    held: Family<TableLabel, Gauge>,
+    held_most: Family<TableLabel, Gauge>,
     /// External tables.
     tables: Mutex<Vec<Table>>,
     backups_failed: Counter,
@@ -77,7 +77,7 @@ pub(crate) struct Metrics {
     /// Registered if the node has a data directory.
     disk_free: OnceLock<Gauge>,
     /// Registered if the log is on the disk of the node.
-    slow_syncs: OnceLock<Family<Threshold, Counter>>,
+    slow_syncs: OnceLock<Family<ThresholdLabel, Counter>>,
     /// Registered if the node has a certificate.
     certificate: OnceLock<CertificateMetrics>,
 }
@@ -89,28 +89,28 @@ struct CertificateMetrics {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct Outcome {
+struct OutcomeLabels {
     message: &'static str,
     outcome: &'static str,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct Message {
+struct MessageLabel {
     message: &'static str,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct Name {
+struct NameLabel {
     name: &'static str,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct What {
+struct TableLabel {
     what: &'static str,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct Threshold {
+struct ThresholdLabel {
     at_least: String,
 }
 
@@ -129,9 +129,9 @@ pub(crate) struct HandlerMetrics {
 impl Metrics {
     pub(crate) fn new(tracer: Option<Arc<NodeTracer>>) -> Self {
         let mut registry = Registry::with_prefix("catga");
-        let commands = Family::<Outcome, Counter>::default();
+        let commands = Family::<OutcomeLabels, Counter>::default();
         registry.register("commands", "Durable commands answered", commands.clone());
-        let durations = Family::<Message, Histogram>::new_with_constructor(|| {
+        let durations = Family::<MessageLabel, Histogram>::new_with_constructor(|| {
             // From 50 µs, an answer from memory, to 13 s, past the usual deadline.
             Histogram::new(exponential_buckets(50e-6, 2.0, 19))
         });
@@ -141,7 +141,7 @@ impl Metrics {
             Unit::Seconds,
             durations.clone(),
         );
-        let reruns = Family::<Message, Counter>::default();
+        let reruns = Family::<MessageLabel, Counter>::default();
         registry.register(
             "command_reruns",
             "Handler runs that were repeated after a conflict",
@@ -149,55 +149,55 @@ impl Metrics {
         );
         let applied = Gauge::default();
         registry.register("applied_offset", "Effects applied on this node", applied.clone());
-        let behind = Family::<Name, Gauge>::default();
+        let behind = Family::<NameLabel, Gauge>::default();
         registry.register(
             "projection_behind",
             "Effects that a projection has not folded yet",
             behind.clone(),
         );
-        let checkpointed = Family::<Name, Gauge>::default();
+        let checkpointed = Family::<NameLabel, Gauge>::default();
         registry.register(
             "projection_checkpointed_offset",
             "Offset of the last checkpoint of a projection: a start folds only the effects after it",
             checkpointed.clone(),
         );
-        let paused = Family::<Name, Gauge>::default();
+        let paused = Family::<NameLabel, Gauge>::default();
         registry.register(
             "subscriber_paused",
             "1 if a subscriber is paused because of a failed event",
             paused.clone(),
         );
-        let owned = Family::<Name, Gauge>::default();
+        let owned = Family::<NameLabel, Gauge>::default();
         registry.register(
             "subscriber_owned",
             "1 if this node delivers the events of a subscriber",
             owned.clone(),
         );
-        let dead_letters = Family::<Name, Gauge>::default();
+        let dead_letters = Family::<NameLabel, Gauge>::default();
         registry.register(
             "subscriber_dead_letters",
             "Dead letters of a subscriber, as reported by its owner",
             dead_letters.clone(),
         );
-        let subscriber_behind = Family::<Name, Gauge>::default();
+        let subscriber_behind = Family::<NameLabel, Gauge>::default();
         registry.register(
             "subscriber_behind",
             "Effects that a subscriber has not processed, or messages that an inbox has not taken, on its owner",
             subscriber_behind.clone(),
         );
-        let parked = Family::<Name, Gauge>::default();
+        let parked = Family::<NameLabel, Gauge>::default();
         registry.register(
             "subscriber_parked",
             "Events that wait behind the dead letters of a subscriber, as reported by its owner",
             parked.clone(),
         );
-        let held = Family::<What, Gauge>::default();
+        let held = Family::<TableLabel, Gauge>::default();
         registry.register(
             "held",
             "Entries in each bounded table or queue of the node",
             held.clone(),
         );
-        let held_most = Family::<What, Gauge>::default();
+        let held_most = Family::<TableLabel, Gauge>::default();
         registry.register(
             "held_most",
             "Limits of the bounded tables and queues of the node",
@@ -231,13 +231,14 @@ impl Metrics {
     }
 
     pub(crate) fn handler(&self, message: &'static str) -> HandlerMetrics {
-        let count = |outcome| self.commands.get_or_create(&Outcome { message, outcome }).clone();
+        let count =
+            |outcome| self.commands.get_or_create(&OutcomeLabels { message, outcome }).clone();
         HandlerMetrics {
             done: count("done"),
             rejected: count("refused"),
             failed: count("failed"),
-            reruns: self.reruns.get_or_create(&Message { message }).clone(),
-            duration: self.durations.get_or_create(&Message { message }).clone(),
+            reruns: self.reruns.get_or_create(&MessageLabel { message }).clone(),
+            duration: self.durations.get_or_create(&MessageLabel { message }).clone(),
             observer: self.telemetry.observer(message),
         }
     }
@@ -283,25 +284,25 @@ impl Metrics {
         self.applied.set(clamp(node.position().offset.0));
         for projection in node.projections() {
             let name = projection.name;
-            self.behind.get_or_create(&Name { name }).set(clamp(projection.behind));
+            self.behind.get_or_create(&NameLabel { name }).set(clamp(projection.behind));
             if let Some(offset) = projection.checkpointed {
-                self.checkpointed.get_or_create(&Name { name }).set(clamp(offset.0));
+                self.checkpointed.get_or_create(&NameLabel { name }).set(clamp(offset.0));
             }
         }
         for subscriber in node.subscribers() {
             let paused = matches!(subscriber.state, crate::SubscriberState::Paused { .. });
             let name = subscriber.name;
-            self.paused.get_or_create(&Name { name }).set(i64::from(paused));
-            self.owned.get_or_create(&Name { name }).set(i64::from(subscriber.is_owner));
+            self.paused.get_or_create(&NameLabel { name }).set(i64::from(paused));
+            self.owned.get_or_create(&NameLabel { name }).set(i64::from(subscriber.is_owner));
             // Zero on other nodes, so that the values can be summed over the cluster.
             let known = |count: usize| if subscriber.is_owner { clamp(count as u64) } else { 0 };
-            let dead_letters = self.dead_letters.get_or_create(&Name { name });
+            let dead_letters = self.dead_letters.get_or_create(&NameLabel { name });
             dead_letters.set(known(subscriber.dead_letters));
-            self.subscriber_behind.get_or_create(&Name { name }).set(clamp(subscriber.behind));
-            self.parked.get_or_create(&Name { name }).set(known(subscriber.parked));
+            self.subscriber_behind.get_or_create(&NameLabel { name }).set(clamp(subscriber.behind));
+            self.parked.get_or_create(&NameLabel { name }).set(known(subscriber.parked));
         }
         for held in node.held() {
-            let what = What { what: held.what };
+            let what = TableLabel { what: held.what };
             self.held.get_or_create(&what).set(clamp(held.count as u64));
             if let Some(most) = held.most {
                 self.held_most.get_or_create(&what).set(clamp(most as u64));
@@ -321,7 +322,7 @@ impl Metrics {
                 self.lock().register("disk_slow_syncs", help, family.clone());
                 family
             });
-            let threshold = Threshold { at_least: format!("{threshold:?}") };
+            let threshold = ThresholdLabel { at_least: format!("{threshold:?}") };
             family.get_or_create(&threshold).inner().fetch_max(count, Ordering::Relaxed);
         }
         if let Some(certificate) = CertificateStatus::of(node) {
@@ -373,7 +374,7 @@ impl HandlerMetrics {
     #[inline]
     pub(crate) fn ledger<'c>(
         &self,
-        origin: Origin,
+        origin: CommandOrigin,
         context: impl FnOnce() -> &'c mut Context,
     ) -> Option<Box<Ledger>> {
         Some(Ledger::begin(self.observer.as_ref()?, origin, context))

@@ -37,9 +37,9 @@ use crate::{Asking, Client, ClusterView, Limits, OpenListener, Sending, Subscrib
 /// Clones are cheap and refer to the same node. It runs until [`shutdown`](Self::shutdown), which lets calls
 /// in flight complete, or until the last clone is dropped, which does not.
 #[derive(Clone)]
-pub struct Node(pub(crate) Arc<Inner>);
+pub struct Node(pub(crate) Arc<NodeInner>);
 
-pub(crate) struct Inner {
+pub(crate) struct NodeInner {
     pub(crate) name: NodeName,
     pub(crate) host: Arc<dyn Host>,
     pub(crate) limits: Limits,
@@ -245,7 +245,7 @@ impl Node {
 }
 
 /// Stops the node at once, without draining.
-impl Drop for Inner {
+impl Drop for NodeInner {
     fn drop(&mut self) {
         for task in self.tasks.get_mut().unwrap_or_else(PoisonError::into_inner) {
             task.abort();
@@ -262,7 +262,7 @@ impl fmt::Debug for Node {
     }
 }
 
-impl Inner {
+impl NodeInner {
     /// Starts a call in `slot`.
     #[inline]
     pub(crate) fn start<'a, M: Request>(

@@ -4,7 +4,7 @@ use std::sync::{Arc, OnceLock, Weak};
 use catga_core::{Fault, FaultCode};
 
 use crate::Node;
-use crate::node::Inner;
+use crate::node::NodeInner;
 
 /// A handle to the node that runs a service, for what a [`Client`](crate::Client) does not offer: the
 /// members of the cluster, or a query at another read level.
@@ -13,7 +13,7 @@ use crate::node::Inner;
 #[derive(Clone)]
 pub struct NodeHandle {
     /// Weak, since the node owns the services that hold this handle.
-    node: Arc<OnceLock<Weak<Inner>>>,
+    node: Arc<OnceLock<Weak<NodeInner>>>,
 }
 
 /// The former name of [`NodeHandle`].
@@ -21,7 +21,7 @@ pub struct NodeHandle {
 pub type OwnNode = NodeHandle;
 
 impl NodeHandle {
-    pub(crate) fn new(node: Arc<OnceLock<Weak<Inner>>>) -> Self {
+    pub(crate) fn new(node: Arc<OnceLock<Weak<NodeInner>>>) -> Self {
         Self { node }
     }
 

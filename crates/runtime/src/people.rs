@@ -12,7 +12,7 @@ use catga_core::{
 pub(crate) use self::erasures::{erase_again, with_erased};
 pub(crate) use self::root_key_check::check_root_keys;
 use crate::commit::{RecordedPerson, checked_id, person_erased};
-use crate::node::{Inner, shutting_down};
+use crate::node::{NodeInner, shutting_down};
 use crate::{Node, NodeHandle};
 
 /// Decrypts personal data, and erases people.
@@ -109,7 +109,7 @@ impl Node {
     }
 }
 
-impl Inner {
+impl NodeInner {
     /// The person `id`; none if erased.
     async fn person(&self, id: &str) -> Result<Option<Person>, Fault> {
         let mut recorded = self.committer.recorded_person(id).await?;

@@ -2,17 +2,17 @@
 //!
 //! `docs/internals/releases.md` describes the rules.
 
+mod assessment;
 mod gate;
 mod registrations;
 mod schema;
 mod survey;
-mod verdict;
 
 #[cfg(test)]
 mod fuzz;
 
 pub(crate) use self::registrations::is_registration;
-pub(crate) use self::schema::{Release, Schemas};
+pub(crate) use self::schema::{EventSchemas, Release};
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -21,9 +21,9 @@ use catga_core::{Fault, Offset};
 use catga_journal::{Filter, Journal, Page, Watermark};
 use tokio::sync::{Notify, SetOnce};
 
+use self::assessment::Assessment;
 use self::registrations::Registrations;
 use self::schema::Schema;
-use self::verdict::Verdict;
 
 /// What a node knows about its own event schemas and those of its peers.
 #[derive(Debug)]
@@ -35,19 +35,19 @@ pub(crate) struct Releases {
     has_unregistered: AtomicBool,
     /// Why this node cannot read the journal any further.
     outdated: SetOnce<Fault>,
-    state: Mutex<State>,
-    /// Counts the changes of the verdict and of the registrations.
+    state: Mutex<ReleasesState>,
+    /// Counts the changes of the assessment and of the registrations.
     changes: Watermark,
-    /// Asks for a new verdict before it is due.
-    wants_verdict: Notify,
+    /// Asks for a new assessment before it is due.
+    wants_assessment: Notify,
 }
 
 #[derive(Debug, Default)]
-struct State {
+struct ReleasesState {
     /// The schemas that may be in the journal.
     registered: Vec<Schema>,
     /// With the term in which the members were asked.
-    verdict: Option<(u64, Arc<Verdict>)>,
+    assessment: Option<(u64, Arc<Assessment>)>,
 }
 
 impl Releases {
@@ -64,7 +64,7 @@ impl Releases {
             outdated: SetOnce::new(),
             state: Mutex::default(),
             changes: Watermark::default(),
-            wants_verdict: Notify::new(),
+            wants_assessment: Notify::new(),
         }
     }
 
@@ -105,18 +105,22 @@ impl Releases {
     }
 
     /// None unless the members were asked in `term`.
-    fn verdict(&self, term: u64) -> Option<Arc<Verdict>> {
+    fn assessment(&self, term: u64) -> Option<Arc<Assessment>> {
         let state = self.lock();
-        state.verdict.as_ref().filter(|(of, _)| *of == term).map(|(_, verdict)| verdict.clone())
+        state
+            .assessment
+            .as_ref()
+            .filter(|(of, _)| *of == term)
+            .map(|(_, assessment)| assessment.clone())
     }
 
-    fn change(&self, change: impl FnOnce(&mut State)) {
+    fn change(&self, change: impl FnOnce(&mut ReleasesState)) {
         let mut state = self.lock();
         change(&mut state);
         self.changes.advance(self.changes.get().next());
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
+    fn lock(&self) -> MutexGuard<'_, ReleasesState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

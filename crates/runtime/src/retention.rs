@@ -21,15 +21,15 @@ use catga_core::{Fault, Offset};
 
 pub(crate) use self::misses::{MissCheck, Misses};
 use self::progress::REPORTS;
-pub(crate) use self::queue::Queue;
-use self::queue::{QUEUES, Queues};
+pub(crate) use self::queue::RetentionQueue;
+use self::queue::{QUEUES, RetentionQueues};
 pub(crate) use self::read_upto::read_upto;
 pub(crate) use self::readers::Readers;
 use crate::agenda::Agenda;
 use crate::race::unless;
 
 /// The pause after a look at the queues that found nothing due. Each saga that ends changes them.
-const LOOK_INTERVAL: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The longest sleep before the journal time is read again.
 const SLEEP_MAX: Duration = Duration::from_hours(1);
@@ -73,7 +73,7 @@ impl Retention {
         let committer = &*self.agenda.committer;
         let (host, journal) = (&committer.host, &committer.journal);
         let (entries, reports) = (journal.watch_records(QUEUES), journal.watch_records(REPORTS));
-        let mut queues = Queues::new(&**journal);
+        let mut queues = RetentionQueues::new(&**journal);
         loop {
             let wait = queues.next_due(committer).await?;
             self.agenda.waits_to_forget.store(wait.is_some(), Ordering::Relaxed);
@@ -85,7 +85,7 @@ impl Retention {
                     }
                     None => _ = entries.changed().await,
                 }
-                host.sleep(LOOK_INTERVAL).await;
+                host.sleep(POLL_INTERVAL).await;
                 continue;
             }
             let demand = self.demand(&queues).await?;
@@ -93,10 +93,10 @@ impl Retention {
             let held = if committer.runs_here() {
                 let mut held = self.forget(&queues, &progress).await?;
                 // The other members begin their rounds at the same time.
-                let (mut patience, until) =
+                let (mut has_time, until) =
                     (committer.peers.is_some(), host.now() + ROUND_INTERVAL);
-                while patience && held > 0 {
-                    patience = committer.deadlines.by(until, reports.changed()).await.is_ok();
+                while has_time && held > 0 {
+                    has_time = committer.deadlines.by(until, reports.changed()).await.is_ok();
                     held = self.forget(&queues, &progress).await?;
                 }
                 held
@@ -110,7 +110,7 @@ impl Retention {
     }
 
     /// Reads the due entries, and drops the states that this node has of their streams.
-    async fn demand(&self, queues: &Queues) -> Result<Demand, Fault> {
+    async fn demand(&self, queues: &RetentionQueues) -> Result<Demand, Fault> {
         let committer = &*self.agenda.committer;
         let mut demand = Demand { at_ms: committer.journal_time_ms(), ..Demand::default() };
         let mut entries = queues.due(committer, demand.at_ms);
@@ -118,7 +118,7 @@ impl Retention {
             demand.entries = demand.entries.saturating_add(1);
             demand.offset = demand.offset.max(entry.offset);
             demand.due_ms = demand.due_ms.max(entry.due_ms);
-            if entry.queue == Queue::Streams {
+            if entry.queue == RetentionQueue::Streams {
                 committer.forget_states_before(&entry.stream, entry.version);
             }
         }

@@ -7,7 +7,7 @@ use catga_core::{Answer, Command, Context, Replied};
 
 use crate::CallOptions;
 use crate::call_future::CallFuture;
-use crate::node::Inner;
+use crate::node::NodeInner;
 
 pin_project_lite::pin_project! {
     /// A command that is not sent yet: set [options](CallOptions) and await it for the answer.
@@ -23,7 +23,7 @@ pin_project_lite::pin_project! {
 
 impl<'a, M: Command> Sending<'a, M> {
     #[inline]
-    pub(crate) fn new(node: &'a Inner, message: M) -> Self {
+    pub(crate) fn new(node: &'a NodeInner, message: M) -> Self {
         Self { call: CallFuture::new(node, message, None) }
     }
 

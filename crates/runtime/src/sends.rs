@@ -9,5 +9,5 @@ mod worker;
 pub(crate) use self::count::SendCount;
 pub use self::handle::{SendStatus, Sends};
 pub(crate) use self::record::{PREFIX, SendRecord, key};
-pub(crate) use self::staging::Sender;
+pub(crate) use self::staging::SendOrigin;
 pub(crate) use self::worker::run;

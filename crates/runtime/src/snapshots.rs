@@ -110,7 +110,7 @@ impl Snapshots {
         if version > last {
             return Err(format!("it has version {version}, and the stream has {last}"));
         }
-        let state = caught(|| codec.decode(&file.state))?;
+        let state = catch_panic(|| codec.decode(&file.state))?;
         Ok(Some(AggregateState { state, version, bytes: file.state.len(), undecided: None }))
     }
 
@@ -145,7 +145,7 @@ impl Snapshots {
         state: &AggregateState,
         codec: &SnapshotCodec,
     ) -> Result<(), String> {
-        let encoded = caught(|| codec.encode(&*state.state))?;
+        let encoded = catch_panic(|| codec.encode(&*state.state))?;
         if encoded.len() > STATE_BYTES_MAX {
             return Err(format!(
                 "the state has {} bytes, and the limit is {STATE_BYTES_MAX}",
@@ -188,7 +188,7 @@ impl Snapshots {
 }
 
 /// Runs code of the program, which may panic.
-fn caught<T, E: fmt::Display>(run: impl FnOnce() -> Result<T, E>) -> Result<T, String> {
+fn catch_panic<T, E: fmt::Display>(run: impl FnOnce() -> Result<T, E>) -> Result<T, String> {
     match catch_unwind(AssertUnwindSafe(run)) {
         Ok(result) => result.map_err(|error| error.to_string()),
         Err(panic) => Err(format!("serde panicked: {}", panic_message(&*panic))),

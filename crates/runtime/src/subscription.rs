@@ -8,19 +8,19 @@ mod delivery;
 mod delivery_span;
 mod delivery_target;
 mod durable_offset;
+mod inbox;
 mod node_cursor;
 mod node_cursors;
 mod node_subscriber;
 mod outage;
+mod outbox;
 mod outcome;
 mod owner;
 mod ownership_epoch;
 mod progress;
-mod publishing;
 mod recording;
 mod records;
 mod requests;
-mod taking;
 
 #[cfg(test)]
 mod fuzz;
@@ -42,10 +42,10 @@ use catga_journal::{Journal, Watermark};
 use futures_util::future::select;
 use tokio::sync::Notify;
 
-use self::delivery_target::{LayeredSubscriber, Target};
+use self::delivery_target::{LayeredSubscriber, SubscriptionTarget};
 use self::node_cursor::NodeCursor;
 use self::node_cursors::NodeCursors;
-use crate::balance::Duty;
+use crate::balance::Workload;
 use crate::commit::Committer;
 use crate::views::Views;
 use crate::{SubscriberState, SubscriberStatus};
@@ -76,7 +76,7 @@ pub(crate) struct Subscription {
     each: Each,
     from: StartFrom,
     on_failure: OnFailure,
-    target: Target,
+    target: SubscriptionTarget,
     /// The views that its service reads.
     views: Views,
     status: Mutex<SubscriberStatus>,
@@ -97,13 +97,19 @@ impl Subscription {
         layers: Arc<L>,
         views: Views,
     ) -> Self {
-        let target = Target::Subscriber(Box::new(LayeredSubscriber { subscriber, layers }));
+        let target =
+            SubscriptionTarget::Subscriber(Box::new(LayeredSubscriber { subscriber, layers }));
         let events = <H::Event as Event>::NAMES;
         let (from, on_failure) = (H::FROM, H::ON_FAILURE);
         Self { from, on_failure, views, ..Self::of(H::NAME, H::EACH, events, target) }
     }
 
-    fn of(name: &'static str, each: Each, events: &'static [&'static str], target: Target) -> Self {
+    fn of(
+        name: &'static str,
+        each: Each,
+        events: &'static [&'static str],
+        target: SubscriptionTarget,
+    ) -> Self {
         Self {
             name,
             events,
@@ -134,7 +140,7 @@ impl Subscription {
     fn status(&self, applied: Offset) -> SubscriberStatus {
         let mut status = self.lock().clone();
         status.behind = match &self.target {
-            Target::Inbox(target) => target.monitor.behind(),
+            SubscriptionTarget::Inbox(target) => target.monitor.behind(),
             _ if status.is_owner => applied.0.saturating_sub(status.cursor.0),
             _ => 0,
         };
@@ -269,7 +275,7 @@ impl Subscriptions {
         }
         let recorded = async {
             for subscription in
-                self.cluster_wide().filter(|it| committer.owns(Duty::Subscriber(it.name)))
+                self.cluster_wide().filter(|it| committer.owns(Workload::Subscriber(it.name)))
             {
                 subscription.cursor_recorded.reach(SIGNALLED).await;
             }

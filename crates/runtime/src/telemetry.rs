@@ -9,7 +9,7 @@ mod metrics;
 mod stages;
 
 pub(crate) use command_observer::CommandObserver;
-pub(crate) use finished::{CommandResult, Origin};
+pub(crate) use finished::{CommandOrigin, CommandResult};
 pub(crate) use jobs::job_span;
 pub(crate) use ledger::Ledger;
 pub(crate) use metrics::TelemetryMetrics;

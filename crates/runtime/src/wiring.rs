@@ -10,10 +10,10 @@ use catga_core::{
 };
 use catga_journal::Watermark;
 
-use crate::node::Inner;
+use crate::node::NodeInner;
 use crate::outside::Dependencies;
 use crate::projector::Projector;
-use crate::releases::Schemas;
+use crate::releases::EventSchemas;
 use crate::tables::{TableDefinition, TableState};
 use crate::views::Views;
 use crate::{Client, NodeHandle, People, StartFault};
@@ -30,14 +30,14 @@ pub struct Wiring {
     pub(crate) table_backend: Option<Arc<dyn TableBackend>>,
     pub(crate) dependencies: Dependencies,
     /// The event types that the node reads.
-    pub(crate) schemas: Schemas,
+    pub(crate) schemas: EventSchemas,
     /// The Rust type of each message name.
     names: BTreeMap<&'static str, (TypeId, &'static str)>,
     /// The contracts of all clients.
     contracts: Vec<(&'static str, ContractList)>,
     /// The views of the service that is being built.
     views: Vec<Arc<Watermark>>,
-    pub(crate) node: Arc<OnceLock<Weak<Inner>>>,
+    pub(crate) node: Arc<OnceLock<Weak<NodeInner>>>,
     pub(crate) faults: Vec<StartFault>,
 }
 
@@ -49,7 +49,7 @@ impl Wiring {
             tables: Vec::new(),
             table_backend: None,
             dependencies: Dependencies::default(),
-            schemas: Schemas::default(),
+            schemas: EventSchemas::default(),
             names: BTreeMap::new(),
             contracts: Vec::new(),
             views: Vec::new(),

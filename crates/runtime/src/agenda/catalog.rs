@@ -14,13 +14,13 @@ use catga_core::{
 use catga_engine::IdempotencyKey;
 use catga_host::BoxFuture;
 
-use super::schemas::{Schemas, reply_since};
+use super::schemas::{CommandSchemas, reply_since};
 use super::stored::StoredCommand;
 use crate::commit::{JoinedJob, PayloadHashes};
 use crate::views::Views;
 
 /// The result of one attempt at a send or a step.
-pub(crate) type Attempted = Result<StepResult, AttemptError>;
+pub(crate) type AttemptResult = Result<StepResult, AttemptError>;
 
 /// Runs a handler that takes a `Tx`, and commits other writes in the same effect.
 pub(crate) trait JoinedHandler: Send + Sync + 'static {
@@ -51,7 +51,7 @@ pub(crate) type JoinedError = Failure<String>;
 pub(crate) type JoinedHandlers = BTreeMap<&'static str, Box<dyn JoinedHandler>>;
 
 /// Runs a handler once the views of its service have reached the offset.
-type RunPlain = dyn Fn(Bytes, Context, Offset) -> BoxFuture<'static, Attempted> + Send + Sync;
+type RunPlain = dyn Fn(Bytes, Context, Offset) -> BoxFuture<'static, AttemptResult> + Send + Sync;
 type StartSaga = dyn Fn(Bytes, SagaInfo) -> Driver + Send + Sync;
 
 pub(crate) enum Handler {
@@ -63,7 +63,7 @@ pub(crate) enum Handler {
 
 pub(crate) struct CatalogEntry {
     pub(crate) handler: Handler,
-    pub(crate) schemas: Schemas,
+    pub(crate) schemas: CommandSchemas,
     /// See [`reply_since`], which asks for each past version.
     pub(crate) reply_since: LazyLock<u32>,
     check: fn(&[u8]) -> Result<(), String>,
@@ -119,7 +119,7 @@ impl Catalog {
     fn add<M: Request>(&mut self, handler: Handler) {
         let entry = CatalogEntry {
             handler,
-            schemas: Schemas::of::<M>(),
+            schemas: CommandSchemas::of::<M>(),
             reply_since: LazyLock::new(reply_since::<M>),
             check: |payload| decode::<M>(payload).map(drop),
             rejection: |error| match M::Format::decode::<M::Error>(error) {

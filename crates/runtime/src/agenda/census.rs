@@ -6,9 +6,9 @@ use std::time::Duration;
 use catga_core::Fault;
 
 use super::Agenda;
-use super::listing::{RecordScan, Scanned};
+use super::listing::{RecordScan, ScannedRecord};
 use super::restore::RESUMED;
-use crate::balance::Duty;
+use crate::balance::Workload;
 use crate::race::unless;
 use crate::saga::{self, SagaRecord, SagaState};
 use crate::schedule::{self, ScheduleRecord};
@@ -37,7 +37,7 @@ pub(super) async fn run(agenda: &Agenda) -> Result<(), Fault> {
     let watched = [saga::PREFIX, sends::PREFIX, schedule::PREFIX, RESUMED];
     let [sagas, sends, schedules, resumed] =
         watched.map(|key| committer.journal.watch_records(key));
-    if committer.owns(Duty::Sagas) {
+    if committer.owns(Workload::Sagas) {
         saga::retry_blocked_by_code(agenda).await?;
     }
     loop {
@@ -67,17 +67,17 @@ impl Census {
         let is_resumed = agenda.is_resumed().await?;
         let is_held = |incarnation| !is_resumed && incarnation != journal.incarnation();
         let mut scan = RecordScan::new(journal, saga::PREFIX, "");
-        while let Some(Scanned { name, record, .. }) = scan.next::<SagaRecord>().await? {
+        while let Some(ScannedRecord { name, record, .. }) = scan.next::<SagaRecord>().await? {
             census.add_job(&name, is_held(record.incarnation));
             census.add_saga(&name, &record);
         }
         let mut scan = RecordScan::new(journal, sends::PREFIX, "");
-        while let Some(Scanned { name, record, .. }) = scan.next::<SendRecord>().await? {
+        while let Some(ScannedRecord { name, record, .. }) = scan.next::<SendRecord>().await? {
             census.add_job(&name, is_held(record.incarnation));
             census.add_send(&name, &record);
         }
         let mut scan = RecordScan::new(journal, schedule::PREFIX, "");
-        while let Some(Scanned { name, record, .. }) = scan.next::<ScheduleRecord>().await? {
+        while let Some(ScannedRecord { name, record, .. }) = scan.next::<ScheduleRecord>().await? {
             census.add_job(&name, is_held(record.incarnation));
             if !agenda.schedules.iter().any(|schedule| schedule.name == name) {
                 census.note(

@@ -33,7 +33,7 @@ pub(crate) struct RecordScan<'a> {
 }
 
 /// A decoded record.
-pub(crate) struct Scanned<T> {
+pub(crate) struct ScannedRecord<T> {
     /// The key without the prefix.
     pub(crate) name: String,
     pub(crate) offset: Offset,
@@ -47,11 +47,13 @@ impl<'a> RecordScan<'a> {
         Self { journal, prefix, page: Vec::new().into_iter(), next, is_first: true }
     }
 
-    pub(crate) async fn next<T: Message + Default>(&mut self) -> Result<Option<Scanned<T>>, Fault> {
+    pub(crate) async fn next<T: Message + Default>(
+        &mut self,
+    ) -> Result<Option<ScannedRecord<T>>, Fault> {
         loop {
             if let Some((key, head)) = self.page.next() {
                 let name = key.as_str()[self.prefix.len()..].to_owned();
-                return Ok(Some(Scanned {
+                return Ok(Some(ScannedRecord {
                     name,
                     offset: head.offset,
                     record: decode(&key, &head.value)?,
@@ -73,7 +75,7 @@ impl<'a> RecordScan<'a> {
         item: impl Fn(&str, T) -> Option<I>,
     ) -> Result<Listing<I>, Fault> {
         let mut items = Vec::new();
-        while let Some(Scanned { name, record, .. }) = self.next().await? {
+        while let Some(ScannedRecord { name, record, .. }) = self.next().await? {
             let Some(item) = item(&name, record) else { continue };
             if items.len() == limit.clamp(1, ITEMS_MAX) {
                 return Ok(Listing { items, next: Some(name) });

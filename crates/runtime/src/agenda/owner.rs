@@ -17,7 +17,7 @@ use super::scanner::Scanner;
 use super::time::Clock;
 use super::workers::{Mailbox, Workers};
 use super::{Agenda, SIGNALLED, census};
-use crate::balance::Duty;
+use crate::balance::Workload;
 use crate::commit::Writes;
 use crate::forward::confirmed_head;
 use crate::race::unless;
@@ -121,7 +121,7 @@ impl Owner {
         }
         // So that no job starts on a node that is outdated by what it has just applied.
         agenda.retrying(("registrations", ""), || committer.confirm_release()).await;
-        let owns_sagas = committer.owns(Duty::Sagas);
+        let owns_sagas = committer.owns(Workload::Sagas);
         let _handovers = owns_sagas.then(|| agenda.handovers.open(committer.limits.sagas_running));
         let on_each_clock = |kind| Clock::ALL.map(|clock| Scanner::new(owner, kind, clock));
         let scanners = JobKind::ALL.map(on_each_clock);
@@ -133,7 +133,7 @@ impl Owner {
             tasks.push(Box::pin(agenda.retrying(("scanner", &scanner.prefix), || scanner.run())));
         }
         for schedule in
-            agenda.schedules.iter().filter(|it| committer.owns(Duty::Schedule(&it.name)))
+            agenda.schedules.iter().filter(|it| committer.owns(Workload::Schedule(&it.name)))
         {
             tasks.push(Box::pin(
                 agenda.retrying(("schedule", &schedule.name), || schedule.run(agenda)),

@@ -12,7 +12,7 @@ type Upcast = fn(u32, &[u8]) -> Option<Result<Bytes, String>>;
 
 /// The current and the past schemas of a command.
 #[derive(Clone, Copy)]
-pub(crate) struct Schemas {
+pub(crate) struct CommandSchemas {
     /// The version of the command in this build.
     pub(crate) version: u32,
     pub(crate) digest: fn(&[u8]) -> u64,
@@ -23,7 +23,7 @@ pub(crate) struct Schemas {
     unversioned_reply: fn(&Bytes) -> Result<Bytes, String>,
 }
 
-impl Schemas {
+impl CommandSchemas {
     pub(crate) fn of<M: Request>() -> Self {
         Self {
             version: M::VERSION,

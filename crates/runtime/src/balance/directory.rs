@@ -7,7 +7,7 @@ use catga_journal::{Journal, Watermark};
 
 use super::announcement::contains;
 use super::ownership::{Ownership, saga_owner};
-use super::{Announcement, Duty};
+use super::{Announcement, Workload};
 
 /// Knows what the balanced nodes that answer can run, and derives from that what this node owns.
 #[derive(Debug)]
@@ -115,8 +115,8 @@ impl Directory {
         self.lock().peers.values().any(|peer| contains(&peer.plain, command))
     }
 
-    pub(crate) fn owns(&self, duty: Duty<'_>) -> bool {
-        self.lock().ownership.includes(duty)
+    pub(crate) fn owns(&self, workload: Workload<'_>) -> bool {
+        self.lock().ownership.includes(workload)
     }
 
     /// True if this node leads, or owns sends, schedules or sagas.

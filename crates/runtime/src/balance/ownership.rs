@@ -13,7 +13,7 @@ use crate::commit::Committer;
 
 /// Work that one node of a cluster does.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Duty<'a> {
+pub(crate) enum Workload<'a> {
     /// The subscriber with this name and `each = "cluster"`.
     Subscriber(&'a str),
     Schedule(&'a str),
@@ -23,7 +23,7 @@ pub(crate) enum Duty<'a> {
     Sagas,
 }
 
-/// The duties of a balanced node.
+/// The workloads of a balanced node.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Ownership {
     /// The term in which this node leads.
@@ -75,12 +75,12 @@ impl Ownership {
         }
     }
 
-    pub(super) fn includes(&self, duty: Duty<'_>) -> bool {
-        match duty {
-            Duty::Subscriber(name) => contains(&self.subscribers, name),
-            Duty::Schedule(name) => contains(&self.schedules, name),
-            Duty::Sends(command) => self.commands.contains(command) != self.leads_in.is_some(),
-            Duty::Sagas => self.has_sagas,
+    pub(super) fn includes(&self, workload: Workload<'_>) -> bool {
+        match workload {
+            Workload::Subscriber(name) => contains(&self.subscribers, name),
+            Workload::Schedule(name) => contains(&self.schedules, name),
+            Workload::Sends(command) => self.commands.contains(command) != self.leads_in.is_some(),
+            Workload::Sagas => self.has_sagas,
         }
     }
 
@@ -104,11 +104,11 @@ pub(super) fn saga_owner<'a>(
 }
 
 impl Committer {
-    /// True if this node does `duty`. That stays so until the next of the
+    /// True if this node owns `workload`. That stays so until the next of the
     /// [`ownership_changes`](Self::ownership_changes).
-    pub(crate) fn owns(&self, duty: Duty<'_>) -> bool {
+    pub(crate) fn owns(&self, workload: Workload<'_>) -> bool {
         match &self.balance {
-            Some(balance) => balance.directory.owns(duty),
+            Some(balance) => balance.directory.owns(workload),
             None => self.runs_here(),
         }
     }
@@ -143,15 +143,15 @@ mod tests {
         Announcement { durable, schedules, subscribers, ..Announcement::default() }
     }
 
-    /// The nodes that own `duty` if all know each other.
-    fn owners(nodes: &[Announcement], leader: usize, duty: Duty<'_>) -> Vec<usize> {
+    /// The nodes that own `workload` if all know each other.
+    fn owners(nodes: &[Announcement], leader: usize, workload: Workload<'_>) -> Vec<usize> {
         let name = |number: usize| NodeName::new(format!("node{number}"));
         let owns = |own: &usize| {
             let peers = nodes.iter().enumerate().filter(|(number, _)| number != own);
             let peers = peers.map(|(number, peer)| (name(number), peer.clone())).collect();
             let role = if *own == leader { Role::Leader } else { Role::Follower };
             let leadership = Leadership { term: 1, role, leader: Some(name(leader)) };
-            Ownership::of((&name(*own), &nodes[*own]), &peers, &leadership).includes(duty)
+            Ownership::of((&name(*own), &nodes[*own]), &peers, &leadership).includes(workload)
         };
         (0..nodes.len()).filter(owns).collect()
     }
@@ -159,13 +159,13 @@ mod tests {
     #[test]
     fn each_duty_has_one_owner_which_is_the_leader_if_it_can() {
         let nodes = [Announcement::default(), with("a"), with("a"), with("b")];
-        for duty in [Duty::Subscriber("a"), Duty::Schedule("a"), Duty::Sends("a")] {
-            let by_leader = [0, 1, 2, 3].map(|leader| owners(&nodes, leader, duty));
-            assert_eq!(by_leader, [[1], [1], [2], [1]], "{duty:?}");
+        for workload in [Workload::Subscriber("a"), Workload::Schedule("a"), Workload::Sends("a")] {
+            let by_leader = [0, 1, 2, 3].map(|leader| owners(&nodes, leader, workload));
+            assert_eq!(by_leader, [[1], [1], [2], [1]], "{workload:?}");
         }
-        assert_eq!(owners(&nodes, 0, Duty::Sends("b")), [3]);
-        assert_eq!(owners(&nodes, 2, Duty::Sends("unknown")), [2]);
-        assert_eq!(owners(&nodes, 0, Duty::Sagas), [0; 0]);
+        assert_eq!(owners(&nodes, 0, Workload::Sends("b")), [3]);
+        assert_eq!(owners(&nodes, 2, Workload::Sends("unknown")), [2]);
+        assert_eq!(owners(&nodes, 0, Workload::Sagas), [0; 0]);
     }
 
     #[test]
@@ -175,6 +175,9 @@ mod tests {
             ..Announcement::default()
         };
         let nodes = [sagas(&["a"]), sagas(&["a", "b"]), sagas(&["a", "b"])];
-        assert_eq!([0, 1, 2].map(|leader| owners(&nodes, leader, Duty::Sagas)), [[1], [1], [2]]);
+        assert_eq!(
+            [0, 1, 2].map(|leader| owners(&nodes, leader, Workload::Sagas)),
+            [[1], [1], [2]]
+        );
     }
 }

@@ -13,7 +13,7 @@ use crate::race::unless;
 
 const INTERVAL: Duration = Duration::from_millis(500);
 
-/// A peer that is silent for this long loses its duties, and its commands are passed to another.
+/// A peer that is silent for this long loses its workloads, and its commands are passed to another.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Committer {
@@ -53,7 +53,7 @@ impl Committer {
         balance.directory.update_ownership(&self.node, &*self.journal);
     }
 
-    /// Offers the handlers of this node to its peers, and takes its duties.
+    /// Offers the handlers of this node to its peers, and takes its workloads.
     pub(crate) async fn announce(&self) {
         let Some(balance) = &self.balance else { return };
         balance.directory.set_announced(self.releases.outdated().is_none());
@@ -63,7 +63,7 @@ impl Committer {
         let _ = self.deadlines.by(until, self.exchange_announcements()).await;
     }
 
-    /// Takes back the offer of [`announce`](Self::announce), and gives up the duties of this node.
+    /// Takes back the offer of [`announce`](Self::announce), and gives up the workloads of this node.
     pub(crate) fn withdraw(&self) {
         let Some(balance) = &self.balance else { return };
         balance.directory.set_announced(false);

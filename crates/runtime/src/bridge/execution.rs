@@ -4,11 +4,11 @@ use catga_engine::{IdempotencyKey, RecordedAnswer, Verdict};
 
 use crate::agenda::Agenda;
 use crate::agenda::catalog::{Handler, JoinedError};
-use crate::commit::{JoinedJob, PayloadHashes, Writes, changed_meanwhile, rejected};
-use crate::sends::Sender;
+use crate::commit::{JoinedJob, PayloadHashes, Writes, changed_meanwhile, invalid_effect};
+use crate::sends::SendOrigin;
 
 /// The one effect that a message has.
-pub(crate) struct Execution<'a> {
+pub(crate) struct MessageEffect<'a> {
     pub(crate) agenda: &'a Agenda,
     pub(crate) context: &'a Context,
     /// What the ids of the command's sends derive from.
@@ -19,7 +19,7 @@ pub(crate) struct Execution<'a> {
     pub(crate) writes: Writes,
 }
 
-impl Execution<'_> {
+impl MessageEffect<'_> {
     /// Makes one attempt at `command`. A command whose handler takes no `Tx` is recorded as a send.
     pub(crate) async fn run(self, command: &EncodedCommand) -> Result<Offset, JoinedError> {
         let entry = self.agenda.catalog.get(&command.name).map_err(Fault::invalid)?;
@@ -54,7 +54,8 @@ impl Execution<'_> {
         }
         if let Some(command) = command {
             let send = StagedSend::Send { command: command.clone(), due: Due::NOW, name: None };
-            let sender = Sender { context, id: call.id, origin: origin.to_owned(), is_job: false };
+            let sender =
+                SendOrigin { context, id: call.id, origin: origin.to_owned(), is_job: false };
             writes.append(committer.send_writes(&[send], &sender)?);
         }
         let mut effect =
@@ -65,7 +66,7 @@ impl Execution<'_> {
             Verdict::Counted { offset } | Verdict::Duplicate { of: offset } => Ok(offset),
             Verdict::Conflict { .. } => Err(changed_meanwhile()),
             Verdict::Invalid(why) => {
-                let fault = rejected(call.id, call.key.as_ref(), why);
+                let fault = invalid_effect(call.id, call.key.as_ref(), why);
                 committer.check_expired(call.id, &fault);
                 Err(fault)
             }

@@ -11,7 +11,7 @@ use futures_util::stream::BoxStream;
 use tokio::sync::SetOnce;
 
 use super::body_hash::body_hash;
-use super::{Execution, FailedMessage, Inbox, Monitor};
+use super::{BridgeMonitor, FailedMessage, Inbox, MessageEffect};
 use crate::agenda::Agenda;
 use crate::agenda::catalog::JoinedError;
 use crate::agenda::stored::derived_key;
@@ -22,7 +22,7 @@ use crate::race::unless;
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(30));
 
 /// How long a new connection without messages must stay open to end an outage.
-const QUIET: Duration = Duration::from_secs(2);
+const QUIET_PERIOD: Duration = Duration::from_secs(2);
 
 /// The wait between two looks at whether a full queue of dead letters has room.
 const PAUSE_INTERVAL: Duration = Duration::from_millis(200);
@@ -32,7 +32,7 @@ pub(crate) struct InboxTarget {
     pub(crate) inbox: Inbox,
     /// Set once the node has started, since handlers read views and call the node.
     pub(crate) agenda: SetOnce<Arc<Agenda>>,
-    pub(crate) monitor: Monitor,
+    pub(crate) monitor: BridgeMonitor,
 }
 
 /// Takes the messages of an inbox while this node owns it.
@@ -53,7 +53,7 @@ pub(super) enum Interruption {
 }
 
 /// Where a message comes from.
-pub(super) struct Origin<'a> {
+pub(super) struct MessageOrigin<'a> {
     /// Empty for a queue.
     pub(super) partition: &'a str,
     /// Names the message in errors, and is the same in each delivery.
@@ -64,7 +64,7 @@ pub(super) struct Origin<'a> {
     pub(super) writes: Writes,
 }
 
-pub(super) enum Taken {
+pub(super) enum MessageOutcome {
     /// The effect at this offset has the command or the failed message.
     Recorded(Offset),
     /// An earlier message had the same id.
@@ -74,7 +74,8 @@ pub(super) enum Taken {
 
 impl InboxTarget {
     pub(crate) fn new(inbox: Inbox) -> Self {
-        let monitor = Monitor::new(inbox.name, format!("take messages from {}", inbox.source));
+        let monitor =
+            BridgeMonitor::new(inbox.name, format!("take messages from {}", inbox.source));
         Self { inbox, agenda: SetOnce::new(), monitor }
     }
 }
@@ -91,13 +92,13 @@ impl Intake<'_> {
     pub(super) async fn take(
         &self,
         message: &BrokerMessage,
-        origin: Origin<'_>,
-    ) -> Result<Taken, Interruption> {
+        origin: MessageOrigin<'_>,
+    ) -> Result<MessageOutcome, Interruption> {
         let (inbox, committer) = (&self.target.inbox, &self.agenda.committer);
         let binary = message.to_binary_mode();
         let message = binary.as_ref().unwrap_or(message);
         let Some(mut command) = inbox.command_of(message).transpose() else {
-            return Ok(Taken::Ignored);
+            return Ok(MessageOutcome::Ignored);
         };
         let mut key = self.key_of(message);
         if inbox.deduplicates && key.is_none() && !inbox.allows_missing_ids {
@@ -120,7 +121,7 @@ impl Intake<'_> {
             }
             if let Some((key, hashes)) = &mut key {
                 match committer.journal.lookup(MessageId::default(), Some(key), hashes.exact) {
-                    Lookup::Known { .. } => return Ok(Taken::Duplicate),
+                    Lookup::Known { .. } => return Ok(MessageOutcome::Duplicate),
                     Lookup::PayloadMismatch => {
                         // Under a key of its own, so that it is a dead letter once.
                         key.key = derived_key(&format!("{}/{:x}", key.key, hashes.exact));
@@ -135,7 +136,7 @@ impl Intake<'_> {
                 }
             }
             let (agenda, key, writes) = (self.agenda, key.clone(), origin.writes.clone());
-            let mut execution = Execution { agenda, context, origin: &unique, key, writes };
+            let mut execution = MessageEffect { agenda, context, origin: &unique, key, writes };
             let executed = match &command {
                 Ok(command) => execution.run(command).await,
                 Err(error) => {
@@ -147,7 +148,7 @@ impl Intake<'_> {
                 }
             };
             let error = match executed {
-                Ok(offset) => return Ok(Taken::Recorded(offset)),
+                Ok(offset) => return Ok(MessageOutcome::Recorded(offset)),
                 Err(error) => error,
             };
             if command.is_err() || is_outage(&error) {
@@ -178,7 +179,7 @@ impl Intake<'_> {
     }
 
     /// Fails if another owner, or an attempt whose outcome was unknown, has moved the offset.
-    async fn check_fence(&self, origin: &Origin<'_>) -> Result<(), Interruption> {
+    async fn check_fence(&self, origin: &MessageOrigin<'_>) -> Result<(), Interruption> {
         let Some((key, written)) = origin.fence else { return Ok(()) };
         let record = self.agenda.committer.journal.record(key).await?;
         match record.map(|record| record.offset) == written {
@@ -196,7 +197,7 @@ impl Intake<'_> {
         let monitor = &self.target.monitor;
         let next = async {
             if monitor.has_outage(partition) {
-                match timeout(self.host(), QUIET, messages.next()).await {
+                match timeout(self.host(), QUIET_PERIOD, messages.next()).await {
                     Ok(next) => return next,
                     Err(_) => monitor.recovered(partition),
                 }

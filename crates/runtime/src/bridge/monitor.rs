@@ -14,7 +14,7 @@ const LOG_INTERVAL: u32 = 16;
 
 /// The outages and the backlog of a bridge on its owner.
 #[derive(Debug)]
-pub(crate) struct Monitor {
+pub(crate) struct BridgeMonitor {
     name: &'static str,
     /// Such as "publish to exchange orders".
     task: String,
@@ -29,7 +29,7 @@ struct PartitionState {
     behind: u64,
 }
 
-impl Monitor {
+impl BridgeMonitor {
     pub(super) fn new(name: &'static str, task: String) -> Self {
         Self { name, task, partitions: Mutex::default() }
     }

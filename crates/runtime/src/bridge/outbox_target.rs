@@ -3,7 +3,7 @@ use catga_core::{CatchPanic, Fault, RecordedEvent};
 use catga_host::{Host, timeout};
 
 use super::cloud_event::envelope;
-use super::{CALL_TIMEOUT, Monitor, Outbox, answered};
+use super::{BridgeMonitor, CALL_TIMEOUT, Outbox, with_call_timeout};
 use crate::People;
 
 /// An outbox of a running node.
@@ -11,7 +11,7 @@ use crate::People;
 pub(crate) struct OutboxTarget {
     outbox: Outbox,
     people: People,
-    pub(crate) monitor: Monitor,
+    pub(crate) monitor: BridgeMonitor,
 }
 
 /// Why an event has no message.
@@ -26,7 +26,7 @@ pub(crate) enum Unpublishable {
 
 impl OutboxTarget {
     pub(crate) fn new(outbox: Outbox, people: People) -> Self {
-        let monitor = Monitor::new(outbox.name, format!("publish to {}", outbox.destination));
+        let monitor = BridgeMonitor::new(outbox.name, format!("publish to {}", outbox.destination));
         Self { outbox, people, monitor }
     }
 
@@ -59,7 +59,7 @@ impl OutboxTarget {
     }
 
     pub(crate) async fn connect(&self, host: &dyn Host) -> Result<Box<dyn Publisher>, Unavailable> {
-        answered(host, self.outbox.destination.connect()).await
+        with_call_timeout(host, self.outbox.destination.connect()).await
     }
 
     /// Returns one result for each message.
@@ -68,7 +68,8 @@ impl OutboxTarget {
         publisher: &mut dyn Publisher,
         messages: &[BrokerMessage],
     ) -> Vec<Result<(), PublishError>> {
-        let results = answered(host, async { Ok(publisher.publish(messages).await) }).await;
+        let results =
+            with_call_timeout(host, async { Ok(publisher.publish(messages).await) }).await;
         let results = results.and_then(|results| match results.len() == messages.len() {
             true => Ok(results),
             false => Err(Unavailable::new("the adapter has not answered for each message")),

@@ -2,8 +2,8 @@ use std::convert::Infallible;
 
 use catga_broker::{Delivery, Queue};
 
-use super::intake::{Interruption, Origin};
-use super::{Intake, answered};
+use super::intake::{Interruption, MessageOrigin};
+use super::{Intake, with_call_timeout};
 use crate::commit::Writes;
 
 impl Intake<'_> {
@@ -13,16 +13,18 @@ impl Intake<'_> {
     }
 
     async fn consume(&self, queue: &dyn Queue) -> Result<Infallible, Interruption> {
-        let mut deliveries = self.while_owned(answered(self.host(), queue.consume())).await??;
+        let mut deliveries =
+            self.while_owned(with_call_timeout(self.host(), queue.consume())).await??;
         loop {
             let Delivery { message, acknowledge } = self.next("", &mut deliveries).await?;
             let name = match &message.id {
                 Some(id) => format!("message `{id:.100}`"),
                 None => "a message".to_owned(),
             };
-            let origin = Origin { partition: "", name, fence: None, writes: Writes::default() };
+            let origin =
+                MessageOrigin { partition: "", name, fence: None, writes: Writes::default() };
             self.take(&message, origin).await?;
-            answered(self.host(), acknowledge).await?;
+            with_call_timeout(self.host(), acknowledge).await?;
             self.target.monitor.recovered("");
         }
     }

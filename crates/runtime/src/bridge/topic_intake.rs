@@ -11,8 +11,8 @@ use futures_util::future::{Either, select};
 use futures_util::stream::FuturesUnordered;
 
 use super::inbox::CATEGORY;
-use super::intake::{Interruption, Origin, Taken};
-use super::{Intake, answered};
+use super::intake::{Interruption, MessageOrigin, MessageOutcome};
+use super::{Intake, with_call_timeout};
 use crate::agenda::stored::{encode, read};
 use crate::commit::Writes;
 use crate::race::yield_now;
@@ -60,14 +60,15 @@ impl Intake<'_> {
     ) -> Result<Vec<String>, Interruption> {
         self.sleep(wait).await?;
         loop {
-            let error = match self.while_owned(answered(self.host(), topic.partitions())).await? {
-                Ok(partitions) if partitions.is_empty() => "it has no partitions".to_owned(),
-                Ok(partitions) => {
-                    self.target.monitor.recovered("");
-                    return Ok(partitions);
-                }
-                Err(error) => error.to_string(),
-            };
+            let error =
+                match self.while_owned(with_call_timeout(self.host(), topic.partitions())).await? {
+                    Ok(partitions) if partitions.is_empty() => "it has no partitions".to_owned(),
+                    Ok(partitions) => {
+                        self.target.monitor.recovered("");
+                        return Ok(partitions);
+                    }
+                    Err(error) => error.to_string(),
+                };
             self.wait_after("", error).await?;
         }
     }
@@ -82,7 +83,8 @@ impl Intake<'_> {
         let (committer, monitor) = (&self.agenda.committer, &self.target.monitor);
         let key = StreamName::new(CATEGORY, &(self.target.inbox.name, partition));
         let (mut written, from) = read::<u64>(&*committer.journal, &key).await?.unzip();
-        let entries = answered(self.host(), topic.read(partition, from.unwrap_or_default()));
+        let entries =
+            with_call_timeout(self.host(), topic.read(partition, from.unwrap_or_default()));
         let mut entries = self.while_owned(entries).await??;
         let mut ignored_until = Duration::ZERO;
         loop {
@@ -92,11 +94,11 @@ impl Intake<'_> {
             writes.require(key.clone(), written);
             writes.put(key.clone(), encode(&offset.saturating_add(1)));
             let (name, fence) = (format!("message `{partition}@{offset}`"), Some((&key, written)));
-            let origin = Origin { partition, name, fence, writes: writes.clone() };
+            let origin = MessageOrigin { partition, name, fence, writes: writes.clone() };
             match self.take(&message, origin).await? {
-                Taken::Recorded(at) => written = Some(at),
-                Taken::Ignored if self.host().now() < ignored_until => yield_now().await,
-                Taken::Ignored | Taken::Duplicate => {
+                MessageOutcome::Recorded(at) => written = Some(at),
+                MessageOutcome::Ignored if self.host().now() < ignored_until => yield_now().await,
+                MessageOutcome::Ignored | MessageOutcome::Duplicate => {
                     let at = committer.commit_writes(writes, &NO_CONTEXT).await?;
                     written = Some(at.ok_or_else(Interruption::moved)?);
                     ignored_until = self.host().now().saturating_add(IGNORED_INTERVAL);

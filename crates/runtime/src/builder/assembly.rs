@@ -19,7 +19,7 @@ use crate::forward::{PeerRequestHandler, RemoteHandlers};
 use crate::lifecycle::Lifecycle;
 use crate::metrics::Metrics;
 use crate::modules::ModuleParts;
-use crate::node::Inner;
+use crate::node::NodeInner;
 use crate::projector::Projections;
 use crate::releases::Release;
 use crate::saga::SagaDispatch;
@@ -236,7 +236,7 @@ impl Assembly {
         }
         tasks.extend(self.subscriptions.start(&committer, now));
         tracing::info!(node = %name, log = journal.guarantees().log, "started");
-        let node = Arc::new(Inner {
+        let node = Arc::new(NodeInner {
             name,
             host,
             limits,

@@ -61,7 +61,7 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
     /// # Errors
     /// As [`start`](Self::start).
     pub async fn rehearse(self) -> Result<Rehearsal, StartError> {
-        let Opened { assembly, parts: Parts { journal, .. }, .. } = self.open().await?;
+        let OpenedNode { assembly, parts: Parts { journal, .. }, .. } = self.open().await?;
         let rehearsal = async {
             journal.head(ReadLevel::Linearizable).await?;
             rehearse(&assembly.catalog, &*journal, &|_| true, false).await
@@ -71,7 +71,7 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
         rehearsal.map_err(journal_fault)
     }
 
-    async fn open(mut self) -> Result<Opened, StartError> {
+    async fn open(mut self) -> Result<OpenedNode, StartError> {
         let Options {
             name,
             host,
@@ -119,12 +119,12 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
         let opened = Box::pin(self.backend.open(host.clone(), name.clone())).await;
         let mut parts = opened.map_err(journal_fault)?;
         parts.is_balanced |= is_balanced;
-        Ok(Opened { name, host, limits, assembly, parts })
+        Ok(OpenedNode { name, host, limits, assembly, parts })
     }
 }
 
 /// A valid configuration with its open journal.
-struct Opened {
+struct OpenedNode {
     name: NodeName,
     host: Arc<dyn Host>,
     limits: Limits,
@@ -132,10 +132,10 @@ struct Opened {
     parts: Parts,
 }
 
-fn start_on(opened: Opened) -> BoxFuture<'static, Result<Node, StartError>> {
+fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> {
     // Boxed, so that this crate compiles it, and not each program again.
     Box::pin(async move {
-        let Opened { name, host, limits, mut assembly, parts } = opened;
+        let OpenedNode { name, host, limits, mut assembly, parts } = opened;
         let Parts { journal, views, cursors, data_dir, peers, is_balanced, listener } = parts;
         if let Some(command) = assembly.remote.first().copied().filter(|_| peers.is_none()) {
             journal.shutdown().await;

@@ -10,7 +10,7 @@ use tokio::sync::SemaphorePermit;
 use super::backlog::BacklogEntry;
 use super::call_context::idempotency_key;
 use super::overload::identity;
-use super::{AdmittedCommand, Committer, Forwarded, PayloadHashes, SessionGuard};
+use super::{AdmittedCommand, Committer, ForwardedState, PayloadHashes, SessionGuard};
 use crate::forward::ForwardedCommand;
 
 /// How many bytes of payload count as one more command against `limits.in_flight`.
@@ -93,7 +93,7 @@ impl Committer {
             return Err(self.reject(name, overload));
         }
         let forwarded =
-            Forwarded { acks: command.acks.clone(), proposed: RecordedAnswer::default() };
+            ForwardedState { acks: command.acks.clone(), proposed: RecordedAnswer::default() };
         let (id, bytes) = (command.id, command.payload.len());
         let key = idempotency_key(name, context);
         let mut admitted =
@@ -110,7 +110,7 @@ impl Committer {
         id: MessageId,
         bytes: usize,
         remaining: Duration,
-        forwarded: Box<Forwarded>,
+        forwarded: Box<ForwardedState>,
     ) -> Result<AdmittedCommand<'_>, Fault> {
         let (until, entry) = self.arrive(key.as_ref(), Some(id), remaining);
         let weight = self.weight(bytes);

@@ -20,7 +20,7 @@ pub(crate) struct AdmittedCommand<'c> {
     /// The deadline, on the host's clock.
     pub(crate) until: Duration,
     /// Boxed, since most commands are called on this node.
-    pub(crate) forwarded: Option<Box<Forwarded>>,
+    pub(crate) forwarded: Option<Box<ForwardedState>>,
     /// Some if a send or a saga runs the command.
     pub(crate) joined: Option<&'c JoinedJob<'c>>,
     /// Some while the handler runs on this node and another leads.
@@ -38,7 +38,7 @@ pub(crate) struct AdmittedCommand<'c> {
 
 /// What the leader keeps of a command that a peer forwarded.
 #[derive(Debug, Default)]
-pub(crate) struct Forwarded {
+pub(crate) struct ForwardedState {
     /// The acknowledgements of the peer's session.
     pub(crate) acks: SessionAcks,
     /// The answer that the last attempt proposed; the peer gets these bytes.
@@ -63,7 +63,7 @@ impl AdmittedCommand<'_> {
     }
 
     /// Gives a fault the outcome `Unknown` if an attempt is in doubt.
-    pub(crate) fn concluded<E>(&self, failure: Failure<E>) -> Failure<E> {
+    pub(crate) fn mark_if_in_doubt<E>(&self, failure: Failure<E>) -> Failure<E> {
         match failure {
             Failure::Fault(fault) if self.session_guard.in_doubt => {
                 Failure::Fault(fault.with_outcome(Outcome::Unknown))

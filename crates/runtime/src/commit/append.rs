@@ -6,7 +6,7 @@ use catga_engine::{Effect, RecordWrite, Verdict};
 use catga_journal::RecordedOutcome;
 
 use super::{
-    AdmittedCommand, Committer, PayloadHashes, Writes, changed_meanwhile, not_ended, rejected,
+    AdmittedCommand, Committer, PayloadHashes, Writes, changed_meanwhile, invalid_effect, not_ended,
 };
 use crate::forward::{
     EncodedAnswer, ForwardResponse, Target, effect_request, is_retried_at_leader,
@@ -61,7 +61,7 @@ impl Committer {
         let pending = self.propose(call, effect)?;
         match self.wait_for_verdict(call, pending).await?.verdict {
             Verdict::Counted { offset } | Verdict::Duplicate { of: offset } => Ok(offset),
-            Verdict::Invalid(rejection) => Err(rejected(id, key.as_ref(), rejection)),
+            Verdict::Invalid(rejection) => Err(invalid_effect(id, key.as_ref(), rejection)),
             Verdict::Conflict { .. } => Err(changed_meanwhile()),
         }
     }

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use catga_host::Host;
 
-use super::evidence::{Counts, Evidence};
+use super::overload_detector::{CommandCounts, OverloadDetector};
 use super::pace::{PaceMeter, Sample};
 use crate::in_flight::{CommandIdentity, InFlightCommands};
 use crate::mutex::lock;
@@ -31,7 +31,7 @@ pub(super) struct Backlog {
     waiting: AtomicUsize,
     /// The number of calls with each identity, among those that arrived while the node was saturated.
     identities: Mutex<HashMap<Arc<CommandIdentity>, usize>>,
-    /// As in [`Counts`].
+    /// As in [`CommandCounts`].
     finished: AtomicU64,
     late: AtomicU64,
     rejected: AtomicU64,
@@ -40,7 +40,7 @@ pub(super) struct Backlog {
     /// In microseconds on the host's clock, as `next_warning` is.
     next_sample: AtomicU64,
     next_warning: AtomicU64,
-    meters: Mutex<(PaceMeter, Evidence)>,
+    meters: Mutex<(PaceMeter, OverloadDetector)>,
     /// The bits of the best pace, in commands a second; zero unless the node is overloaded and knows its capacity.
     pace: AtomicU64,
 }
@@ -68,7 +68,7 @@ pub(super) struct BacklogEntry<'a> {
 }
 
 /// Counts a command that waits for a permit until it is dropped.
-pub(super) struct Waiting<'a>(&'a Backlog);
+pub(super) struct WaitingGuard<'a>(&'a Backlog);
 
 impl Backlog {
     /// With a `free_backlog` of zero, it finds no overload.
@@ -119,12 +119,12 @@ impl Backlog {
             return;
         }
         let saturated_in = self.is_saturated().then(term).flatten();
-        let (meter, evidence) = &mut *lock(&self.meters);
+        let (meter, detector) = &mut *lock(&self.meters);
         let [finished, late, rejected] =
             [&self.finished, &self.late, &self.rejected].map(|count| count.load(Relaxed));
         meter.add(Sample { at: now, finished, saturated_in });
         let is_overloaded =
-            evidence.add(now, Counts { finished, late, rejected }, saturated_in.is_some());
+            detector.add(now, CommandCounts { finished, late, rejected }, saturated_in.is_some());
         let pace = meter.best().filter(|_| is_overloaded);
         self.pace.store(pace.unwrap_or(0.0).to_bits(), Relaxed);
     }
@@ -159,10 +159,10 @@ impl Backlog {
 }
 
 impl<'a> BacklogEntry<'a> {
-    pub(super) fn wait(&self) -> Option<Waiting<'a>> {
+    pub(super) fn wait(&self) -> Option<WaitingGuard<'a>> {
         (!self.is_repeat).then(|| {
             self.backlog.waiting.fetch_add(1, Relaxed);
-            Waiting(self.backlog)
+            WaitingGuard(self.backlog)
         })
     }
 
@@ -199,7 +199,7 @@ impl Drop for BacklogEntry<'_> {
     }
 }
 
-impl Drop for Waiting<'_> {
+impl Drop for WaitingGuard<'_> {
     fn drop(&mut self) {
         self.0.waiting.fetch_sub(1, Relaxed);
     }

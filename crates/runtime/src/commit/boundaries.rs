@@ -8,7 +8,7 @@ use catga_engine::FORGETS_EVENTS;
 use super::writes::ACTIVATION_WAIT;
 use super::{Committer, Writes};
 use crate::agenda::stored::encode;
-use crate::retention::Queue;
+use crate::retention::RetentionQueue;
 
 /// The record of an ended stream, with its last version. It stays for ever.
 ///
@@ -61,7 +61,7 @@ impl Committer {
             if let Some(time) = forget_after.filter(|_| *version > 1) {
                 let ms = u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
                 let due_ms = self.journal_time_ms().saturating_add(ms);
-                Queue::Streams.push(due_ms, stream, *version, &mut writes);
+                RetentionQueue::Streams.push(due_ms, stream, *version, &mut writes);
             }
         }
         Ok(writes)

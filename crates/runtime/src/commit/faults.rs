@@ -5,7 +5,7 @@ use catga_engine::{IdempotencyKey, InvalidEffect};
 
 use crate::nearly_full::approximately;
 
-pub(crate) fn rejected(
+pub(crate) fn invalid_effect(
     id: MessageId,
     key: Option<&IdempotencyKey>,
     rejection: InvalidEffect,

@@ -8,7 +8,7 @@ use crate::forward::{EncodedAnswer, LeaderCall, Placement, Resolution, Target, c
 use crate::views::Views;
 
 /// The name, the payload and the context of a command.
-type Encoded<'a> = (&'a str, &'a Bytes, &'a Context);
+type CommandParts<'a> = (&'a str, &'a Bytes, &'a Context);
 
 impl Committer {
     /// Sends the command to the node `to` once; see [`LeaderCall::send`].
@@ -16,7 +16,7 @@ impl Committer {
         &self,
         leader_call: &mut LeaderCall<'_>,
         call: &mut AdmittedCommand<'_>,
-        (name, payload, context): Encoded<'_>,
+        (name, payload, context): CommandParts<'_>,
         to: &NodeName,
         placement: Placement,
     ) -> Result<Option<EncodedAnswer>, Resolution> {
@@ -46,7 +46,7 @@ impl Committer {
     pub(crate) async fn pass_on(
         &self,
         call: &mut AdmittedCommand<'_>,
-        command: Encoded<'_>,
+        command: CommandParts<'_>,
     ) -> Result<EncodedAnswer, Fault> {
         let balance = self.balance.as_ref().expect("only a balanced node has remote commands");
         let (name, directory) = (command.0, &balance.directory);

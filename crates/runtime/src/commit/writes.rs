@@ -10,7 +10,7 @@ use catga_core::{
 };
 use catga_engine::{Effect, RecordWrite, RecordedAnswer, Verdict};
 
-use super::{AdmittedCommand, Committer, InternalEffect, PayloadHashes, rejected};
+use super::{AdmittedCommand, Committer, InternalEffect, PayloadHashes, invalid_effect};
 
 /// The first engine version all of whose builds run the agenda.
 const HAS_AGENDA: u32 = 4;
@@ -125,7 +125,7 @@ impl Committer {
         match verdict? {
             Verdict::Counted { offset } | Verdict::Duplicate { of: offset } => Ok(Some(offset)),
             Verdict::Conflict { .. } => Ok(None),
-            Verdict::Invalid(rejection) => Err(rejected(id, None, rejection)),
+            Verdict::Invalid(rejection) => Err(invalid_effect(id, None, rejection)),
         }
     }
 

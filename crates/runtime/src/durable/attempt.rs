@@ -13,10 +13,10 @@ use super::encoding::recorded;
 use super::stream_reader::StreamReader;
 use super::{DurableDispatch, Execution};
 use crate::commit::{
-    AdmittedCommand, HasUnorderedData, Proposal, changed_meanwhile, not_ended, people_added,
-    rejected, too_late,
+    AdmittedCommand, HasUnorderedData, Proposal, changed_meanwhile, invalid_effect, not_ended,
+    people_added, too_late,
 };
-use crate::sends::Sender;
+use crate::sends::SendOrigin;
 use crate::stream_queues::EffectDecision;
 use crate::telemetry::Stage;
 
@@ -31,7 +31,7 @@ pub(super) struct Conflict {
 }
 
 /// A proposed effect.
-struct Proposed {
+struct ProposedEffect {
     pending: Proposal,
     /// The streams of the conditions of the handler, in order. Joined conditions follow them.
     conditions: Box<[Option<StreamName>]>,
@@ -106,7 +106,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
                 });
             }
         };
-        let Proposed { pending, conditions, decision } = proposed;
+        let ProposedEffect { pending, conditions, decision } = proposed;
         let verdict =
             committer.wait_for_verdict(call, pending).await.map(|committed| committed.verdict);
         if let Some(decision) = decision {
@@ -137,7 +137,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
                 }
             }
             Ok(Verdict::Invalid(rejection)) => {
-                Execution::Failed(rejected(call.id, call.key.as_ref(), rejection))
+                Execution::Failed(invalid_effect(call.id, call.key.as_ref(), rejection))
             }
             Err(fault) => Execution::Failed(fault),
         })
@@ -151,7 +151,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         context: &Context,
         call: &mut AdmittedCommand<'_>,
         reader: &StreamReader,
-    ) -> Result<Option<Proposed>, Fault> {
+    ) -> Result<Option<ProposedEffect>, Fault> {
         let committer = &self.committer;
         let Some(recorded) = recorded::<M>(answer, call.joined.is_some())? else { return Ok(None) };
         let mut staged = tx.finish()?;
@@ -196,7 +196,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
                 Some(job) => job.origin.to_owned(),
                 None => format!("{}/{}", committer.journal.incarnation(), call.id),
             };
-            let sender = Sender { context, origin, id: call.id, is_job: call.joined.is_some() };
+            let sender = SendOrigin { context, origin, id: call.id, is_job: call.joined.is_some() };
             committer.send_writes(&staged.sends, &sender)?.join(&mut effect);
         }
         if let Some(joined) = call.joined {
@@ -211,6 +211,6 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         let attempt = effect.attempt;
         let pending = committer.propose(call, effect)?;
         let decision = reader.pass_on(attempt, changed, staged.states);
-        Ok(Some(Proposed { pending, conditions, decision }))
+        Ok(Some(ProposedEffect { pending, conditions, decision }))
     }
 }

@@ -6,7 +6,7 @@ use catga_host::BoxFuture;
 use super::{Execution, UntypedDispatch};
 use crate::agenda::catalog::{JoinedError, JoinedHandler};
 use crate::commit::{JoinedJob, PayloadHashes};
-use crate::telemetry::{CommandResult, Origin};
+use crate::telemetry::{CommandOrigin, CommandResult};
 
 impl<M, S, E, H> JoinedHandler for UntypedDispatch<M, S, E, H>
 where
@@ -27,7 +27,7 @@ where
             let mut traced = None;
             let ledger = dispatch
                 .metrics
-                .ledger(Origin::Local, || &mut **traced.insert(Box::new(context.clone())));
+                .ledger(CommandOrigin::Local, || &mut **traced.insert(Box::new(context.clone())));
             let context = traced.as_deref().unwrap_or(context);
             let started = committer.host.now();
             let admitted = committer.admit(M::NAME, payload, PayloadHashes::default(), context);

@@ -60,7 +60,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
             Routed::Elsewhere(answer) => {
                 self.committer.report_answer(&answer, &self.views, report).await;
                 let answer = decode_outcome::<M>(&answer.outcome, answer.offset);
-                answer.map_err(|failure| call.concluded(failure))
+                answer.map_err(|failure| call.mark_if_in_doubt(failure))
             }
         }
     }
@@ -87,7 +87,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
                 let answer = handler.answer.expect("a completed handler has left its answer");
                 let answer = match offset {
                     Some(_) => answer,
-                    None => answer.map_err(|failure| call.concluded(failure)),
+                    None => answer.map_err(|failure| call.mark_if_in_doubt(failure)),
                 };
                 Routed::Here(Execution::Completed(answer, offset))
             }

@@ -11,7 +11,7 @@ use catga_fuzz::{Choices, Counting, allocated};
 use catga_journal::{Committed, RecordedOutcome};
 
 use super::request::BATCH_REQUESTS_MAX;
-use super::request::{Incoming, ReadRequestError, Request, RequestBody, batch_request};
+use super::request::{IncomingRequest, PeerRequest, ReadRequestError, RequestBody, batch_request};
 use super::response::{batch_response, responses_of};
 use super::{
     EncodedAnswer, ForwardResponse, ForwardedCommand, OnConflict, Order, Placement,
@@ -59,7 +59,7 @@ fn context(choices: &mut Choices<'_>, id: MessageId, remaining: Duration) -> Con
     context
 }
 
-fn command(choices: &mut Choices<'_>) -> Request {
+fn command(choices: &mut Choices<'_>) -> PeerRequest {
     let (id, remaining) = (id(choices), Duration::from_micros(choices.number()));
     let command = ForwardedCommand {
         name: choices.text(30),
@@ -77,10 +77,10 @@ fn command(choices: &mut Choices<'_>) -> Request {
         placement: *choices.one_of(&[Placement::Leader, Placement::Any, Placement::Queue]),
         is_rejectable: choices.flip(),
     };
-    Request { body: RequestBody::Command(Box::new(command)), remaining }
+    PeerRequest { body: RequestBody::Command(Box::new(command)), remaining }
 }
 
-fn effect(choices: &mut Choices<'_>) -> Request {
+fn effect(choices: &mut Choices<'_>) -> PeerRequest {
     let message = id(choices);
     let attempt = AttemptId { message, term: choices.number(), sequence: choices.number() };
     let mut effect = Effect::new(message, attempt);
@@ -89,7 +89,7 @@ fn effect(choices: &mut Choices<'_>) -> Request {
         .flip()
         .then(|| Directive::OpenSession { node: choices.text(9), nonce: choices.number() });
     let remaining = Duration::from_micros(choices.number());
-    Request { body: RequestBody::Effect(Box::new(effect)), remaining }
+    PeerRequest { body: RequestBody::Effect(Box::new(effect)), remaining }
 }
 
 fn announcement(choices: &mut Choices<'_>) -> Option<Box<Announcement>> {
@@ -100,7 +100,7 @@ fn announcement(choices: &mut Choices<'_>) -> Option<Box<Announcement>> {
 }
 
 /// A request of a balanced node.
-fn balanced(choices: &mut Choices<'_>) -> Request {
+fn balanced(choices: &mut Choices<'_>) -> PeerRequest {
     let body = match choices.below(3) {
         0 => RequestBody::Head(choices.text(30)),
         1 => RequestBody::Announce(announcement(choices)),
@@ -112,10 +112,10 @@ fn balanced(choices: &mut Choices<'_>) -> Request {
             RequestBody::Order(Box::new(Order { effect, term, on_conflict }))
         }
     };
-    Request { body, remaining: Duration::from_micros(choices.number()) }
+    PeerRequest { body, remaining: Duration::from_micros(choices.number()) }
 }
 
-fn encoded(request: &Request) -> Bytes {
+fn encoded(request: &PeerRequest) -> Bytes {
     match &request.body {
         RequestBody::Command(command) => {
             let ForwardedCommand {
@@ -148,24 +148,24 @@ fn encoded(request: &Request) -> Bytes {
 }
 
 fn try_request(bytes: &Bytes) {
-    let (read, took) = allocated(|| Incoming::decode(bytes.clone(), PAYLOAD_MAX));
+    let (read, took) = allocated(|| IncomingRequest::decode(bytes.clone(), PAYLOAD_MAX));
     assert!(took.largest <= 64 * bytes.len() + 1024, "{took:?} of {} bytes", bytes.len());
     match read {
-        Ok(Incoming::Single(request)) => {
+        Ok(IncomingRequest::Single(request)) => {
             if let RequestBody::Command(command) = &request.body {
                 assert!(command.acks.kept.len() <= KEPT_MAX);
                 assert_eq!(command.context.message_id, Some(command.id));
                 assert_eq!(command.context.deadline, Some(request.remaining));
             }
-            assert_eq!(Request::decode(encoded(&request), PAYLOAD_MAX), Ok(request));
+            assert_eq!(PeerRequest::decode(encoded(&request), PAYLOAD_MAX), Ok(request));
         }
-        Ok(Incoming::WallClock | Incoming::Release) => {}
-        Ok(Incoming::Batch(parts)) => {
+        Ok(IncomingRequest::WallClock | IncomingRequest::Release) => {}
+        Ok(IncomingRequest::Batch(parts)) => {
             assert!(parts.len() <= BATCH_REQUESTS_MAX);
-            let whole = Request::decode(bytes.clone(), PAYLOAD_MAX);
+            let whole = PeerRequest::decode(bytes.clone(), PAYLOAD_MAX);
             assert!(matches!(whole, Err(ReadRequestError::Malformed(_))), "{whole:?}");
             for part in parts {
-                let _ = Request::decode(part, PAYLOAD_MAX);
+                let _ = PeerRequest::decode(part, PAYLOAD_MAX);
             }
         }
         Err(error) => assert!(!error.to_string().is_empty()),
@@ -191,7 +191,7 @@ fn requests_round_trip_or_are_rejected() {
                 };
                 let request = make(&mut choices);
                 let bytes = encoded(&request);
-                assert_eq!(Request::decode(bytes.clone(), PAYLOAD_MAX), Ok(request));
+                assert_eq!(PeerRequest::decode(bytes.clone(), PAYLOAD_MAX), Ok(request));
                 bytes
             }
         }

@@ -28,7 +28,7 @@ const FRAME_BYTES_MAX: usize = 64 << 10;
 
 /// A decoded request of a peer.
 #[derive(Debug, PartialEq)]
-pub(super) struct Request {
+pub(super) struct PeerRequest {
     pub(super) body: RequestBody,
     /// The time until the deadline.
     pub(super) remaining: Duration,
@@ -49,8 +49,8 @@ pub(super) enum RequestBody {
 }
 
 #[derive(Debug, PartialEq)]
-pub(super) enum Incoming {
-    Single(Request),
+pub(super) enum IncomingRequest {
+    Single(PeerRequest),
     /// Independent requests, not decoded yet.
     Batch(Vec<Bytes>),
     WallClock,
@@ -153,7 +153,7 @@ pub(super) fn batch_request(
     encode(Body::Batch(wire::Batch { parts }), remaining)
 }
 
-impl Incoming {
+impl IncomingRequest {
     /// Decodes a request with a payload of at most `payload_max` bytes, or a batch of them.
     pub(super) fn decode(bytes: Bytes, payload_max: usize) -> Result<Self, ReadRequestError> {
         let limit = payload_max + FRAME_BYTES_MAX;
@@ -194,18 +194,18 @@ impl Incoming {
             Some(Body::Release(())) => return Ok(Self::Release),
             None => return Err(malformed("its kind is unknown to this node")),
         };
-        Ok(Self::Single(Request { body, remaining }))
+        Ok(Self::Single(PeerRequest { body, remaining }))
     }
 }
 
-impl Request {
+impl PeerRequest {
     /// Decodes a single request; a batch is malformed.
     pub(super) fn decode(bytes: Bytes, payload_max: usize) -> Result<Self, ReadRequestError> {
-        match Incoming::decode(bytes, payload_max)? {
-            Incoming::Single(request) => Ok(request),
-            Incoming::WallClock => Err(malformed("it asks for the clock within a batch")),
-            Incoming::Release => Err(malformed("it asks for the release within a batch")),
-            Incoming::Batch(_) => Err(malformed("it is a batch within a batch")),
+        match IncomingRequest::decode(bytes, payload_max)? {
+            IncomingRequest::Single(request) => Ok(request),
+            IncomingRequest::WallClock => Err(malformed("it asks for the clock within a batch")),
+            IncomingRequest::Release => Err(malformed("it asks for the release within a batch")),
+            IncomingRequest::Batch(_) => Err(malformed("it is a batch within a batch")),
         }
     }
 }

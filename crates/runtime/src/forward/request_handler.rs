@@ -10,19 +10,19 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 
 use super::release::release_response;
-use super::request::{Incoming, ReadRequestError, Request, RequestBody};
+use super::request::{IncomingRequest, PeerRequest, ReadRequestError, RequestBody};
 use super::response::batch_response;
 use super::wall_clock::wall_clock_response;
 use super::{ForwardResponse, Placement};
 use crate::PeerRequests;
-use crate::node::{Inner, shutting_down};
+use crate::node::{NodeInner, shutting_down};
 
 /// How long the response to a batch waits for its last command. One log entry usually completes all of
 /// them, and the sender also completes a recorded command when it applies the effect.
 const BATCH_RESPONSE_WAIT: Duration = Duration::from_millis(25);
 
 /// Handles the requests of peers until the node is dropped.
-pub(crate) struct PeerRequestHandler(pub(crate) Weak<Inner>);
+pub(crate) struct PeerRequestHandler(pub(crate) Weak<NodeInner>);
 
 impl PeerRequests for PeerRequestHandler {
     fn handle(&self, from: &NodeName, request: Bytes) -> BoxFuture<'static, Bytes> {
@@ -31,18 +31,20 @@ impl PeerRequests for PeerRequestHandler {
             let Some(node) = node else {
                 return ForwardResponse::retry(shutting_down()).encode();
             };
-            match Incoming::decode(request, node.limits.command_bytes) {
-                Ok(Incoming::Single(request)) => node.handle_request(&from, request).await.encode(),
-                Ok(Incoming::WallClock) => wall_clock_response(node.host.wall_ms()),
-                Ok(Incoming::Release) => node.announce_release(),
-                Ok(Incoming::Batch(requests)) => node.handle_batch(from, requests).await,
+            match IncomingRequest::decode(request, node.limits.command_bytes) {
+                Ok(IncomingRequest::Single(request)) => {
+                    node.handle_request(&from, request).await.encode()
+                }
+                Ok(IncomingRequest::WallClock) => wall_clock_response(node.host.wall_ms()),
+                Ok(IncomingRequest::Release) => node.announce_release(),
+                Ok(IncomingRequest::Batch(requests)) => node.handle_batch(from, requests).await,
                 Err(error) => ForwardResponse::failed(unreadable(&from, &error)).encode(),
             }
         })
     }
 }
 
-impl Inner {
+impl NodeInner {
     /// A node that is about to stop holds no schema back.
     fn announce_release(&self) -> Bytes {
         match self.lifecycle.is_running() && self.journal.failure().is_none() {
@@ -57,11 +59,11 @@ impl Inner {
     /// continues in a task of its own, and the sender asks for its answer again.
     async fn handle_batch(self: Arc<Self>, from: NodeName, requests: Vec<Bytes>) -> Bytes {
         let mut responses = vec![None; requests.len()];
-        let decode = |request| Request::decode(request, self.limits.command_bytes);
+        let decode = |request| PeerRequest::decode(request, self.limits.command_bytes);
         let requests: Vec<_> = requests.into_iter().map(decode).collect();
         // Sent again, an effect would be logged again. Effects wait only for the log, and end by their deadlines.
-        let effect_wait = |request: &Result<Request, _>| match request {
-            Ok(Request { body: RequestBody::Order(_), remaining }) => *remaining,
+        let effect_wait = |request: &Result<PeerRequest, _>| match request {
+            Ok(PeerRequest { body: RequestBody::Order(_), remaining }) => *remaining,
             _ => Duration::ZERO,
         };
         let wait = requests.iter().map(effect_wait).fold(BATCH_RESPONSE_WAIT, Duration::max);
@@ -95,9 +97,9 @@ impl Inner {
         )
     }
 
-    async fn handle_request(&self, from: &NodeName, request: Request) -> ForwardResponse {
+    async fn handle_request(&self, from: &NodeName, request: PeerRequest) -> ForwardResponse {
         let committer = &self.committer;
-        // Also while the node drains, since it still does its duties.
+        // Also while the node drains, since it still runs its workloads.
         if let RequestBody::Announce(announcement) = request.body {
             committer.note_announcement(from, announcement.map(|announcement| *announcement));
             let own = committer.balance.as_ref().and_then(|balance| balance.directory.own());

@@ -9,7 +9,7 @@ use catga_engine::{Directive, Effect};
 use catga_journal::RecordedOutcome;
 
 use super::request::BATCH_REQUESTS_MAX;
-use super::request::{Incoming, ReadRequestError, Request, RequestBody, batch_request};
+use super::request::{IncomingRequest, PeerRequest, ReadRequestError, RequestBody, batch_request};
 use super::response::{batch_response, responses_of};
 use super::{
     EncodedAnswer, ForwardResponse, ForwardedCommand, Placement, command_request, effect_request,
@@ -67,9 +67,9 @@ fn command() -> (ForwardedCommand, Bytes) {
 #[test]
 fn commands_round_trip() {
     let (command, bytes) = command();
-    let request = Request::decode(bytes, 100).expect("valid");
+    let request = PeerRequest::decode(bytes, 100).expect("valid");
     let body = RequestBody::Command(Box::new(command));
-    assert_eq!(request, Request { body, remaining: REMAINING });
+    assert_eq!(request, PeerRequest { body, remaining: REMAINING });
 }
 
 #[test]
@@ -81,7 +81,7 @@ fn a_leader_of_an_earlier_release_scopes_the_key_as_this_one_does() {
     let mut request = wire::Request::decode(command().1).expect("valid");
     let Some(wire::Body::Command(known)) = &mut request.body else { panic!("it is a command") };
     (known.caller, known.grants) = (None, Vec::new());
-    let request = Request::decode(request.encode_to_vec().into(), 1000).expect("valid");
+    let request = PeerRequest::decode(request.encode_to_vec().into(), 1000).expect("valid");
     let RequestBody::Command(read) = request.body else { panic!("it is a command") };
     assert_eq!(read.context.owner_of_key(), Some("ann (tenant)"));
 }
@@ -91,14 +91,14 @@ fn only_effects_without_a_handler_are_forwarded() {
     let id = MessageId::new(SessionId(0), 5);
     let mut effect = Effect::new(id, AttemptId { message: id, term: 1, sequence: 2 });
     effect.directive = Some(Directive::OpenSession { node: "n".to_owned(), nonce: 5 });
-    let request = Request::decode(effect_request(effect.clone(), REMAINING), 100);
+    let request = PeerRequest::decode(effect_request(effect.clone(), REMAINING), 100);
     assert_eq!(request.expect("valid").body, RequestBody::Effect(Box::new(effect.clone())));
     let mut decided = effect.clone();
     decided.conditions.push(Condition::StreamAbsent { stream: StreamName::from_stored("a") });
     let mut raises = effect;
     raises.directive = Some(Directive::RaiseEngine { to: 1 });
     for refused in [decided, raises] {
-        let request = Request::decode(effect_request(refused, REMAINING), 100);
+        let request = PeerRequest::decode(effect_request(refused, REMAINING), 100);
         assert!(matches!(request, Err(ReadRequestError::Malformed(_))), "{request:?}");
     }
 }
@@ -141,23 +141,23 @@ fn malformed_and_oversized_requests_are_rejected() {
     for len in 0..bytes.len() {
         let cut = bytes.slice(..len);
         // A request that is cut between two fields may still be valid.
-        let _ = Request::decode(cut.clone(), 100);
+        let _ = PeerRequest::decode(cut.clone(), 100);
         let _ = ForwardResponse::decode(cut);
     }
     for place in 0..bytes.len() {
         for bit in 0..8 {
             let mut changed = bytes.to_vec();
             changed[place] ^= 1 << bit;
-            let _ = Request::decode(changed.clone().into(), 100);
+            let _ = PeerRequest::decode(changed.clone().into(), 100);
             let _ = ForwardResponse::decode(changed.into());
         }
     }
-    assert!(Request::decode(Bytes::new(), 100).is_err());
+    assert!(PeerRequest::decode(Bytes::new(), 100).is_err());
     assert!(ForwardResponse::decode(Bytes::new()).is_err());
-    let large = Request::decode(vec![0; 300 << 10].into(), 100);
+    let large = PeerRequest::decode(vec![0; 300 << 10].into(), 100);
     assert_eq!(large, Err(ReadRequestError::TooLarge(300 << 10, (64 << 10) + 100)));
     // Field 1 is the version.
-    assert_eq!(Request::decode(vec![8, 9].into(), 100), Err(ReadRequestError::Newer(9)));
+    assert_eq!(PeerRequest::decode(vec![8, 9].into(), 100), Err(ReadRequestError::Newer(9)));
     assert!(ForwardResponse::decode(vec![8, 9].into()).is_err());
 }
 
@@ -177,8 +177,11 @@ fn a_single_request_cannot_use_the_limit_of_a_batch() {
     );
     let len = bytes.len();
     let limit = (64 << 10) + 100;
-    assert_eq!(Request::decode(bytes.clone(), 100), Err(ReadRequestError::TooLarge(len, limit)));
-    assert!(Request::decode(bytes, 70 << 10).is_ok());
+    assert_eq!(
+        PeerRequest::decode(bytes.clone(), 100),
+        Err(ReadRequestError::TooLarge(len, limit))
+    );
+    assert!(PeerRequest::decode(bytes, 70 << 10).is_ok());
 }
 
 #[test]
@@ -186,11 +189,14 @@ fn batches_round_trip_up_to_their_limit() {
     let (_, bytes) = command();
     let requests = vec![bytes; BATCH_REQUESTS_MAX];
     let batch = batch_request(requests.clone(), REMAINING);
-    assert_eq!(Incoming::decode(batch.clone(), 100), Ok(Incoming::Batch(requests.clone())));
-    let within = Request::decode(batch, 100);
+    assert_eq!(
+        IncomingRequest::decode(batch.clone(), 100),
+        Ok(IncomingRequest::Batch(requests.clone()))
+    );
+    let within = PeerRequest::decode(batch, 100);
     assert!(matches!(within, Err(ReadRequestError::Malformed(_))), "{within:?}");
     let one_more = requests.into_iter().chain([Bytes::new()]);
-    let refused = Incoming::decode(batch_request(one_more, REMAINING), 100);
+    let refused = IncomingRequest::decode(batch_request(one_more, REMAINING), 100);
     assert!(matches!(refused, Err(ReadRequestError::Malformed(_))), "{refused:?}");
 }
 

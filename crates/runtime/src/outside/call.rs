@@ -7,7 +7,7 @@ use catga_core::{CallSite, Context, Fault, FaultCode};
 use catga_host::timeout;
 use tokio::sync::SemaphorePermit;
 
-use super::dependency::Admitted;
+use super::dependency::BreakerPermit;
 use super::{Outside, OutsideError};
 
 /// How long a delivery, a send or a step waits for a token where it is. After a longer wait it runs again.
@@ -158,6 +158,6 @@ impl<E: fmt::Display> Outside<E> {
 struct AttemptPermit<'a> {
     permit: SemaphorePermit<'a>,
     /// None without a circuit breaker.
-    breaker: Option<Admitted<'a>>,
+    breaker: Option<BreakerPermit<'a>>,
     timeout: Duration,
 }

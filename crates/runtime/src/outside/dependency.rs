@@ -99,7 +99,7 @@ impl Dependency {
         }
         let (running, waiting) = self.lock().concurrency.unwrap_or(CONCURRENCY);
         let ahead = self.metrics.waiting.inc();
-        let _queued = Queued(&self.metrics.waiting);
+        let _queued = QueueGuard(&self.metrics.waiting);
         if ahead < i64::from(waiting)
             && let Ok(Ok(permit)) = timeout(self.host(), wait_max, self.running.acquire()).await
         {
@@ -139,10 +139,10 @@ impl Dependency {
     }
 
     /// Passes the circuit breaker with an attempt that ends within `timeout`.
-    pub(super) fn admit(&self, timeout: Duration) -> Result<Admitted<'_>, Fault> {
+    pub(super) fn admit(&self, timeout: Duration) -> Result<BreakerPermit<'_>, Fault> {
         let ticket = self.lock().circuit.admit(self.host().now(), timeout);
         let ticket = ticket.map_err(|wait| self.breaker_is_open(wait))?;
-        Ok(Admitted { dependency: self, ticket })
+        Ok(BreakerPermit { dependency: self, ticket })
     }
 
     pub(super) fn breaker_is_open(&self, wait: Duration) -> Fault {
@@ -177,21 +177,21 @@ impl Dependency {
 }
 
 /// A place in the queue.
-struct Queued<'a>(&'a Gauge);
+struct QueueGuard<'a>(&'a Gauge);
 
-impl Drop for Queued<'_> {
+impl Drop for QueueGuard<'_> {
     fn drop(&mut self) {
         self.0.dec();
     }
 }
 
 /// An attempt that has passed the circuit breaker. It is abandoned if it is dropped without a result.
-pub(super) struct Admitted<'a> {
+pub(super) struct BreakerPermit<'a> {
     dependency: &'a Dependency,
     ticket: Ticket,
 }
 
-impl Admitted<'_> {
+impl BreakerPermit<'_> {
     pub(super) fn answered(self) {
         let Dependency { name, metrics, .. } = self.dependency;
         let mut state = self.dependency.lock();
@@ -226,7 +226,7 @@ impl Admitted<'_> {
     }
 }
 
-impl Drop for Admitted<'_> {
+impl Drop for BreakerPermit<'_> {
     fn drop(&mut self) {
         // After a result this changes nothing: a probe has begun a new epoch.
         self.dependency.lock().circuit.abandon(self.ticket);

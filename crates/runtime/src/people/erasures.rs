@@ -9,14 +9,14 @@ use catga_journal::segment::SegmentError;
 use catga_journal::{BackupError, Backups, ErasedPeople, Filter};
 
 use crate::commit::{Committer, ERASED, RecordedPerson, person_erased, person_of};
-use crate::node::Inner;
+use crate::node::NodeInner;
 
 const ERASURES: Filter = Filter::Names(&[ERASED]);
 
 const PAGE: usize = 500;
 
 /// Adds the erased people to the next backup in `into`.
-pub(crate) async fn with_erased(node: &Inner, into: Backups) -> Result<Backups, BackupError> {
+pub(crate) async fn with_erased(node: &NodeInner, into: Backups) -> Result<Backups, BackupError> {
     if node.committer.person_cipher().is_err() {
         return Ok(into);
     }

@@ -7,8 +7,8 @@ use catga_core::{Fault, FaultCode, NewEvent, NodeName, Outcome};
 use catga_host::BoxFuture;
 
 use super::Releases;
+use super::assessment::HeldSchema;
 use super::schema::Schema;
-use super::verdict::HeldSchema;
 use crate::commit::{AdmittedCommand, Committer, Orderer};
 use crate::forward::Placement;
 use crate::race::unless;
@@ -36,11 +36,11 @@ impl Releases {
 
     /// Says that this node holds a schema back.
     pub(crate) fn warnings(&self, term: u64) -> Vec<String> {
-        let verdict =
-            self.verdict(term).filter(|_| self.has_unregistered() && self.outdated().is_none());
-        let Some(verdict) = verdict else { return Vec::new() };
-        let held = verdict.held.iter().filter(|held| !self.is_registered(&held.schema));
-        held.filter_map(|held| match &verdict.failed_transfer {
+        let assessment =
+            self.assessment(term).filter(|_| self.has_unregistered() && self.outdated().is_none());
+        let Some(assessment) = assessment else { return Vec::new() };
+        let held = assessment.held.iter().filter(|held| !self.is_registered(&held.schema));
+        held.filter_map(|held| match &assessment.failed_transfer {
             Some(failure) => Some(format!(
                 "{held}, and {failure}: commands that record this event fail; let that node catch up, check its \
                  disk, or stop it to begin the new schema"
@@ -124,19 +124,22 @@ impl Committer {
             if let Some(why) = self.journal.unavailable() {
                 return Err(Fault::new(FaultCode::LogUnavailable, why));
             }
-            let verdict = releases.verdict(term);
-            let held = verdict.as_ref().and_then(|verdict| {
+            let assessment = releases.assessment(term);
+            let held = assessment.as_ref().and_then(|assessment| {
                 let unregistered = schemas.iter().filter(|it| !releases.is_registered(it.0));
-                unregistered.filter_map(|it| verdict.held(it.0)).max_by_key(|held| held.is_certain)
+                unregistered
+                    .filter_map(|it| assessment.held(it.0))
+                    .max_by_key(|held| held.is_certain)
             });
-            match (&verdict, held) {
+            match (&assessment, held) {
                 (None, _) => {}
-                (Some(verdict), None) if verdict.has_former_leader => break false,
-                (Some(verdict), None) if verdict.asked_at >= since => break true,
+                (Some(assessment), None) if assessment.has_former_leader => break false,
+                (Some(assessment), None) if assessment.asked_at >= since => break true,
                 // An older node may have started since, and a registration cannot be taken back.
-                (Some(_), None) => releases.wants_verdict.notify_one(),
+                (Some(_), None) => releases.wants_assessment.notify_one(),
                 // The leadership is being transferred.
-                (Some(verdict), Some(_)) if as_leader && verdict.failed_transfer.is_none() => {}
+                (Some(assessment), Some(_))
+                    if as_leader && assessment.failed_transfer.is_none() => {}
                 // Commands fail meanwhile: by waiting they would use up `limits.in_flight`.
                 (_, Some(_)) if as_leader && writer == Writer::Job => {}
                 // A build that announces nothing may have been reading such events for long.
@@ -176,11 +179,12 @@ impl Committer {
         command: &str,
         orderer: &Orderer,
     ) -> Option<(NodeName, Placement)> {
-        let verdict = self.releases.verdict(orderer.head.term).filter(|it| !it.held.is_empty())?;
+        let assessment =
+            self.releases.assessment(orderer.head.term).filter(|it| !it.held.is_empty())?;
         if orderer.head.has_handler {
             return Some((orderer.leader.clone(), Placement::Leader));
         }
-        let handlers = verdict.stand_ins.iter().filter(|peer| {
+        let handlers = assessment.stand_ins.iter().filter(|peer| {
             peer.release.as_ref().is_some_and(|it| it.commands.iter().any(|it| it == command))
         });
         let peer = handlers.min_by_key(|peer| !self.takes_commands(&peer.name))?;
@@ -202,8 +206,8 @@ impl Committer {
     /// Rejects a command on an outdated node, which would decide from incomplete state.
     pub(crate) fn check_release(&self) -> Result<(), Fault> {
         let Some(fault) = self.releases.outdated() else { return Ok(()) };
-        let verdict = self.releases.verdict(self.journal.term());
-        match self.leads() && verdict.is_some_and(|verdict| verdict.stand_ins.is_empty()) {
+        let assessment = self.releases.assessment(self.journal.term());
+        match self.leads() && assessment.is_some_and(|assessment| assessment.stand_ins.is_empty()) {
             true => Err(fault.clone()),
             false => Err(not_leader(fault.message())),
         }

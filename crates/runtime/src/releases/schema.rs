@@ -41,9 +41,9 @@ pub(super) struct PastSchema {
 
 /// Collects the event types of a node.
 #[derive(Debug, Default)]
-pub(crate) struct Schemas(Vec<Schema>);
+pub(crate) struct EventSchemas(Vec<Schema>);
 
-impl Schemas {
+impl EventSchemas {
     pub(crate) fn add<E: Event>(&mut self) {
         if !E::EPHEMERAL {
             let is_past = |name: &str, version| E::past(name, version).is_some();
@@ -76,7 +76,7 @@ impl Schemas {
     }
 }
 
-impl EventVisitor for Schemas {
+impl EventVisitor for EventSchemas {
     fn visit<E: StreamEvent>(&mut self, _place: StreamPlace) {
         self.add::<E>();
     }

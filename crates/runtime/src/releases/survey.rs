@@ -10,7 +10,7 @@ use catga_host::timeout;
 use catga_journal::Role;
 use futures_util::future::join_all;
 
-use super::verdict::{Peer, Verdict};
+use super::assessment::{Assessment, SurveyedPeer};
 use crate::commit::Committer;
 use crate::forward::{ReleaseAnswer, release_of};
 use crate::race::unless;
@@ -18,7 +18,7 @@ use crate::{MemberState, MembershipChange, PeerCalls};
 
 const INTERVAL: Duration = Duration::from_millis(500);
 
-/// The interval while there is no verdict, for which commands may wait.
+/// The interval while there is no assessment, for which commands may wait.
 const RETRY_WAIT: Duration = Duration::from_millis(50);
 
 /// How long a member that is connected may be silent before it no longer counts. It may be starting.
@@ -52,8 +52,8 @@ impl Committer {
         if let Some(fault) = self.releases.outdated() {
             return Some(fault.message().to_owned());
         }
-        let verdict = self.releases.verdict(self.journal.term())?;
-        verdict
+        let assessment = self.releases.assessment(self.journal.term())?;
+        assessment
             .held
             .iter()
             .find(|it| !self.releases.is_registered(&it.schema))
@@ -76,7 +76,7 @@ impl Committer {
             let round = async {
                 match survey.round().await {
                     Some(wait) => {
-                        _ = unless(self.releases.wants_verdict.notified(), self.host.sleep(wait))
+                        _ = unless(self.releases.wants_assessment.notified(), self.host.sleep(wait))
                             .await
                     }
                     None => pending().await,
@@ -108,22 +108,23 @@ impl Survey<'_> {
         if std::mem::replace(&mut self.term, leadership.term) != leadership.term {
             self.failed.clear();
         }
-        let mut verdict = self.ask(&leader).await;
-        if let Some(verdict) = &mut verdict {
-            self.failed.retain(|name, _| verdict.stand_ins.iter().any(|peer| peer.name == *name));
-            verdict.failed_transfer = self.failed_transfer(&verdict.stand_ins);
+        let mut assessment = self.ask(&leader).await;
+        if let Some(assessment) = &mut assessment {
+            self.failed
+                .retain(|name, _| assessment.stand_ins.iter().any(|peer| peer.name == *name));
+            assessment.failed_transfer = self.failed_transfer(&assessment.stand_ins);
         }
-        let verdict = verdict.map(Arc::new);
-        releases.change(|state| state.verdict = verdict.clone().map(|it| (self.term, it)));
-        let Some(verdict) = verdict else { return Some(RETRY_WAIT) };
-        match self.successor(&verdict.stand_ins).filter(|_| leads) {
+        let assessment = assessment.map(Arc::new);
+        releases.change(|state| state.assessment = assessment.clone().map(|it| (self.term, it)));
+        let Some(assessment) = assessment else { return Some(RETRY_WAIT) };
+        match self.successor(&assessment.stand_ins).filter(|_| leads) {
             Some(successor) => Some(self.transfer(&successor.name).await),
             None => Some(INTERVAL),
         }
     }
 
-    /// None if the answer of a silent member may change the verdict.
-    async fn ask(&mut self, leader: &NodeName) -> Option<Verdict> {
+    /// None if the answer of a silent member may change the assessment.
+    async fn ask(&mut self, leader: &NodeName) -> Option<Assessment> {
         let Committer { releases, host, node, .. } = self.committer;
         let (asked_at, mut members) = (host.now(), self.peers.members());
         members.retain(|member| member.name != *node);
@@ -140,20 +141,21 @@ impl Survey<'_> {
                 }
                 ReleaseAnswer::Silent | ReleaseAnswer::Stopping => continue,
             };
-            peers.push(Peer { name: member.name, can_lead: member.has_vote, release });
+            peers.push(SurveyedPeer { name: member.name, can_lead: member.has_vote, release });
         }
         self.silent_since = silent_since;
         // A node that is cut off gets no answer, and must not conclude that the older nodes have stopped.
         let is_complete = (leader == node || peers.iter().any(|peer| peer.name == *leader))
             && self.silent_since.values().all(|since| host.now() >= *since + SILENCE_MAX);
-        let verdict = Verdict::of(&releases.own, &releases.lock().registered, peers, leader);
-        (is_complete || !verdict.stand_ins.is_empty()).then_some(Verdict { asked_at, ..verdict })
+        let assessment = Assessment::of(&releases.own, &releases.lock().registered, peers, leader);
+        (is_complete || !assessment.stand_ins.is_empty())
+            .then_some(Assessment { asked_at, ..assessment })
     }
 
     /// The last failure, if each of `stand_ins` has been failing for [`TRANSFER_WAIT`].
-    fn failed_transfer(&self, stand_ins: &[Peer]) -> Option<String> {
+    fn failed_transfer(&self, stand_ins: &[SurveyedPeer]) -> Option<String> {
         let now = self.committer.host.now();
-        let is_overdue = |peer: &Peer| {
+        let is_overdue = |peer: &SurveyedPeer| {
             self.failed.get(&peer.name).is_some_and(|it| now >= it.since + TRANSFER_WAIT)
         };
         let (name, failed) = self.failed.iter().max_by_key(|(_, failed)| failed.retry_at)?;
@@ -162,9 +164,10 @@ impl Survey<'_> {
     }
 
     /// The stand-in whose turn it is; none while all wait for their next attempt.
-    fn successor<'p>(&self, stand_ins: &'p [Peer]) -> Option<&'p Peer> {
-        let due =
-            |peer: &Peer| self.failed.get(&peer.name).map_or(Duration::ZERO, |it| it.retry_at);
+    fn successor<'p>(&self, stand_ins: &'p [SurveyedPeer]) -> Option<&'p SurveyedPeer> {
+        let due = |peer: &SurveyedPeer| {
+            self.failed.get(&peer.name).map_or(Duration::ZERO, |it| it.retry_at)
+        };
         let next = stand_ins.iter().min_by_key(|peer| due(peer))?;
         (due(next) <= self.committer.host.now()).then_some(next)
     }

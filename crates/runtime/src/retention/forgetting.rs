@@ -8,8 +8,8 @@ use catga_engine::FORGETS_EVENTS;
 use catga_journal::{Journal, KeptFrom};
 
 use super::Retention;
-use super::progress::{Progress, REPORTS, report_key};
-use super::queue::{Entry, Queue, Queues};
+use super::progress::{REPORTS, ReaderProgress, report_key};
+use super::queue::{RetentionEntry, RetentionQueue, RetentionQueues};
 use crate::agenda::listing::RecordScan;
 use crate::agenda::stored::unreadable;
 use crate::commit::{Committer, Writes};
@@ -29,7 +29,7 @@ const WARN_AFTER: Duration = Duration::from_hours(7 * 24);
 /// What keeps events from being forgotten.
 struct Holds {
     forgets_events: bool,
-    members: Vec<(String, Progress)>,
+    members: Vec<(String, ReaderProgress)>,
     /// The streams with a dead letter or a parked event, each with one of its subscribers.
     dead_letters: BTreeMap<StreamName, String>,
 }
@@ -45,7 +45,11 @@ struct Batch {
 impl Retention {
     /// Forgets what is due and not held up, with the `own` progress of this node. Returns the number of entries that
     /// are held up.
-    pub(super) async fn forget(&self, queues: &Queues, own: &Progress) -> Result<u32, Fault> {
+    pub(super) async fn forget(
+        &self,
+        queues: &RetentionQueues,
+        own: &ReaderProgress,
+    ) -> Result<u32, Fault> {
         let committer = &*self.agenda.committer;
         let (holds, now_ms) = (Holds::read(committer, own).await?, own.at_ms);
         let (mut entries, mut batch) = (queues.due(committer, now_ms), Batch::default());
@@ -80,11 +84,11 @@ impl Retention {
 }
 
 impl Holds {
-    async fn read(committer: &Committer, own: &Progress) -> Result<Self, Fault> {
+    async fn read(committer: &Committer, own: &ReaderProgress) -> Result<Self, Fault> {
         let mut members = vec![(committer.node.to_string(), own.clone())];
         let others = committer.peers.as_ref().map(|peers| peers.members()).unwrap_or_default();
         for member in others.iter().filter(|member| member.name != committer.node) {
-            let progress = Progress::reported_by(committer, member.name.as_str()).await?;
+            let progress = ReaderProgress::reported_by(committer, member.name.as_str()).await?;
             members.push((member.name.to_string(), progress));
         }
         // After the cursors: the effect that moves a cursor past a failed event records its dead letter.
@@ -98,7 +102,7 @@ impl Holds {
     }
 
     /// Why `entry` must wait; none if it need not.
-    fn of(&self, entry: &Entry) -> Option<String> {
+    fn of(&self, entry: &RetentionEntry) -> Option<String> {
         if !self.forgets_events {
             return Some(format!(
                 "engine version {FORGETS_EVENTS} is not active; upgrade all members"
@@ -109,7 +113,7 @@ impl Holds {
                 "subscriber `{subscriber}` has a dead letter of it; retry or discard that"
             ));
         }
-        let is_behind = |it: &Progress| it.at_ms < entry.due_ms || it.upto < entry.offset.0;
+        let is_behind = |it: &ReaderProgress| it.at_ms < entry.due_ms || it.upto < entry.offset.0;
         let (node, progress) = self.members.iter().find(|(_, progress)| is_behind(progress))?;
         Some(if progress.at_ms < entry.due_ms || progress.slowest.is_empty() {
             format!("node {node} has not reported how far it has read; start it or remove it")
@@ -127,7 +131,7 @@ impl Holds {
         journal: &dyn Journal,
         writes: &mut Writes,
     ) -> Result<(), Fault> {
-        let is_former = |node: &str, _: Progress| {
+        let is_former = |node: &str, _: ReaderProgress| {
             self.members.iter().all(|(member, _)| member != node).then(|| report_key(node))
         };
         let former = RecordScan::new(journal, REPORTS, "").list(BATCH, is_former).await?;
@@ -137,10 +141,10 @@ impl Holds {
 }
 
 impl Batch {
-    async fn add(&mut self, journal: &dyn Journal, entry: Entry) -> Result<(), Fault> {
+    async fn add(&mut self, journal: &dyn Journal, entry: RetentionEntry) -> Result<(), Fault> {
         let kept = match entry.queue {
-            Queue::Streams => KeptFrom { version: entry.version, offset: entry.offset },
-            Queue::Sagas => answer_of(journal, &entry.stream).await?,
+            RetentionQueue::Streams => KeptFrom { version: entry.version, offset: entry.offset },
+            RetentionQueue::Sagas => answer_of(journal, &entry.stream).await?,
         };
         self.bytes += entry.key.as_str().len();
         self.writes.delete(entry.key);
@@ -175,8 +179,11 @@ impl Batch {
 }
 
 /// Why `entry` must wait for a saga; none if it need not.
-async fn held_by_saga(committer: &Committer, entry: &Entry) -> Result<Option<String>, Fault> {
-    if entry.queue != Queue::Streams {
+async fn held_by_saga(
+    committer: &Committer,
+    entry: &RetentionEntry,
+) -> Result<Option<String>, Fault> {
+    if entry.queue != RetentionQueue::Streams {
         return Ok(None);
     }
     let kept = KeptFrom { version: entry.version, offset: entry.offset };

@@ -12,7 +12,7 @@ pub(super) const REPORTS: &str = "catga.agenda/progress/";
 
 /// What the views, tables and subscribers of a member have read and will not read again after a restart.
 #[derive(Clone, PartialEq, Message)]
-pub(crate) struct Progress {
+pub(crate) struct ReaderProgress {
     /// The journal time of the check. It counts only for what was due by then: a later release may read everything again.
     #[prost(uint64, tag = "1")]
     pub(super) at_ms: u64,
@@ -31,7 +31,7 @@ pub(super) fn report_key(node: &str) -> StreamName {
     StreamName::from_stored([REPORTS, node].concat())
 }
 
-impl Progress {
+impl ReaderProgress {
     /// The last report of `node`; one without progress if there is none.
     pub(super) async fn reported_by(committer: &Committer, node: &str) -> Result<Self, Fault> {
         Ok(read(&*committer.journal, &report_key(node)).await?.unwrap_or_default().1)

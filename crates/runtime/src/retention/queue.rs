@@ -18,7 +18,7 @@ pub(super) const QUEUES: &str = "catga.agenda/forget/";
 const PAGE: usize = 256;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Queue {
+pub(crate) enum RetentionQueue {
     /// Streams of aggregates, by the journal time at which they are due.
     Streams,
     /// Sagas, by the journal time of their end. So the current `limits.ended_sagas` applies to all.
@@ -27,8 +27,8 @@ pub(crate) enum Queue {
 
 /// A stream whose time has come.
 #[derive(Debug)]
-pub(super) struct Entry {
-    pub(super) queue: Queue,
+pub(super) struct RetentionEntry {
+    pub(super) queue: RetentionQueue,
     pub(super) key: StreamName,
     pub(super) stream: StreamName,
     /// The version of the event that ends the stream or begins it again.
@@ -38,7 +38,7 @@ pub(super) struct Entry {
     pub(super) due_ms: u64,
 }
 
-impl Queue {
+impl RetentionQueue {
     const ALL: [Self; 2] = [Self::Streams, Self::Sagas];
 
     fn prefix(self) -> &'static str {
@@ -61,7 +61,12 @@ impl Queue {
         Some((number()?, number()?, parts.next()?))
     }
 
-    fn entry(self, committer: &Committer, key: StreamName, head: &RecordHead) -> Option<Entry> {
+    fn entry(
+        self,
+        committer: &Committer,
+        key: StreamName,
+        head: &RecordHead,
+    ) -> Option<RetentionEntry> {
         let (time_ms, version, stream) = self.parse(key.as_str())?;
         let kept_ms = match self {
             Self::Streams => 0,
@@ -70,23 +75,23 @@ impl Queue {
             }
         };
         let (stream, due_ms) = (StreamName::from_stored(stream), time_ms.saturating_add(kept_ms));
-        Some(Entry { queue: self, key, stream, version, offset: head.offset, due_ms })
+        Some(RetentionEntry { queue: self, key, stream, version, offset: head.offset, due_ms })
     }
 }
 
 /// Remembers where each queue begins, since a read from its prefix would pass all deleted entries.
-pub(super) struct Queues([Front; 2]);
+pub(super) struct RetentionQueues([Front; 2]);
 
 struct Front {
-    queue: Queue,
+    queue: RetentionQueue,
     watch: Arc<RecordWatch>,
     /// No entry has a lower key, except those that `watch` reports. None if the queue is empty.
     key: Option<String>,
 }
 
-impl Queues {
+impl RetentionQueues {
     pub(super) fn new(journal: &dyn Journal) -> Self {
-        Self(Queue::ALL.map(|queue| Front {
+        Self(RetentionQueue::ALL.map(|queue| Front {
             queue,
             watch: journal.watch_records(queue.prefix()),
             key: Some(queue.prefix().to_owned()),
@@ -123,16 +128,16 @@ pub(super) struct DueEntries<'a> {
     committer: &'a Committer,
     until_ms: u64,
     /// The queues that have more pages, each with the key from which it goes on.
-    queues: Vec<(Queue, String)>,
-    page: std::vec::IntoIter<Entry>,
+    queues: Vec<(RetentionQueue, String)>,
+    page: std::vec::IntoIter<RetentionEntry>,
 }
 
 impl<'a> DueEntries<'a> {
-    fn new(committer: &'a Committer, queues: Vec<(Queue, String)>, until_ms: u64) -> Self {
+    fn new(committer: &'a Committer, queues: Vec<(RetentionQueue, String)>, until_ms: u64) -> Self {
         Self { committer, until_ms, queues, page: Vec::new().into_iter() }
     }
 
-    pub(super) async fn next(&mut self) -> Result<Option<Entry>, Fault> {
+    pub(super) async fn next(&mut self) -> Result<Option<RetentionEntry>, Fault> {
         loop {
             if let Some(entry) = self.page.next() {
                 return Ok(Some(entry));

@@ -3,7 +3,7 @@ use std::sync::Arc;
 use catga_core::{Fault, Offset};
 
 use super::Demand;
-use super::progress::Progress;
+use super::progress::ReaderProgress;
 use crate::commit::Committer;
 use crate::projector::Projector;
 use crate::subscription::Subscription;
@@ -22,9 +22,10 @@ impl Readers {
         &self,
         committer: &Committer,
         demand: Demand,
-    ) -> Result<Progress, Fault> {
+    ) -> Result<ReaderProgress, Fault> {
         let (journal, needed) = (&committer.journal, demand.offset);
-        let mut progress = Progress { at_ms: demand.at_ms, upto: needed.0, ..Progress::default() };
+        let mut progress =
+            ReaderProgress { at_ms: demand.at_ms, upto: needed.0, ..ReaderProgress::default() };
         let mut note = |kind: &str, name: &str, upto: Offset| {
             if upto.0 < progress.upto {
                 (progress.upto, progress.slowest) = (upto.0, format!("{kind} `{name}`"));

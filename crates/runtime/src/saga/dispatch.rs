@@ -11,14 +11,14 @@ use catga_core::{
 };
 use catga_host::BoxFuture;
 
-use super::event::{Began, StoredResult};
-use super::handover::{Offer, RecordedAnswer};
+use super::event::{RunStart, StoredResult};
+use super::handover::{AnswerWithOffset, Offer};
 use super::instance::Instance;
 use super::machine::Machine;
 use super::upcast::decode_answer;
 use super::{SagaId, SagaRecord};
 use crate::agenda::Agenda;
-use crate::agenda::schemas::Schemas;
+use crate::agenda::schemas::CommandSchemas;
 use crate::agenda::stored::{StoredContext, read};
 use crate::agenda::time::Now;
 use crate::commit::{AdmittedCommand, PayloadHashes};
@@ -26,7 +26,7 @@ use crate::durable::command_log::log;
 use crate::metrics::HandlerMetrics;
 use crate::node::check_incarnation;
 use crate::race::unless;
-use crate::telemetry::{CommandResult, Origin};
+use crate::telemetry::{CommandOrigin, CommandResult};
 use crate::views::Views;
 
 /// The most bytes of the key and the principal of a saga together. Each of its events has both.
@@ -51,7 +51,7 @@ impl<M: Request, L: Layer> Dispatch<M> for SagaDispatch<L> {
         slot.start(cx, || async move {
             let ledger = self
                 .metrics
-                .ledger(Origin::Local, || &mut envelope.get_or_insert_default().context);
+                .ledger(CommandOrigin::Local, || &mut envelope.get_or_insert_default().context);
             ledger.iter().for_each(|ledger| ledger.set_saga());
             let context = envelope.as_ref().map_or(&NO_CONTEXT, |envelope| &envelope.context);
             let (host, mut report) = (&self.agenda.committer.host, None);
@@ -122,14 +122,14 @@ struct Caller<'a> {
     context: &'a Context,
     report: &'a mut Option<Report>,
     /// Those of the caller's command, since its node may lack the handler.
-    schemas: Schemas,
+    schemas: CommandSchemas,
 }
 
 /// A saga as its caller sees it.
 enum Progress {
     Absent,
     Open,
-    Answered(RecordedAnswer),
+    Answered(AnswerWithOffset),
 }
 
 impl<'a> Caller<'a> {
@@ -139,7 +139,7 @@ impl<'a> Caller<'a> {
         context: &'a Context,
         report: &'a mut Option<Report>,
     ) -> Self {
-        Self { agenda, views, context, report, schemas: Schemas::of::<M>() }
+        Self { agenda, views, context, report, schemas: CommandSchemas::of::<M>() }
     }
 
     /// Boxed, so that this crate compiles it, and not each program again.
@@ -164,7 +164,8 @@ impl<'a> Caller<'a> {
             let is_new = context.key.is_none() && context.message_id.is_none();
             if is_new || matches!(self.progress(&id, digest).await?, Progress::Absent) {
                 let context = StoredContext::new(context, call.id);
-                let began = Began { input: (&input).into(), context, digest, ..Began::default() };
+                let began =
+                    RunStart { input: (&input).into(), context, digest, ..RunStart::default() };
                 offer = self.begin(&id, began, &mut call).await?;
             }
             // A waiting caller does not count against `limits.in_flight`, which the steps need.
@@ -211,7 +212,7 @@ impl<'a> Caller<'a> {
     async fn begin<'i>(
         &'i self,
         id: &'i SagaId,
-        began: Began,
+        began: RunStart,
         call: &mut AdmittedCommand<'_>,
     ) -> Result<Option<Offer<'i>>, Fault> {
         let committer = &self.agenda.committer;
@@ -247,7 +248,7 @@ impl<'a> Caller<'a> {
         digest: u64,
         until: Duration,
         offer: Option<Offer<'_>>,
-    ) -> Result<RecordedAnswer, Fault> {
+    ) -> Result<AnswerWithOffset, Fault> {
         let committer = &self.agenda.committer;
         let answered = async {
             if let Some(mut offer) = offer

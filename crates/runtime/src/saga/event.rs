@@ -21,8 +21,11 @@ pub(crate) struct SagaEvent {
     /// The number of the step within its run, if the change is about one.
     #[prost(uint32, tag = "2")]
     pub(crate) step: u32,
-    #[prost(oneof = "Change", tags = "3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18")]
-    pub(crate) change: Option<Change>,
+    #[prost(
+        oneof = "SagaChange",
+        tags = "3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18"
+    )]
+    pub(crate) change: Option<SagaChange>,
     /// Some in the last event, unless a build has written it that forgets no sagas.
     #[prost(message, optional, boxed, tag = "19")]
     pub(crate) summary: Option<Box<RunSummary>>,
@@ -34,7 +37,7 @@ pub(crate) const ANSWERED: &str = "catga.saga.answered";
 /// What is left of the begin of the last run when the saga is forgotten.
 #[derive(Clone, Copy, PartialEq, Message)]
 pub(crate) struct RunSummary {
-    /// See [`Began::digest`].
+    /// See [`RunStart::digest`].
     #[prost(fixed64, tag = "1")]
     pub(super) digest: u64,
     #[prost(uint64, tag = "2")]
@@ -44,9 +47,9 @@ pub(crate) struct RunSummary {
 }
 
 #[derive(Clone, PartialEq, Oneof)]
-pub(crate) enum Change {
+pub(crate) enum SagaChange {
     #[prost(message, tag = "3")]
-    Began(Box<Began>),
+    Began(Box<RunStart>),
     /// Adds a step, or opens it again.
     #[prost(message, tag = "4")]
     Planned(Box<Plan>),
@@ -91,7 +94,7 @@ pub(crate) enum Change {
 
 /// The begin of a run.
 #[derive(Clone, PartialEq, Message)]
-pub(crate) struct Began {
+pub(crate) struct RunStart {
     #[prost(message, required, tag = "1")]
     pub(super) input: StoredCommand,
     #[prost(message, required, tag = "2")]
@@ -309,28 +312,28 @@ impl From<StepResult> for StoredResult {
 }
 
 impl SagaEvent {
-    pub(super) fn new(at: Timestamp, step: u32, change: Change) -> Self {
+    pub(super) fn new(at: Timestamp, step: u32, change: SagaChange) -> Self {
         Self { at_ms: at.as_millis(), step, change: Some(change), summary: None }
     }
 
     pub(super) fn to_event(&self, stream: &StreamName) -> NewEvent {
         let name = match self.change.as_ref().expect("a new event has a change") {
-            Change::Began(_) => "catga.saga.began",
-            Change::Planned(_) => "catga.saga.step-planned",
-            Change::Completed(_) => "catga.saga.step-completed",
-            Change::Deferred(_) => "catga.saga.result-deferred",
-            Change::Abandoned(()) => "catga.saga.step-abandoned",
-            Change::ChildEnded(_) => "catga.saga.child-ended",
-            Change::Answered(_) => ANSWERED,
-            Change::Continued(_) => "catga.saga.continued",
-            Change::Compensated(()) => "catga.saga.step-compensated",
-            Change::Ended(_) => "catga.saga.ended",
-            Change::Retried(()) => "catga.saga.retried",
-            Change::CompensationSkipped(()) => "catga.saga.compensation-skipped",
-            Change::CompensationReplaced(_) => "catga.saga.compensation-replaced",
-            Change::InputAccepted(_) => "catga.saga.input-accepted",
-            Change::RenameAccepted(_) => "catga.saga.rename-accepted",
-            Change::StepSkipped(()) => "catga.saga.step-skipped",
+            SagaChange::Began(_) => "catga.saga.began",
+            SagaChange::Planned(_) => "catga.saga.step-planned",
+            SagaChange::Completed(_) => "catga.saga.step-completed",
+            SagaChange::Deferred(_) => "catga.saga.result-deferred",
+            SagaChange::Abandoned(()) => "catga.saga.step-abandoned",
+            SagaChange::ChildEnded(_) => "catga.saga.child-ended",
+            SagaChange::Answered(_) => ANSWERED,
+            SagaChange::Continued(_) => "catga.saga.continued",
+            SagaChange::Compensated(()) => "catga.saga.step-compensated",
+            SagaChange::Ended(_) => "catga.saga.ended",
+            SagaChange::Retried(()) => "catga.saga.retried",
+            SagaChange::CompensationSkipped(()) => "catga.saga.compensation-skipped",
+            SagaChange::CompensationReplaced(_) => "catga.saga.compensation-replaced",
+            SagaChange::InputAccepted(_) => "catga.saga.input-accepted",
+            SagaChange::RenameAccepted(_) => "catga.saga.rename-accepted",
+            SagaChange::StepSkipped(()) => "catga.saga.step-skipped",
         };
         NewEvent {
             stream: stream.clone(),

@@ -12,7 +12,7 @@ use tokio::sync::SetOnce;
 
 use super::SagaId;
 use crate::agenda::Agenda;
-use crate::agenda::listing::{RecordScan, Scanned};
+use crate::agenda::listing::{RecordScan, ScannedRecord};
 use crate::agenda::stored::{encode, read};
 use crate::commit::{Committer, Writes};
 use crate::race::yield_now;
@@ -110,7 +110,9 @@ impl EventWaits {
         for (stream, events) in self.watched(events) {
             let prefix = waits_of(stream.as_str());
             let mut waits = RecordScan::new(&*committer.journal, &prefix, "");
-            while let Some(Scanned { name, offset, record }) = waits.next::<WaitRecord>().await? {
+            while let Some(ScannedRecord { name, offset, record }) =
+                waits.next::<WaitRecord>().await?
+            {
                 let is_awaited = |event: &&RecordedEvent| {
                     event.meta.position.offset > offset
                         && (record.may_await(&event.name, build)

@@ -6,8 +6,8 @@ use catga_journal::failpoints::Failpoint;
 use super::history::History;
 use super::id_names::IdNames;
 use super::instance::Instance;
-use super::record::Block;
-use super::unclaimed::{Unclaimed, has_same_kind};
+use super::record::Blocker;
+use super::unclaimed::{UnclaimedSteps, has_same_kind};
 use super::upcast::current_result;
 use crate::agenda::catalog::{Catalog, Handler};
 use crate::payload_json;
@@ -30,7 +30,7 @@ pub(super) struct Function {
     /// The steps whose results the function has not got yet, by the order of the results.
     undelivered: BTreeMap<u32, (RequestId, u32)>,
     pub(super) ids: IdNames,
-    unclaimed: Unclaimed,
+    unclaimed: UnclaimedSteps,
     names: BTreeSet<String>,
     /// True if this build has planned all steps, so that it must ask for all of them again.
     is_same_build: bool,
@@ -41,11 +41,11 @@ impl Function {
         catalog: &Catalog,
         saga: &Instance,
         is_same_build: bool,
-    ) -> Result<Self, Block> {
+    ) -> Result<Self, Blocker> {
         let (history, began) = (&saga.history, &saga.history.began);
-        let entry = catalog.get(&began.input.name).map_err(Block::by_code)?;
+        let entry = catalog.get(&began.input.name).map_err(Blocker::by_code)?;
         let Handler::Saga(start) = &entry.handler else {
-            return Err(Block::by_code(format!(
+            return Err(Blocker::by_code(format!(
                 "the handler of `{}` is no saga any more",
                 began.input.name
             )));
@@ -54,7 +54,7 @@ impl Function {
         let run = if Failpoint::OneIdForTwoRuns.is_active() { 0 } else { began.run };
         let info = SagaInfo { stream, run, began: history.began_at, context };
         Ok(Self {
-            driver: start(entry.schemas.payload_of(&began.input).map_err(Block::by_code)?, info),
+            driver: start(entry.schemas.payload_of(&began.input).map_err(Blocker::by_code)?, info),
             numbers: BTreeMap::new(),
             open: BTreeMap::new(),
             new: BTreeMap::new(),
@@ -62,7 +62,7 @@ impl Function {
             dropped: Vec::new(),
             undelivered: BTreeMap::new(),
             ids: IdNames::of(history),
-            unclaimed: Unclaimed::of(catalog, history),
+            unclaimed: UnclaimedSteps::of(catalog, history),
             names: BTreeSet::new(),
             is_same_build,
         })
@@ -74,7 +74,7 @@ impl Function {
         &mut self,
         catalog: &Catalog,
         history: &History,
-    ) -> Result<Option<StepResult>, Block> {
+    ) -> Result<Option<StepResult>, Blocker> {
         loop {
             let end = self.driver.poll().cloned().transpose();
             for id in self.driver.take_dropped() {
@@ -84,7 +84,7 @@ impl Function {
             }
             self.ids.ask(self.driver.take_ids());
             let matched = self.match_requests(history);
-            let answer = end.map_err(Block::by_code)?;
+            let answer = end.map_err(Blocker::by_code)?;
             matched?;
             let Some((_, (id, number))) = self.undelivered.pop_first().filter(|_| answer.is_none())
             else {
@@ -92,8 +92,8 @@ impl Function {
             };
             let step = history.step(number);
             let completion = step.completion.as_ref().expect("an undelivered step has a result");
-            let result =
-                current_result(catalog, &step.plan, &completion.result).map_err(Block::by_code)?;
+            let result = current_result(catalog, &step.plan, &completion.result)
+                .map_err(Blocker::by_code)?;
             self.driver.deliver(id, result, completion.at);
         }
     }
@@ -164,13 +164,13 @@ impl Function {
     }
 
     /// Matches all requests, and returns the first failure.
-    fn match_requests(&mut self, history: &History) -> Result<(), Block> {
+    fn match_requests(&mut self, history: &History) -> Result<(), Blocker> {
         let (mut others, mut matched) = (Vec::new(), Ok(()));
         for (id, request) in self.driver.take_boxed_requests() {
             if let Some(name) =
                 request.name.as_ref().filter(|name| !self.names.insert((*name).clone()))
             {
-                matched = matched.and(Err(Block::by_code(format!(
+                matched = matched.and(Err(Blocker::by_code(format!(
                     "two steps are called `{name}`; give each its own name: `saga.run(&(\"{name}\", number), …)`"
                 ))));
                 continue;
@@ -201,11 +201,11 @@ impl Function {
         request: Box<StepRequest>,
         number: u32,
         history: &History,
-    ) -> Result<(), Block> {
+    ) -> Result<(), Blocker> {
         let plan = &history.step(number).plan;
         if !has_same_kind(&request, plan) {
             let (label, recorded, asked) = (plan.label(), &plan.operation, request.operation);
-            return Err(Block::by_code(format!(
+            return Err(Blocker::by_code(format!(
                 "step `{label}` is recorded as `{recorded}`, and the function asks for `{asked}`; give it another name"
             )));
         }
@@ -224,7 +224,7 @@ impl Function {
     }
 
     /// Rejects a function that would repeat a recorded step with another input or name, or that is not deterministic.
-    fn check_unclaimed(&self, catalog: &Catalog, history: &History) -> Result<(), Block> {
+    fn check_unclaimed(&self, catalog: &Catalog, history: &History) -> Result<(), Blocker> {
         for request in self.new.values() {
             if let Some(name) = &request.name
                 && let Some(number) = self.unclaimed.with_compensation(catalog, request, history)
@@ -234,26 +234,26 @@ impl Function {
                      `sagas accept` takes it as renamed, and `sagas skip` runs it as another step",
                     history.step(number).plan.label()
                 );
-                return Err(Block {
+                return Err(Blocker {
                     step: Some(number),
                     name: Some(name.clone()),
-                    ..Block::by_code(reason)
+                    ..Blocker::by_code(reason)
                 });
             }
             if let Action::Command(command) = &request.action
                 && let Some(number) = self.unclaimed.similar(request)
             {
                 let (recorded, asked) =
-                    (shown(&history.step(number).plan.input), shown(&command.payload));
+                    (input_text(&history.step(number).plan.input), input_text(&command.payload));
                 let reason = format!(
                     "`{}` is recorded with {recorded}, and the function asks for it with {asked}; `sagas accept` lets \
                      the recorded step stand for it, and `sagas skip` runs it as another step",
                     command.name
                 );
-                return Err(Block {
+                return Err(Blocker {
                     step: Some(number),
                     digest: Some(request.digest),
-                    ..Block::by_code(reason)
+                    ..Blocker::by_code(reason)
                 });
             }
         }
@@ -261,7 +261,7 @@ impl Function {
             && let Some(number) = self.unclaimed.first()
         {
             let asked = self.new.values().next().map(|request| format!("`{}`", request.label()));
-            return Err(Block::by_code(format!(
+            return Err(Blocker::by_code(format!(
                 "recorded is `{}`, and the same build asks for {}; the function must not read clocks, random numbers, \
                  views or settings outside of `saga.run(…)`",
                 history.step(number).plan.label(),
@@ -272,7 +272,7 @@ impl Function {
     }
 }
 
-fn shown(input: &[u8]) -> String {
+fn input_text(input: &[u8]) -> String {
     if input.is_empty() {
         return "a large input".to_owned();
     }

@@ -15,13 +15,13 @@ use super::function::Function;
 use super::instance::Instance;
 
 /// The answer of a saga, and the offset of its effect.
-pub(super) type RecordedAnswer = (StoredResult, Offset);
+pub(super) type AnswerWithOffset = (StoredResult, Offset);
 
 /// The new sagas that wait for their workers. None unless this node owns the sagas.
 #[derive(Default)]
-pub(crate) struct Handovers(Mutex<Option<Offered>>);
+pub(crate) struct Handovers(Mutex<Option<OfferTable>>);
 
-struct Offered {
+struct OfferTable {
     by_job: BTreeMap<String, Box<Handover>>,
     limit: usize,
 }
@@ -32,7 +32,7 @@ pub(super) struct Handover {
     call: MessageId,
     pub(super) saga: Instance,
     pub(super) function: Option<Box<Function>>,
-    pub(super) answer: oneshot::Sender<RecordedAnswer>,
+    pub(super) answer: oneshot::Sender<AnswerWithOffset>,
 }
 
 /// The caller's end of a handover. Dropping it withdraws the saga, unless a worker has taken it.
@@ -40,7 +40,7 @@ pub(super) struct Offer<'a> {
     handovers: &'a Handovers,
     id: &'a SagaId,
     call: MessageId,
-    answer: oneshot::Receiver<RecordedAnswer>,
+    answer: oneshot::Receiver<AnswerWithOffset>,
 }
 
 /// Drops all offers, and accepts no more, when it is dropped.
@@ -49,7 +49,7 @@ pub(crate) struct OpenHandovers<'a>(&'a Handovers);
 impl Handovers {
     /// Accepts up to `limit` offers at a time.
     pub(crate) fn open(&self, limit: usize) -> OpenHandovers<'_> {
-        *self.lock() = Some(Offered { by_job: BTreeMap::new(), limit });
+        *self.lock() = Some(OfferTable { by_job: BTreeMap::new(), limit });
         OpenHandovers(self)
     }
 
@@ -63,7 +63,7 @@ impl Handovers {
         let (sender, answer) = oneshot::channel();
         let handover = Box::new(Handover { call, saga, function, answer: sender });
         let mut offered = self.lock();
-        let Offered { by_job, limit } = offered.as_mut()?;
+        let OfferTable { by_job, limit } = offered.as_mut()?;
         if by_job.len() >= *limit || by_job.contains_key(id.job()) {
             return None;
         }
@@ -94,14 +94,14 @@ impl Handovers {
         call.is_none_or(|call| call == found).then(|| by_job.remove(id.job()))?
     }
 
-    fn lock(&self) -> MutexGuard<'_, Option<Offered>> {
+    fn lock(&self) -> MutexGuard<'_, Option<OfferTable>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl Offer<'_> {
     /// None if the worker has stopped before the answer, or none will take the saga.
-    pub(super) async fn answer(&mut self) -> Option<RecordedAnswer> {
+    pub(super) async fn answer(&mut self) -> Option<AnswerWithOffset> {
         (&mut self.answer).await.ok()
     }
 }

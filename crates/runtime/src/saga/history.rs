@@ -8,7 +8,7 @@ use prost::Message;
 use serde::Serialize;
 
 use super::event::{
-    Began, Change, EventCursor, Plan, ResultKind, SagaEvent, StepKind, StoredResult,
+    EventCursor, Plan, ResultKind, RunStart, SagaChange, SagaEvent, StepKind, StoredResult,
 };
 use crate::agenda::stored::StoredCommand;
 use crate::agenda::time::Time;
@@ -17,7 +17,7 @@ use crate::agenda::time::Time;
 #[derive(Debug, Default)]
 pub(crate) struct History {
     /// Its cursors move with the events that the run gets.
-    pub(super) began: Began,
+    pub(super) began: RunStart,
     pub(super) began_at: Timestamp,
     pub(super) steps: Vec<RecordedStep>,
     /// Some once the function has ended or was cancelled.
@@ -74,9 +74,11 @@ impl History {
         let (at, number) = (Timestamp::from_millis(event.at_ms), event.step);
         let step = self.steps.get_mut(number as usize);
         match event.change? {
-            Change::Began(began) => *self = Self { began: *began, began_at: at, ..Self::default() },
-            Change::Planned(plan) => self.plan(number, *plan, at)?,
-            Change::Completed(result) => {
+            SagaChange::Began(began) => {
+                *self = Self { began: *began, began_at: at, ..Self::default() }
+            }
+            SagaChange::Planned(plan) => self.plan(number, *plan, at)?,
+            SagaChange::Completed(result) => {
                 let step = step?;
                 if let Some(cursor) = result.event {
                     self.began.cursors.insert(step.plan.cursor_name(&step.plan.operation), cursor);
@@ -84,27 +86,27 @@ impl History {
                 step.completion = Some(Completion { result, at, order: self.results });
                 self.results += 1;
             }
-            Change::Deferred(result) => step?.deferred = Some(result),
-            Change::Abandoned(()) => step?.is_abandoned = true,
-            Change::ChildEnded(has_replied) => {
+            SagaChange::Deferred(result) => step?.deferred = Some(result),
+            SagaChange::Abandoned(()) => step?.is_abandoned = true,
+            SagaChange::ChildEnded(has_replied) => {
                 step?.has_child_replied = has_replied;
                 self.children.remove(&number);
             }
-            Change::Answered(answer) => self.outcome = Some(RunOutcome::Answered(answer)),
-            Change::Continued(input) => self.outcome = Some(RunOutcome::Continued(input)),
-            Change::Compensated(()) => step?.compensation = Some(CompensationState::Done),
-            Change::Ended(_) => self.ended_at = Some(at),
-            Change::Retried(()) => {}
-            Change::CompensationSkipped(()) => {
+            SagaChange::Answered(answer) => self.outcome = Some(RunOutcome::Answered(answer)),
+            SagaChange::Continued(input) => self.outcome = Some(RunOutcome::Continued(input)),
+            SagaChange::Compensated(()) => step?.compensation = Some(CompensationState::Done),
+            SagaChange::Ended(_) => self.ended_at = Some(at),
+            SagaChange::Retried(()) => {}
+            SagaChange::CompensationSkipped(()) => {
                 step?.compensation = Some(CompensationState::Skipped)
             }
-            Change::CompensationReplaced(command) => step?.plan.compensation = Some(command),
-            Change::InputAccepted(digest) => {
+            SagaChange::CompensationReplaced(command) => step?.plan.compensation = Some(command),
+            SagaChange::InputAccepted(digest) => {
                 let step = step?;
                 (step.plan.digest, step.is_input_accepted) = (digest, true);
             }
-            Change::RenameAccepted(name) => step?.plan.name = Some(name),
-            Change::StepSkipped(()) => step?.is_skipped = true,
+            SagaChange::RenameAccepted(name) => step?.plan.name = Some(name),
+            SagaChange::StepSkipped(()) => step?.is_skipped = true,
         }
         if Failpoint::ChildOutlivesParent.is_active() && self.outcome.is_some() {
             self.children.clear();
@@ -120,7 +122,7 @@ impl History {
             self.began_at = Timestamp::from_millis(summary.began_ms);
         }
         match event.change {
-            Some(Change::Answered(_) | Change::Ended(_)) => self.apply(event),
+            Some(SagaChange::Answered(_) | SagaChange::Ended(_)) => self.apply(event),
             _ => Some(()),
         }
     }

@@ -2,7 +2,7 @@ use bytes::Bytes;
 use catga_core::{Condition, Fault, Offset, StreamName, Timestamp};
 use catga_journal::Journal;
 
-use super::event::{Began, Change, RunSummary, SagaEvent};
+use super::event::{RunStart, RunSummary, SagaChange, SagaEvent};
 use super::history::History;
 use super::{SagaId, SagaRecord};
 use crate::agenda::pointer::JobKind;
@@ -46,7 +46,7 @@ pub(crate) async fn begin_by_send(
     if Instance::load(&*committer.journal, &id).await?.is_some() {
         return Ok(Writes::default());
     }
-    let began = Began { input, context, digest, events_from: sent_at, ..Began::default() };
+    let began = RunStart { input, context, digest, events_from: sent_at, ..RunStart::default() };
     Ok(Instance::begin(committer, id, began).take_writes())
 }
 
@@ -66,12 +66,12 @@ impl Instance {
     }
 
     /// A new saga that is due at once.
-    pub(super) fn begin(committer: &Committer, id: SagaId, began: Began) -> Self {
+    pub(super) fn begin(committer: &Committer, id: SagaId, began: RunStart) -> Self {
         let (mut saga, now) = (Self::of_record(id, None), Now::of(committer));
         saga.pending.conditions.push(Condition::StreamAbsent { stream: saga.id.stream().clone() });
         saga.record.incarnation = committer.journal.incarnation();
         saga.record.alarms = vec![now.ready()];
-        saga.push(now.wall, 0, Change::Began(Box::new(began)));
+        saga.push(now.wall, 0, SagaChange::Began(Box::new(began)));
         saga
     }
 
@@ -82,7 +82,8 @@ impl Instance {
         if saga.stored.is_none() {
             let page = journal.stream_page_before(stream, Offset(u64::MAX), 1).await?;
             let Some(last) = page.events.first() else { return Ok(None) };
-            let Some(Change::Ended(run_start)) = decode::<SagaEvent>(stream, &last.payload)?.change
+            let Some(SagaChange::Ended(run_start)) =
+                decode::<SagaEvent>(stream, &last.payload)?.change
             else {
                 // It has begun between the two reads, and did not exist at the first.
                 return Ok(None);
@@ -112,7 +113,7 @@ impl Instance {
         let page = journal.stream_page(stream, Offset::ZERO, 1).await?;
         let first = page.events.first().map(|event| decode::<SagaEvent>(stream, &event.payload));
         match first.transpose()?.and_then(|event| event.change) {
-            Some(Change::Began(began)) => Ok(began.input),
+            Some(SagaChange::Began(began)) => Ok(began.input),
             _ => Err(unreadable(stream, "its first event is not its begin")),
         }
     }
@@ -136,13 +137,13 @@ impl Instance {
     }
 
     /// Adds an event to the history and to the next effect.
-    pub(super) fn push(&mut self, at: Timestamp, step: u32, change: Change) {
-        if let Change::Began(began) = &change {
+    pub(super) fn push(&mut self, at: Timestamp, step: u32, change: SagaChange) {
+        if let SagaChange::Began(began) = &change {
             let record = &mut self.record;
             (record.run_start, record.digest, record.began_ms) =
                 (record.version, began.digest, at.as_millis());
         }
-        let summary = matches!(change, Change::Ended(_)).then(|| {
+        let summary = matches!(change, SagaChange::Ended(_)).then(|| {
             let History { began, began_at, .. } = &self.history;
             Box::new(RunSummary {
                 digest: began.digest,

@@ -13,12 +13,12 @@ use catga_core::saga::StepResult;
 use catga_core::{Context, Fault, FaultCode, StreamName, Timestamp};
 
 use self::attempts::Attempt;
-use super::event::{Change, StepKind};
+use super::event::{SagaChange, StepKind};
 use super::function::Function;
 use super::instance::Instance;
-use super::record::Block;
+use super::record::Blocker;
 use crate::agenda::Agenda;
-use crate::agenda::catalog::Attempted;
+use crate::agenda::catalog::AttemptResult;
 use crate::agenda::time::{Clock, Now, Time};
 
 /// The bytes of results after which an effect is committed before the saga goes on.
@@ -37,7 +37,7 @@ pub(super) struct Machine<'a> {
     /// The running attempts at calls and at commands without a `Tx`, by step.
     attempts: BTreeMap<u32, Attempt>,
     /// What has arrived and is not recorded yet.
-    results: VecDeque<(u32, Attempted)>,
+    results: VecDeque<(u32, AttemptResult)>,
     /// For the waits among them whose streams have ended: when that was.
     stream_ends: BTreeMap<u32, Timestamp>,
     /// True if an awaited event or the end of a child may have arrived. No timer fires before they are read.
@@ -96,7 +96,7 @@ impl<'a> Machine<'a> {
     }
 
     /// Returns false if there is nothing to do.
-    fn advance_once(&mut self) -> Result<bool, Block> {
+    fn advance_once(&mut self) -> Result<bool, Blocker> {
         let has_outcome = self.saga.history.outcome.is_some();
         self.check_signals();
         if self.cancel.is_none()
@@ -130,7 +130,7 @@ impl<'a> Machine<'a> {
     }
 
     /// Replays the function and plans what it asks for. Returns true if it has ended.
-    fn run_function(&mut self) -> Result<bool, Block> {
+    fn run_function(&mut self) -> Result<bool, Blocker> {
         let has_run = self.function.is_some();
         let mut function = match self.function.take() {
             Some(function) => function,
@@ -151,7 +151,7 @@ impl<'a> Machine<'a> {
         self.function = Some(function);
         match (answer, next_run) {
             (Some(answer), _) => self.answer(answer)?,
-            (None, Some(input)) => self.close(Change::Continued(input)),
+            (None, Some(input)) => self.close(SagaChange::Continued(input)),
             (None, None) => return Ok(false),
         }
         Ok(true)
@@ -162,11 +162,11 @@ impl<'a> Machine<'a> {
             && self.saga.record.build == self.agenda.committer.host.build_id()
     }
 
-    fn push(&mut self, step: u32, change: Change) {
+    fn push(&mut self, step: u32, change: SagaChange) {
         self.saga.push(self.now.wall, step, change);
     }
 
-    fn block(&mut self, block: Block) {
+    fn block(&mut self, block: Blocker) {
         (self.function, self.saga.record.block) = (None, Some(block));
         self.attempts.clear();
         self.results.clear();
@@ -174,7 +174,7 @@ impl<'a> Machine<'a> {
     }
 
     /// What has arrived comes before timers, except for an event or the end of a stream that was recorded after their time.
-    fn next_result(&mut self) -> Option<(u32, Attempted)> {
+    fn next_result(&mut self) -> Option<(u32, AttemptResult)> {
         let earlier = match self.results.front() {
             Some((_, Ok(StepResult::Event(event)))) => self.next_timer(Some(event.meta.at)),
             Some((step, _)) => self.stream_ends.get(step).and_then(|at| self.next_timer(Some(*at))),
@@ -184,7 +184,7 @@ impl<'a> Machine<'a> {
     }
 
     /// The result of the step whose time has passed first, if that was `before` a wall time.
-    fn next_timer(&self, before: Option<Timestamp>) -> Option<(u32, Attempted)> {
+    fn next_timer(&self, before: Option<Timestamp>) -> Option<(u32, AttemptResult)> {
         let fired = self.timers().filter(|(_, due)| match before {
             Some(before) => self.signals_read.has_reached(*due) && self.now.wall_at(*due) < before,
             None => self.has_fired(*due),

@@ -22,7 +22,7 @@ pub(crate) struct SagaRecord {
     #[prost(btree_map = "uint32, message", tag = "4")]
     pub(crate) failures: BTreeMap<u32, Failures>,
     #[prost(message, optional, tag = "5")]
-    pub(crate) block: Option<Block>,
+    pub(crate) block: Option<Blocker>,
     #[prost(fixed64, tag = "6")]
     pub(crate) incarnation: u64,
     /// The build that has planned all steps of the run; none if there are several.
@@ -41,7 +41,7 @@ pub(crate) struct SagaRecord {
 
 /// Why a saga is paused or stuck.
 #[derive(Clone, PartialEq, Message)]
-pub(crate) struct Block {
+pub(crate) struct Blocker {
     #[prost(string, tag = "1")]
     pub(crate) reason: String,
     /// True if another release may go on. Each new owner tries that.
@@ -58,7 +58,7 @@ pub(crate) struct Block {
     pub(super) name: Option<String>,
 }
 
-impl Block {
+impl Blocker {
     pub(super) fn by_code(reason: impl AsRef<str>) -> Self {
         Self { reason: shortened(reason.as_ref()), is_by_code: true, ..Self::default() }
     }

@@ -4,12 +4,12 @@ use catga_core::saga::StepResult;
 use catga_core::{Command, EncodedCommand, Fault, FaultCode, NO_CONTEXT};
 use futures_util::future::try_join_all;
 
-use super::event::Change;
+use super::event::SagaChange;
 use super::instance::Instance;
-use super::record::Block;
+use super::record::Blocker;
 use super::{PREFIX, SagaHandle, SagaId, SagaRecord};
 use crate::agenda::Agenda;
-use crate::agenda::listing::{RecordScan, Scanned};
+use crate::agenda::listing::{RecordScan, ScannedRecord};
 use crate::agenda::time::Now;
 
 /// The sagas that a new owner unblocks at once.
@@ -21,7 +21,7 @@ impl SagaHandle<'_> {
     /// # Errors
     /// `wrong-state` if it is neither.
     pub async fn retry(&self) -> Result<(), Fault> {
-        self.repair("retry", |_, _| Ok(Change::Retried(()))).await
+        self.repair("retry", |_, _| Ok(SagaChange::Retried(()))).await
     }
 
     /// Goes on without what the saga is blocked by.
@@ -32,16 +32,16 @@ impl SagaHandle<'_> {
     /// # Errors
     /// `wrong-state` if no step blocks the saga.
     pub async fn skip(&self) -> Result<(), Fault> {
-        let change = |block: &Block, is_stuck| match (
+        let change = |block: &Blocker, is_stuck| match (
             block.step,
             block.digest.is_some() || block.name.is_some(),
         ) {
             (None, _) => Err("no step blocks it"),
-            _ if is_stuck => Ok(Change::CompensationSkipped(())),
-            (_, true) => Ok(Change::StepSkipped(())),
+            _ if is_stuck => Ok(SagaChange::CompensationSkipped(())),
+            (_, true) => Ok(SagaChange::StepSkipped(())),
             (_, false) => {
                 let message = format!("an operator has skipped the step: {}", block.reason);
-                Ok(Change::Completed(
+                Ok(SagaChange::Completed(
                     StepResult::Fault(Fault::new(FaultCode::StepTimedOut, message)).into(),
                 ))
             }
@@ -54,9 +54,11 @@ impl SagaHandle<'_> {
     /// # Errors
     /// `wrong-state` if the saga is not paused for that reason.
     pub async fn accept(&self) -> Result<(), Fault> {
-        let change = |block: &Block, _| {
-            let renamed = block.name.clone().map(Change::RenameAccepted);
-            renamed.or(block.digest.map(Change::InputAccepted)).ok_or("no changed input blocks it")
+        let change = |block: &Blocker, _| {
+            let renamed = block.name.clone().map(SagaChange::RenameAccepted);
+            renamed
+                .or(block.digest.map(SagaChange::InputAccepted))
+                .ok_or("no changed input blocks it")
         };
         self.repair("accept", change).await
     }
@@ -83,8 +85,8 @@ impl SagaHandle<'_> {
         let agenda = &self.node.0.agenda;
         let checked = agenda.catalog.check_compensation(&command);
         checked.and(agenda.committer.check_size(&command)).map_err(Fault::invalid)?;
-        let change = |_: &Block, is_stuck: bool| {
-            is_stuck.then_some(Change::CompensationReplaced(command)).ok_or("it is not stuck")
+        let change = |_: &Blocker, is_stuck: bool| {
+            is_stuck.then_some(SagaChange::CompensationReplaced(command)).ok_or("it is not stuck")
         };
         self.repair("replace", change).await
     }
@@ -93,7 +95,7 @@ impl SagaHandle<'_> {
     async fn repair(
         &self,
         request: &str,
-        change: impl FnOnce(&Block, bool) -> Result<Change, &'static str>,
+        change: impl FnOnce(&Blocker, bool) -> Result<SagaChange, &'static str>,
     ) -> Result<(), Fault> {
         let (committer, mut saga) = (&self.node.0.committer, self.load().await?);
         let block = saga.record.block.take();
@@ -116,7 +118,7 @@ impl SagaHandle<'_> {
 pub(crate) async fn retry_blocked_by_code(agenda: &Agenda) -> Result<(), Fault> {
     let committer = &agenda.committer;
     let (mut scan, mut commits) = (RecordScan::new(&*committer.journal, PREFIX, ""), Vec::new());
-    while let Some(Scanned { name, offset, record }) = scan.next::<SagaRecord>().await? {
+    while let Some(ScannedRecord { name, offset, record }) = scan.next::<SagaRecord>().await? {
         if record.block.as_ref().is_some_and(|block| block.is_by_code) {
             let mut saga = Instance::of_record(SagaId::of_job(&name), Some((offset, record)));
             saga.unblock(Now::of(committer));

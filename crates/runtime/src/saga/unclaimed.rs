@@ -16,7 +16,7 @@ type Operation = (StepKind, u64);
 
 /// The recorded steps that the function has not asked for since it started.
 #[derive(Debug, Default)]
-pub(super) struct Unclaimed {
+pub(super) struct UnclaimedSteps {
     by_name: BTreeMap<String, u32>,
     /// The steps of each operation and digest, those without a name first.
     by_input: BTreeSet<(Operation, u64, bool, u32)>,
@@ -26,7 +26,7 @@ pub(super) struct Unclaimed {
     digests: Vec<Vec<u64>>,
 }
 
-impl Unclaimed {
+impl UnclaimedSteps {
     pub(super) fn of(catalog: &Catalog, history: &History) -> Self {
         let mut all = Self::default();
         for (step, number) in history.steps.iter().zip(0..) {

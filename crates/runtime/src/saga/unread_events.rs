@@ -9,7 +9,7 @@ use super::SagaId;
 use super::event::EventCursor;
 use super::event_waits::{WaitRecord, waits_of};
 use super::instance::Instance;
-use crate::agenda::listing::{RecordScan, Scanned};
+use crate::agenda::listing::{RecordScan, ScannedRecord};
 use crate::commit::Committer;
 use crate::race::yield_now;
 
@@ -29,7 +29,7 @@ pub(crate) async fn saga_needing(
         return Ok(None);
     }
     let newest = newest_by_name(journal, stream, kept).await?;
-    while let Some(Scanned { name, record, .. }) = next {
+    while let Some(ScannedRecord { name, record, .. }) = next {
         let event = newest
             .iter()
             .filter(|(name, _)| record.may_await(name, committer.host.build_id()))

@@ -6,7 +6,7 @@ use catga_core::{Answer, EncodedCommand, Fault, FaultCode, Outcome, Request};
 use super::event::{Plan, StoredResult};
 use super::history::RecordedStep;
 use crate::agenda::catalog::Catalog;
-use crate::agenda::schemas::Schemas;
+use crate::agenda::schemas::CommandSchemas;
 use crate::agenda::stored::StoredCommand;
 
 /// Encodes the result of the command `name`, or of a step that is no command.
@@ -75,7 +75,7 @@ pub(super) fn decode_answer<M: Request>(answer: &StoredResult) -> Answer<M::Repl
         )),
         StepResult::Reply(reply) => {
             let version = answer.version().map(|version| version.min(M::VERSION));
-            Schemas::of::<M>().reply_of(M::NAME, version, &reply).map(StepResult::Reply)
+            CommandSchemas::of::<M>().reply_of(M::NAME, version, &reply).map(StepResult::Reply)
         }
         other => Ok(other),
     };

@@ -17,7 +17,7 @@ use tokio::sync::oneshot;
 use tracing::Instrument;
 
 use super::event::SagaEvent;
-use super::handover::RecordedAnswer;
+use super::handover::AnswerWithOffset;
 use super::hook::Moment;
 use super::instance::Instance;
 use super::machine::Machine;
@@ -119,7 +119,7 @@ struct Worker<'a> {
     /// The pointers from the mailbox since the last effect.
     pointers: Vec<StreamName>,
     /// The caller that has handed the saga over, until it has the answer.
-    caller: Option<oneshot::Sender<RecordedAnswer>>,
+    caller: Option<oneshot::Sender<AnswerWithOffset>>,
 }
 
 impl<'a> Worker<'a> {

@@ -3,7 +3,7 @@ use serde::Serialize;
 
 use super::{PREFIX, ScheduleRecord, key};
 use crate::Node;
-use crate::agenda::listing::{RecordScan, Scanned};
+use crate::agenda::listing::{RecordScan, ScannedRecord};
 use crate::commit::Writes;
 
 /// A schedule that a leader has recorded.
@@ -36,7 +36,7 @@ impl Node {
     pub async fn schedules(&self) -> Result<Vec<ScheduleStatus>, Fault> {
         let mut scan = RecordScan::new(self.0.current_journal().await?, PREFIX, "");
         let mut all = Vec::new();
-        while let Some(Scanned { name, record, .. }) = scan.next::<ScheduleRecord>().await? {
+        while let Some(ScannedRecord { name, record, .. }) = scan.next::<ScheduleRecord>().await? {
             let own = self.0.agenda.schedules.iter().find(|schedule| schedule.name == name);
             let next = own.and_then(|own| own.cron.after(Timestamp::from_millis(record.upto_ms)));
             let last = record.last_ms.map(Timestamp::from_millis);

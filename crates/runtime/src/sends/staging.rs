@@ -6,7 +6,7 @@ use crate::agenda::time::Now;
 use crate::commit::{Committer, Writes};
 
 /// The command or delivery whose transaction has sends.
-pub(crate) struct Sender<'a> {
+pub(crate) struct SendOrigin<'a> {
     pub(crate) context: &'a Context,
     pub(crate) id: MessageId,
     /// Unique among all transactions that count.
@@ -20,7 +20,7 @@ impl Committer {
     pub(crate) fn send_writes(
         &self,
         sends: &[StagedSend],
-        sender: &Sender<'_>,
+        sender: &SendOrigin<'_>,
     ) -> Result<Writes, Fault> {
         self.check_agenda()?;
         let new = sends.iter().filter(|send| matches!(send, StagedSend::Send { .. })).count();

@@ -12,7 +12,7 @@ use crate::agenda::catalog::Handler;
 use crate::agenda::failures::attempt_timed_out;
 use crate::agenda::stored::read;
 use crate::agenda::workers::Mailbox;
-use crate::balance::Duty;
+use crate::balance::Workload;
 use crate::commit::{JoinedJob, Writes, changed_meanwhile};
 use crate::saga;
 
@@ -31,7 +31,7 @@ async fn handle(agenda: &Agenda, name: &str, pointers: &[StreamName]) -> Result<
         && record.pointer(name).is_some_and(|own| pointers.contains(&own))
     {
         // Its owner gets the same pointers.
-        if !committer.owns(Duty::Sends(&record.command.name))
+        if !committer.owns(Workload::Sends(&record.command.name))
             || agenda.holds(record.incarnation).await?
         {
             return Ok(());

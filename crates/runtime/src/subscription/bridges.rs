@@ -2,7 +2,7 @@ use std::sync::Arc;
 
 use catga_core::{Each, OnFailure};
 
-use super::delivery_target::Target;
+use super::delivery_target::SubscriptionTarget;
 use super::{Subscription, Subscriptions};
 use crate::agenda::Agenda;
 use crate::bridge::{FAILED, InboxTarget, OutboxTarget};
@@ -11,12 +11,13 @@ use crate::{Inbox, Outbox, People};
 impl Subscription {
     pub(crate) fn of_outbox(outbox: Outbox, people: People) -> Self {
         let (name, from, events) = (outbox.name, outbox.from, outbox.event_names());
-        let target = Target::Outbox(Box::new(OutboxTarget::new(outbox, people)));
+        let target = SubscriptionTarget::Outbox(Box::new(OutboxTarget::new(outbox, people)));
         Self { from, ..Self::of(name, Each::Cluster, events, target) }
     }
 
     pub(crate) fn of_inbox(inbox: Inbox) -> Self {
-        let (name, target) = (inbox.name, Target::Inbox(Box::new(InboxTarget::new(inbox))));
+        let (name, target) =
+            (inbox.name, SubscriptionTarget::Inbox(Box::new(InboxTarget::new(inbox))));
         Self { on_failure: OnFailure::Pass, ..Self::of(name, Each::Cluster, &[FAILED], target) }
     }
 }
@@ -25,7 +26,7 @@ impl Subscriptions {
     /// Lets the inboxes run commands, once the node has started.
     pub(crate) fn start_inboxes(&self, agenda: &Arc<Agenda>) {
         for subscription in &self.all {
-            if let Target::Inbox(target) = &subscription.target {
+            if let SubscriptionTarget::Inbox(target) = &subscription.target {
                 // A node starts once.
                 let _ = target.agenda.set(agenda.clone());
             }

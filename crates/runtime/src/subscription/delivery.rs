@@ -2,13 +2,13 @@ use std::sync::Arc;
 
 use catga_core::{Offset, RecordedEvent, Source, SubscriberError, Tx};
 
-use super::delivery_target::{BACKOFF, DeliveryError, DeliveryTarget, Target};
+use super::delivery_target::{BACKOFF, DeliveryError, DeliveryTarget, SubscriptionTarget};
 use super::outcome::{DeliveryOutcome, StopReason};
 use super::ownership_epoch::OwnershipEpoch;
-use super::progress::Progress;
+use super::progress::SubscriberProgress;
 use crate::SubscriberState;
 use crate::commit::{InternalEffect, not_ended, people_added};
-use crate::sends::Sender;
+use crate::sends::SendOrigin;
 
 impl OwnershipEpoch<'_> {
     /// Delivers an event and adopts `next` as the progress. Retries with backoff, in at most `attempts_max`
@@ -17,14 +17,18 @@ impl OwnershipEpoch<'_> {
         &mut self,
         event: &RecordedEvent,
         tried: u32,
-        next: &Progress,
+        next: &SubscriberProgress,
         attempts_max: u32,
     ) -> Result<DeliveryOutcome, StopReason> {
         let (subscription, committer) = (self.subscription, self.committer);
         let target = match &subscription.target {
-            Target::Subscriber(target) => &**target,
-            Target::Outbox(it) => return Box::pin(self.publish_one(it, event, tried, next)).await,
-            Target::Inbox(it) => return Box::pin(self.retry_failed(it, event, tried, next)).await,
+            SubscriptionTarget::Subscriber(target) => &**target,
+            SubscriptionTarget::Outbox(it) => {
+                return Box::pin(self.publish_one(it, event, tried, next)).await;
+            }
+            SubscriptionTarget::Inbox(it) => {
+                return Box::pin(self.retry_failed_message(it, event, tried, next)).await;
+            }
         };
         let mut failed = 0;
         loop {
@@ -70,7 +74,7 @@ impl OwnershipEpoch<'_> {
         target: &dyn DeliveryTarget,
         event: &RecordedEvent,
         attempt: u32,
-        next: &Progress,
+        next: &SubscriberProgress,
     ) -> Result<Result<(), DeliveryError>, StopReason> {
         let (subscription, committer) = (self.subscription, self.committer);
         let mut last_conflict = None;
@@ -99,7 +103,7 @@ impl OwnershipEpoch<'_> {
                 let meta = &event.meta;
                 let origin =
                     format!("{}/{}/{}/{}", subscription.name, meta.stream, meta.version, meta.at);
-                let sender = Sender { context, origin, id: meta.message_id, is_job: false };
+                let sender = SendOrigin { context, origin, id: meta.message_id, is_job: false };
                 match committer.send_writes(&staged.sends, &sender) {
                     Ok(writes) => records.extend(writes.records),
                     Err(fault) => return Ok(Err(failed(fault))),

@@ -7,22 +7,22 @@ use catga_core::{
 };
 use catga_host::{Backoff, BoxFuture};
 
-use crate::bridge::{InboxTarget, Monitor, OutboxTarget};
+use crate::bridge::{BridgeMonitor, InboxTarget, OutboxTarget};
 
 /// The delays between the attempts to deliver an event.
 pub(super) const BACKOFF: Backoff =
     Backoff::new(Duration::from_millis(100), Duration::from_secs(30));
 
 /// What a subscription delivers its events to.
-pub(super) enum Target {
+pub(super) enum SubscriptionTarget {
     Subscriber(Box<dyn DeliveryTarget>),
     Outbox(Box<OutboxTarget>),
     Inbox(Box<InboxTarget>),
 }
 
-impl Target {
+impl SubscriptionTarget {
     /// None for a subscriber.
-    pub(super) fn monitor(&self) -> Option<&Monitor> {
+    pub(super) fn monitor(&self) -> Option<&BridgeMonitor> {
         match self {
             Self::Subscriber(_) => None,
             Self::Outbox(target) => Some(&target.monitor),

@@ -19,14 +19,14 @@ pub(super) struct NodeCursor {
     store: CursorStore,
     journal: Arc<dyn Journal>,
     key: CursorKey,
-    current: Mutex<Current>,
+    current: Mutex<CursorState>,
     file: AsyncMutex<FileState>,
     /// Wakes the task that writes the cursors.
     moved: Arc<Notify>,
 }
 
 #[derive(Debug)]
-struct Current {
+struct CursorState {
     /// None while the file is unreadable. It is not replaced before the subscriber is resumed.
     cursor: Option<Cursor>,
     /// The cursor's offset when the writer was last notified.
@@ -73,7 +73,7 @@ impl NodeCursor {
                 None
             }
         };
-        let current = Current { cursor, notified: cursor.unwrap_or_default().upto, error };
+        let current = CursorState { cursor, notified: cursor.unwrap_or_default().upto, error };
         let (current, file) = (Mutex::new(current), AsyncMutex::new(state));
         let this = Self { store, journal, key, current, file, moved };
         this.save(true).await;
@@ -153,7 +153,7 @@ impl NodeCursor {
         saved.unwrap_or(false)
     }
 
-    fn lock(&self) -> MutexGuard<'_, Current> {
+    fn lock(&self) -> MutexGuard<'_, CursorState> {
         self.current.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

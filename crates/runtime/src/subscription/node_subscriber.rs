@@ -9,7 +9,7 @@ use catga_journal::Filter;
 use futures_util::future::{Either, select};
 
 use super::cursor::{Cursor, EventPosition};
-use super::delivery_target::{BACKOFF, DeliveryError, Target};
+use super::delivery_target::{BACKOFF, DeliveryError, SubscriptionTarget};
 use super::owner::EndedGuard;
 use super::{PAGE, SIGNALLED, Subscription};
 use crate::SubscriberState;
@@ -108,7 +108,7 @@ impl Subscription {
         event: &RecordedEvent,
     ) -> Result<(), Stopped> {
         let (host, attempts) = (&*committer.host, committer.limits.delivery_attempts);
-        let Target::Subscriber(target) = &self.target else {
+        let SubscriptionTarget::Subscriber(target) = &self.target else {
             unreachable!("a bridge has one owner in the cluster")
         };
         let mut attempt = 1;

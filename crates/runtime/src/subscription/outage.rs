@@ -23,7 +23,7 @@ const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_sec
 
 /// How long an event waits for the end of an outage before it becomes a dead letter as well: some events may have one
 /// fault in common, and the others must not wait for ever.
-const PATIENCE: Duration = Duration::from_secs(300);
+const OUTAGE_WAIT_MAX: Duration = Duration::from_secs(300);
 
 /// The most causes that one outage has.
 const CAUSES_MAX: usize = 8;
@@ -51,14 +51,14 @@ impl RecentFailures {
     /// The failures that a former owner has left: its newest dead letters, if they have one cause.
     pub(super) fn of(queue: &DeadLetterQueue) -> Self {
         let mut failures = Self::default();
-        let letters = queue.entries.iter().rev();
-        for (entry, letter) in
-            letters.filter_map(|entry| Some((entry, entry.dead_letter.as_ref()?)))
+        let dead_letters = queue.entries.iter().rev();
+        for (entry, dead_letter) in
+            dead_letters.filter_map(|entry| Some((entry, entry.dead_letter.as_ref()?)))
         {
-            if !failures.streams.is_empty() && !failures.include(&letter.last_error) {
+            if !failures.streams.is_empty() && !failures.include(&dead_letter.last_error) {
                 break;
             }
-            failures.add(&entry.stream, &letter.last_error);
+            failures.add(&entry.stream, &dead_letter.last_error);
         }
         failures
     }
@@ -113,7 +113,7 @@ impl OwnershipEpoch<'_> {
             "{FAILURES} events failed before by the same cause: waiting until one is delivered; check what the \
              subscriber calls"
         );
-        let give_up_at = self.committer.host.now().saturating_add(PATIENCE);
+        let give_up_at = self.committer.host.now().saturating_add(OUTAGE_WAIT_MAX);
         for wait in 0.. {
             self.subscription.set(|status| {
                 status.state = SubscriberState::Retrying { attempts, error: error.to_owned() };
@@ -123,19 +123,19 @@ impl OwnershipEpoch<'_> {
             self.check_active()?;
             // An operator may retry or discard the dead letters meanwhile.
             self.handle_requests().await?;
-            let Some(first) = self.letters_of_outage().first().copied() else { break };
+            let Some(first) = self.dead_letters_of_outage().first().copied() else { break };
             if self.retry(first, self.progress.clone(), 1).await? {
-                self.retry_letters_of_outage().await?;
+                self.retry_dead_letters_of_outage().await?;
                 break;
             }
-            if let Some(letter) = self.progress.queue().get(first) {
-                self.failures.add_cause(&letter.last_error);
+            if let Some(dead_letter) = self.progress.queue().get(first) {
+                self.failures.add_cause(&dead_letter.last_error);
             }
             let next = self.progress.after(EventPosition::of(event));
             match self.deliver(event, attempts, &next, 1).await? {
                 DeliveryOutcome::Delivered => {
                     // The outage may have ended just now.
-                    self.retry_letters_of_outage().await?;
+                    self.retry_dead_letters_of_outage().await?;
                     self.failures.clear();
                     return Ok(Recovery::Delivered);
                 }
@@ -154,23 +154,24 @@ impl OwnershipEpoch<'_> {
     }
 
     /// Delivers the dead letters of the outage again, each once.
-    async fn retry_letters_of_outage(&mut self) -> Result<(), StopReason> {
-        let letters = self.letters_of_outage();
-        let (subscriber, count) = (self.subscription.name, letters.len());
+    async fn retry_dead_letters_of_outage(&mut self) -> Result<(), StopReason> {
+        let dead_letters = self.dead_letters_of_outage();
+        let (subscriber, count) = (self.subscription.name, dead_letters.len());
         tracing::info!(subscriber, count, "events are delivered again: retrying the dead letters");
-        for letter in letters {
+        for dead_letter in dead_letters {
             self.check_active()?;
-            self.retry(letter, self.progress.clone(), 1).await?;
+            self.retry(dead_letter, self.progress.clone(), 1).await?;
         }
         Ok(())
     }
 
     /// The dead letters with a cause of the outage, oldest first.
-    fn letters_of_outage(&self) -> Vec<EventPosition> {
-        let letters = self.progress.queue().entries.iter();
-        let letters = letters.filter_map(|entry| entry.dead_letter.as_ref());
-        let letters = letters.filter(|letter| self.failures.include(&letter.last_error));
-        letters.map(|letter| letter.position).collect()
+    fn dead_letters_of_outage(&self) -> Vec<EventPosition> {
+        let dead_letters = self.progress.queue().entries.iter();
+        let dead_letters = dead_letters.filter_map(|entry| entry.dead_letter.as_ref());
+        let dead_letters =
+            dead_letters.filter(|dead_letter| self.failures.include(&dead_letter.last_error));
+        dead_letters.map(|dead_letter| dead_letter.position).collect()
     }
 }
 

@@ -8,12 +8,12 @@ use std::task::Poll;
 use catga_core::Offset;
 use catga_host::timeout;
 
-use super::delivery_target::{BACKOFF, Target};
+use super::delivery_target::{BACKOFF, SubscriptionTarget};
 use super::outcome::StopReason;
 use super::ownership_epoch::OwnershipEpoch;
 use super::{SIGNALLED, Subscription};
 use crate::SubscriberState;
-use crate::balance::Duty;
+use crate::balance::Workload;
 use crate::commit::Committer;
 
 impl Subscription {
@@ -25,10 +25,12 @@ impl Subscription {
         loop {
             // Read before the role, so that no change in between is missed.
             let changes = committer.ownership_changes().get();
-            let reason = if committer.owns(Duty::Subscriber(self.name)) {
+            let reason = if committer.owns(Workload::Subscriber(self.name)) {
                 let mut epoch = OwnershipEpoch::new(&self, &committer, changes);
                 let reason = match &self.target {
-                    Target::Inbox(target) => Box::pin(epoch.run_with_intake(target, now)).await,
+                    SubscriptionTarget::Inbox(target) => {
+                        Box::pin(epoch.run_with_intake(target, now)).await
+                    }
                     _ => epoch.run(now).await,
                 };
                 if epoch.has_recorded {

@@ -9,10 +9,10 @@ use catga_journal::failpoints::Failpoint;
 
 use super::cursor::{Cursor, EventPosition};
 use super::dead_letter_queue::{DeadLetterLimits, FailedEvent};
-use super::delivery_target::Target;
+use super::delivery_target::SubscriptionTarget;
 use super::outage::{RecentFailures, Recovery};
 use super::outcome::{DeliveryOutcome, StopReason};
-use super::progress::Progress;
+use super::progress::SubscriberProgress;
 use super::records::RecordKeys;
 use super::{PAGE, SIGNALLED, Subscription, WINDOW};
 use crate::SubscriberState;
@@ -38,7 +38,7 @@ pub(super) struct OwnershipEpoch<'s> {
     changes: Offset,
     /// Where the record of the cursor was last written; none if it does not exist.
     pub(super) fence: Option<Offset>,
-    pub(super) progress: Progress,
+    pub(super) progress: SubscriberProgress,
     /// The offset of the recorded cursor.
     pub(super) recorded: Offset,
     /// The number of events processed since the cursor was recorded.
@@ -64,7 +64,7 @@ impl<'s> OwnershipEpoch<'s> {
             keys: RecordKeys::of(subscription.name),
             changes,
             fence: None,
-            progress: Progress::beginning(Offset::ZERO),
+            progress: SubscriberProgress::beginning(Offset::ZERO),
             recorded: Offset::ZERO,
             unrecorded: 0,
             record_at: None,
@@ -126,7 +126,8 @@ impl<'s> OwnershipEpoch<'s> {
                 self.recorded = self.progress.cursor.upto;
             }
             None => {
-                self.progress = Progress::beginning(self.subscription.beginning(now).upto);
+                self.progress =
+                    SubscriberProgress::beginning(self.subscription.beginning(now).upto);
                 self.record().await?;
             }
         }
@@ -140,7 +141,7 @@ impl<'s> OwnershipEpoch<'s> {
     }
 
     /// Reads the recorded progress and the offset at which the cursor was written.
-    async fn read_progress(&self) -> Result<Option<(Offset, Progress)>, StopReason> {
+    async fn read_progress(&self) -> Result<Option<(Offset, SubscriberProgress)>, StopReason> {
         let journal = &self.committer.journal;
         loop {
             // The cursor first: if both change in between, the next effect conflicts.
@@ -148,7 +149,7 @@ impl<'s> OwnershipEpoch<'s> {
             let Some(cursor) = cursor else { return Ok(None) };
             let queue = journal.record(&self.keys.queue).await.map_err(StopReason::Failed)?;
             let queue = queue.as_ref().map(|record| &record.value);
-            match Progress::decode(&self.keys, &cursor.value, queue) {
+            match SubscriberProgress::decode(&self.keys, &cursor.value, queue) {
                 Ok(progress) => return Ok(Some((cursor.offset, progress))),
                 Err(error) => {
                     self.subscription.cursor_recorded.advance(SIGNALLED);
@@ -163,7 +164,7 @@ impl<'s> OwnershipEpoch<'s> {
         let journal = &self.committer.journal;
         let (upto, target) = (self.progress.cursor.upto, &self.subscription.target);
         let mut limit = PAGE;
-        if let Target::Outbox(outbox) = target {
+        if let SubscriptionTarget::Outbox(outbox) = target {
             if !Box::pin(self.connect_early(outbox)).await? {
                 return Ok(());
             }
@@ -185,7 +186,7 @@ impl<'s> OwnershipEpoch<'s> {
             filter.wants(&event.name) && !cursor.is_past(EventPosition::of(event))
         };
         self.miss_check.selected_page(&**journal, (upto, page.upto), None, &wants).await;
-        if let Target::Outbox(outbox) = target
+        if let SubscriptionTarget::Outbox(outbox) = target
             && !Box::pin(self.publish_page(outbox, &page.events)).await?
         {
             return Ok(());
@@ -199,7 +200,9 @@ impl<'s> OwnershipEpoch<'s> {
                 return Ok(());
             }
             match target {
-                Target::Inbox(inbox) => Box::pin(self.list_failed(inbox, event)).await?,
+                SubscriptionTarget::Inbox(inbox) => {
+                    Box::pin(self.dead_letter_failed_message(inbox, event)).await?
+                }
                 _ => self.process(event).await?,
             }
             self.record_if_due().await?;
@@ -257,7 +260,7 @@ impl<'s> OwnershipEpoch<'s> {
         event: &RecordedEvent,
         attempts: u32,
         error: &str,
-        mut next: Progress,
+        mut next: SubscriberProgress,
     ) -> Result<(), StopReason> {
         let (position, subscriber) = (event.meta.position, self.subscription.name);
         tracing::error!(subscriber, %position, attempts, error, "delivery gave up: the event is a dead letter");

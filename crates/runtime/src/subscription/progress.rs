@@ -12,7 +12,7 @@ use super::records::{RecordKeys, UnreadableRecord, cursor_value, queue_value};
 ///
 /// The owner changes a copy and adopts it once the effect that records it is committed.
 #[derive(Clone, Debug)]
-pub(super) struct Progress {
+pub(super) struct SubscriberProgress {
     pub(super) cursor: Cursor,
     /// Requests about dead letters are handled up to here. Meaningless without dead letters.
     pub(super) requests_upto: Offset,
@@ -21,7 +21,7 @@ pub(super) struct Progress {
     queue_changed: bool,
 }
 
-impl Progress {
+impl SubscriberProgress {
     /// The state of a new subscriber that begins after `upto`.
     pub(super) fn beginning(upto: Offset) -> Self {
         let (cursor, queue) = (Cursor::at(upto), Arc::default());

@@ -5,8 +5,8 @@ use catga_engine::Verdict;
 
 use super::outcome::StopReason;
 use super::ownership_epoch::OwnershipEpoch;
-use super::progress::Progress;
-use crate::commit::{InternalEffect, rejected};
+use super::progress::SubscriberProgress;
+use crate::commit::{InternalEffect, invalid_effect};
 
 /// The most processed events before the cursor is recorded. A failover delivers as many again.
 const BATCH: usize = 64;
@@ -16,7 +16,7 @@ const LINGER: Duration = Duration::from_secs(1);
 
 impl OwnershipEpoch<'_> {
     /// Adopts `next` as the progress once an event is processed. It is recorded later.
-    pub(super) fn advance(&mut self, next: Progress) {
+    pub(super) fn advance(&mut self, next: SubscriberProgress) {
         self.progress = next;
         self.unrecorded += 1;
         let now = self.committer.host.now();
@@ -53,7 +53,7 @@ impl OwnershipEpoch<'_> {
     }
 
     /// Adopts `next` as the progress, which the effect at `offset` has recorded.
-    pub(super) fn adopt(&mut self, offset: Offset, next: Progress) {
+    pub(super) fn adopt(&mut self, offset: Offset, next: SubscriberProgress) {
         self.fence = Some(offset);
         self.progress = next.recorded();
         self.recorded = self.progress.cursor.upto;
@@ -67,7 +67,7 @@ impl OwnershipEpoch<'_> {
     pub(super) async fn commit(
         &mut self,
         mut effect: InternalEffect<'_>,
-        next: Progress,
+        next: SubscriberProgress,
     ) -> Result<Option<Offset>, StopReason> {
         self.committer.admit_delivered(&effect.events).await.map_err(StopReason::Failed)?;
         // The handler may have loaded a stream without its renamed events.
@@ -91,7 +91,9 @@ impl OwnershipEpoch<'_> {
                 Err(StopReason::Fenced)
             }
             Verdict::Conflict { at, .. } => Ok(Some(at)),
-            Verdict::Invalid(rejection) => Err(StopReason::Failed(rejected(id, None, rejection))),
+            Verdict::Invalid(rejection) => {
+                Err(StopReason::Failed(invalid_effect(id, None, rejection)))
+            }
         }
     }
 }

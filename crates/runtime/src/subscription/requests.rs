@@ -8,7 +8,7 @@ use super::PAGE;
 use super::cursor::EventPosition;
 use super::outcome::{DeliveryOutcome, StopReason};
 use super::ownership_epoch::OwnershipEpoch;
-use super::progress::Progress;
+use super::progress::SubscriberProgress;
 use super::records::{CATEGORY, decode_position, encode_position};
 
 const RETRY: &str = "catga.dead-letter.retry-requested";
@@ -80,7 +80,7 @@ impl OwnershipEpoch<'_> {
     pub(super) async fn retry(
         &mut self,
         position: EventPosition,
-        mut next: Progress,
+        mut next: SubscriberProgress,
         attempts_max: u32,
     ) -> Result<bool, StopReason> {
         let tried = next.queue().get(position).map_or(0, |failed| failed.attempts);

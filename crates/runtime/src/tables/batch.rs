@@ -16,7 +16,7 @@ const OFFSETS_MAX: u64 = 100_000;
 
 /// The statements of consecutive effects, for one transaction.
 #[derive(Debug)]
-pub(super) struct Batch {
+pub(super) struct StatementBatch {
     table: &'static str,
     /// The position before the batch.
     after: Position,
@@ -31,7 +31,7 @@ pub(super) struct Batch {
     bytes: usize,
 }
 
-impl Batch {
+impl StatementBatch {
     /// An empty batch after the position `after`.
     pub(super) fn new(table: &'static str, after: Position) -> Self {
         let (statements, positions) = (Vec::new(), Vec::new());
@@ -150,8 +150,8 @@ mod tests {
     const DEFINITION: TableDefinition =
         TableDefinition { name: "a", version: 1, schema: "", events: &[], fold };
 
-    fn batch(events: &[RecordedEvent]) -> Batch {
-        let mut batch = Batch::new("a", Position::default());
+    fn batch(events: &[RecordedEvent]) -> StatementBatch {
+        let mut batch = StatementBatch::new("a", Position::default());
         batch.fold(&DEFINITION, events, Offset(20));
         batch
     }
@@ -170,7 +170,8 @@ mod tests {
 
     #[test]
     fn a_batch_is_full_after_many_effects_without_rows() {
-        let mut batch = Batch::new("a", Position { offset: Offset(7), ..Position::default() });
+        let mut batch =
+            StatementBatch::new("a", Position { offset: Offset(7), ..Position::default() });
         batch.fold(&DEFINITION, &[], Offset(OFFSETS_MAX));
         assert!(!batch.is_full());
         batch.fold(&DEFINITION, &[], Offset(OFFSETS_MAX + 7));

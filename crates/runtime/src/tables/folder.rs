@@ -6,7 +6,7 @@ use catga_host::{Host, timeout};
 use catga_journal::{Filter, Journal};
 
 use super::TableState;
-use super::batch::{Batch, has_no_rows};
+use super::batch::{StatementBatch, has_no_rows};
 use crate::projector::{HISTORY_RETRY_WAIT, is_retried_read};
 use crate::race::yield_now;
 use crate::releases::Releases;
@@ -23,10 +23,10 @@ pub(super) const RETRY_WAIT: Duration = Duration::from_secs(1);
 
 /// How often the position in the database is read while there are no events. Another node may have moved it, and a
 /// database that was restored has an older one.
-const IDLE_LOOK_INTERVAL: Duration = Duration::from_secs(10);
+const IDLE_POLL_INTERVAL: Duration = Duration::from_secs(10);
 
 /// How often a node reads the position in the database while another one folds.
-const LOOK_INTERVAL: Duration = Duration::from_millis(10);
+const STANDBY_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// How long that position stands still before this node folds, unless its own callers wait.
 const TAKEOVER_WAIT: Duration = Duration::from_secs(1);
@@ -34,20 +34,20 @@ const TAKEOVER_WAIT: Duration = Duration::from_secs(1);
 /// Folds events into the rows of one table.
 ///
 /// Nodes may share the database. Each can fold, and the position in the database decides whose transaction counts. A
-/// node whose transaction has not counted looks on from then on, and folds again when the position stands still, or
+/// node whose transaction has not counted is a standby from then on, and folds again when the position stands still, or
 /// when its callers wait for rows. So the leader folds, which answers commands.
 pub(crate) struct TableFolder {
     table: Arc<TableState>,
     store: Arc<dyn TableStore>,
     /// True while another node folds.
-    looks_on: bool,
+    is_standby: bool,
     /// The highest position that the database had. Queries wait for it if the database has lost its newest
     /// transactions.
     highest: Offset,
 }
 
 /// What became of a transaction.
-enum Written {
+enum WriteOutcome {
     /// It is committed, or nothing had to be written.
     Committed,
     /// The batch was shortened, since a statement has failed.
@@ -63,7 +63,7 @@ enum Written {
 impl TableFolder {
     pub(super) fn new(table: Arc<TableState>, store: Arc<dyn TableStore>) -> Self {
         let highest = table.stored();
-        Self { table, store, looks_on: false, highest }
+        Self { table, store, is_standby: false, highest }
     }
 
     /// Folds all events until the table stops or the journal closes. Blocks.
@@ -79,7 +79,7 @@ impl TableFolder {
         loop {
             // A table may be ahead of the journal, and waits until that has caught up.
             let next = journal.applied().reach(folded.next());
-            match timeout(&*host, IDLE_LOOK_INTERVAL, next).await {
+            match timeout(&*host, IDLE_POLL_INTERVAL, next).await {
                 Ok(true) => {}
                 Ok(false) => return,
                 Err(_) => {
@@ -112,11 +112,11 @@ impl TableFolder {
         journal: &dyn Journal,
         releases: &Releases,
         check: &mut MissCheck,
-    ) -> Result<Batch, Fault> {
+    ) -> Result<StatementBatch, Fault> {
         let definition = &self.table.definition;
         let filter = Filter::Names(definition.events);
         let after = Position { incarnation: journal.incarnation(), partition: 0, offset: folded };
-        let mut batch = Batch::new(definition.name, after);
+        let mut batch = StatementBatch::new(definition.name, after);
         loop {
             match releases.page(journal, batch.upto, &filter, PAGE).await {
                 Ok(page) => {
@@ -141,26 +141,26 @@ impl TableFolder {
     /// Writes `batch`, unless another node does. Returns the offset after which to go on; none if the table has stopped.
     async fn write(
         &mut self,
-        mut batch: Batch,
+        mut batch: StatementBatch,
         host: &Arc<dyn Host>,
         journal: &dyn Journal,
     ) -> Option<Offset> {
-        if self.looks_on
+        if self.is_standby
             && self.is_due(&batch)
-            && let Some(position) = self.look_on(host).await
+            && let Some(position) = self.wait_as_standby(host).await
         {
             return Some(self.move_to(position));
         }
         loop {
             match self.commit(&mut batch, journal).await {
-                Written::Committed => break,
-                Written::Shortened => {}
-                Written::Moved(position) => {
-                    self.looks_on = true;
+                WriteOutcome::Committed => break,
+                WriteOutcome::Shortened => {}
+                WriteOutcome::Moved(position) => {
+                    self.is_standby = true;
                     return Some(self.move_to(position));
                 }
-                Written::Retry => host.sleep(RETRY_WAIT).await,
-                Written::Failed(reason) => {
+                WriteOutcome::Retry => host.sleep(RETRY_WAIT).await,
+                WriteOutcome::Failed(reason) => {
                     batch.end_before_statement(0, &reason);
                     break;
                 }
@@ -175,12 +175,12 @@ impl TableFolder {
     }
 
     /// Waits while the position in the database stands still, and returns the next one. None if this node shall fold.
-    async fn look_on(&self, host: &Arc<dyn Host>) -> Option<Offset> {
+    async fn wait_as_standby(&self, host: &Arc<dyn Host>) -> Option<Offset> {
         let since = host.now();
         loop {
             let is_awaited = self.table.folded.is_awaited();
             if !is_awaited {
-                host.sleep(LOOK_INTERVAL).await;
+                host.sleep(STANDBY_POLL_INTERVAL).await;
             }
             match self.store.position().await {
                 Ok(position) if position != self.table.stored() => return Some(position),
@@ -211,7 +211,7 @@ impl TableFolder {
     }
 
     /// True if a transaction must store the position of `batch`.
-    fn is_due(&self, batch: &Batch) -> bool {
+    fn is_due(&self, batch: &StatementBatch) -> bool {
         let stored = self.table.stored();
         !batch.statements.is_empty()
             || batch.upto.0 >= stored.0 + POSITION_GAP
@@ -220,10 +220,10 @@ impl TableFolder {
     }
 
     /// Stores the statements of `batch` and its position in one transaction.
-    async fn commit(&mut self, batch: &mut Batch, journal: &dyn Journal) -> Written {
+    async fn commit(&mut self, batch: &mut StatementBatch, journal: &dyn Journal) -> WriteOutcome {
         let stored = self.table.stored();
         if !self.is_due(batch) {
-            return Written::Committed;
+            return WriteOutcome::Committed;
         }
         if let Err(fault) = journal.sync_applied().await {
             return self.retry(fault.to_string());
@@ -235,13 +235,15 @@ impl TableFolder {
         let error = match run.await {
             Ok(()) => match self.store.commit().await {
                 Ok(()) => {
-                    self.looks_on = false;
+                    self.is_standby = false;
                     self.table.set_stored(batch.upto);
                     self.table.set_failing(None);
-                    return Written::Committed;
+                    return WriteOutcome::Committed;
                 }
                 // A constraint that is checked at the end, by which no statement can be named.
-                Err(TableError::Statement { .. }) if batch.halve() => return Written::Shortened,
+                Err(TableError::Statement { .. }) if batch.halve() => {
+                    return WriteOutcome::Shortened;
+                }
                 Err(error) => error,
             },
             Err(error) => error,
@@ -249,29 +251,29 @@ impl TableFolder {
         match error {
             TableError::Statement { index, reason } => {
                 batch.end_before_statement(index, &reason);
-                Written::Shortened
+                WriteOutcome::Shortened
             }
             TableError::Unavailable(reason) => self.retry(reason),
             TableError::Fenced => match self.store.position().await {
                 Ok(position) if position != stored => {
                     self.table.set_failing(None);
-                    Written::Moved(position)
+                    WriteOutcome::Moved(position)
                 }
                 Ok(_) => self.retry("another process writes to it at this moment".to_owned()),
                 Err(TableError::Unavailable(reason)) => self.retry(reason),
-                Err(error) => Written::Failed(error.to_string()),
+                Err(error) => WriteOutcome::Failed(error.to_string()),
             },
-            error => Written::Failed(error.to_string()),
+            error => WriteOutcome::Failed(error.to_string()),
         }
     }
 
-    fn retry(&self, reason: String) -> Written {
+    fn retry(&self, reason: String) -> WriteOutcome {
         let table = self.table.definition.name;
         // Once for each reason, since it may last.
         if self.table.set_failing(Some(reason.clone())) {
             tracing::warn!(table, reason, "cannot write a table; retrying each second");
         }
-        Written::Retry
+        WriteOutcome::Retry
     }
 
     fn stop(&self, offset: Offset, reason: String, journal: &dyn Journal) {

@@ -11,7 +11,7 @@ use super::{TableFolder, TableState};
 use crate::{Limits, StartFault};
 
 /// What the thread that opens a database returns: the open one, and the position of its rows.
-type Opened = Result<(Arc<dyn TableStore>, Offset), TableError>;
+type OpenResult = Result<(Arc<dyn TableStore>, Offset), TableError>;
 
 /// Opens the database of each of `tables`, each on a thread of its own. Waits for one that cannot be opened now, as on
 /// a full disk.
@@ -62,7 +62,7 @@ async fn open_when_possible(
     backend: Arc<dyn TableBackend>,
     place: TablePlace,
     host: Arc<dyn Host>,
-    opened: oneshot::Sender<Opened>,
+    opened: oneshot::Sender<OpenResult>,
 ) {
     let mut last = String::new();
     while !opened.is_closed() {
@@ -88,7 +88,7 @@ async fn open_when_possible(
     }
 }
 
-async fn open_one(backend: &dyn TableBackend, place: TablePlace) -> Opened {
+async fn open_one(backend: &dyn TableBackend, place: TablePlace) -> OpenResult {
     let store = backend.open(place).await?;
     let position = store.position().await?;
     Ok((store, position))

@@ -151,14 +151,14 @@ impl Queries {
             return Ok(permit);
         }
         /// Counts a waiting query until it has a thread or its caller has gone.
-        struct Waiting<'a>(&'a AtomicUsize);
-        impl Drop for Waiting<'_> {
+        struct WaitingGuard<'a>(&'a AtomicUsize);
+        impl Drop for WaitingGuard<'_> {
             fn drop(&mut self) {
                 self.0.fetch_sub(1, Ordering::Relaxed);
             }
         }
         let before = self.waiting.fetch_add(1, Ordering::Relaxed);
-        let _waiting = Waiting(&self.waiting);
+        let _waiting = WaitingGuard(&self.waiting);
         if before >= WAITING_MAX {
             return Err(Fault::new(
                 FaultCode::Overloaded,

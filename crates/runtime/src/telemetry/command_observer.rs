@@ -5,7 +5,7 @@ use catga_core::{Context, NodeName};
 use catga_telemetry::{NodeTracer, OpenSpan, Span, SpanKind, Work};
 use prometheus_client::metrics::counter::Counter;
 
-use super::finished::{CommandResult, Finished, Origin};
+use super::finished::{CommandOrigin, CommandResult, FinishedCommand};
 use super::stages::{STAGE_NAMES, Stage, Stages};
 
 /// The target of the lines about slow commands, so that a filter can exclude them.
@@ -21,7 +21,7 @@ pub(crate) struct CommandObserver {
 
 impl CommandObserver {
     /// Returns true if the spans of `command` were exported.
-    pub(super) fn report(&self, command: &Finished<'_>) -> bool {
+    pub(super) fn report(&self, command: &FinishedCommand<'_>) -> bool {
         let work = if command.is_saga { Work::Job } else { Work::Command };
         let is_slow = self.tracer.keeps_slow(work, command.stages.total());
         if !command.is_saga {
@@ -40,7 +40,7 @@ impl CommandObserver {
     }
 
     #[cold]
-    fn log_slow(&self, command: &Finished<'_>) {
+    fn log_slow(&self, command: &FinishedCommand<'_>) {
         let peer = command.peer.as_ref();
         let trace = command.span.map(OpenSpan::trace).or_else(|| Context::current().trace);
         tracing::warn!(
@@ -58,9 +58,9 @@ impl CommandObserver {
         );
     }
 
-    fn spans(&self, open: OpenSpan, command: &Finished<'_>) -> Vec<Span> {
+    fn spans(&self, open: OpenSpan, command: &FinishedCommand<'_>) -> Vec<Span> {
         let mut span = open.end(self.message, command.started, command.stages.total());
-        if command.origin == Origin::Peer {
+        if command.origin == CommandOrigin::Peer {
             span.kind = SpanKind::Server;
         }
         span.set_text("catga.outcome", command.result.outcome());
@@ -89,7 +89,7 @@ impl CommandObserver {
     fn peer_spans(
         &self,
         parent: OpenSpan,
-        command: &Finished<'_>,
+        command: &FinishedCommand<'_>,
         node: &NodeName,
         stages: &Stages,
     ) -> Vec<Span> {

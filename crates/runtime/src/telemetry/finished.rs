@@ -9,7 +9,7 @@ use super::stages::{PeerStages, Stages};
 
 /// Where a command comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Origin {
+pub(crate) enum CommandOrigin {
     /// A caller, a send or a saga on this node.
     Local,
     /// A peer has forwarded it.
@@ -40,8 +40,8 @@ impl<'a> CommandResult<'a> {
 }
 
 /// A command that has ended.
-pub(super) struct Finished<'a> {
-    pub(super) origin: Origin,
+pub(super) struct FinishedCommand<'a> {
+    pub(super) origin: CommandOrigin,
     pub(super) id: Option<MessageId>,
     pub(super) result: CommandResult<'a>,
     pub(super) span: Option<OpenSpan>,

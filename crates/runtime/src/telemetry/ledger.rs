@@ -6,7 +6,7 @@ use catga_journal::{Committed, Journal};
 use catga_telemetry::OpenSpan;
 
 use super::CommandObserver;
-use super::finished::{CommandResult, Finished, Origin};
+use super::finished::{CommandOrigin, CommandResult, FinishedCommand};
 use super::stages::{PeerStages, Stage, StageClock};
 use crate::forward::ForwardResponse;
 
@@ -14,7 +14,7 @@ use crate::forward::ForwardResponse;
 #[derive(Debug)]
 pub(crate) struct Ledger {
     observer: Arc<CommandObserver>,
-    origin: Origin,
+    origin: CommandOrigin,
     started: Duration,
     /// None without a collector.
     span: Option<OpenSpan>,
@@ -36,7 +36,7 @@ impl Ledger {
     /// Begins a command. With a collector, its span becomes the trace of the context that `context` returns.
     pub(crate) fn begin<'c>(
         observer: &Arc<CommandObserver>,
-        origin: Origin,
+        origin: CommandOrigin,
         context: impl FnOnce() -> &'c mut Context,
     ) -> Box<Self> {
         let (tracer, mut span) = (&observer.tracer, None);
@@ -44,7 +44,7 @@ impl Ledger {
         if tracer.is_exporting() {
             let context = context();
             span = match (context.trace, origin) {
-                (None, Origin::Local) => tracer.open_entry(None, started),
+                (None, CommandOrigin::Local) => tracer.open_entry(None, started),
                 (parent, _) => tracer.open_child(parent),
             };
             context.trace = span.map(OpenSpan::trace);
@@ -134,7 +134,7 @@ impl Ledger {
         let (stages, peer, is_saga) = (state.clock.stages, state.peer.take(), state.is_saga);
         drop(state);
         let &Self { origin, span, started, .. } = self;
-        let finished = Finished { origin, id, result, span, started, stages, peer, is_saga };
+        let finished = FinishedCommand { origin, id, result, span, started, stages, peer, is_saga };
         Some(PeerStages { stages, is_exported: self.observer.report(&finished) })
     }
 

@@ -7,13 +7,13 @@ use catga_host::BoxFuture;
 use tracing::Span;
 
 use super::Machine;
-use crate::agenda::catalog::{Attempted, Handler};
+use crate::agenda::catalog::{AttemptResult, Handler};
 use crate::agenda::failures::attempt_timed_out;
 use crate::agenda::stored::StoredCommand;
 use crate::agenda::time::Time;
 use crate::saga::StepState;
-use crate::saga::event::{Change, StepKind, StoredResult};
-use crate::saga::record::Block;
+use crate::saga::event::{SagaChange, StepKind, StoredResult};
+use crate::saga::record::Blocker;
 use crate::saga::upcast::{current_result, stored_result};
 
 /// The most steps of a saga that run or wait for a retry at once.
@@ -23,7 +23,7 @@ pub(super) struct Attempt {
     /// None if the step has a time of its own.
     timeout: Option<Time>,
     /// None for a call, which runs within the function.
-    handler: Option<BoxFuture<'static, Attempted>>,
+    handler: Option<BoxFuture<'static, AttemptResult>>,
     span: Span,
     /// On the clock of the host; none without telemetry.
     pub(super) started: Option<std::time::Duration>,
@@ -152,7 +152,7 @@ impl Machine<'_> {
     }
 
     /// The next attempt that has ended or timed out.
-    pub(super) fn next_attempted(&mut self) -> Option<(u32, Attempted)> {
+    pub(super) fn next_attempted(&mut self) -> Option<(u32, AttemptResult)> {
         if let Some(function) = &mut self.function
             && let Some((id, attempted)) = function.driver.take_ended_call()
         {
@@ -179,7 +179,7 @@ impl Machine<'_> {
     }
 
     /// Records how an attempt has ended, unless the function has dropped its step.
-    pub(in crate::saga) fn finish(&mut self, step: u32, attempted: Attempted) {
+    pub(in crate::saga) fn finish(&mut self, step: u32, attempted: AttemptResult) {
         self.export_attempt(step, &attempted);
         if let Some(function) = &mut self.function {
             let Some(&(id, _)) = function.open.get(&step) else { return };
@@ -223,7 +223,7 @@ impl Machine<'_> {
         if !matches!(result, StepResult::Fault(_)) && self.attempts.remove(&step).is_some() {
             self.saga.record.failures.remove(&step);
             match self.checked(self.saga.history.step(step).plan.command(), result) {
-                Ok(result) => self.push(step, Change::Deferred(result)),
+                Ok(result) => self.push(step, SagaChange::Deferred(result)),
                 Err(why) => self.block(self.unrecordable(step, &why)),
             }
         }
@@ -239,23 +239,23 @@ impl Machine<'_> {
         &self,
         step: u32,
         result: StepResult,
-    ) -> Result<Change, Block> {
+    ) -> Result<SagaChange, Blocker> {
         if self.saga.history.outcome.is_none() {
             let result = self.checked(self.saga.history.step(step).plan.command(), result);
-            return result.map(Change::Completed).map_err(|why| self.unrecordable(step, &why));
+            return result.map(SagaChange::Completed).map_err(|why| self.unrecordable(step, &why));
         }
         let (StepResult::Rejection(error), Some(command)) = (result, self.command_of(step)) else {
-            return Ok(Change::Compensated(()));
+            return Ok(SagaChange::Compensated(()));
         };
         let error = self.agenda.catalog.get(&command.name).map(|entry| (entry.rejection)(&error));
-        Err(Block::by_step(
+        Err(Blocker::by_step(
             step,
             &format!("{} was rejected: {}", self.describe(step), error.unwrap_or_default()),
         ))
     }
 
     /// A result for `step` that was recorded before: a deferred one, or the answer of a child.
-    pub(super) fn recorded(&self, step: u32, result: &StoredResult) -> Attempted {
+    pub(super) fn recorded(&self, step: u32, result: &StoredResult) -> AttemptResult {
         current_result(&self.agenda.catalog, &self.saga.history.step(step).plan, result)
             .map_err(AttemptError::Permanent)
     }
@@ -276,12 +276,12 @@ impl Machine<'_> {
         ))
     }
 
-    fn complete(&mut self, step: u32, change: Change) {
+    fn complete(&mut self, step: u32, change: SagaChange) {
         let outcome = match &change {
-            Change::Completed(result) => {
+            SagaChange::Completed(result) => {
                 // Any other result of a child is its answer.
                 if self.saga.history.children.contains(&step) && !result.is_timeout() {
-                    self.push(step, Change::ChildEnded(result.is_success()));
+                    self.push(step, SagaChange::ChildEnded(result.is_success()));
                 }
                 self.release(step);
                 StepState::of(result).as_str()
@@ -300,14 +300,14 @@ impl Machine<'_> {
         }
     }
 
-    fn fail(&mut self, step: u32, error: &str) -> Result<(), Block> {
+    fn fail(&mut self, step: u32, error: &str) -> Result<(), Blocker> {
         self.agenda.metrics.count_step("failed");
         let what = self.describe(step);
         let failures = self.saga.record.failures.entry(step).or_default();
         let (is_retried, attempts) =
             (failures.add(error, &self.agenda.committer), failures.attempts);
         if !is_retried && !self.has_own_time(step) {
-            return Err(Block::by_step(
+            return Err(Blocker::by_step(
                 step,
                 &format!("{what} has failed {attempts} times: {error}"),
             ));
@@ -316,10 +316,10 @@ impl Machine<'_> {
         Ok(())
     }
 
-    fn unrecordable(&self, step: u32, why: &str) -> Block {
-        Block {
+    fn unrecordable(&self, step: u32, why: &str) -> Blocker {
+        Blocker {
             step: Some(step),
-            ..Block::by_code(format!("cannot record {}: {why}", self.describe(step)))
+            ..Blocker::by_code(format!("cannot record {}: {why}", self.describe(step)))
         }
     }
 

@@ -9,11 +9,11 @@ use catga_journal::failpoints::Failpoint;
 use super::Machine;
 use crate::agenda::catalog::Handler;
 use crate::agenda::failures::shortened;
-use crate::retention::Queue;
+use crate::retention::RetentionQueue;
 use crate::saga::SagaId;
-use crate::saga::event::{Began, Change, StepKind};
+use crate::saga::event::{RunStart, SagaChange, StepKind};
 use crate::saga::history::RunOutcome;
-use crate::saga::record::Block;
+use crate::saga::record::Blocker;
 use crate::sends::SendRecord;
 
 /// When the compensation of an external step that did not succeed is sent once more.
@@ -21,7 +21,7 @@ const REPEAT_AFTER: Duration = Duration::from_hours(24);
 
 impl Machine<'_> {
     /// Records the answer of the function.
-    pub(super) fn answer(&mut self, mut answer: StepResult) -> Result<(), Block> {
+    pub(super) fn answer(&mut self, mut answer: StepResult) -> Result<(), Blocker> {
         if let StepResult::Fault(fault) = &mut answer {
             // The code of the fault itself could claim that nothing was executed, or that a retry helps.
             *fault = Fault::new(
@@ -31,8 +31,8 @@ impl Machine<'_> {
         }
         let answer = self
             .checked(Some(&self.saga.history.began.input.name), answer)
-            .map_err(Block::by_code)?;
-        self.close(Change::Answered(answer));
+            .map_err(Blocker::by_code)?;
+        self.close(SagaChange::Answered(answer));
         Ok(())
     }
 
@@ -47,12 +47,12 @@ impl Machine<'_> {
             self.cancel.as_deref().unwrap_or_default()
         );
         let fault = Fault::new(FaultCode::SagaCancelled, message);
-        self.close(Change::Answered(StepResult::Fault(fault).into()));
+        self.close(SagaChange::Answered(StepResult::Fault(fault).into()));
         true
     }
 
     /// Drops the function and records the `outcome` of the run.
-    pub(super) fn close(&mut self, outcome: Change) {
+    pub(super) fn close(&mut self, outcome: SagaChange) {
         self.function = None;
         self.results.clear();
         self.stream_ends.clear();
@@ -67,21 +67,24 @@ impl Machine<'_> {
     }
 
     /// Ends the saga or begins its next run, if no child and no compensation is left.
-    pub(super) fn end_if_compensated(&mut self) -> Result<bool, Block> {
+    pub(super) fn end_if_compensated(&mut self) -> Result<bool, Blocker> {
         let history = &self.saga.history;
         if let Some((step, command)) = history.next_compensation() {
             let checked = self.agenda.catalog.check_compensation(command);
             return checked
                 .map(|()| false)
-                .map_err(|why| Block { step: Some(step), ..Block::by_code(why) });
+                .map_err(|why| Blocker { step: Some(step), ..Blocker::by_code(why) });
         }
         if !history.children.is_empty() {
             return Ok(false);
         }
         if let Some(RunOutcome::Continued(input)) = &history.outcome {
-            let began =
-                Began { input: input.clone(), run: history.began.run + 1, ..history.began.clone() };
-            self.push(0, Change::Began(Box::new(began)));
+            let began = RunStart {
+                input: input.clone(),
+                run: history.began.run + 1,
+                ..history.began.clone()
+            };
+            self.push(0, SagaChange::Began(Box::new(began)));
             // A function without steps would never return otherwise.
             self.has_more = true;
             return Ok(true);
@@ -92,10 +95,10 @@ impl Machine<'_> {
         if self.cancel.is_some() {
             self.saga.pending.delete(self.saga.id.cancel_key());
         }
-        self.push(0, Change::Ended(self.saga.record.run_start));
+        self.push(0, SagaChange::Ended(self.saga.record.run_start));
         if self.agenda.committer.limits.ended_sagas != Duration::MAX {
             let saga = &mut self.saga;
-            Queue::Sagas.push(
+            RetentionQueue::Sagas.push(
                 self.now.journal_ms,
                 saga.id.stream(),
                 saga.record.version,

@@ -7,11 +7,11 @@ use crate::agenda::catalog::Handler;
 use crate::agenda::stored::StoredCommand;
 use crate::agenda::time::{Clock, Time};
 use crate::saga::SagaId;
-use crate::saga::event::{Began, Change, Plan, StepKind};
+use crate::saga::event::{Plan, RunStart, SagaChange, StepKind};
 use crate::saga::event_waits::{wait_key, wait_value};
 use crate::saga::function::Function;
 use crate::saga::instance::{Instance, RUN_BYTES_MAX, STEPS_MAX};
-use crate::saga::record::Block;
+use crate::saga::record::Blocker;
 use crate::saga::unclaimed::kind_of;
 
 /// The most bytes of a command that its plan keeps for operators.
@@ -26,11 +26,11 @@ impl Machine<'_> {
     pub(super) fn plan_requests(
         &mut self,
         function: &mut Function,
-    ) -> Result<Option<StoredCommand>, Block> {
+    ) -> Result<Option<StoredCommand>, Blocker> {
         for step in std::mem::take(&mut function.dropped) {
             if self.saga.history.step(step).is_open() {
                 self.release(step);
-                self.push(step, Change::Abandoned(()));
+                self.push(step, SagaChange::Abandoned(()));
             }
         }
         if self.cancel.is_some() {
@@ -41,14 +41,14 @@ impl Machine<'_> {
         }
         for step in std::mem::take(&mut function.resumed) {
             if let Some((_, request)) = function.open.get(&step) {
-                self.resume(step, request).map_err(Block::by_code)?;
+                self.resume(step, request).map_err(Blocker::by_code)?;
             }
         }
         while let Some((id, request)) = function.new.pop_first() {
             if let Action::Again(input) = &request.action {
-                return self.next_input(input.into()).map(Some).map_err(Block::by_code);
+                return self.next_input(input.into()).map(Some).map_err(Blocker::by_code);
             }
-            self.plan_request(function, id, request).map_err(Block::by_code)?;
+            self.plan_request(function, id, request).map_err(Blocker::by_code)?;
         }
         Ok(None)
     }
@@ -177,12 +177,12 @@ impl Machine<'_> {
             Action::Command(input) if plan.kind() == StepKind::Child && plan.target.is_empty() => {
                 let child = saga.id.child(&input.name, &saga.origin(step, plan.identity()));
                 child.job().clone_into(&mut plan.target);
-                let began = Began {
+                let began = RunStart {
                     input: input.into(),
                     context: saga.history.began.context.clone(),
                     digest: request.digest,
                     parent: Some(saga.id.job().to_owned()),
-                    ..Began::default()
+                    ..RunStart::default()
                 };
                 let mut child = Instance::begin(committer, child, began);
                 // Its name is in an event, a record, a pointer and two conditions.
@@ -191,7 +191,7 @@ impl Machine<'_> {
             }
             _ => {}
         }
-        self.push(step, Change::Planned(Box::new(plan)));
+        self.push(step, SagaChange::Planned(Box::new(plan)));
     }
 
     fn kind_of(&self, request: &StepRequest) -> Result<StepKind, String> {

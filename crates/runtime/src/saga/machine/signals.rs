@@ -7,11 +7,11 @@ use catga_core::{Boundary, Fault, FaultCode, Offset, RecordedEvent, StreamName, 
 use catga_journal::{Journal, KeptFrom};
 
 use super::Machine;
-use crate::agenda::catalog::Attempted;
+use crate::agenda::catalog::AttemptResult;
 use crate::agenda::stored::unreadable;
 use crate::agenda::time::Now;
 use crate::race::yield_now;
-use crate::saga::event::{Change, EventCursor};
+use crate::saga::event::{EventCursor, SagaChange};
 use crate::saga::event_waits::wait_key;
 use crate::saga::instance::Instance;
 use crate::saga::{EventWaits, SagaId};
@@ -20,7 +20,7 @@ use crate::saga::{EventWaits, SagaId};
 const PAGE: usize = 64;
 
 /// A result, with the offset and the index at which it was recorded.
-type Signal = ((Offset, u32), u32, Attempted);
+type Signal = ((Offset, u32), u32, AttemptResult);
 
 /// The first open step that waits for some events.
 struct EventWait {
@@ -122,7 +122,7 @@ impl Machine<'_> {
                 answered.ok_or_else(|| unreadable(id.stream(), "it has no answer"))?;
             match has_outcome {
                 false => signals.push(((offset, 0), step, self.recorded(step, answer))),
-                true => self.push(step, Change::ChildEnded(answer.is_success())),
+                true => self.push(step, SagaChange::ChildEnded(answer.is_success())),
             }
         }
         Ok(signals)

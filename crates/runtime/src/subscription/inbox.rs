@@ -12,9 +12,9 @@ use super::SIGNALLED;
 use super::cursor::EventPosition;
 use super::outcome::{DeliveryOutcome, StopReason};
 use super::ownership_epoch::OwnershipEpoch;
-use super::progress::Progress;
+use super::progress::SubscriberProgress;
 use crate::SubscriberState;
-use crate::bridge::{Execution, FailedMessage, InboxTarget, Intake};
+use crate::bridge::{FailedMessage, InboxTarget, Intake, MessageEffect};
 use crate::commit::Writes;
 use crate::race::unless;
 
@@ -45,7 +45,7 @@ impl OwnershipEpoch<'_> {
     }
 
     /// Makes the event a dead letter if it is a failed message of this inbox.
-    pub(super) async fn list_failed(
+    pub(super) async fn dead_letter_failed_message(
         &mut self,
         target: &InboxTarget,
         event: &RecordedEvent,
@@ -61,12 +61,12 @@ impl OwnershipEpoch<'_> {
     }
 
     /// Makes one attempt at a failed message, in one effect with `next`.
-    pub(super) async fn retry_failed(
+    pub(super) async fn retry_failed_message(
         &mut self,
         target: &InboxTarget,
         event: &RecordedEvent,
         tried: u32,
-        next: &Progress,
+        next: &SubscriberProgress,
     ) -> Result<DeliveryOutcome, StopReason> {
         let failed =
             |error| Ok(DeliveryOutcome::Failed { attempts: tried.saturating_add(1), error });
@@ -91,7 +91,7 @@ impl OwnershipEpoch<'_> {
         let (meta, context) = (&event.meta, &target.inbox.context_of(&message));
         let origin = &format!("{}/{}/{}", meta.stream, meta.version, meta.at);
         // If the outcome is unknown, either this effect or the next one of the epoch conflicts.
-        match (Execution { agenda, context, origin, key: None, writes }).run(&command).await {
+        match (MessageEffect { agenda, context, origin, key: None, writes }).run(&command).await {
             Ok(offset) => {
                 self.adopt(offset, next.clone());
                 Ok(DeliveryOutcome::Delivered)

@@ -16,7 +16,7 @@ use crate::agenda::Agenda;
 use crate::metrics::HandlerMetrics;
 use crate::node::check_incarnation;
 use crate::saga::call_saga;
-use crate::telemetry::{CommandResult, Ledger, Origin, Stage};
+use crate::telemetry::{CommandOrigin, CommandResult, Ledger, Stage};
 use crate::views::Views;
 
 pub(crate) struct RemoteDispatch<E> {
@@ -38,7 +38,7 @@ impl<M: Request, E: Layer> Dispatch<M> for RemoteDispatch<E> {
         slot.start(cx, || async move {
             let ledger = self
                 .metrics
-                .ledger(Origin::Local, || &mut envelope.get_or_insert_default().context);
+                .ledger(CommandOrigin::Local, || &mut envelope.get_or_insert_default().context);
             let context = envelope.as_ref().map_or(&NO_CONTEXT, |envelope| &envelope.context);
             let (committer, mut report) = (&self.agenda.committer, None);
             let started = committer.host.now();
@@ -120,6 +120,6 @@ impl<M: Request, E: Layer> Call for RemoteCall<'_, E, M> {
         let answer = answer.inspect_err(|fault| committer.check_expired(call.id, fault))?;
         committer.report_answer(&answer, views, report).await;
         decode_outcome::<M>(&answer.outcome, answer.offset)
-            .map_err(|failure| call.concluded(failure))
+            .map_err(|failure| call.mark_if_in_doubt(failure))
     }
 }

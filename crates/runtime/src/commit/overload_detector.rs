@@ -15,7 +15,7 @@ const LATE_MIN: u64 = 16;
 
 /// The commands since the start of the node.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Counts {
+pub(super) struct CommandCounts {
     /// They have ended before their deadlines.
     pub(super) finished: u64,
     /// They have missed their deadlines, or got no permit.
@@ -25,15 +25,15 @@ pub(super) struct Counts {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Evidence {
+pub(super) struct OverloadDetector {
     /// The start of the window or the period, and the counts then.
-    first: (Duration, Counts),
+    first: (Duration, CommandCounts),
     is_overloaded: bool,
 }
 
-impl Evidence {
+impl OverloadDetector {
     /// Returns true if the node is overloaded. Late commands show that only while it `is_saturated` under a leader.
-    pub(super) fn add(&mut self, now: Duration, counts: Counts, is_saturated: bool) -> bool {
+    pub(super) fn add(&mut self, now: Duration, counts: CommandCounts, is_saturated: bool) -> bool {
         let (start, first) = self.first;
         let length = now.saturating_sub(start);
         let finished = counts.finished.saturating_sub(first.finished);
@@ -64,7 +64,7 @@ mod tests {
 
     /// The state after phases of seconds, each with its finished, late and rejected commands in a second.
     fn is_overloaded(is_saturated: bool, phases: &[(u64, [u64; 3])]) -> bool {
-        let (mut evidence, mut counts) = (Evidence::default(), Counts::default());
+        let (mut detector, mut counts) = (OverloadDetector::default(), CommandCounts::default());
         let mut now = Duration::ZERO;
         for &(seconds, [finished, late, rejected]) in phases {
             for _ in 0..seconds {
@@ -72,10 +72,10 @@ mod tests {
                 counts.finished += finished;
                 counts.late += late;
                 counts.rejected += rejected;
-                evidence.add(now, counts, is_saturated);
+                detector.add(now, counts, is_saturated);
             }
         }
-        evidence.is_overloaded
+        detector.is_overloaded
     }
 
     #[test]

@@ -18,7 +18,7 @@ use crate::forward::{
     journal_fault_response,
 };
 use crate::node::check_incarnation;
-use crate::telemetry::{Ledger, Origin};
+use crate::telemetry::{CommandOrigin, Ledger};
 
 /// Runs the handler of `M` for encoded commands: those of peers, sends and sagas.
 pub(crate) struct UntypedDispatch<M, S, E, H> {
@@ -40,7 +40,7 @@ where
     H: Layer,
 {
     fn run(&self, mut command: Box<ForwardedCommand>) -> BoxFuture<'_, ForwardResponse> {
-        let ledger = self.dispatch.metrics.ledger(Origin::Peer, || &mut command.context);
+        let ledger = self.dispatch.metrics.ledger(CommandOrigin::Peer, || &mut command.context);
         Box::pin(CurrentCall::of(&command.context).scope(async move {
             let mut response = self.dispatch.run_for_peer::<M>(&command, ledger.as_deref()).await;
             if let Some(ledger) = ledger {

@@ -12,11 +12,11 @@ use super::WINDOW;
 use super::cursor::EventPosition;
 use super::outcome::{DeliveryOutcome, StopReason};
 use super::ownership_epoch::OwnershipEpoch;
-use super::progress::Progress;
+use super::progress::SubscriberProgress;
 use crate::bridge::{OutboxTarget, Unpublishable};
 
 /// The state of an event in the window.
-enum State {
+enum PublishState {
     Unconfirmed(Box<BrokerMessage>),
     Confirmed,
     Failed(String),
@@ -25,7 +25,7 @@ enum State {
     Blocked,
 }
 
-type Window<'e> = VecDeque<(&'e RecordedEvent, State)>;
+type Window<'e> = VecDeque<(&'e RecordedEvent, PublishState)>;
 
 impl OwnershipEpoch<'_> {
     /// Connects before there is an event, so that the health of the node tells of wrong options. False after a
@@ -56,10 +56,10 @@ impl OwnershipEpoch<'_> {
                 continue;
             }
             let state = match self.progress.queue().blocks(&event.meta.stream) {
-                true => State::Blocked,
+                true => PublishState::Blocked,
                 false => self.prepare(outbox, event).await?,
             };
-            let is_last = matches!(state, State::Unreadable(_));
+            let is_last = matches!(state, PublishState::Unreadable(_));
             window.push_back((event, state));
             if is_last {
                 return self.publish_window(outbox, window).await.map(|_| false);
@@ -74,21 +74,25 @@ impl OwnershipEpoch<'_> {
         outbox: &OutboxTarget,
         event: &RecordedEvent,
         tried: u32,
-        next: &Progress,
+        next: &SubscriberProgress,
     ) -> Result<DeliveryOutcome, StopReason> {
         let mut window = Window::from([(event, self.prepare(outbox, event).await?)]);
         loop {
             match &window[0].1 {
-                State::Unconfirmed(_) => self.publish_round(outbox, &mut window, &[0]).await?,
-                State::Confirmed | State::Blocked => {
+                PublishState::Unconfirmed(_) => {
+                    self.publish_round(outbox, &mut window, &[0]).await?
+                }
+                PublishState::Confirmed | PublishState::Blocked => {
                     self.advance(next.clone());
                     return Ok(DeliveryOutcome::Delivered);
                 }
-                State::Failed(error) => {
+                PublishState::Failed(error) => {
                     let (attempts, error) = (tried.saturating_add(1), error.clone());
                     return Ok(DeliveryOutcome::Failed { attempts, error });
                 }
-                State::Unreadable(error) => return Ok(DeliveryOutcome::Unreadable(error.clone())),
+                PublishState::Unreadable(error) => {
+                    return Ok(DeliveryOutcome::Unreadable(error.clone()));
+                }
             }
         }
     }
@@ -106,14 +110,14 @@ impl OwnershipEpoch<'_> {
             let mut next = self.progress.after(position);
             let is_blocked = next.queue().blocks(stream);
             match state {
-                State::Confirmed => self.advance(next),
-                State::Failed(error) if !is_blocked => {
+                PublishState::Confirmed => self.advance(next),
+                PublishState::Failed(error) if !is_blocked => {
                     self.dead_letter(event, 1, error, next).await?
                 }
-                State::Unreadable(error) if !is_blocked => {
+                PublishState::Unreadable(error) if !is_blocked => {
                     return self.record_and_pause(error.clone()).await.map(|()| false);
                 }
-                State::Unconfirmed(_) if !is_blocked => {
+                PublishState::Unconfirmed(_) if !is_blocked => {
                     self.check_active()?;
                     self.record_if_due().await?;
                     let round = self.next_round(&window);
@@ -135,8 +139,8 @@ impl OwnershipEpoch<'_> {
         let (mut streams, mut keys, mut round) = (BTreeSet::new(), BTreeSet::new(), Vec::new());
         for (index, (event, state)) in window.iter().take(WINDOW).enumerate() {
             let stream = &event.meta.stream;
-            let is_first = !matches!(state, State::Confirmed) && streams.insert(stream);
-            if let State::Unconfirmed(message) = state
+            let is_first = !matches!(state, PublishState::Confirmed) && streams.insert(stream);
+            if let PublishState::Unconfirmed(message) = state
                 && !self.progress.queue().blocks(stream)
                 && message.key.as_ref().is_none_or(|key| keys.insert(key))
                 && is_first
@@ -158,7 +162,7 @@ impl OwnershipEpoch<'_> {
             return self.connect(outbox).await.map(drop);
         };
         let messages = round.iter().filter_map(|&index| match &window[index].1 {
-            State::Unconfirmed(message) => Some((**message).clone()),
+            PublishState::Unconfirmed(message) => Some((**message).clone()),
             _ => None,
         });
         let messages: Vec<_> = messages.collect();
@@ -167,9 +171,9 @@ impl OwnershipEpoch<'_> {
         let mut outage = None;
         for (&index, result) in round.iter().zip(results) {
             match result {
-                Ok(()) => window[index].1 = State::Confirmed,
+                Ok(()) => window[index].1 = PublishState::Confirmed,
                 Err(PublishError::Rejected(why)) => {
-                    window[index].1 = State::Failed(format!("the broker rejects it: {why}"));
+                    window[index].1 = PublishState::Failed(format!("the broker rejects it: {why}"));
                 }
                 Err(PublishError::Unavailable(error)) => outage = Some(error),
             }
@@ -186,13 +190,15 @@ impl OwnershipEpoch<'_> {
         &self,
         outbox: &OutboxTarget,
         event: &RecordedEvent,
-    ) -> Result<State, StopReason> {
+    ) -> Result<PublishState, StopReason> {
         loop {
             match outbox.message(&*self.committer.host, event).await {
-                Ok(Some(message)) => return Ok(State::Unconfirmed(Box::new(message))),
-                Ok(None) => return Ok(State::Confirmed),
-                Err(Unpublishable::Failed(error)) => return Ok(State::Failed(error)),
-                Err(Unpublishable::Unreadable(error)) => return Ok(State::Unreadable(error)),
+                Ok(Some(message)) => return Ok(PublishState::Unconfirmed(Box::new(message))),
+                Ok(None) => return Ok(PublishState::Confirmed),
+                Err(Unpublishable::Failed(error)) => return Ok(PublishState::Failed(error)),
+                Err(Unpublishable::Unreadable(error)) => {
+                    return Ok(PublishState::Unreadable(error));
+                }
                 Err(Unpublishable::NotNow(error)) => self.wait_after(outbox, error).await?,
             }
         }

@@ -8,7 +8,7 @@ use super::schema::{Release, Schema};
 
 /// A member that has answered.
 #[derive(Debug)]
-pub(super) struct Peer {
+pub(super) struct SurveyedPeer {
     pub(super) name: NodeName,
     /// True for a voter.
     pub(super) can_lead: bool,
@@ -17,11 +17,11 @@ pub(super) struct Peer {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Verdict {
+pub(super) struct Assessment {
     /// The schemas that this node must not write.
     pub(super) held: Vec<HeldSchema>,
     /// The nodes that lead and run commands in place of this one; empty if it need not give way.
-    pub(super) stand_ins: Vec<Peer>,
+    pub(super) stand_ins: Vec<SurveyedPeer>,
     /// True if the leader is of a build that announces no schemas. It accepts no registrations.
     pub(super) has_former_leader: bool,
     /// Why this node still leads, once each stand-in has had its time to take over.
@@ -39,12 +39,12 @@ pub(super) struct HeldSchema {
     pub(super) is_certain: bool,
 }
 
-impl Verdict {
-    /// The verdict for the node with the release `own`.
+impl Assessment {
+    /// The assessment for the node with the release `own`.
     pub(super) fn of(
         own: &Release,
         registered: &[Schema],
-        mut peers: Vec<Peer>,
+        mut peers: Vec<SurveyedPeer>,
         leader: &NodeName,
     ) -> Self {
         let has_former_leader = peers.iter().any(|it| it.name == *leader && it.release.is_none());
@@ -65,7 +65,7 @@ impl Verdict {
             !held_of(release).is_empty() || release.schemas.iter().any(is_missed_here)
         };
         let mut held = held_of(own);
-        let stands_in = |peer: &Peer| match &peer.release {
+        let stands_in = |peer: &SurveyedPeer| match &peer.release {
             _ if is_outdated(own) => true,
             _ if held.is_empty() => false,
             Some(release) => release.stands_in_for(own) && !is_ahead(release),
@@ -86,9 +86,10 @@ impl Verdict {
 }
 
 impl HeldSchema {
-    fn of(schema: &Schema, peers: &[Peer]) -> Option<Self> {
-        let misses =
-            |peer: &&Peer| peer.release.as_ref().is_some_and(|it| it.misses(schema).is_some());
+    fn of(schema: &Schema, peers: &[SurveyedPeer]) -> Option<Self> {
+        let misses = |peer: &&SurveyedPeer| {
+            peer.release.as_ref().is_some_and(|it| it.misses(schema).is_some())
+        };
         let by =
             peers.iter().find(misses).or_else(|| peers.iter().find(|it| it.release.is_none()))?;
         Some(Self { schema: schema.clone(), by: by.name.clone(), is_certain: by.release.is_some() })
