@@ -41,8 +41,8 @@ impl CallSite {
     }
 
     /// Polls `future` at this site. Its output comes with the time for which it was [postponed](Self::postpone).
-    pub fn scope<F: Future>(self, future: F) -> AtSite<F> {
-        AtSite { state: State::at(self), future }
+    pub fn scope<F: Future>(self, future: F) -> CallSiteScope<F> {
+        CallSiteScope { state: State::at(self), future }
     }
 
     /// If the current attempt fails, it does not count, and the next one begins after `wait`.
@@ -75,14 +75,14 @@ pin_project_lite::pin_project! {
     /// The future of [`CallSite::scope`].
     #[derive(Debug)]
     #[must_use = "futures do nothing unless polled"]
-    pub struct AtSite<F> {
+    pub struct CallSiteScope<F> {
         state: State,
         #[pin]
         future: F,
     }
 }
 
-impl<F: Future> Future for AtSite<F> {
+impl<F: Future> Future for CallSiteScope<F> {
     type Output = (F::Output, Option<Duration>);
 
     #[inline]

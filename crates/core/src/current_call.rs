@@ -69,8 +69,8 @@ impl CurrentCall {
     }
 
     /// Polls `future` as a part of this call.
-    pub fn scope<F: Future>(self, future: F) -> InCall<F> {
-        InCall { call: self, future }
+    pub fn scope<F: Future>(self, future: F) -> CurrentCallScope<F> {
+        CurrentCallScope { call: self, future }
     }
 
     fn swap(&mut self) {
@@ -94,14 +94,14 @@ pin_project_lite::pin_project! {
     /// The future of [`CurrentCall::scope`].
     #[derive(Debug)]
     #[must_use = "futures do nothing unless polled"]
-    pub struct InCall<F> {
+    pub struct CurrentCallScope<F> {
         call: CurrentCall,
         #[pin]
         future: F,
     }
 }
 
-impl<F: Future> Future for InCall<F> {
+impl<F: Future> Future for CurrentCallScope<F> {
     type Output = F::Output;
 
     fn poll(self: Pin<&mut Self>, cx: &mut task::Context<'_>) -> Poll<F::Output> {

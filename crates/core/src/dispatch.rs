@@ -2,9 +2,9 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{self, Poll};
 
-use crate::guarded::Guarded;
 use crate::lazy::Lazy;
-use crate::side_effects::{Tracked, is_command};
+use crate::map_panic::MapPanic;
+use crate::side_effects::{TrackSideEffects, is_command};
 use crate::{
     Answer, Call, Context, CurrentCall, Delivery, Envelope, Failure, Fault, FaultCode, FieldFaults,
     Grants, Handle, Layer, Message, Outcome, Plain, Report, Request, Scope, Service, Slot,
@@ -93,12 +93,15 @@ where
         match envelope {
             None => slot.start(cx, || {
                 let call = PlainCall { service, message, context: &NO_CONTEXT };
-                Guarded::new(Tracked::<_, M>::new(self.layers.around(call)), plain_panicked::<M>)
+                MapPanic::new(
+                    TrackSideEffects::<_, M>::new(self.layers.around(call)),
+                    plain_panicked::<M>,
+                )
             }),
             Some(envelope) => slot.start(cx, || async move {
                 let call = PlainCall { service, message, context: &envelope.context };
-                let call = Tracked::<_, M>::new(self.layers.around(call));
-                Guarded::new(call, plain_panicked::<M>).await
+                let call = TrackSideEffects::<_, M>::new(self.layers.around(call));
+                MapPanic::new(call, plain_panicked::<M>).await
             }),
         }
     }
@@ -196,7 +199,7 @@ impl<H: Subscriber, L: Layer> Deliver<H::Event> for InPlaceSubscriber<H, L> {
                 scope: H::Scope::argument(None)
                     .expect("a subscriber of ephemeral events takes no `Tx`"),
             };
-            Guarded::new(self.layers.around(call), subscriber_panicked)
+            MapPanic::new(self.layers.around(call), subscriber_panicked)
         })
     }
 }
@@ -251,7 +254,7 @@ pub async fn deliver_recorded<'a, H: Subscriber, L: Layer>(
     let call = DeliveryCall { subscriber, event, delivery, context, scope };
     let mut current = CurrentCall::of(context);
     let delivered = current.enter(|| layers.around(call));
-    current.scope(Guarded::new(delivered, subscriber_panicked)).await
+    current.scope(MapPanic::new(delivered, subscriber_panicked)).await
 }
 
 #[cold]

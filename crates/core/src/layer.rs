@@ -135,17 +135,17 @@ impl<Outer, Inner> Stack<Outer, Inner> {
 impl<Outer: Layer, Inner: Layer> Layer for Stack<Outer, Inner> {
     #[inline]
     fn around<C: Call>(&self, call: C) -> impl Future<Output = C::Outcome> + Send {
-        self.outer.around(Within { inner: &self.inner, call })
+        self.outer.around(InnerCall { inner: &self.inner, call })
     }
 }
 
 /// A call before its inner layers.
-struct Within<'a, Inner, C> {
+struct InnerCall<'a, Inner, C> {
     inner: &'a Inner,
     call: C,
 }
 
-impl<Inner: Layer, C: Call> Call for Within<'_, Inner, C> {
+impl<Inner: Layer, C: Call> Call for InnerCall<'_, Inner, C> {
     type Message = C::Message;
     type Outcome = C::Outcome;
 

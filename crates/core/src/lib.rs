@@ -50,8 +50,8 @@ mod service;
 mod subscriber;
 
 mod dispatch;
-mod guarded;
 mod lazy;
+mod map_panic;
 mod panics;
 mod registry;
 mod side_effects;
@@ -60,11 +60,11 @@ mod slot;
 pub use aggregate::{Aggregate, Folds};
 pub use answer::{Answer, DomainError, Failure, NoError, RejectionKind};
 pub use boundary::Boundary;
-pub use call_site::{AtSite, CallSite};
+pub use call_site::{CallSite, CallSiteScope};
 pub use check::FieldFaults;
 pub use context::{Context, Envelope, TraceContext};
 pub use contract::{Contract, ContractList, Offers};
-pub use current_call::{CurrentCall, InCall};
+pub use current_call::{CurrentCall, CurrentCallScope};
 pub use dispatch::{
     Dispatch, NO_CONTEXT, PlainDispatch, Replied, check, deliver_recorded, handler_panicked,
 };

@@ -18,7 +18,7 @@ use std::time::Duration;
 use uuid::Uuid;
 use xxhash_rust::xxh3::xxh3_128_with_seed;
 
-use self::call::Call;
+use self::call::ExternalCall;
 pub use self::driver::{Driver, FunctionEnd};
 use self::link::Link;
 pub use self::link::SagaInfo;
@@ -60,7 +60,7 @@ impl<F: Format> Saga<F> {
         name: &(impl StreamKey + ?Sized),
         mut call: impl FnMut() -> C + Send + 's,
     ) -> Step<'s, Answer<T, E>> {
-        let call = Call::new(move || Box::pin(StepResult::attempt::<F, T, E>(call())));
+        let call = ExternalCall::new(move || Box::pin(StepResult::attempt::<F, T, E>(call())));
         let request = StepRequest::new(Action::Call, "run", 0);
         Step::new(&self.link, Ok(request), StepResult::answer::<F, T, E>).calling(call).named(name)
     }

@@ -42,7 +42,7 @@ pub fn count_call<M: Request>(is_first_poll: bool, polled: &Poll<Answer<M::Reply
 pin_project_lite::pin_project! {
     /// The future of a handler of `M` without a `Tx`.
     #[must_use = "futures do nothing unless polled"]
-    pub(crate) struct Tracked<F, M> {
+    pub(crate) struct TrackSideEffects<F, M> {
         #[pin]
         future: F,
         effects: i32,
@@ -50,14 +50,14 @@ pin_project_lite::pin_project! {
     }
 }
 
-impl<F, M> Tracked<F, M> {
+impl<F, M> TrackSideEffects<F, M> {
     #[inline]
     pub(crate) const fn new(future: F) -> Self {
         Self { future, effects: 0, message: PhantomData }
     }
 }
 
-impl<F: Future<Output = Answer<M::Reply, M::Error>>, M: Request> Future for Tracked<F, M> {
+impl<F: Future<Output = Answer<M::Reply, M::Error>>, M: Request> Future for TrackSideEffects<F, M> {
     type Output = F::Output;
 
     #[inline]

@@ -17,7 +17,7 @@ pub use self::loaded::Loaded;
 pub use self::opened::Opened;
 pub use self::person::StagedPerson;
 pub use self::send::{SendOptions, StagedSend};
-use self::source::Recorded;
+use self::source::RecordedAggregate;
 pub use self::source::{AggregateSlice, AggregateState, AggregateType, Source, StreamSlice};
 use crate::id::delivery_id;
 use crate::{
@@ -31,12 +31,12 @@ use crate::{
 /// A handler may run several times for one command, but its effect is recorded once. Every attempt gets the
 /// same [`new_id`](Self::new_id) and the same [`now`](Self::now). External I/O belongs in subscribers.
 pub struct Tx {
-    shared: Arc<Shared>,
+    shared: Arc<TxState>,
     /// Counts the generated ids. Atomic, so that `new_id` can be called in the arguments of another method.
     ids: AtomicU64,
 }
 
-struct Shared {
+struct TxState {
     message_id: MessageId,
     incarnation: u64,
     now: Timestamp,
@@ -89,7 +89,7 @@ impl Tx {
         source: Arc<dyn Source>,
     ) -> Self {
         let staged = Mutex::default();
-        Self::of(Shared { message_id, incarnation, now, views, context, source, staged })
+        Self::of(TxState { message_id, incarnation, now, views, context, source, staged })
     }
 
     /// A transaction for one attempt at delivering the event of `meta` to `subscriber`.
@@ -106,10 +106,10 @@ impl Tx {
         let Position { incarnation, offset, .. } = meta.position;
         let message_id = delivery_id(subscriber, offset, meta.index);
         let (now, context, staged) = (meta.at, meta.context(), Mutex::default());
-        Self::of(Shared { message_id, incarnation, now, views, context, source, staged })
+        Self::of(TxState { message_id, incarnation, now, views, context, source, staged })
     }
 
-    fn of(shared: Shared) -> Self {
+    fn of(shared: TxState) -> Self {
         Self { shared: Arc::new(shared), ids: AtomicU64::new(0) }
     }
 
@@ -206,7 +206,7 @@ impl Tx {
         key: &(impl StreamKey + Sync + ?Sized),
     ) -> Result<Opened<A>, Fault> {
         let stream = StreamName::of::<A>(key);
-        let recorded = Recorded::<A>::read(&*self.shared.source, &stream).await?;
+        let recorded = RecordedAggregate::<A>::read(&*self.shared.source, &stream).await?;
         let mut staged = self.shared.staged();
         staged.check_not_ended(&stream)?;
         // If the stream has changed since it was opened before, both conditions together never hold.
@@ -214,7 +214,7 @@ impl Tx {
         if !staged.conditions.contains(&condition) {
             push(&mut staged.conditions, condition);
         }
-        let Recorded { mut state, mut version, mut bytes, .. } = recorded;
+        let RecordedAggregate { mut state, mut version, mut bytes, .. } = recorded;
         // The state includes events that this transaction has emitted before.
         for event in staged.events.iter().filter(|event| event.stream == stream) {
             version += 1;
@@ -281,7 +281,7 @@ enum ExpectedStream {
     Any,
 }
 
-impl Shared {
+impl TxState {
     fn staged(&self) -> MutexGuard<'_, Staged> {
         self.staged.lock().unwrap_or_else(PoisonError::into_inner)
     }

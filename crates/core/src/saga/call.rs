@@ -9,7 +9,7 @@ type AttemptFuture<'s> =
     Pin<Box<dyn Future<Output = Result<StepResult, AttemptError>> + Send + 's>>;
 
 /// The closure of [`Saga::run`](super::Saga::run). It borrows from the function, so its attempts run within its step.
-pub(super) struct Call<'s> {
+pub(super) struct ExternalCall<'s> {
     start: Box<dyn FnMut() -> AttemptFuture<'s> + Send + 's>,
     attempt: Option<Attempt<'s>>,
 }
@@ -20,7 +20,7 @@ struct Attempt<'s> {
     waker: Waker,
 }
 
-impl<'s> Call<'s> {
+impl<'s> ExternalCall<'s> {
     pub(super) fn new(start: impl FnMut() -> AttemptFuture<'s> + Send + 's) -> Self {
         Self { start: Box::new(start), attempt: None }
     }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use super::call::Call;
+use super::call::ExternalCall;
 use super::link::Link;
 use super::{RequestId, StepRequest, StepResult};
 use crate::stream::checked_name;
@@ -40,7 +40,7 @@ struct UntypedStep<'s> {
     /// Some from then until the step completes.
     id: Option<RequestId>,
     label: String,
-    call: Option<Call<'s>>,
+    call: Option<ExternalCall<'s>>,
 }
 
 impl<'s, T> Step<'s, T> {
@@ -53,7 +53,7 @@ impl<'s, T> Step<'s, T> {
         Self { untyped: UntypedStep { link, request, id: None, label, call: None }, decode }
     }
 
-    pub(super) fn calling(mut self, call: Call<'s>) -> Self {
+    pub(super) fn calling(mut self, call: ExternalCall<'s>) -> Self {
         self.untyped.call = Some(call);
         self
     }

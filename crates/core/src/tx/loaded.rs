@@ -2,7 +2,7 @@ use std::fmt;
 use std::ops::Deref;
 use std::sync::Arc;
 
-use super::{AggregateState, ExpectedStream, Shared, new_event, unreadable};
+use super::{AggregateState, ExpectedStream, TxState, new_event, unreadable};
 use crate::{Aggregate, Fault, Folds, StreamEvent, StreamName};
 
 /// An aggregate that a transaction has loaded, with which it appends events to the stream.
@@ -14,7 +14,7 @@ pub struct Loaded<A> {
     /// The length of the payloads from which the state is folded.
     pub(super) bytes: usize,
     pub(super) stream: StreamName,
-    pub(super) shared: Arc<Shared>,
+    pub(super) shared: Arc<TxState>,
 }
 
 impl<A: Aggregate> Loaded<A> {
@@ -32,7 +32,7 @@ impl<A: Aggregate> Loaded<A> {
 
     /// Records `event` as the first one of the absent stream `stream`.
     pub(super) fn begin<E: StreamEvent<Stream = A>>(
-        shared: Arc<Shared>,
+        shared: Arc<TxState>,
         stream: StreamName,
         event: E,
     ) -> Result<Self, Fault>
@@ -80,7 +80,7 @@ impl<A: Aggregate> Loaded<A> {
     }
 }
 
-impl Shared {
+impl TxState {
     /// Records `event` as version `version` of `stream`, which has a condition already or is absent. Returns the
     /// state after it, and the length of its payload.
     pub(super) fn append_to<A, E>(

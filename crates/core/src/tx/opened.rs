@@ -1,6 +1,6 @@
 use std::fmt;
 
-use super::{Loaded, Shared};
+use super::{Loaded, TxState};
 use crate::{Aggregate, Fault, Folds, StreamEvent, StreamName};
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use std::sync::Arc;
 pub struct Opened<A> {
     pub(super) loaded: Option<Loaded<A>>,
     pub(super) stream: StreamName,
-    pub(super) shared: Arc<Shared>,
+    pub(super) shared: Arc<TxState>,
 }
 
 impl<A: Aggregate> Opened<A> {

@@ -122,14 +122,14 @@ impl fmt::Debug for AggregateState {
 }
 
 /// An aggregate as its source has it, without the events of the transaction.
-pub(super) struct Recorded<A> {
+pub(super) struct RecordedAggregate<A> {
     pub(super) state: Option<Arc<A>>,
     pub(super) version: u64,
     pub(super) bytes: usize,
     undecided: Option<AttemptId>,
 }
 
-impl<A: Aggregate> Recorded<A> {
+impl<A: Aggregate> RecordedAggregate<A> {
     pub(super) async fn read(source: &dyn Source, stream: &StreamName) -> Result<Self, Fault> {
         let aggregate =
             AggregateType { id: TypeId::of::<A>(), snapshots: const { A::SNAPSHOTS.as_ref() } };

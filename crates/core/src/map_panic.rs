@@ -9,21 +9,21 @@ pin_project_lite::pin_project! {
     ///
     /// After a panic the inner future is never polled again.
     #[must_use = "futures do nothing unless polled"]
-    pub(crate) struct Guarded<F, O> {
+    pub(crate) struct MapPanic<F, O> {
         #[pin]
         future: F,
         panicked: fn(&str) -> O,
     }
 }
 
-impl<F, O> Guarded<F, O> {
+impl<F, O> MapPanic<F, O> {
     #[inline]
     pub(crate) const fn new(future: F, panicked: fn(&str) -> O) -> Self {
         Self { future, panicked }
     }
 }
 
-impl<F: Future> Future for Guarded<F, F::Output> {
+impl<F: Future> Future for MapPanic<F, F::Output> {
     type Output = F::Output;
 
     #[inline]
