@@ -7,10 +7,11 @@ use syn::{LitStr, Type};
 
 use crate::block;
 use crate::errors::Errors;
-use crate::fold::{Fold, Step, assertion, steps, visits};
+use crate::fold::{FoldKind, FoldMethod, assertion, steps, visits};
 use crate::options::{Options, seconds, stored_name};
 
-const FOLD: Fold = Fold { attribute: "aggregate", can_construct: true, returns_rows: false };
+const FOLD: FoldKind =
+    FoldKind { attribute: "aggregate", can_construct: true, returns_rows: false };
 
 pub(crate) fn expand(options: TokenStream, item: TokenStream) -> TokenStream {
     let block = match block::parse(FOLD.attribute, item) {
@@ -50,7 +51,7 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> TokenStream {
     let has_constructor = steps.iter().any(|step| step.constructs);
     let folds = steps.iter().map(|step| folds(&root, state, step, has_constructor));
     let arms = steps.iter().map(|step| {
-        let Step { event, cfgs, .. } = step;
+        let FoldMethod { event, cfgs, .. } = step;
         quote! {
             #(#cfgs)*
             if event.is::<#event>() {
@@ -123,8 +124,13 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> TokenStream {
 }
 
 /// `impl Folds` of one step.
-fn folds(root: &TokenStream, state: &Type, step: &Step, has_constructor: bool) -> TokenStream {
-    let Step { method, event, meta, constructs, cfgs } = step;
+fn folds(
+    root: &TokenStream,
+    state: &Type,
+    step: &FoldMethod,
+    has_constructor: bool,
+) -> TokenStream {
+    let FoldMethod { method, event, meta, constructs, cfgs } = step;
     let meta_argument = meta.as_ref().map(|ty| quote_spanned!(ty.span()=> , meta));
     let body = if *constructs {
         quote! {

@@ -9,7 +9,7 @@ use crate::block::{arguments, cfgs, check_not_generic, returns_nothing, same_tok
 use crate::errors::Errors;
 
 /// One method that folds one type of event.
-pub(crate) struct Step {
+pub(crate) struct FoldMethod {
     pub(crate) method: Ident,
     pub(crate) event: Type,
     /// The type of the second argument, if there is one.
@@ -21,7 +21,7 @@ pub(crate) struct Step {
 
 /// The kind of impl block.
 #[derive(Clone, Copy)]
-pub(crate) struct Fold {
+pub(crate) struct FoldKind {
     pub(crate) attribute: &'static str,
     /// True if a method without `self` may create the state.
     pub(crate) can_construct: bool,
@@ -30,20 +30,20 @@ pub(crate) struct Fold {
 }
 
 /// Parses the methods of `block` and reports invalid ones.
-pub(crate) fn steps(block: &ItemImpl, fold: Fold, errors: &mut Errors) -> Vec<Step> {
+pub(crate) fn steps(block: &ItemImpl, fold: FoldKind, errors: &mut Errors) -> Vec<FoldMethod> {
     if !block.generics.params.is_empty() {
         errors.on(
             &block.generics,
             format!("`#[{}]` cannot be generic: its name stands for one type", fold.attribute),
         );
     }
-    let mut steps: Vec<Step> = Vec::new();
+    let mut steps: Vec<FoldMethod> = Vec::new();
     for item in &block.items {
         let ImplItem::Fn(method) = item else { continue };
         let Some(step) = step(block, method, fold, errors) else {
             continue;
         };
-        let same = |other: &&Step| same_tokens(&other.event, &step.event);
+        let same = |other: &&FoldMethod| same_tokens(&other.event, &step.event);
         if let Some(other) = steps.iter().find(same) {
             let (first, second) = (&other.method, &step.method);
             errors.on(
@@ -58,9 +58,10 @@ pub(crate) fn steps(block: &ItemImpl, fold: Fold, errors: &mut Errors) -> Vec<St
 }
 
 /// Makes the compiler reject ephemeral events, which are never folded.
-pub(crate) fn assertion(root: &TokenStream, steps: &[Step]) -> Option<TokenStream> {
-    let asserted =
-        steps.iter().map(|Step { event, cfgs, .. }| quote!(#(#cfgs)* is_recorded::<#event>();));
+pub(crate) fn assertion(root: &TokenStream, steps: &[FoldMethod]) -> Option<TokenStream> {
+    let asserted = steps
+        .iter()
+        .map(|FoldMethod { event, cfgs, .. }| quote!(#(#cfgs)* is_recorded::<#event>();));
     (!steps.is_empty()).then(|| {
         quote! {
             const _: () = {
@@ -72,9 +73,9 @@ pub(crate) fn assertion(root: &TokenStream, steps: &[Step]) -> Option<TokenStrea
 }
 
 /// Generates `visit_events`, if there are events.
-pub(crate) fn visits(root: &TokenStream, steps: &[Step]) -> Option<TokenStream> {
+pub(crate) fn visits(root: &TokenStream, steps: &[FoldMethod]) -> Option<TokenStream> {
     let has_constructor = steps.iter().any(|step| step.constructs);
-    let visits = steps.iter().map(|Step { event, cfgs, constructs, .. }| {
+    let visits = steps.iter().map(|FoldMethod { event, cfgs, constructs, .. }| {
         let place = match (constructs, has_constructor) {
             (true, _) => quote!(First),
             (false, true) => quote!(Later),
@@ -91,7 +92,12 @@ pub(crate) fn visits(root: &TokenStream, steps: &[Step]) -> Option<TokenStream> 
     })
 }
 
-fn step(block: &ItemImpl, method: &ImplItemFn, fold: Fold, errors: &mut Errors) -> Option<Step> {
+fn step(
+    block: &ItemImpl,
+    method: &ImplItemFn,
+    fold: FoldKind,
+    errors: &mut Errors,
+) -> Option<FoldMethod> {
     let signature = &method.sig;
     let name = &signature.ident;
     let arguments = arguments(signature);
@@ -125,7 +131,7 @@ fn step(block: &ItemImpl, method: &ImplItemFn, fold: Fold, errors: &mut Errors) 
             true => check_rows(method, errors),
             false => check_output(block, method, constructs, errors),
         };
-    fine.then(|| Step {
+    fine.then(|| FoldMethod {
         method: name.clone(),
         event: (**event).clone(),
         meta: meta.cloned(),
@@ -134,7 +140,7 @@ fn step(block: &ItemImpl, method: &ImplItemFn, fold: Fold, errors: &mut Errors) 
     })
 }
 
-fn not_a_step(block: &ItemImpl, name: &Ident, fold: Fold) -> String {
+fn not_a_step(block: &ItemImpl, name: &Ident, fold: FoldKind) -> String {
     let of = quote::ToTokens::to_token_stream(&block.self_ty);
     format!(
         "each method of an `#[{}]` block folds one event: take `event: &SomeEvent` and, if you \
@@ -143,7 +149,7 @@ fn not_a_step(block: &ItemImpl, name: &Ident, fold: Fold) -> String {
     )
 }
 
-fn check_receiver(method: &ImplItemFn, fold: Fold, errors: &mut Errors) -> bool {
+fn check_receiver(method: &ImplItemFn, fold: FoldKind, errors: &mut Errors) -> bool {
     let name = &method.sig.ident;
     match method.sig.receiver() {
         Some(receiver) if fold.returns_rows => {

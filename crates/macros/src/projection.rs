@@ -7,10 +7,11 @@ use syn::{LitBool, LitInt, LitStr, Type};
 
 use crate::block;
 use crate::errors::Errors;
-use crate::fold::{Fold, Step, assertion, steps, visits};
+use crate::fold::{FoldKind, FoldMethod, assertion, steps, visits};
 use crate::options::{Options, stored_name, value, version};
 
-const FOLD: Fold = Fold { attribute: "projection", can_construct: false, returns_rows: false };
+const FOLD: FoldKind =
+    FoldKind { attribute: "projection", can_construct: false, returns_rows: false };
 
 pub(crate) fn expand(options: TokenStream, item: TokenStream) -> TokenStream {
     let block = match block::parse(FOLD.attribute, item) {
@@ -57,9 +58,9 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> TokenStream {
     let state = &block.self_ty;
     let names = steps
         .iter()
-        .map(|Step { event, cfgs, .. }| quote!(#(#cfgs)* <#event as #root::Event>::NAMES));
+        .map(|FoldMethod { event, cfgs, .. }| quote!(#(#cfgs)* <#event as #root::Event>::NAMES));
     let arms = steps.iter().map(|step| {
-        let Step { method, event, meta, cfgs, .. } = step;
+        let FoldMethod { method, event, meta, cfgs, .. } = step;
         let meta = meta.as_ref().map(|ty| quote_spanned!(ty.span()=> , &event.meta));
         quote! {
             #(#cfgs)*

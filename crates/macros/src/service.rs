@@ -17,7 +17,7 @@ use crate::spans::relocated;
 
 use handler::Handler;
 use methods::methods;
-use settings::Settings;
+use settings::ServiceSettings;
 use subscriber::Subscriber;
 
 /// What the methods need of the impl block under `#[service]`.
@@ -37,7 +37,7 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> TokenStream {
         Err(tokens) => return tokens,
     };
     let mut errors = Errors::default();
-    let (settings, root) = Settings::read(options, &mut errors);
+    let (settings, root) = ServiceSettings::read(options, &mut errors);
     let Some(name) = block::self_name(&item, &mut errors) else {
         return quote!(#item #errors);
     };
@@ -47,8 +47,8 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> TokenStream {
 
     let handles = handlers.iter().map(|handler| handler.implementation(&block));
     let wiring = match &settings {
-        Settings::Part => part::implementation(&block, &handlers, &subscribers),
-        Settings::Whole { parts, contracts } => {
+        ServiceSettings::Part => part::implementation(&block, &handlers, &subscribers),
+        ServiceSettings::Whole { parts, contracts } => {
             whole(&block, parts, contracts, &handlers, &subscribers)
         }
     };

@@ -8,10 +8,10 @@ use syn::{LitInt, LitStr};
 
 use crate::block;
 use crate::errors::Errors;
-use crate::fold::{Fold, Step, assertion, steps, visits};
+use crate::fold::{FoldKind, FoldMethod, assertion, steps, visits};
 use crate::options::{Options, value, version};
 
-const FOLD: Fold = Fold { attribute: "table", can_construct: false, returns_rows: true };
+const FOLD: FoldKind = FoldKind { attribute: "table", can_construct: false, returns_rows: true };
 
 /// The most characters of a name, which is a part of file names.
 const NAME_MAX: usize = 48;
@@ -61,9 +61,9 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> TokenStream {
     let projection = &block.self_ty;
     let names = steps
         .iter()
-        .map(|Step { event, cfgs, .. }| quote!(#(#cfgs)* <#event as #root::Event>::NAMES));
+        .map(|FoldMethod { event, cfgs, .. }| quote!(#(#cfgs)* <#event as #root::Event>::NAMES));
     let arms = steps.iter().map(|step| {
-        let Step { method, event, meta, cfgs, .. } = step;
+        let FoldMethod { method, event, meta, cfgs, .. } = step;
         let meta = meta.as_ref().map(|ty| quote_spanned!(ty.span()=> , &event.meta));
         quote! {
             #(#cfgs)*

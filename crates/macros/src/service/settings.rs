@@ -5,7 +5,7 @@ use crate::errors::Errors;
 use crate::options::{Options, list};
 
 /// The options of `#[service(…)]`.
-pub(super) enum Settings {
+pub(super) enum ServiceSettings {
     /// The main block of the service.
     Whole {
         /// The modules with the other blocks.
@@ -17,7 +17,7 @@ pub(super) enum Settings {
     Part,
 }
 
-impl Settings {
+impl ServiceSettings {
     pub(super) fn read(tokens: TokenStream, errors: &mut Errors) -> (Self, TokenStream) {
         let mut part = None;
         let mut parts = Vec::new();

@@ -19,11 +19,11 @@ pub(super) struct Subscriber {
     pub(super) name: Option<LitStr>,
     event: Type,
     /// The arguments after it, in order.
-    others: Vec<Other>,
+    others: Vec<ExtraArgument>,
     /// The return type.
     output: Type,
     each: Option<Each>,
-    from: Option<From>,
+    from: Option<StartFrom>,
     on_failure: Option<OnFailure>,
     /// True if it has both `each` and `from`.
     is_complete: bool,
@@ -33,7 +33,7 @@ pub(super) struct Subscriber {
 }
 
 /// Another argument than the event, with its type.
-enum Other {
+enum ExtraArgument {
     Delivery(Type),
     Tx(Type),
 }
@@ -47,7 +47,7 @@ enum Each {
 
 /// Where a new subscriber begins.
 #[derive(Clone, Copy)]
-enum From {
+enum StartFrom {
     Now,
     Start,
 }
@@ -68,7 +68,7 @@ impl Subscriber {
     ) -> Option<Self> {
         let signature = &method.sig;
         let name = &signature.ident;
-        let settings = Settings::read(attribute, errors);
+        let settings = SubscriberSettings::read(attribute, errors);
         let mut fine = check_method(block, method, errors);
         let arguments = arguments(signature);
         let event = match arguments.first() {
@@ -151,8 +151,8 @@ impl Subscriber {
             Some(Each::Node) | None => quote!(Node),
         };
         let from = match self.from {
-            Some(From::Start) => quote!(Start),
-            Some(From::Now) | None => quote!(Now),
+            Some(StartFrom::Start) => quote!(Start),
+            Some(StartFrom::Now) | None => quote!(Now),
         };
         let on_failure = self.on_failure.map(|on_failure| {
             let on_failure = match on_failure {
@@ -184,8 +184,8 @@ impl Subscriber {
 
     fn tx(&self) -> Option<&Type> {
         self.others.iter().find_map(|other| match other {
-            Other::Tx(ty) => Some(ty),
-            Other::Delivery(_) => None,
+            ExtraArgument::Tx(ty) => Some(ty),
+            ExtraArgument::Delivery(_) => None,
         })
     }
 
@@ -214,7 +214,8 @@ impl Subscriber {
         let Block { root, service, .. } = block;
         let method = &self.method;
         let event = &self.event;
-        let takes_delivery = self.others.iter().any(|other| matches!(other, Other::Delivery(_)));
+        let takes_delivery =
+            self.others.iter().any(|other| matches!(other, ExtraArgument::Delivery(_)));
         let delivery = if takes_delivery { quote!(delivery) } else { quote!(_delivery) };
         let scope = match self.tx() {
             Some(_) => quote!(tx: &'a mut #root::Tx),
@@ -222,8 +223,8 @@ impl Subscriber {
         };
         // The spans make the compiler point at the argument that is not what it must be.
         let pass = self.others.iter().map(|other| match other {
-            Other::Delivery(ty) => relocated(quote!(, delivery), ty),
-            Other::Tx(ty) => relocated(quote!(, tx), ty),
+            ExtraArgument::Delivery(ty) => relocated(quote!(, delivery), ty),
+            ExtraArgument::Tx(ty) => relocated(quote!(, tx), ty),
         });
         let future = quote! {
             impl ::core::future::Future<
@@ -251,7 +252,11 @@ impl Subscriber {
 }
 
 /// Sorts the arguments after the event; none if one of them was reported.
-fn others(arguments: &[&Type], each: Option<Each>, errors: &mut Errors) -> Option<Vec<Other>> {
+fn others(
+    arguments: &[&Type],
+    each: Option<Each>,
+    errors: &mut Errors,
+) -> Option<Vec<ExtraArgument>> {
     let mut others = Vec::new();
     let mut fine = true;
     let mut refuse = |ty: &Type, message: &str| {
@@ -260,7 +265,7 @@ fn others(arguments: &[&Type], each: Option<Each>, errors: &mut Errors) -> Optio
     };
     for ty in arguments.iter().copied() {
         let is_tx = is_exclusive(ty);
-        let is_second = others.iter().any(|other| matches!(other, Other::Tx(_)) == is_tx);
+        let is_second = others.iter().any(|other| matches!(other, ExtraArgument::Tx(_)) == is_tx);
         if !matches!(ty, Type::Reference(_)) {
             refuse(
                 ty,
@@ -279,9 +284,9 @@ fn others(arguments: &[&Type], each: Option<Each>, errors: &mut Errors) -> Optio
                  it instead",
             );
         } else if is_tx {
-            others.push(Other::Tx(ty.clone()));
+            others.push(ExtraArgument::Tx(ty.clone()));
         } else {
-            others.push(Other::Delivery(ty.clone()));
+            others.push(ExtraArgument::Delivery(ty.clone()));
         }
     }
     fine.then_some(others)
@@ -289,15 +294,15 @@ fn others(arguments: &[&Type], each: Option<Each>, errors: &mut Errors) -> Optio
 
 /// The options of `#[subscriber(…)]`.
 #[derive(Default)]
-struct Settings {
+struct SubscriberSettings {
     name: Option<LitStr>,
     each: Option<Each>,
-    from: Option<From>,
+    from: Option<StartFrom>,
     on_failure: Option<OnFailure>,
     is_complete: bool,
 }
 
-impl Settings {
+impl SubscriberSettings {
     fn read(attribute: &Attribute, errors: &mut Errors) -> Self {
         let mut settings = Self::default();
         // Checked after all options are parsed.
@@ -379,10 +384,10 @@ fn on_failure(on_failure: &LitStr) -> syn::Result<OnFailure> {
     }
 }
 
-fn from(from: &LitStr) -> syn::Result<From> {
+fn from(from: &LitStr) -> syn::Result<StartFrom> {
     match from.value().as_str() {
-        "now" => Ok(From::Now),
-        "start" => Ok(From::Start),
+        "now" => Ok(StartFrom::Now),
+        "start" => Ok(StartFrom::Start),
         _ => Err(syn::Error::new(
             from.span(),
             "a new subscriber begins with the next event, `from = \"now\"`, or with the first of \
