@@ -14,7 +14,7 @@ use futures_util::stream::select_all;
 use crate::{BrokerMessage, Destination, Entry, PublishError, Queue, Source, Topic};
 
 /// How long a call may take.
-const PATIENCE: Duration = Duration::from_secs(60);
+const CALL_TIMEOUT: Duration = Duration::from_secs(60);
 
 const KEYS: usize = 8;
 const ROUNDS: usize = 4;
@@ -44,7 +44,9 @@ impl<'h> Subject<'h> {
     }
 
     async fn within<T>(&self, rule: &str, future: impl Future<Output = T>) -> T {
-        timeout(self.host, PATIENCE, future).await.unwrap_or_else(|_| panic!("{rule}: timed out"))
+        timeout(self.host, CALL_TIMEOUT, future)
+            .await
+            .unwrap_or_else(|_| panic!("{rule}: timed out"))
     }
 
     /// Publishes as an outbox does, again after an outage. Returns the ids of the rejected messages.

@@ -32,11 +32,11 @@ struct State {
     /// The number of outages. A connection is broken once it changes.
     outages: u64,
     /// The messages of each queue and topic.
-    stored: BTreeMap<Arc<str>, Vec<Stored>>,
+    stored: BTreeMap<Arc<str>, Vec<StoredMessage>>,
 }
 
 #[derive(Debug)]
-struct Stored {
+struct StoredMessage {
     message: BrokerMessage,
     is_acknowledged: bool,
 }
@@ -76,7 +76,7 @@ impl MemoryBroker {
     }
 
     fn push(&self, name: &Arc<str>, message: BrokerMessage) {
-        let stored = Stored { message, is_acknowledged: false };
+        let stored = StoredMessage { message, is_acknowledged: false };
         self.0.send_modify(|state| state.stored.entry(name.clone()).or_default().push(stored));
     }
 
@@ -95,7 +95,7 @@ impl MemoryBroker {
 }
 
 impl State {
-    fn of(&self, name: &str) -> &[Stored] {
+    fn of(&self, name: &str) -> &[StoredMessage] {
         self.stored.get(name).map_or(&[], Vec::as_slice)
     }
 }

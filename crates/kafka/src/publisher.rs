@@ -20,7 +20,7 @@ const METADATA_AGE: Duration = Duration::from_secs(60);
 /// Half the default `message.max.bytes` of a broker, which limits a whole batch.
 const BATCH_BYTES: usize = 512 << 10;
 
-type Published = Result<(), PublishError>;
+type PublishResult = Result<(), PublishError>;
 
 /// Publishes one batch to each partition at a time, with `acks=all`.
 pub(crate) struct TopicPublisher {
@@ -52,7 +52,7 @@ impl TopicPublisher {
         &self,
         number: usize,
         records: &[(usize, Record)],
-    ) -> Vec<(usize, Published)> {
+    ) -> Vec<(usize, PublishResult)> {
         let (mut results, mut rest, mut batch_bytes) = (Vec::new(), records, BATCH_BYTES);
         while !rest.is_empty() {
             let mut bytes = 0;
@@ -78,7 +78,7 @@ impl TopicPublisher {
         results
     }
 
-    async fn produce(&self, number: usize, batch: &[(usize, Record)]) -> Published {
+    async fn produce(&self, number: usize, batch: &[(usize, Record)]) -> PublishResult {
         let connect = || self.topic.partition(&self.client, number);
         let partition = self.partitions[number].get_or_try_init(connect).await?;
         let records = batch.iter().map(|(_, record)| record.clone()).collect();
@@ -97,7 +97,10 @@ impl TopicPublisher {
 }
 
 impl Publisher for TopicPublisher {
-    fn publish<'a>(&'a mut self, messages: &'a [BrokerMessage]) -> BoxFuture<'a, Vec<Published>> {
+    fn publish<'a>(
+        &'a mut self,
+        messages: &'a [BrokerMessage],
+    ) -> BoxFuture<'a, Vec<PublishResult>> {
         Box::pin(async move {
             if self.counted_at.elapsed() > METADATA_AGE
                 && let Err(error) = self.count_partitions().await

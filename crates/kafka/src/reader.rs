@@ -23,7 +23,7 @@ const FETCH_TIMEOUT: Duration = Duration::from_secs(15);
 const EMPTY_WAIT: Duration = Duration::from_millis(50);
 
 /// Reads one partition.
-pub(crate) struct Reader {
+pub(crate) struct PartitionReader {
     client: PartitionClient,
     fetched: std::vec::IntoIter<RecordAndOffset>,
     /// The offset of the next record.
@@ -32,7 +32,7 @@ pub(crate) struct Reader {
     end: i64,
 }
 
-impl Reader {
+impl PartitionReader {
     pub(crate) async fn open(client: PartitionClient, from: u64) -> Result<Entries, Unavailable> {
         let first = client.get_offset(OffsetAt::Earliest).await.map_err(Unavailable::new)?;
         let end = client.get_offset(OffsetAt::Latest).await.map_err(Unavailable::new)?;

@@ -9,7 +9,7 @@ use rskafka::client::partition::{PartitionClient, UnknownTopicHandling};
 
 use crate::Kafka;
 use crate::publisher::TopicPublisher;
-use crate::reader::Reader;
+use crate::reader::PartitionReader;
 
 /// A topic, from [`Kafka::topic`].
 #[derive(Clone, Debug)]
@@ -94,7 +94,7 @@ impl Topic for KafkaTopic {
                 number.ok_or_else(|| Unavailable::new(format!("no partition {partition}")))?;
             let client = self.partition(&self.cluster.connect().await?, number).await?;
             let first = self.first_offsets.get(&number).copied().unwrap_or_default();
-            Reader::open(client, from.max(first)).await
+            PartitionReader::open(client, from.max(first)).await
         })
     }
 }
