@@ -28,7 +28,7 @@ pub(crate) use self::readers::Readers;
 use crate::agenda::Agenda;
 use crate::race::unless;
 
-/// The pause after a look at the queues that found nothing due. Each saga that ends changes them.
+/// The pause after a check of the queues that found nothing due. Each saga that ends changes them.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The longest sleep before the journal time is read again.

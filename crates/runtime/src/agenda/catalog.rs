@@ -128,7 +128,9 @@ impl Catalog {
             },
             from_json: |json| match serde_json::from_str::<M>(json) {
                 Ok(command) => EncodedCommand::of(&command),
-                Err(error) => Err(Fault::invalid(format!("this is no `{}`: {error}", M::NAME))),
+                Err(error) => {
+                    Err(Fault::invalid(format!("cannot decode the JSON as `{}`: {error}", M::NAME)))
+                }
             },
         };
         self.0.insert(M::NAME, entry);

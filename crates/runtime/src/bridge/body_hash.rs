@@ -1,7 +1,7 @@
 use serde_json::Value;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
-/// Tells a repeated message from another one with its id. The journal stores it, so it must never change.
+/// Distinguishes a repeated message from another one with its id. The journal stores it, so it must never change.
 ///
 /// The order of the elements of JSON does not count: a producer that writes a hash map or a set again, as an outbox
 /// does after a failover, writes another order.

@@ -24,7 +24,7 @@ const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from
 /// How long a new connection without messages must stay open to end an outage.
 const QUIET_PERIOD: Duration = Duration::from_secs(2);
 
-/// The wait between two looks at whether a full queue of dead letters has room.
+/// The wait between two checks whether a full queue of dead letters has room.
 const PAUSE_INTERVAL: Duration = Duration::from_millis(200);
 
 /// An inbox of a running node.

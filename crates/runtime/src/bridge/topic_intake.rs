@@ -17,7 +17,7 @@ use crate::agenda::stored::{encode, read};
 use crate::commit::Writes;
 use crate::race::yield_now;
 
-/// The wait between two looks for new partitions.
+/// The wait between two checks for new partitions.
 const DISCOVERY_INTERVAL: Duration = Duration::from_secs(30);
 
 /// The shortest time between two records of the offset for ignored messages.

@@ -166,7 +166,7 @@ impl Committer {
             entry.got_no_permit();
             if self.backlog.is_warning_due(self.host.now()) {
                 let (node, in_flight) = (&self.node, self.limits.in_flight);
-                tracing::warn!(%node, in_flight, "overloaded: commands get no place in flight");
+                tracing::warn!(%node, in_flight, "overloaded: commands time out waiting at `limits.in_flight`");
             }
         }
         match permit {

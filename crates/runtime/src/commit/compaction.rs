@@ -9,7 +9,7 @@ use catga_journal::Compaction;
 
 use super::{Committer, InternalEffect};
 
-/// The time before the first pass over the history, and between two looks at the leadership.
+/// The time before the first pass over the history, and between two checks of the leadership.
 const FIRST_PASS: Duration = Duration::from_secs(60);
 
 /// The pause between two passes.

@@ -1,4 +1,4 @@
-//! Has another node run a command.
+//! Forwards a command to another node.
 
 use bytes::Bytes;
 use catga_core::{Context, Fault, FaultCode, NodeName, Report};
@@ -42,7 +42,7 @@ impl Committer {
         sent
     }
 
-    /// Has a command without a handler on this node run by a node that announces one, by another if that fails.
+    /// Forwards a command that has no handler on this node to a node that announces one, and to another if that fails.
     pub(crate) async fn pass_on(
         &self,
         call: &mut AdmittedCommand<'_>,

@@ -9,7 +9,7 @@ const DIGESTS: u32 = 3;
 /// Returns true if equal commands may have different payloads, since a map or set has no fixed order.
 pub(crate) type HasUnorderedData<'a> = &'a (dyn Fn() -> bool + Sync);
 
-/// Tells a retry from another command under the same id or key.
+/// Distinguishes a retry from another command under the same id or key.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct PayloadHashes {
     /// The hash of the payload's bytes.

@@ -61,7 +61,7 @@ impl Committer {
             }
             RecordedPerson::Erased => {
                 let message = format!(
-                    "person `{id}` was erased, so no more data is recorded; someone who comes back needs another id"
+                    "person `{id}` was erased, so no more data is recorded; use a new id for new data of this person"
                 );
                 return Err(Fault::new(FaultCode::PersonErased, message));
             }

@@ -10,7 +10,7 @@ use crate::forward::open_session;
 
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
-/// How often a balanced node looks whether its session is open. It may run commands of others and none of its own.
+/// How often a balanced node checks whether its session is open. It may run commands of others and none of its own.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 impl Committer {
@@ -33,7 +33,7 @@ impl Committer {
         self.session.is_open()
     }
 
-    /// Has the session reopened if `fault`, the result of command `id`, shows that the journal closed it.
+    /// Requests a new session if `fault`, the result of command `id`, shows that the journal closed it.
     pub(crate) fn check_expired(&self, id: MessageId, fault: &Fault) {
         if fault.code() == FaultCode::Expired {
             self.session.id_unknown(id);

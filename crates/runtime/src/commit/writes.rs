@@ -161,6 +161,6 @@ impl Committer {
 pub(crate) fn changed_meanwhile() -> Fault {
     Fault::new(
         FaultCode::Contention,
-        "the send or saga has changed meanwhile; look at it and try again",
+        "the send or saga has changed meanwhile; read its status and try again",
     )
 }

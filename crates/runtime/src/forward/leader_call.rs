@@ -294,7 +294,7 @@ impl<'a> LeaderCall<'a> {
                 self.retry_at = Duration::ZERO;
             }
             Ok(ForwardResponse::NotLeader { term, leader }) => self.not_leader(from, term, leader),
-            Ok(_) => self.retry(true, format!("the response of {from} is of another request")),
+            Ok(_) => self.retry(true, format!("the response of {from} belongs to another request")),
             Err(why) => self.retry(true, format!("cannot decode the response of {from}: {why}")),
         }
         Ok(None)

@@ -50,11 +50,11 @@ pub(crate) async fn erase_again(
             count += 1;
         }
     }
-    tracing::info!(count, "erased again the people whom the backup had");
+    tracing::info!(count, "repeated the erasures of people after a restore");
     ErasedPeople::remove(files, dir).map_err(unusable)
 }
 
 fn unusable(error: SegmentError) -> Fault {
-    let message = format!("cannot erase again the people whom the backup had: {error}");
+    let message = format!("cannot repeat the erasures of people after a restore: {error}");
     Fault::new(FaultCode::Unreadable, message)
 }

@@ -92,7 +92,7 @@ impl MissCheck {
                 name,
                 stream = stream.map(StreamName::as_str),
                 %after,
-                "the reader may have missed events that were forgotten before it read them; check what it has made of \
+                "the reader may have missed events that were forgotten before it read them; check its state for \
                  the ended streams, and choose a longer `ended`"
             );
         }

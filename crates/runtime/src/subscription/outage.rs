@@ -1,4 +1,4 @@
-//! Tells an outage of something that a subscriber calls from events that it cannot process.
+//! Distinguishes an outage of something that a subscriber calls from events that it cannot process.
 //!
 //! During an outage every event fails. The first ones become dead letters; then the subscriber waits, and delivers
 //! them again by itself once the outage is over.

@@ -93,7 +93,7 @@ impl<'a> LeaderCall<'a> {
                 self.not_leader(leader, term, named);
                 return Ok(None);
             }
-            Ok(Ok(_)) => "its response is of another request".to_owned(),
+            Ok(Ok(_)) => "its response belongs to another request".to_owned(),
             Ok(Err(why)) | Err(PeerError::NotSent(why) | PeerError::Unknown(why)) => why,
             Err(error @ PeerError::TimedOut) => error.to_string(),
         };
