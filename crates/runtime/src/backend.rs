@@ -1,3 +1,6 @@
+mod open_listener;
+mod peers;
+
 use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -6,7 +9,9 @@ use catga_core::{Fault, NodeName};
 use catga_host::{BoxFuture, Files, Host};
 use catga_journal::{Journal, LogLimits, MemoryLog, Replica, ReplicaOptions};
 
-use crate::{CursorStore, OpenListener, PeerCalls, ViewStore};
+pub use self::open_listener::OpenListener;
+pub use self::peers::{PeerCalls, PeerRequests};
+use crate::{CursorStore, ViewStore};
 
 /// Opens the journal of a node.
 ///

@@ -5,7 +5,9 @@ mod module;
 mod overrides;
 mod schedules;
 mod start;
+mod start_error;
 mod testing;
+mod wiring;
 
 use std::fmt;
 use std::sync::Arc;
@@ -18,8 +20,10 @@ use catga_host::{Host, StopSignals};
 use self::assembly::Assembly;
 pub use self::module::Module;
 pub use self::overrides::{AnyBackend, Overridable};
+pub use self::start_error::{StartError, StartFault};
+pub use self::wiring::Wiring;
 use crate::views::Views;
-use crate::{Backend, Inbox, Limits, Memory, Schedule, Wiring};
+use crate::{Backend, Inbox, Limits, Memory, Schedule};
 
 /// Builds and starts a node.
 ///

@@ -1,5 +1,6 @@
 mod admission;
 mod admitted_command;
+mod aggregate_cache;
 mod append;
 mod backlog;
 mod boundaries;
@@ -9,6 +10,7 @@ mod compaction;
 mod engine_upgrade;
 mod faults;
 mod forwarding;
+mod in_flight;
 mod internal_effect;
 mod key_retention;
 mod lookup;
@@ -18,8 +20,10 @@ mod overload_detector;
 mod pace;
 mod payload_hashes;
 mod people;
+pub(crate) mod session;
 mod session_recovery;
 mod single_node_upgrade;
+pub(crate) mod stream_queues;
 mod streams;
 mod writes;
 
@@ -38,6 +42,7 @@ use tokio::sync::{Semaphore, SetOnce};
 
 use self::admitted_command::SessionGuard;
 pub(crate) use self::admitted_command::{AdmittedCommand, ForwardedState};
+use self::aggregate_cache::AggregateCache;
 use self::backlog::Backlog;
 pub(crate) use self::boundaries::not_ended;
 use self::call_context::metadata;
@@ -45,6 +50,7 @@ use self::clock_check::ClockCheck;
 pub(crate) use self::engine_upgrade::EngineUpgrade;
 use self::faults::in_doubt;
 pub(crate) use self::faults::{invalid_effect, too_late, unencodable};
+use self::in_flight::InFlightCommands;
 pub(crate) use self::internal_effect::InternalEffect;
 pub use self::key_retention::check_key_retention;
 pub(crate) use self::key_retention::key_retention_ms;
@@ -56,18 +62,16 @@ pub(crate) use self::people::{
     ADDED, ERASED, RecordedPerson, checked_id, is_of_person, key_record, people_added,
     person_erased, person_of,
 };
+use self::session::{Session, SessionAcks};
 pub(crate) use self::single_node_upgrade::SingleNodeUpgrade;
+use self::stream_queues::StreamQueues;
 pub(crate) use self::writes::{JoinedJob, Writes, changed_meanwhile};
-use crate::aggregate_cache::AggregateCache;
 use crate::balance::{Announcement, Balance, Reservations};
 use crate::forward::{ForwardContext, LeaderCall, RequestBatcher, catch_up, open_session};
-use crate::in_flight::InFlightCommands;
 use crate::releases::{Release, Releases};
 use crate::retention::Misses;
 use crate::sends::SendCount;
-use crate::session::{Session, SessionAcks};
 use crate::snapshots::Snapshots;
-use crate::stream_queues::StreamQueues;
 use crate::telemetry::Stage;
 use crate::{Limits, PeerCalls};
 

@@ -1,3 +1,6 @@
+mod handle;
+pub(crate) mod lifecycle;
+mod membership;
 mod shutdown;
 
 use std::any::TypeId;
@@ -17,16 +20,19 @@ use catga_host::{Connection, Environment, Host, StopSignals, Task, timeout};
 use catga_journal::Journal;
 use futures_util::future::{Either, select};
 
+pub use self::handle::NodeHandle;
+#[allow(deprecated, reason = "programs may still use the old name")]
+pub use self::handle::OwnNode;
+use self::lifecycle::Lifecycle;
 use crate::agenda::Agenda;
-use crate::call_future::CallFuture;
+use crate::call::future::CallFuture;
 use crate::commit::Committer;
 use crate::forward::{RemoteHandlers, confirmed_head};
-use crate::lifecycle::Lifecycle;
 use crate::metrics::Metrics;
-use crate::modules::ModuleParts;
 use crate::outside::Dependencies;
 use crate::projector::Projections;
 use crate::status::NodeState;
+use crate::status::modules::ModuleParts;
 use crate::subscription::Subscriptions;
 use crate::tables::Tables;
 use crate::views::Views;

@@ -5,6 +5,7 @@ mod call;
 mod dependency;
 mod error;
 mod metrics;
+mod rate;
 mod registry;
 mod retry;
 
@@ -16,9 +17,10 @@ use std::time::Duration;
 pub use self::breaker::Breaker;
 use self::dependency::Dependency;
 pub use self::error::OutsideError;
+pub use self::rate::Rate;
 pub(crate) use self::registry::Dependencies;
 pub use self::retry::Retry;
-use crate::{Rate, Wiring};
+use crate::Wiring;
 
 /// The default time of one attempt.
 const TIMEOUT: Duration = Duration::from_secs(10);

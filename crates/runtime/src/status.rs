@@ -1,9 +1,18 @@
+mod certificate;
+mod disk_space;
+mod health;
+pub(crate) mod modules;
+pub(crate) mod nearly_full;
+
 use std::fmt;
 
 use catga_core::{Each, Fault, NodeName, Offset, Position, Quarantined};
 use catga_journal::{EngineVersions, Guarantees, Role};
 
-use crate::{CertificateStatus, MemberState, MemberStatus, Node};
+pub use self::certificate::CertificateStatus;
+pub use self::health::Health;
+pub use self::modules::ModuleStatus;
+use crate::{MemberState, MemberStatus, Node};
 
 /// The cluster as one node sees it. A node that runs alone is its own leader.
 #[derive(Clone, Debug)]

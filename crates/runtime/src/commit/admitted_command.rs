@@ -6,7 +6,7 @@ use tokio::sync::SemaphorePermit;
 
 use super::backlog::BacklogEntry;
 use super::{Committer, JoinedJob, Orderer, PayloadHashes};
-use crate::session::SessionAcks;
+use crate::commit::session::SessionAcks;
 use crate::telemetry::{Ledger, Stage};
 
 /// A durable command in flight.

@@ -10,7 +10,7 @@ use catga_host::Host;
 
 use super::overload_detector::{CommandCounts, OverloadDetector};
 use super::pace::{PaceMeter, Sample};
-use crate::in_flight::{CommandIdentity, InFlightCommands};
+use crate::commit::in_flight::{CommandIdentity, InFlightCommands};
 use crate::mutex::lock;
 
 /// A command gets this many times its estimated wait. The estimate is from the best pace: without a margin, a slightly

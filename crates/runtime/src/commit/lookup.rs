@@ -6,7 +6,7 @@ use catga_journal::RecordedOutcome;
 
 use super::faults::{expired, in_doubt, keys_exhausted, mismatch};
 use super::{AdmittedCommand, Committer, HasUnorderedData};
-use crate::in_flight::{CommandIdentity, FINISHED, InFlightGuard, Registration};
+use crate::commit::in_flight::{CommandIdentity, FINISHED, InFlightGuard, Registration};
 
 /// What to do with a command that may be a retry.
 pub(crate) enum CommandLookup {

@@ -8,10 +8,10 @@ use catga_journal::{Committed, Pending};
 
 use super::faults::in_doubt;
 use super::{AdmittedCommand, Committer};
+use crate::commit::stream_queues::EffectDecision;
 use crate::forward::{
     ForwardResponse, LeaderCall, LeaderHead, OnConflict, Order, Target, journal_fault_response,
 };
-use crate::stream_queues::EffectDecision;
 
 /// The leader that orders the effects of a handler on this node.
 #[derive(Debug)]

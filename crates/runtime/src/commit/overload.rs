@@ -8,7 +8,7 @@ use catga_engine::{IdempotencyKey, Lookup};
 use super::backlog::Overload;
 use super::call_context::idempotency_key;
 use super::{AdmittedCommand, Committer, PayloadHashes};
-use crate::in_flight::CommandIdentity;
+use crate::commit::in_flight::CommandIdentity;
 
 impl Committer {
     /// [Admits](Self::admit) the command of a caller of this node, unless the node is overloaded.

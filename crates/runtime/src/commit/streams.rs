@@ -9,8 +9,8 @@ use catga_engine::Lookup;
 use catga_host::BoxFuture;
 
 use super::{AdmittedCommand, Committer, too_late};
+use crate::commit::stream_queues::{StreamPermit, UndecidedEffect};
 use crate::race::yield_now;
-use crate::stream_queues::{StreamPermit, UndecidedEffect};
 
 /// The events that a load reads at once.
 const PAGE: usize = 1000;

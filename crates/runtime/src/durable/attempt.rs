@@ -12,12 +12,12 @@ use super::calls::HandlerCall;
 use super::encoding::recorded;
 use super::stream_reader::StreamReader;
 use super::{DurableDispatch, Execution};
+use crate::commit::stream_queues::EffectDecision;
 use crate::commit::{
     AdmittedCommand, HasUnorderedData, Proposal, changed_meanwhile, invalid_effect, not_ended,
     people_added, too_late,
 };
 use crate::sends::SendOrigin;
-use crate::stream_queues::EffectDecision;
 use crate::telemetry::Stage;
 
 /// An attempt that did not count, since another effect came first.

@@ -9,9 +9,9 @@ use catga_core::{
 
 use catga_journal::failpoints::Failpoint;
 
+use crate::commit::stream_queues::{EffectDecision, StreamPermit, UndecidedEffect};
 use crate::commit::{AdmittedCommand, Committer};
 use crate::forward::OnConflict;
-use crate::stream_queues::{EffectDecision, StreamPermit, UndecidedEffect};
 
 /// Reads streams for one attempt at a command, in the order of the commands on each stream.
 ///

@@ -19,8 +19,8 @@ use super::{
 };
 use crate::balance::Announcement;
 use crate::commit::PayloadHashes;
+use crate::commit::session::{KEPT_MAX, SessionAcks};
 use crate::forward::LeaderHead;
-use crate::session::{KEPT_MAX, SessionAcks};
 
 #[global_allocator]
 static ALLOCATOR: Counting = Counting;

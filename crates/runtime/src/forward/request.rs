@@ -12,9 +12,9 @@ use super::order::{ORDER_BYTES_MAX, Order};
 use super::wire::{self, Body, Placement, VERSION, encode};
 use crate::agenda::prefixes::is_of_agenda;
 use crate::balance::Announcement;
+use crate::commit::session::{KEPT_MAX, SessionAcks};
 use crate::commit::{PayloadHashes, is_of_person, key_retention_ms};
 use crate::releases::is_registration;
-use crate::session::{KEPT_MAX, SessionAcks};
 
 /// The most requests of a batch. The leader handles a batch in one task, so a larger one would leave its
 /// other threads idle.

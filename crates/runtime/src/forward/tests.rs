@@ -15,7 +15,7 @@ use super::{
     EncodedAnswer, ForwardResponse, ForwardedCommand, Placement, command_request, effect_request,
 };
 use crate::commit::PayloadHashes;
-use crate::session::SessionAcks;
+use crate::commit::session::SessionAcks;
 
 const ID: MessageId = MessageId::new(SessionId(3), 9);
 const REMAINING: Duration = Duration::from_micros(1_234_567);

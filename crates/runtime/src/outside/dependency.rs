@@ -10,7 +10,7 @@ use super::breaker::{Breaker, Circuit, Ticket, Transition};
 use super::metrics::DependencyMetrics;
 use crate::Rate;
 use crate::agenda::failures::shortened;
-use crate::rate::TokenBucket;
+use crate::outside::rate::TokenBucket;
 
 /// The default of the attempts that run at once, and of those that wait.
 const CONCURRENCY: (u32, u32) = (100, 1000);

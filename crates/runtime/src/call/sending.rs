@@ -6,7 +6,7 @@ use std::task::{self, Poll};
 use catga_core::{Answer, Command, Context, Replied};
 
 use crate::CallOptions;
-use crate::call_future::CallFuture;
+use crate::call::future::CallFuture;
 use crate::node::NodeInner;
 
 pin_project_lite::pin_project! {
