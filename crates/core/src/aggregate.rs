@@ -1,6 +1,9 @@
+mod snapshot;
+
 use std::time::Duration;
 
-use crate::{Event, EventMeta, EventVisitor, FoldError, RecordedEvent, SnapshotCodec, Stream};
+pub use self::snapshot::SnapshotCodec;
+use crate::{Event, EventMeta, EventVisitor, FoldError, RecordedEvent, Stream};
 
 /// The state of one stream, folded from its events.
 ///

@@ -1,5 +1,8 @@
+mod report;
+
 use std::fmt;
 
+pub use self::report::Report;
 use crate::{Fault, Wire};
 
 /// The result of a handler: a reply, a rejection of the domain or a fault.

@@ -1,7 +1,14 @@
+mod call_site;
+mod current_call;
+mod grants;
+
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use crate::{Grants, MessageId, Position, Report};
+pub use self::call_site::{CallSite, CallSiteScope};
+pub use self::current_call::{CurrentCall, CurrentCallScope};
+pub use self::grants::Grants;
+use crate::{MessageId, Position, Report};
 
 /// The metadata of a call. All fields are optional.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

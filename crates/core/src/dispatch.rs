@@ -1,14 +1,26 @@
+mod lazy;
+mod map_panic;
+mod panics;
+mod registry;
+mod side_effects;
+mod slot;
+
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{self, Poll};
 
-use crate::lazy::Lazy;
-use crate::map_panic::MapPanic;
-use crate::side_effects::{TrackSideEffects, is_command};
+use self::lazy::Lazy;
+use self::map_panic::MapPanic;
+pub use self::panics::{CatchPanic, panic_message};
+pub use self::registry::{Registry, TypeMap};
+use self::side_effects::{TrackSideEffects, is_command};
+#[doc(hidden)]
+pub use self::side_effects::{count_call, count_side_effects};
+pub use self::slot::{IN_PLACE_BYTES, Slot};
 use crate::{
     Answer, Call, Context, CurrentCall, Delivery, Envelope, Failure, Fault, FaultCode, FieldFaults,
-    Grants, Handle, Layer, Message, Outcome, Plain, Report, Request, Scope, Service, Slot,
-    Subscriber, SubscriberError,
+    Grants, Handle, Layer, Message, Outcome, Plain, Report, Request, Scope, Service, Subscriber,
+    SubscriberError,
 };
 
 /// An answer with the report on a durable command.

@@ -1,8 +1,15 @@
+mod boundary;
+mod file;
+mod visitor;
+
 use std::fmt;
 use std::sync::Arc;
 
 use bytes::Bytes;
 
+pub use self::boundary::Boundary;
+pub use self::file::{EventFile, EventSample};
+pub use self::visitor::{EventVisitor, StreamPlace};
 use crate::{
     Context, DecodeError, Event, Format, Message, MessageId, Position, StreamName, Tag, Timestamp,
     TraceContext,

@@ -1,9 +1,17 @@
+mod digest;
+pub(crate) mod encoded;
+pub(crate) mod read_back;
+mod value_hash;
+
 use std::fmt;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::digest::Digest;
+use self::digest::Digest;
+pub use self::encoded::encoded;
+pub use self::read_back::{ReadBack, ReadBackError, read_back, read_back_encoded};
+pub use self::value_hash::has_unordered_data;
 use crate::payload_hash;
 
 /// Encodes and decodes payloads. Formats contain field names, so that messages can evolve.

@@ -1,4 +1,13 @@
-use crate::{DomainError, FieldFaults, Format, ReadPast, Stream, StreamName, Tag, Wire};
+mod check;
+mod encoded_command;
+mod past;
+
+pub use self::check::FieldFaults;
+pub use self::encoded_command::EncodedCommand;
+pub use self::past::{
+    MadeOf, Past, ReadPast, check_command_shapes, check_shapes, count_names, join_names,
+};
+use crate::{DomainError, Format, Stream, StreamName, Tag, Wire};
 
 /// A command, a query or an event.
 ///

@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock, PoisonError, RwLock};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::read_back::write_readable;
+use crate::format::read_back::write_readable;
 use crate::{
     Answer, DecodeError, EncodeError, EventVisitor, Fault, FaultCode, FoldError, Format, Offset,
     Position, RecordedEvent,

@@ -1,6 +1,13 @@
+mod contract;
+mod layer;
+mod subscriber;
+
 use std::sync::Arc;
 
-use crate::{Durable, Format, Handle, Journalled, Plain, Request, Subscriber};
+pub use self::contract::{Contract, ContractList, Offers};
+pub use self::layer::{Call, Class, Identity, Layer, Settled, Stack};
+pub use self::subscriber::{Delivery, Each, OnFailure, StartFrom, Subscriber, SubscriberError};
+use crate::{Durable, Format, Handle, Journalled, Plain, Request};
 
 /// A set of handlers and subscribers that share state.
 ///

@@ -1,3 +1,4 @@
+mod due;
 mod ending;
 mod loaded;
 mod opened;
@@ -12,6 +13,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use uuid::Uuid;
 
+pub use self::due::Due;
 pub use self::ending::StagedBoundary;
 pub use self::loaded::Loaded;
 pub use self::opened::Opened;

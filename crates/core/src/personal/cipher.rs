@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::Personal;
-use crate::encoded::with_buffer;
+use crate::format::encoded::with_buffer;
 use crate::{Fault, FaultCode, Format, Wire};
 
 /// Encrypts personal data. Each person has a key, which is stored encrypted with a root key.

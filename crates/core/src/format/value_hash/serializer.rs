@@ -5,7 +5,7 @@ use serde::ser::{self, Serializer};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::Inspection;
-use crate::digest::mix;
+use crate::format::digest::mix;
 
 /// The kind of a value in the data model of serde.
 #[derive(Clone, Copy)]

@@ -4,8 +4,8 @@ use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::encoded::with_buffer;
-use crate::value_hash::{changed_field, value_hash};
+use crate::format::encoded::with_buffer;
+use crate::format::value_hash::{changed_field, value_hash};
 use crate::{DecodeError, EncodeError, Fault, FaultCode, Format};
 
 /// A value in its encoded form, and as it is decoded from that.
