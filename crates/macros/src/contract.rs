@@ -6,8 +6,8 @@ use syn::parse::{Parse, ParseStream};
 use syn::punctuated::Punctuated;
 use syn::{Attribute, Token, Type, Visibility};
 
-use crate::block::same_tokens;
-use crate::errors::Errors;
+use crate::syntax::block::same_tokens;
+use crate::syntax::errors::Errors;
 
 /// `/// docs` `pub OrdersApi: CreateOrder, GetOrder`
 struct Declaration {
@@ -76,7 +76,7 @@ pub(crate) fn expand(input: TokenStream) -> TokenStream {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::errors::messages;
+    use crate::syntax::errors::messages;
 
     #[test]
     fn a_contract_offers_its_messages() {

@@ -4,9 +4,9 @@ use proc_macro2::{Ident, TokenStream};
 use quote::quote;
 use syn::{Attribute, Data, DeriveInput, LitStr};
 
-use crate::errors::Errors;
-use crate::names::kebab_case;
-use crate::options::{Options, stored_name, word};
+use crate::syntax::errors::Errors;
+use crate::syntax::names::kebab_case;
+use crate::syntax::options::{Options, stored_name, word};
 
 /// The attribute, and its former name.
 const ATTRIBUTES: [&str; 2] = ["rejection", "refusal"];
@@ -131,7 +131,7 @@ fn matched(rejections: &[Rejection], value: impl Fn(&Rejection) -> TokenStream) 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::errors::messages;
+    use crate::syntax::errors::messages;
 
     #[test]
     fn each_variant_has_a_code_a_kind_and_may_be_transient() {

@@ -7,12 +7,12 @@ use syn::punctuated::Punctuated;
 use syn::spanned::Spanned;
 use syn::{Data, DeriveInput, Index, Member, Token, Type, parenthesized, token};
 
-use crate::errors::Errors;
 use crate::message::MessageOptions;
-use crate::names::{did_you_mean, listed};
-use crate::options::{Options, value};
 use crate::past::check_past;
-use crate::spans::located;
+use crate::syntax::errors::Errors;
+use crate::syntax::names::{did_you_mean, listed};
+use crate::syntax::options::{Options, value};
+use crate::syntax::spans::located;
 
 const KNOWN: &[&str] = &["name", "stream", "key", "tag", "ephemeral", "format", "version", "past"];
 
@@ -294,7 +294,7 @@ fn text(member: &Member) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::errors::messages;
+    use crate::syntax::errors::messages;
 
     #[test]
     fn a_stream_event_names_its_stream_and_tags() {

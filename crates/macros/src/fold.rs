@@ -1,12 +1,16 @@
 //! The event methods of `#[aggregate]`, `#[projection]` and `#[table]` blocks.
 
+pub(crate) mod aggregate;
+pub(crate) mod projection;
+pub(crate) mod table;
+
 use proc_macro2::{Ident, TokenStream};
 use quote::quote;
 use syn::spanned::Spanned;
 use syn::{Attribute, ImplItem, ImplItemFn, ItemImpl, ReceiverKind, ReturnType, Type};
 
-use crate::block::{arguments, cfgs, check_not_generic, returns_nothing, same_tokens};
-use crate::errors::Errors;
+use crate::syntax::block::{arguments, cfgs, check_not_generic, returns_nothing, same_tokens};
+use crate::syntax::errors::Errors;
 
 /// One method that folds one type of event.
 pub(crate) struct FoldMethod {

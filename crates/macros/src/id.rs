@@ -4,8 +4,8 @@ use proc_macro2::TokenStream;
 use quote::{ToTokens, quote};
 use syn::{Data, DeriveInput, Fields};
 
-use crate::errors::Errors;
-use crate::options::Options;
+use crate::syntax::errors::Errors;
+use crate::syntax::options::Options;
 
 pub(crate) fn expand(input: TokenStream) -> TokenStream {
     let item: DeriveInput = match syn::parse2(input) {
@@ -92,7 +92,7 @@ fn is_string(ty: &syn::Type) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::errors::messages;
+    use crate::syntax::errors::messages;
 
     #[test]
     fn an_id_converts_from_its_inner_value_and_is_a_key() {

@@ -4,27 +4,19 @@
 //! code. All errors of an item are reported at once, and the item itself is kept, so that one error does not
 //! cause others.
 //!
-//! Each macro has a module with its expansion and tests, and a file with its documentation. `options` parses
-//! attributes, `block` impl blocks, and `fold` the methods of aggregates,
-//! projections and tables.
+//! Each macro has a module with its expansion and tests, and a file with its documentation. `syntax` parses
+//! attributes and impl blocks, and `fold` has the macros of aggregates, projections and tables.
 
-mod aggregate;
-mod block;
 mod contract;
 mod domain_error;
-mod errors;
 mod event;
 mod fold;
 mod id;
 mod message;
-mod names;
-mod options;
 mod past;
-mod projection;
 mod request;
 mod service;
-mod spans;
-mod table;
+mod syntax;
 
 use proc_macro::TokenStream;
 
@@ -67,19 +59,19 @@ pub fn derive_domain_error(input: TokenStream) -> TokenStream {
 #[doc = include_str!("aggregate.md")]
 #[proc_macro_attribute]
 pub fn aggregate(options: TokenStream, item: TokenStream) -> TokenStream {
-    aggregate::expand(options.into(), item.into()).into()
+    fold::aggregate::expand(options.into(), item.into()).into()
 }
 
 #[doc = include_str!("projection.md")]
 #[proc_macro_attribute]
 pub fn projection(options: TokenStream, item: TokenStream) -> TokenStream {
-    projection::expand(options.into(), item.into()).into()
+    fold::projection::expand(options.into(), item.into()).into()
 }
 
 #[doc = include_str!("table.md")]
 #[proc_macro_attribute]
 pub fn table(options: TokenStream, item: TokenStream) -> TokenStream {
-    table::expand(options.into(), item.into()).into()
+    fold::table::expand(options.into(), item.into()).into()
 }
 
 #[doc = include_str!("service.md")]

@@ -5,9 +5,9 @@ use quote::quote;
 use syn::parse::ParseStream;
 use syn::{DeriveInput, LitInt, LitStr, Path, Type};
 
-use crate::errors::Errors;
-use crate::names::kebab_case;
-use crate::options::{Options, stored_name, value, version};
+use crate::syntax::errors::Errors;
+use crate::syntax::names::kebab_case;
+use crate::syntax::options::{Options, stored_name, value, version};
 
 #[derive(Default)]
 pub(crate) struct MessageOptions {

@@ -5,8 +5,8 @@ use quote::{quote, quote_spanned};
 use syn::spanned::Spanned;
 use syn::{DeriveInput, LitInt, LitStr, Type};
 
-use crate::errors::Errors;
-use crate::options::{Options, stored_name, value, version};
+use crate::syntax::errors::Errors;
+use crate::syntax::options::{Options, stored_name, value, version};
 
 pub(crate) fn expand(input: TokenStream) -> TokenStream {
     let item: DeriveInput = match syn::parse2(input) {
@@ -85,7 +85,7 @@ pub(crate) fn check_past(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::errors::messages;
+    use crate::syntax::errors::messages;
 
     #[test]
     fn a_past_schema_has_a_name_and_a_version() {

@@ -6,10 +6,10 @@ use syn::parse::ParseStream;
 use syn::spanned::Spanned;
 use syn::{DeriveInput, Type};
 
-use crate::errors::Errors;
 use crate::message::MessageOptions;
-use crate::options::{Options, value, word};
 use crate::past::check_past;
+use crate::syntax::errors::Errors;
+use crate::syntax::options::{Options, value, word};
 
 const LEVELS: &[&str] = &["Local", "Session", "Linearizable"];
 
@@ -144,7 +144,7 @@ fn upcasters(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::errors::messages;
+    use crate::syntax::errors::messages;
 
     #[test]
     fn a_command_gets_three_impls() {

@@ -11,9 +11,9 @@ use proc_macro2::{Ident, TokenStream};
 use quote::quote;
 use syn::{Generics, Path, Type};
 
-use crate::block;
-use crate::errors::Errors;
-use crate::spans::relocated;
+use crate::syntax::block;
+use crate::syntax::errors::Errors;
+use crate::syntax::spans::relocated;
 
 use handler::Handler;
 use methods::methods;

@@ -4,9 +4,9 @@ use syn::{Attribute, GenericArgument, ImplItemFn, PathArguments, ReturnType, Typ
 
 use super::Block;
 use super::signature::{check_method, is_exclusive};
-use crate::block::{arguments, cfgs};
-use crate::errors::Errors;
-use crate::spans::relocated;
+use crate::syntax::block::{arguments, cfgs};
+use crate::syntax::errors::Errors;
+use crate::syntax::spans::relocated;
 
 const SAGA_ARGUMENTS: &str = "a saga takes its command and `saga: &Saga`; it records events by steps: \
                               `saga.send(command)`";

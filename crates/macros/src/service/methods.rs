@@ -2,8 +2,8 @@ use quote::ToTokens;
 use syn::{ImplItem, ItemImpl};
 
 use super::{Block, Handler, Subscriber};
-use crate::block::same_tokens;
-use crate::errors::Errors;
+use crate::syntax::block::same_tokens;
+use crate::syntax::errors::Errors;
 
 /// Parses all methods of the block and removes their `#[subscriber]` attributes.
 pub(super) fn methods(

@@ -8,7 +8,7 @@ use quote::{format_ident, quote};
 use syn::{Path, parse_quote};
 
 use super::{Block, Handler, Subscriber};
-use crate::spans::relocated;
+use crate::syntax::spans::relocated;
 
 /// The name of the hidden trait.
 fn name(block: &Block) -> Ident {

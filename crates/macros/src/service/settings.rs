@@ -1,8 +1,8 @@
 use proc_macro2::TokenStream;
 use syn::Path;
 
-use crate::errors::Errors;
-use crate::options::{Options, list};
+use crate::syntax::errors::Errors;
+use crate::syntax::options::{Options, list};
 
 /// The options of `#[service(…)]`.
 pub(super) enum ServiceSettings {

@@ -4,8 +4,8 @@ use syn::spanned::Spanned;
 use syn::{ImplItemFn, ReceiverKind, Type};
 
 use super::Block;
-use crate::block::check_not_generic;
-use crate::errors::Errors;
+use crate::syntax::block::check_not_generic;
+use crate::syntax::errors::Errors;
 
 /// Reports methods that are generic, not async or without `&self`.
 pub(super) fn check_method(block: &Block, method: &ImplItemFn, errors: &mut Errors) -> bool {

@@ -6,11 +6,11 @@ use syn::{Attribute, ImplItemFn, LitStr, Meta, ReturnType, Type};
 use super::Block;
 use super::handler::is_named;
 use super::signature::{check_method, is_exclusive};
-use crate::block::{arguments, cfgs};
-use crate::errors::Errors;
-use crate::names::camel_case;
-use crate::options::{Options, stored_name, value};
-use crate::spans::{located, relocated};
+use crate::syntax::block::{arguments, cfgs};
+use crate::syntax::errors::Errors;
+use crate::syntax::names::camel_case;
+use crate::syntax::options::{Options, stored_name, value};
+use crate::syntax::spans::{located, relocated};
 
 /// A subscriber method.
 pub(super) struct Subscriber {

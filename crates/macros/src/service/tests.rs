@@ -1,5 +1,5 @@
 use super::*;
-use crate::errors::messages;
+use crate::syntax::errors::messages;
 
 fn expanded(options: TokenStream, item: TokenStream) -> String {
     let written = expand(options, item);

@@ -6,10 +6,10 @@ use syn::parse::ParseStream;
 use syn::spanned::Spanned;
 use syn::{LitInt, LitStr};
 
-use crate::block;
-use crate::errors::Errors;
 use crate::fold::{FoldKind, FoldMethod, assertion, steps, visits};
-use crate::options::{Options, value, version};
+use crate::syntax::block;
+use crate::syntax::errors::Errors;
+use crate::syntax::options::{Options, value, version};
 
 const FOLD: FoldKind = FoldKind { attribute: "table", can_construct: false, returns_rows: true };
 
@@ -125,7 +125,7 @@ fn schema_text(schema: &LitStr) -> TokenStream {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::errors::messages;
+    use crate::syntax::errors::messages;
 
     #[test]
     fn a_table_lists_its_events_and_collects_their_rows() {

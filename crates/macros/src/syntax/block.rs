@@ -4,7 +4,7 @@ use proc_macro2::{Ident, TokenStream};
 use quote::{ToTokens, quote};
 use syn::{Attribute, FnArg, GenericParam, ImplItemFn, ItemImpl, ReturnType, Signature, Type};
 
-use crate::errors::Errors;
+use crate::syntax::errors::Errors;
 
 /// Parses the item under `#[attribute]`.
 ///

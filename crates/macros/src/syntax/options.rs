@@ -7,8 +7,8 @@ use syn::parse::{Parse, ParseStream, Parser};
 use syn::punctuated::Punctuated;
 use syn::{Attribute, LitInt, LitStr, Meta, Path, Token, parenthesized, token};
 
-use crate::errors::Errors;
-use crate::names::{did_you_mean, listed};
+use crate::syntax::errors::Errors;
+use crate::syntax::names::{did_you_mean, listed};
 
 /// The options that an attribute supports, and those that were parsed.
 pub(crate) struct Options {

@@ -5,10 +5,10 @@ use quote::{quote, quote_spanned};
 use syn::spanned::Spanned;
 use syn::{LitBool, LitInt, LitStr, Type};
 
-use crate::block;
-use crate::errors::Errors;
 use crate::fold::{FoldKind, FoldMethod, assertion, steps, visits};
-use crate::options::{Options, stored_name, value, version};
+use crate::syntax::block;
+use crate::syntax::errors::Errors;
+use crate::syntax::options::{Options, stored_name, value, version};
 
 const FOLD: FoldKind =
     FoldKind { attribute: "projection", can_construct: false, returns_rows: false };
@@ -122,7 +122,7 @@ fn checkpoint(root: &TokenStream, state: &Type) -> TokenStream {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::errors::messages;
+    use crate::syntax::errors::messages;
 
     #[test]
     fn a_projection_lists_and_folds_its_events() {

@@ -5,10 +5,10 @@ use quote::{quote, quote_spanned};
 use syn::spanned::Spanned;
 use syn::{LitStr, Type};
 
-use crate::block;
-use crate::errors::Errors;
 use crate::fold::{FoldKind, FoldMethod, assertion, steps, visits};
-use crate::options::{Options, seconds, stored_name};
+use crate::syntax::block;
+use crate::syntax::errors::Errors;
+use crate::syntax::options::{Options, seconds, stored_name};
 
 const FOLD: FoldKind =
     FoldKind { attribute: "aggregate", can_construct: true, returns_rows: false };
@@ -183,7 +183,7 @@ fn folds(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::errors::messages;
+    use crate::syntax::errors::messages;
 
     #[test]
     fn without_a_constructor_the_state_starts_from_its_default() {
