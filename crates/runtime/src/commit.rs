@@ -308,8 +308,9 @@ impl Committer {
             Proposal::Local(pending) => self.deadlines.by(command.until, pending).await,
             Proposal::Remote(effect) => Ok(Box::pin(self.order_command(command, *effect)).await),
         };
-        if let Some(ledger) = command.ledger {
-            ledger.decided(&*self.journal, verdict.as_ref().ok().and_then(|it| it.as_ref().ok()));
+        if let Some(stopwatch) = command.stopwatch {
+            stopwatch
+                .decided(&*self.journal, verdict.as_ref().ok().and_then(|it| it.as_ref().ok()));
         }
         let committed = match verdict {
             Ok(Ok(committed)) => committed,

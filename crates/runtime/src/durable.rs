@@ -37,7 +37,7 @@ use crate::commit::{AdmittedCommand, CommandLookup, Committer};
 use crate::forward::is_retried_at_leader;
 use crate::metrics::HandlerMetrics;
 use crate::node::check_incarnation;
-use crate::telemetry::{CommandOrigin, CommandResult, Ledger, Stage};
+use crate::telemetry::{CommandOrigin, CommandResult, Stage, Stopwatch};
 use crate::views::Views;
 
 /// Runs handlers that take a [`Tx`]. A handler may run several times; its effect is recorded once.
@@ -92,17 +92,18 @@ where
     ) -> Poll<Answer<M::Reply, M::Error>> {
         let mut message = Some(message);
         slot.start(cx, || async move {
-            let ledger = self
+            let stopwatch = self
                 .metrics
-                .ledger(CommandOrigin::Local, || &mut envelope.get_or_insert_default().context);
+                .stopwatch(CommandOrigin::Local, || &mut envelope.get_or_insert_default().context);
             let context = envelope.as_ref().map_or(&NO_CONTEXT, |envelope| &envelope.context);
             let started = self.committer.host.now();
             let mut report = None;
             let message = &mut message;
             let answered = {
-                let (ledger, report) = (ledger.as_deref(), &mut report);
-                let mut current = ledger.map_or(CurrentCall::NONE, |it| it.current_call(context));
-                let call = EdgeCall { dispatch: self, message, context, report, ledger };
+                let (stopwatch, report) = (stopwatch.as_deref(), &mut report);
+                let mut current =
+                    stopwatch.map_or(CurrentCall::NONE, |it| it.current_call(context));
+                let call = EdgeCall { dispatch: self, message, context, report, stopwatch };
                 // Not by `CurrentCall::scope`, which would move the large future once more.
                 let mut call = pin!(CatchPanic::new(self.edge.around(call)));
                 poll_fn(|cx| current.enter(|| call.as_mut().poll(cx))).await
@@ -122,8 +123,8 @@ where
             let took = self.committer.host.now().saturating_sub(started);
             self.metrics.record(CommandResult::of(&answer), took);
             log::<M>(&answer, report.as_ref(), took);
-            if let Some(ledger) = ledger {
-                ledger.finish(&answer, report.map(|report| report.message_id));
+            if let Some(stopwatch) = stopwatch {
+                stopwatch.finish(&answer, report.map(|report| report.message_id));
             }
             if let (Err(Failure::Fault(fault)), Some(report)) = (&answer, &report) {
                 self.committer.check_expired(report.message_id, fault);
@@ -148,7 +149,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         message: &mut Option<M>,
         context: &Context,
         report: &mut Option<Report>,
-        ledger: Option<&Ledger>,
+        stopwatch: Option<&Stopwatch>,
     ) -> Answer<M::Reply, M::Error>
     where
         M: Request,
@@ -163,7 +164,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         }
         let (payload, hashes) = payload(message, committer.peers.is_some())?;
         let mut call = committer.admit_call(M::NAME, &payload, hashes, context).await?;
-        call.ledger = ledger;
+        call.stopwatch = stopwatch;
         let report = report.insert(Report::new(call.id));
         let may_be_retry = !call.is_new(context.message_id.is_some());
         let mut failed = None;

@@ -14,7 +14,9 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::{Registry, Unit};
 
-use crate::telemetry::{CommandObserver, CommandOrigin, CommandResult, Ledger, TelemetryMetrics};
+use crate::telemetry::{
+    CommandObserver, CommandOrigin, CommandResult, Stopwatch, TelemetryMetrics,
+};
 use crate::{CertificateStatus, Node};
 
 impl Node {
@@ -370,14 +372,14 @@ impl fmt::Debug for Metrics {
 }
 
 impl HandlerMetrics {
-    /// See [`Ledger::begin`]; none without telemetry.
+    /// See [`Stopwatch::begin`]; none without telemetry.
     #[inline]
-    pub(crate) fn ledger<'c>(
+    pub(crate) fn stopwatch<'c>(
         &self,
         origin: CommandOrigin,
         context: impl FnOnce() -> &'c mut Context,
-    ) -> Option<Box<Ledger>> {
-        Some(Ledger::begin(self.observer.as_ref()?, origin, context))
+    ) -> Option<Box<Stopwatch>> {
+        Some(Stopwatch::begin(self.observer.as_ref()?, origin, context))
     }
 
     pub(crate) fn record(&self, result: CommandResult<'_>, took: Duration) {

@@ -4,13 +4,13 @@
 mod command_observer;
 mod finished;
 mod jobs;
-mod ledger;
 mod metrics;
 mod stages;
+mod stopwatch;
 
 pub(crate) use command_observer::CommandObserver;
 pub(crate) use finished::{CommandOrigin, CommandResult};
 pub(crate) use jobs::job_span;
-pub(crate) use ledger::Ledger;
 pub(crate) use metrics::TelemetryMetrics;
 pub(crate) use stages::{PeerStages, Stage};
+pub(crate) use stopwatch::Stopwatch;

@@ -7,7 +7,7 @@ use tokio::sync::SemaphorePermit;
 use super::backlog::BacklogEntry;
 use super::{Committer, JoinedJob, Orderer, PayloadHashes};
 use crate::commit::session::SessionAcks;
-use crate::telemetry::{Ledger, Stage};
+use crate::telemetry::{Stage, Stopwatch};
 
 /// A durable command in flight.
 #[derive(Debug)]
@@ -26,7 +26,7 @@ pub(crate) struct AdmittedCommand<'c> {
     /// Some while the handler runs on this node and another leads.
     pub(crate) orderer: Option<Box<Orderer>>,
     /// None without telemetry.
-    pub(crate) ledger: Option<&'c Ledger>,
+    pub(crate) stopwatch: Option<&'c Stopwatch>,
     /// Some if the effect counts only in this term, in which this node led when the handler began.
     pub(crate) term: Option<u64>,
     /// True if an overloaded peer may reject the command early.
@@ -72,11 +72,11 @@ impl AdmittedCommand<'_> {
         }
     }
 
-    /// Notes in the ledger that `stage` begins.
+    /// Tells the stopwatch that `stage` begins.
     #[inline]
     pub(crate) fn enter(&self, stage: Stage) {
-        if let Some(ledger) = self.ledger {
-            ledger.enter(stage);
+        if let Some(stopwatch) = self.stopwatch {
+            stopwatch.enter(stage);
         }
     }
 

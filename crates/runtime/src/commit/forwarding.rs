@@ -32,8 +32,8 @@ impl Committer {
             Some(balance) => leader_call.pass(&balance.directory, to, request).await,
             None => leader_call.send(to, request).await,
         };
-        if let (Some(ledger), Ok(Some(answer))) = (call.ledger, &mut sent) {
-            ledger.answered_by(to, answer.stages.take());
+        if let (Some(stopwatch), Ok(Some(answer))) = (call.stopwatch, &mut sent) {
+            stopwatch.answered_by(to, answer.stages.take());
         }
         if let Err(Err(fault)) = &sent {
             leader_call.note_doubt(fault);

@@ -1,7 +1,7 @@
 use catga_core::{Answer, Call, Context, Durable, Handle, Layer, Report, Request, Service, Tx};
 
 use super::{DurableDispatch, unhandled};
-use crate::telemetry::Ledger;
+use crate::telemetry::Stopwatch;
 
 /// The call inside the edge layers.
 pub(super) struct EdgeCall<'a, S, E, H, M> {
@@ -10,7 +10,7 @@ pub(super) struct EdgeCall<'a, S, E, H, M> {
     pub(super) message: &'a mut Option<M>,
     pub(super) context: &'a Context,
     pub(super) report: &'a mut Option<Report>,
-    pub(super) ledger: Option<&'a Ledger>,
+    pub(super) stopwatch: Option<&'a Stopwatch>,
 }
 
 impl<M, S, E, H> Call for EdgeCall<'_, S, E, H, M>
@@ -32,7 +32,7 @@ where
     }
 
     fn proceed(self) -> impl Future<Output = Self::Outcome> + Send {
-        self.dispatch.execute(self.message, self.context, self.report, self.ledger)
+        self.dispatch.execute(self.message, self.context, self.report, self.stopwatch)
     }
 }
 

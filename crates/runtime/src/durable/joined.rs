@@ -25,9 +25,9 @@ where
         Box::pin(async move {
             let (dispatch, committer) = (&self.dispatch, &self.dispatch.committer);
             let mut traced = None;
-            let ledger = dispatch
-                .metrics
-                .ledger(CommandOrigin::Local, || &mut **traced.insert(Box::new(context.clone())));
+            let stopwatch = dispatch.metrics.stopwatch(CommandOrigin::Local, || {
+                &mut **traced.insert(Box::new(context.clone()))
+            });
             let context = traced.as_deref().unwrap_or(context);
             let started = committer.host.now();
             let admitted = committer.admit(M::NAME, payload, PayloadHashes::default(), context);
@@ -36,14 +36,14 @@ where
                 (call.key, call.hashes) = (Some(key), hashes);
             }
             call.joined = Some(joined);
-            call.ledger = ledger.as_deref();
+            call.stopwatch = stopwatch.as_deref();
             let mut message = None;
             let execution =
                 dispatch.run_locally::<M>(&mut message, payload, context, &mut call, false);
             let (answer, offset) = match CurrentCall::of(context).scope(execution).await {
                 Execution::Completed(answer, offset) => (answer, offset),
                 Execution::Recorded(offset, _) => {
-                    ledger.iter().for_each(|ledger| ledger.finish_recorded(call.id));
+                    stopwatch.iter().for_each(|stopwatch| stopwatch.finish_recorded(call.id));
                     return Ok(offset);
                 }
                 Execution::Failed(fault) => {
@@ -53,8 +53,8 @@ where
             };
             let took = committer.host.now().saturating_sub(started);
             dispatch.metrics.record(CommandResult::of(&answer), took);
-            if let Some(ledger) = &ledger {
-                ledger.finish(&answer, Some(call.id));
+            if let Some(stopwatch) = &stopwatch {
+                stopwatch.finish(&answer, Some(call.id));
             }
             offset.ok_or_else(|| match answer {
                 Err(failure) => failure.map_rejection(|rejection| rejection.to_string()),

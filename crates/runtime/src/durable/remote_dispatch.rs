@@ -16,7 +16,7 @@ use crate::agenda::Agenda;
 use crate::metrics::HandlerMetrics;
 use crate::node::check_incarnation;
 use crate::saga::call_saga;
-use crate::telemetry::{CommandOrigin, CommandResult, Ledger, Stage};
+use crate::telemetry::{CommandOrigin, CommandResult, Stage, Stopwatch};
 use crate::views::Views;
 
 pub(crate) struct RemoteDispatch<E> {
@@ -36,9 +36,9 @@ impl<M: Request, E: Layer> Dispatch<M> for RemoteDispatch<E> {
         cx: &mut task::Context<'_>,
     ) -> Poll<Answer<M::Reply, M::Error>> {
         slot.start(cx, || async move {
-            let ledger = self
+            let stopwatch = self
                 .metrics
-                .ledger(CommandOrigin::Local, || &mut envelope.get_or_insert_default().context);
+                .stopwatch(CommandOrigin::Local, || &mut envelope.get_or_insert_default().context);
             let context = envelope.as_ref().map_or(&NO_CONTEXT, |envelope| &envelope.context);
             let (committer, mut report) = (&self.agenda.committer, None);
             let started = committer.host.now();
@@ -47,7 +47,7 @@ impl<M: Request, E: Layer> Dispatch<M> for RemoteDispatch<E> {
                 message,
                 context,
                 report: &mut report,
-                ledger: ledger.as_deref(),
+                stopwatch: stopwatch.as_deref(),
             };
             let answer = CatchPanic::new(self.edge.around(call)).await;
             let answer = answer.unwrap_or_else(|panic| {
@@ -60,8 +60,8 @@ impl<M: Request, E: Layer> Dispatch<M> for RemoteDispatch<E> {
             let took = committer.host.now().saturating_sub(started);
             self.metrics.record(CommandResult::of(&answer), took);
             log::<M>(&answer, report.as_ref(), took);
-            if let Some(ledger) = ledger {
-                ledger.finish(&answer, report.map(|report| report.message_id));
+            if let Some(stopwatch) = stopwatch {
+                stopwatch.finish(&answer, report.map(|report| report.message_id));
             }
             if let Some((report, cell)) = report.zip(envelope.and_then(|envelope| envelope.report))
             {
@@ -78,7 +78,7 @@ struct RemoteCall<'a, E, M> {
     message: M,
     context: &'a Context,
     report: &'a mut Option<Report>,
-    ledger: Option<&'a Ledger>,
+    stopwatch: Option<&'a Stopwatch>,
 }
 
 impl<M: Request, E: Layer> Call for RemoteCall<'_, E, M> {
@@ -99,11 +99,11 @@ impl<M: Request, E: Layer> Call for RemoteCall<'_, E, M> {
             message,
             context,
             report,
-            ledger,
+            stopwatch,
         } = self;
         let committer = &agenda.committer;
         if committer.balance.as_ref().is_some_and(|balance| balance.directory.is_saga(M::NAME)) {
-            ledger.inspect(|ledger| ledger.set_saga());
+            stopwatch.inspect(|stopwatch| stopwatch.set_saga());
             return call_saga(agenda, views, message, context, report).await;
         }
         check(&message)?;
@@ -113,7 +113,7 @@ impl<M: Request, E: Layer> Call for RemoteCall<'_, E, M> {
         let (payload, hashes) = payload(&mut Some(message), true)?;
         let mut call = committer.admit_call(M::NAME, &payload, hashes, context).await?;
         let report = report.insert(Report::new(call.id));
-        call.ledger = ledger;
+        call.stopwatch = stopwatch;
         call.enter(Stage::Forward);
         let answer = Box::pin(committer.pass_on(&mut call, (M::NAME, &payload, context))).await;
         call.enter(Stage::Show);

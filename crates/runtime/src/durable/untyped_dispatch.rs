@@ -18,7 +18,7 @@ use crate::forward::{
     journal_fault_response,
 };
 use crate::node::check_incarnation;
-use crate::telemetry::{CommandOrigin, Ledger};
+use crate::telemetry::{CommandOrigin, Stopwatch};
 
 /// Runs the handler of `M` for encoded commands: those of peers, sends and sagas.
 pub(crate) struct UntypedDispatch<M, S, E, H> {
@@ -40,11 +40,13 @@ where
     H: Layer,
 {
     fn run(&self, mut command: Box<ForwardedCommand>) -> BoxFuture<'_, ForwardResponse> {
-        let ledger = self.dispatch.metrics.ledger(CommandOrigin::Peer, || &mut command.context);
+        let stopwatch =
+            self.dispatch.metrics.stopwatch(CommandOrigin::Peer, || &mut command.context);
         Box::pin(CurrentCall::of(&command.context).scope(async move {
-            let mut response = self.dispatch.run_for_peer::<M>(&command, ledger.as_deref()).await;
-            if let Some(ledger) = ledger {
-                ledger.finish_for_peer(&mut response, command.id);
+            let mut response =
+                self.dispatch.run_for_peer::<M>(&command, stopwatch.as_deref()).await;
+            if let Some(stopwatch) = stopwatch {
+                stopwatch.finish_for_peer(&mut response, command.id);
             }
             response
         }))
@@ -55,7 +57,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
     async fn run_for_peer<M>(
         &self,
         command: &ForwardedCommand,
-        ledger: Option<&Ledger>,
+        stopwatch: Option<&Stopwatch>,
     ) -> ForwardResponse
     where
         M: Request,
@@ -77,7 +79,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
             Ok(call) => call,
             Err(fault) => return journal_fault_response(&*committer.journal, fault),
         };
-        call.ledger = ledger;
+        call.stopwatch = stopwatch;
         let mut message = None;
         // The peer may have sent it before, to this leader or an earlier one.
         let may_be_retry = true;

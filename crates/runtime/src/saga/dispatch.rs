@@ -49,10 +49,10 @@ impl<M: Request, L: Layer> Dispatch<M> for SagaDispatch<L> {
         cx: &mut task::Context<'_>,
     ) -> Poll<Answer<M::Reply, M::Error>> {
         slot.start(cx, || async move {
-            let ledger = self
+            let stopwatch = self
                 .metrics
-                .ledger(CommandOrigin::Local, || &mut envelope.get_or_insert_default().context);
-            ledger.iter().for_each(|ledger| ledger.set_saga());
+                .stopwatch(CommandOrigin::Local, || &mut envelope.get_or_insert_default().context);
+            stopwatch.iter().for_each(|stopwatch| stopwatch.set_saga());
             let context = envelope.as_ref().map_or(&NO_CONTEXT, |envelope| &envelope.context);
             let (host, mut report) = (&self.agenda.committer.host, None);
             let started = host.now();
@@ -68,8 +68,8 @@ impl<M: Request, L: Layer> Dispatch<M> for SagaDispatch<L> {
             let took = host.now().saturating_sub(started);
             self.metrics.record(CommandResult::of(&answer), took);
             log::<M>(&answer, report.as_ref(), took);
-            if let Some(ledger) = ledger {
-                ledger.finish(&answer, report.map(|report| report.message_id));
+            if let Some(stopwatch) = stopwatch {
+                stopwatch.finish(&answer, report.map(|report| report.message_id));
             }
             if let Some((report, cell)) = report.zip(envelope.and_then(|envelope| envelope.report))
             {

@@ -11,7 +11,7 @@ use super::stages::{STAGE_NAMES, Stage, Stages};
 /// The target of the lines about slow commands, so that a filter can exclude them.
 const SLOW: &str = "catga_runtime::slow";
 
-/// Turns the ledgers of one message into metrics, log lines and spans.
+/// Turns the stopwatches of one message into metrics, log lines and spans.
 #[derive(Debug)]
 pub(crate) struct CommandObserver {
     pub(super) tracer: Arc<NodeTracer>,

@@ -1,4 +1,4 @@
-//! What a ledger reports to the observer.
+//! What a stopwatch reports to the observer.
 
 use std::time::Duration;
 

@@ -10,9 +10,9 @@ use super::finished::{CommandOrigin, CommandResult, FinishedCommand};
 use super::stages::{PeerStages, Stage, StageClock};
 use crate::forward::ForwardResponse;
 
-/// Notes the stages of one command on one node. A command that is dropped before its answer is reported too.
+/// Measures the stages of one command on one node. A command that is dropped before its answer is reported too.
 #[derive(Debug)]
-pub(crate) struct Ledger {
+pub(crate) struct Stopwatch {
     observer: Arc<CommandObserver>,
     origin: CommandOrigin,
     started: Duration,
@@ -32,7 +32,7 @@ struct State {
     is_reported: bool,
 }
 
-impl Ledger {
+impl Stopwatch {
     /// Begins a command. With a collector, its span becomes the trace of the context that `context` returns.
     pub(crate) fn begin<'c>(
         observer: &Arc<CommandObserver>,
@@ -143,7 +143,7 @@ impl Ledger {
     }
 }
 
-impl Drop for Ledger {
+impl Drop for Stopwatch {
     fn drop(&mut self) {
         self.report(CommandResult::Dropped, None);
     }
