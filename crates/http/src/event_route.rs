@@ -81,7 +81,7 @@ impl EventRoute {
             principal: assembly.settings.principal.clone(),
             streams: assembly.streams(),
             writers,
-            key_parts: crate::operation::path_params(path).count(),
+            key_parts: crate::route_path::path_params(path).count(),
             check,
         })
     }

@@ -38,6 +38,7 @@ mod fields;
 mod invalid;
 mod operation;
 mod route;
+mod route_path;
 mod routes;
 mod schema;
 

@@ -12,6 +12,7 @@ use crate::fields::{Fields, Schemas};
 use crate::page::PAGED;
 use crate::reply;
 use crate::route::Route;
+use crate::route_path::{has_shape, path_faults, path_params};
 use crate::schema::{named, schema_of};
 
 /// The OpenAPI description of a message's route, and what is validated at startup.
@@ -104,13 +105,15 @@ impl Operation {
     /// Adds what is wrong with this route.
     pub(crate) fn faults(&self, faults: &mut Vec<String>) {
         let Self { method, path, message, .. } = self;
-        path_faults(path, faults);
+        let of_path = path_faults(path);
+        let is_path_valid = of_path.is_empty();
+        faults.extend(of_path);
         let why = self.key_retention.and_then(|time| match self.answer_path {
             Some(_) => Some("the key of a saga lasts for good; remove `remembered`".to_owned()),
             None => check_key_retention(time).err(),
         });
         faults.extend(why.map(|why| format!("{method} {path}: {why}")));
-        if self.fields.by_name.is_empty() {
+        if !is_path_valid || self.fields.by_name.is_empty() {
             return;
         }
         for name in self.path_params() {
@@ -122,68 +125,5 @@ impl Operation {
                 ));
             }
         }
-    }
-}
-
-pub(crate) fn path_faults(path: &str, faults: &mut Vec<String>) {
-    if !path.starts_with('/') {
-        faults.push(format!("the path `{path}` must start with `/`"));
-    }
-    for segment in path.split('/') {
-        let meant = match segment.split_at_checked(1) {
-            Some((":", "")) => "{name}".to_owned(),
-            Some(("*", "")) => "{*rest}".to_owned(),
-            Some((":", name)) => format!("{{{name}}}"),
-            Some(("*", name)) => format!("{{*{name}}}"),
-            _ => continue,
-        };
-        faults.push(format!("the path `{path}` has the segment `{segment}`: write `{meant}`"));
-    }
-    let is_below = |reserved: &&str| path == *reserved || path.starts_with(&format!("{reserved}/"));
-    if BUILT_IN.iter().any(is_below) {
-        faults.push(format!("the path `{path}` is reserved for the server"));
-    }
-}
-
-/// True if two paths match the same requests, whatever their parameters are called.
-pub(crate) fn has_shape(path: &str, other: &str) -> bool {
-    let is_same =
-        |(one, other): (&str, &str)| one == other || one.starts_with('{') && other.starts_with('{');
-    path.split('/').count() == other.split('/').count()
-        && path.split('/').zip(other.split('/')).all(is_same)
-}
-
-/// The paths that the server serves itself.
-pub(crate) const BUILT_IN: &[&str] = &[
-    "/catga/peer",
-    "/health",
-    "/livez",
-    "/readyz",
-    "/startupz",
-    "/cluster/backup",
-    "/cluster/members",
-    "/cluster/status",
-    "/metrics",
-    "/openapi.json",
-    "/swagger-ui",
-];
-
-/// The names in the braces of a path.
-pub(crate) fn path_params(path: &str) -> impl Iterator<Item = &str> {
-    path.split('{').skip(1).filter_map(|rest| {
-        let (name, _) = rest.split_once('}')?;
-        Some(name.trim_start_matches('*'))
-    })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn path_params_may_be_wildcards() {
-        let params: Vec<_> = path_params("/a/{id}/b/{*rest}").collect();
-        assert_eq!(params, ["id", "rest"]);
-        assert_eq!(path_params("/a").count(), 0);
     }
 }

@@ -142,7 +142,9 @@ impl Routes {
     /// On a server with [callers](Self::callers) its routes need one, whom the messages of its handlers inherit.
     ///
     /// # Panics
-    /// As [`Router::merge`] does: if two routers have the same route, or both have a fallback.
+    /// As [`Router::merge`] does: if two routers have the same route, or both have a fallback. The server panics in
+    /// the same way at its start if a route of `router` conflicts with that of a message or with a built-in one: axum
+    /// does not list the paths of a router, so they cannot be checked before.
     pub fn merge(mut self, router: Router<Node>) -> Self {
         self.others = self.others.merge(router);
         self

@@ -8,7 +8,7 @@ use utoipa::openapi::{RefOr, Required};
 
 use super::{Schemas, add_stream, in_path, last_event_id, problem_response, response, text};
 use crate::event_route::EventJson;
-use crate::operation::path_params;
+use crate::route_path::path_params;
 use crate::routes::EventsOperation;
 use crate::schema::schema_of;
 

@@ -4,6 +4,7 @@ use std::cell::OnceCell;
 use std::collections::HashSet;
 use std::sync::Arc;
 
+use axum::http::Method;
 use axum::middleware::from_fn_with_state;
 use axum::{Extension, Router};
 use catga_host::BoxFuture;
@@ -16,6 +17,7 @@ use crate::document::BuiltIn;
 use crate::drain::DrainGate;
 use crate::observer::{Observer, observe, observe_layers};
 use crate::operation::Operation;
+use crate::route_path::path_conflicts;
 use crate::saga_accepted::answer_path;
 use crate::streams::Streams;
 use crate::{
@@ -95,6 +97,7 @@ impl Routes {
         let operations: Vec<_> = self.routes.iter().map(|route| &route.operation).collect();
         let mut built_in: Vec<_> =
             std::iter::once(cluster_status::OPERATION).chain(admin::operations()).collect();
+        faults.extend(self.conflicts(&built_in, access));
         check(node, &operations, &built_in, faults)?;
         built_in.extend(admin::unreserved_operations(&operations, &self.aggregates));
         built_in.retain(|operation| access.has_operators() || !operation.for_operators);
@@ -106,6 +109,17 @@ impl Routes {
             &built_in,
             access,
         ))
+    }
+
+    /// Returns why the routes do not fit into one router with those of `built_in` that are served.
+    fn conflicts(&self, built_in: &[BuiltIn], access: &Access) -> Vec<String> {
+        let served = built_in.iter().filter(|it| access.has_operators() || !it.for_operators);
+        let served: Vec<(&Method, &str)> = served.map(|it| (&it.method, it.path)).collect();
+        let messages = self.routes.iter().map(|route| &route.operation);
+        let messages = messages.map(|it| (&it.method, it.path.as_str()));
+        let get = Method::GET;
+        let events = self.events.iter().map(|it| (&get, it.path.as_str()));
+        path_conflicts(&served, messages.chain(events))
     }
 }
 

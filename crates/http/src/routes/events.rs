@@ -10,7 +10,8 @@ use crate::Route;
 use crate::access::{Access, Policy};
 use crate::endpoint::{Endpoint, StreamCheck};
 use crate::event_route::{EventRoute, EventWriters};
-use crate::operation::{Operation, has_shape, path_faults, path_params};
+use crate::operation::Operation;
+use crate::route_path::{has_shape, path_faults, path_params};
 
 type MakeCheck = fn(&Operation, &Assembly) -> Box<dyn StreamCheck>;
 
@@ -84,7 +85,7 @@ impl EventsOperation {
                 .push(format!("GET {path}: the path needs a parameter for the key of the stream"));
         }
         let Some((query, _)) = &self.check else {
-            path_faults(path, faults);
+            faults.extend(path_faults(path));
             faults.extend(access.callers.is_some().then(|| {
                 format!("GET {path}: every caller could read every stream; use `events_if` in place of `events`")
             }));

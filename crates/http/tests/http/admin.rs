@@ -1,14 +1,15 @@
 //! The routes for operators.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use catga::{Backups, Limits, OnDisk};
-use catga_http::{AdminToken, AdminTokenError};
+use catga_http::{AdminToken, AdminTokenError, Routes, ServeError, Server, post};
 use serde_json::{Value, json};
 
 use crate::pages::check_references;
 use crate::serving::{Serving, serve, serve_node};
-use crate::shop::{Gate, builder};
+use crate::shop::{CancelOrder, Gate, builder, node};
 use crate::stream::rest;
 
 pub(crate) const TOKEN: &str = "0123456789abcdef0123456789abcdef";
@@ -31,6 +32,24 @@ const ROUTES: [(&str, &str); 3] = [
 ];
 
 const BACKUP: (&str, &str) = ("POST", "/cluster/backup");
+
+#[tokio::test]
+async fn a_route_at_a_path_for_operators_prevents_the_start() {
+    for (path, why) in [
+        ("/cluster/people/rotate", "is reserved for the server"),
+        ("/cluster/people/{orderId}/erase", "conflicts with `/cluster/people/{person}/erase`"),
+    ] {
+        let (node, _) = node(Limits::default()).await;
+        let server = Server::new(node, Routes::new("Shop").route(path, post::<CancelOrder>()))
+            .listen(SocketAddr::from(([127, 0, 0, 1], 0)))
+            .admin(token())
+            .drain_on(std::future::ready(()));
+        let Err(ServeError::Routes(error)) = server.run().await else {
+            panic!("the server has accepted {path}");
+        };
+        assert!(error.to_string().contains(&format!("the path `{path}` {why}")), "{error}");
+    }
+}
 
 #[tokio::test]
 async fn without_a_token_there_are_no_routes_for_operators() {

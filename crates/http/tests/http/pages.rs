@@ -234,3 +234,44 @@ async fn a_parameter_without_braces_is_reported_with_what_to_write() {
         ]
     );
 }
+
+#[tokio::test]
+async fn a_path_that_axum_refuses_is_an_error() {
+    let (node, _) = node(Limits::default()).await;
+    let parameter = "has an invalid parameter: write `{name}` or `{*rest}`";
+    let long = "/{orderId}".repeat(26);
+    for (path, why) in [
+        ("", "must start with `/`"),
+        ("/orders/{orderId", parameter),
+        ("/orders/orderId}", parameter),
+        ("/orders/{}", parameter),
+        ("/orders/{*}", parameter),
+        ("/orders/{orderId}.json", "has text after a parameter: end the segment with it"),
+        ("/{*orderId}/state", "has a wildcard before its end: make it the last segment"),
+        (long.as_str(), "has more than 25 parameters"),
+    ] {
+        let routes = Routes::new("Shop").route(path, get::<GetOrder>());
+        let error = routes.into_router(node.clone()).expect_err(path);
+        assert_eq!(error.reasons(), [format!("the path `{path}` {why}")]);
+    }
+}
+
+#[tokio::test]
+async fn paths_that_conflict_are_an_error() {
+    let (node, _) = node(Limits::default()).await;
+    let beside_order = |path: &str| {
+        let routes = Routes::new("Shop").route("/orders/{orderId}", get::<GetOrder>());
+        routes.route(path, post::<CancelOrder>()).into_router(node.clone())
+    };
+    for path in ["/orders/{reason}", "/orders/{*orderId}"] {
+        let expected = format!(
+            "the path `{path}` conflicts with `/orders/{{orderId}}`: write their parameters in the same \
+             way, or change one path"
+        );
+        assert_eq!(beside_order(path).expect_err(path).reasons(), [expected]);
+    }
+    // The last one is free, since the server has no operators.
+    for path in ["/orders/{orderId}", "/orders/{reason}/cancel", "/cluster/people/rotate"] {
+        assert!(beside_order(path).is_ok(), "{path}");
+    }
+}

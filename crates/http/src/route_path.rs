@@ -1,0 +1,120 @@
+//! The paths of routes. axum panics at a path that it refuses, so each one is tried before on `matchit`, its router.
+
+use std::collections::HashSet;
+
+use axum::http::Method;
+use matchit::InsertError;
+
+/// `matchit` panics at a path with more parameters.
+const PARAMS_MAX: usize = 25;
+
+/// Returns what is wrong with a path on its own.
+pub(crate) fn path_faults(path: &str) -> Vec<String> {
+    let mut faults = Vec::new();
+    if !path.starts_with('/') {
+        faults.push(format!("the path `{path}` must start with `/`"));
+    }
+    for segment in path.split('/') {
+        let meant = match segment.split_at_checked(1) {
+            Some((":", "")) => "{name}".to_owned(),
+            Some(("*", "")) => "{*rest}".to_owned(),
+            Some((":", name)) => format!("{{{name}}}"),
+            Some(("*", name)) => format!("{{*{name}}}"),
+            _ => continue,
+        };
+        faults.push(format!("the path `{path}` has the segment `{segment}`: write `{meant}`"));
+    }
+    faults.extend(syntax_error(path).map(|why| format!("the path `{path}` {why}")));
+    let is_below = |reserved: &&str| path == *reserved || path.starts_with(&format!("{reserved}/"));
+    if BUILT_IN.iter().any(is_below) {
+        faults.push(reserved(path));
+    }
+    faults
+}
+
+fn syntax_error(path: &str) -> Option<String> {
+    if path.matches('{').count() > PARAMS_MAX {
+        return Some(format!("has more than {PARAMS_MAX} parameters"));
+    }
+    let why = match matchit::Router::new().insert(path, ()).err()? {
+        InsertError::InvalidParam => "has an invalid parameter: write `{name}` or `{*rest}`",
+        InsertError::InvalidParamSegment => "has text after a parameter: end the segment with it",
+        InsertError::InvalidCatchAll => "has a wildcard before its end: make it the last segment",
+        other => return Some(format!("is invalid: {other}")),
+    };
+    Some(why.to_owned())
+}
+
+fn reserved(path: &str) -> String {
+    format!("the path `{path}` is reserved for the server")
+}
+
+/// Returns why `routes` cannot be in one router with each other and with `built_in`. It skips the paths that have
+/// [faults](path_faults) of their own.
+pub(crate) fn path_conflicts<'a>(
+    built_in: &[(&'a Method, &'a str)],
+    routes: impl Iterator<Item = (&'a Method, &'a str)>,
+) -> Vec<String> {
+    let mut faults = Vec::new();
+    let mut paths: Vec<&str> = built_in.iter().map(|(_, path)| *path).collect();
+    for (method, path) in routes.filter(|(_, path)| path_faults(path).is_empty()) {
+        match built_in.contains(&(method, path)) {
+            true => faults.push(reserved(path)),
+            false => paths.push(path),
+        }
+    }
+    let (mut router, mut seen) = (matchit::Router::new(), HashSet::new());
+    // The methods of one path share its place in the router.
+    for path in paths.into_iter().filter(|path| seen.insert(*path)) {
+        if let Err(InsertError::Conflict { with }) = router.insert(path, ()) {
+            faults.push(format!(
+                "the path `{path}` conflicts with `{with}`: write their parameters in the same way, or \
+                 change one path"
+            ));
+        }
+    }
+    faults
+}
+
+/// True if two paths match the same requests, whatever their parameters are called.
+pub(crate) fn has_shape(path: &str, other: &str) -> bool {
+    let is_same =
+        |(one, other): (&str, &str)| one == other || one.starts_with('{') && other.starts_with('{');
+    path.split('/').count() == other.split('/').count()
+        && path.split('/').zip(other.split('/')).all(is_same)
+}
+
+/// The paths that the server serves itself.
+const BUILT_IN: &[&str] = &[
+    "/catga/peer",
+    "/health",
+    "/livez",
+    "/readyz",
+    "/startupz",
+    "/cluster/backup",
+    "/cluster/members",
+    "/cluster/status",
+    "/metrics",
+    "/openapi.json",
+    "/swagger-ui",
+];
+
+/// The names in the braces of a path.
+pub(crate) fn path_params(path: &str) -> impl Iterator<Item = &str> {
+    path.split('{').skip(1).filter_map(|rest| {
+        let (name, _) = rest.split_once('}')?;
+        Some(name.trim_start_matches('*'))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn path_params_may_be_wildcards() {
+        let params: Vec<_> = path_params("/a/{id}/b/{*rest}").collect();
+        assert_eq!(params, ["id", "rest"]);
+        assert_eq!(path_params("/a").count(), 0);
+    }
+}
