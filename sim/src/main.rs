@@ -40,8 +40,9 @@ pub(crate) struct Options {
     bug: Option<Failpoint>,
     /// Activates each failpoint, searches for the first seed that detects it, and writes the
     /// results to this file; with --sagas those of sagas, else the others
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["seed", "seeds", "from", "bug"])]
-    planted: Option<std::path::PathBuf>,
+    #[arg(long, alias = "planted", value_name = "FILE")]
+    #[arg(conflicts_with_all = ["seed", "seeds", "from", "bug"])]
+    failpoints: Option<std::path::PathBuf>,
     /// Adds the coverage of the runs to the counts in this file
     #[arg(long)]
     counts: Option<std::path::PathBuf>,
@@ -89,7 +90,7 @@ fn main() -> Result<()> {
             bug.name()
         );
     }
-    if let Some(out) = &options.planted {
+    if let Some(out) = &options.failpoints {
         return detection::run(&options, out);
     }
     let Some(seed) = options.seed else {

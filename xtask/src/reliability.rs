@@ -65,7 +65,7 @@ fn page(root: &Path) -> Result<String> {
         ("saga failpoints", failpoints(&dir.join("saga-failpoints.json"))?),
         ("chaos", counts(&dir.join("chaos.json"))?),
         ("fuzz", counts(&dir.join("fuzz.json"))?),
-        ("planted", failpoints(&dir.join("planted.json"))?),
+        ("failpoints", failpoints(&dir.join("failpoints.json"))?),
     ] {
         let place = format!("<!-- {name} -->");
         if text.matches(&place).count() != 1 {

@@ -3,7 +3,7 @@
 use catga_sim::{Failpoint, Invariant, Nodes, Plan, run_once};
 use serde::Deserialize;
 
-/// `cargo xtask sim --sagas --planted FILE` writes it.
+/// `cargo xtask sim --sagas --failpoints FILE` writes it.
 const DETECTIONS: &str =
     concat!(env!("CARGO_MANIFEST_DIR"), "/../reliability/saga-failpoints.json");
 
