@@ -29,7 +29,6 @@ pub(crate) use self::backup::BackupDirectory;
 use self::history::HistoryState;
 pub(crate) use self::history::parameters::Parameters;
 pub(crate) use self::history::{Aggregates, parameters};
-pub(crate) use self::sagas::takes_body;
 pub use self::token::{AdminToken, AdminTokenError};
 use crate::document::BuiltIn;
 use crate::observer::{Observer, trace_of};
@@ -123,6 +122,7 @@ const REMOVE: BuiltIn = BuiltIn {
     for_operators: true,
     params: &[("name", "The name of the member")],
     query: &[],
+    takes_body: false,
     status: "204",
     answer: "Done",
     reply: None,

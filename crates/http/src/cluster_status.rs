@@ -17,6 +17,7 @@ pub(crate) const OPERATION: BuiltIn = BuiltIn {
     for_operators: false,
     params: &[],
     query: &[],
+    takes_body: false,
     status: "200",
     answer: "The cluster as this node sees it",
     reply: Some(named::<ClusterStatus>),

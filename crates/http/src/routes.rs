@@ -2,6 +2,7 @@ mod assembly;
 mod axum_routes;
 mod callers;
 mod events;
+mod policy_faults;
 mod settings;
 
 use std::fmt;

@@ -25,6 +25,7 @@ pub(super) const OPERATION: BuiltIn = BuiltIn {
     for_operators: true,
     params: &[],
     query: &[],
+    takes_body: false,
     status: "201",
     answer: "The backup is complete",
     reply: Some(named::<BackupMade>),

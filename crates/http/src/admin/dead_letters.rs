@@ -29,6 +29,7 @@ const LIST: BuiltIn = BuiltIn {
     for_operators: true,
     params: &[SUBSCRIBER],
     query: &[],
+    takes_body: false,
     status: "200",
     answer: "The dead letters, oldest first",
     reply: Some(named::<DeadLetters>),

@@ -107,6 +107,7 @@ const EVENTS: BuiltIn = BuiltIn {
         BACKWARDS,
         MOST,
     ],
+    takes_body: false,
     status: "200",
     answer: "The events, and where the next ones are",
     reply: Some(named::<EventList>),

@@ -30,6 +30,7 @@ const ERASE: BuiltIn = BuiltIn {
         kind: Type::String,
         description: "The reason, which the journal keeps. It must have no personal data",
     }],
+    takes_body: false,
     status: "204",
     answer: "The person is erased",
     reply: None,

@@ -22,6 +22,7 @@ const RESUME: BuiltIn = BuiltIn {
     for_operators: true,
     params: &[],
     query: &[],
+    takes_body: false,
     status: "204",
     answer: "The request is recorded",
     reply: None,

@@ -59,6 +59,7 @@ const LIST: BuiltIn = BuiltIn {
     for_operators: true,
     params: &[],
     query: &[STATE, FROM, LIMIT],
+    takes_body: false,
     status: "200",
     answer: "A page: `items`, and `next` unless it is the last",
     reply: Some(object),
@@ -112,13 +113,9 @@ const REPLACE: BuiltIn = BuiltIn {
     name: "ReplaceSagaCompensation",
     summary: "Runs the command in the body in place of a stuck compensation",
     query: &[PRINCIPAL, WITH],
+    takes_body: true,
     ..RETRY
 };
-
-/// True for the operation whose request has a body.
-pub(crate) fn takes_body(operation: &BuiltIn) -> bool {
-    operation.name == REPLACE.name
-}
 
 #[derive(Deserialize)]
 struct SagaPath {

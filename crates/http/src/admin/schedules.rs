@@ -23,6 +23,7 @@ const LIST: BuiltIn = BuiltIn {
     for_operators: true,
     params: &[],
     query: &[],
+    takes_body: false,
     status: "200",
     answer: "`items`, each with `name`, `cron`, `last` and `next`",
     reply: Some(object),

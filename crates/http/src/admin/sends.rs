@@ -29,6 +29,7 @@ const LIST: BuiltIn = BuiltIn {
     for_operators: true,
     params: &[],
     query: &[DEAD_LETTERS, FROM, LIMIT],
+    takes_body: false,
     status: "200",
     answer: "A page: `items`, and `next` unless it is the last",
     reply: Some(object),

@@ -5,7 +5,6 @@ use utoipa::openapi::schema::{ObjectBuilder, Schema, Type};
 use utoipa::openapi::{Content, RefOr, Required};
 
 use super::{CLUSTER_TAG, Schemas, in_path, problem_response, response, text, trace_context};
-use crate::admin::takes_body;
 
 /// The OpenAPI description of a route that is not a message.
 pub(crate) struct BuiltIn {
@@ -18,6 +17,8 @@ pub(crate) struct BuiltIn {
     pub(crate) params: &'static [(&'static str, &'static str)],
     /// The parameters in the query string, which are all optional.
     pub(crate) query: &'static [QueryParam],
+    /// True if the request has a JSON object as its body.
+    pub(crate) takes_body: bool,
     /// The status of a successful response.
     pub(crate) status: &'static str,
     pub(crate) answer: &'static str,
@@ -54,7 +55,7 @@ impl BuiltIn {
                 .schema(Some(Schema::Object(schema)));
             builder = builder.parameter(param);
         }
-        if takes_body(self) {
+        if self.takes_body {
             let object = Schema::Object(ObjectBuilder::new().schema_type(Type::Object).build());
             let body =
                 RequestBodyBuilder::new().content("application/json", Content::new(Some(object)));

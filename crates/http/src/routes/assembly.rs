@@ -10,6 +10,7 @@ use axum::{Extension, Router};
 use catga_host::BoxFuture;
 use catga_runtime::Node;
 
+use super::policy_faults::policy_faults;
 use super::{ErasedRoute, Routes, Settings};
 use crate::access::{Access, Audience, Guard, NEEDS_CALLERS, guarded};
 use crate::connections::plain_router;
@@ -69,7 +70,7 @@ impl Routes {
         mut faults: Vec<String>,
     ) -> Result<String, RoutesError> {
         for ErasedRoute { operation, .. } in &self.routes {
-            operation.policy.faults(operation, access, &mut faults);
+            policy_faults(operation, access, &mut faults);
         }
         for (index, events) in self.events.iter().enumerate() {
             let queries =

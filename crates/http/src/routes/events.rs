@@ -5,6 +5,7 @@ use axum::routing::{MethodRouter, get};
 use catga_core::{Aggregate, Query};
 use utoipa::ToSchema;
 
+use super::policy_faults::policy_faults;
 use super::{Assembly, Routes};
 use crate::Route;
 use crate::access::{Access, Policy};
@@ -92,7 +93,7 @@ impl EventsOperation {
             return;
         };
         query.faults(faults);
-        query.policy.faults(query, access, faults);
+        policy_faults(query, access, faults);
         let message = query.message;
         if query.fields.by_name.is_empty() {
             faults.push(format!(
