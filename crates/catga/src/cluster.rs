@@ -18,7 +18,6 @@ use catga_cluster::{DataOptions, MemberOptions, Secret, SecretTooShort};
 use catga_core::{Layer, NodeName};
 use catga_runtime::{Backend, Builder, StartFault};
 
-pub(crate) use self::backend::check_engine_version;
 use self::backend::invalid_option;
 use self::member_address::MemberAddress;
 use crate::DataDir;

@@ -4,10 +4,9 @@ use std::time::Duration;
 
 use catga_cluster::{DataOptions, open_single_node};
 use catga_core::{Fault, Layer, NodeName};
+use catga_engine::{ENGINE_VERSION, FIRST_ENGINE_VERSION};
 use catga_host::{Host, MachineNeeds, Severity};
 use catga_runtime::{Backend, Builder, Parts, StartFault};
-
-use crate::cluster::check_engine_version;
 
 /// A single node with its data on disk. What it acknowledges survives a power failure.
 ///
@@ -259,6 +258,18 @@ impl Backend for DataDir {
         log_checks(&host, MachineNeeds::from(&self));
         let opened = open_single_node(host, self.options(node)).await?;
         Ok(in_data_dir(Parts::new(opened.journal), &opened.dir))
+    }
+}
+
+/// Adds a fault if this build does not support the engine version `max`.
+pub(crate) fn check_engine_version(max: u32, faults: &mut Vec<StartFault>) {
+    if !(FIRST_ENGINE_VERSION..=ENGINE_VERSION).contains(&max) {
+        let why = format!(
+            "it must be from {FIRST_ENGINE_VERSION} to {ENGINE_VERSION}, the versions of this build \
+             (ENGINE_VERSION_MAX in the environment)"
+        );
+        let (option, value) = ("engine_version_max", max.to_string());
+        faults.push(StartFault::BadOption { option, value, why });
     }
 }
 

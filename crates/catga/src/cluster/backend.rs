@@ -4,14 +4,14 @@ use std::time::Duration;
 
 use catga_cluster::{LocalSecret, Member, MemberOptions, journal_of};
 use catga_core::{Fault, NodeName};
-use catga_engine::{ENGINE_VERSION, FIRST_ENGINE_VERSION};
+use catga_engine::ENGINE_VERSION;
 use catga_host::{BoxFuture, Files, Host, MachineCheck, MachineNeeds, Open, Severity};
 use catga_runtime::{Backend, Parts, StartFault};
 
 use super::member_address::MemberAddress;
 use super::peers::ClusterPeers;
 use super::{Cluster, peer_listener};
-use crate::data_dir::{in_data_dir, log_checks};
+use crate::data_dir::{check_engine_version, in_data_dir, log_checks};
 
 /// The minimum ratio of the election timeout to the heartbeat interval.
 const HEARTBEATS_PER_ELECTION: u32 = 2;
@@ -19,16 +19,6 @@ const HEARTBEATS_PER_ELECTION: u32 = 2;
 pub(super) fn invalid_option(option: &'static str, value: &str, why: &str) -> StartFault {
     let why = format!("{why}{}", variable_hint(option));
     StartFault::BadOption { option, value: value.to_owned(), why }
-}
-
-/// Adds a fault if this build does not support the engine version `max`.
-pub(crate) fn check_engine_version(max: u32, faults: &mut Vec<StartFault>) {
-    if !(FIRST_ENGINE_VERSION..=ENGINE_VERSION).contains(&max) {
-        let why = format!(
-            "it must be from {FIRST_ENGINE_VERSION} to {ENGINE_VERSION}, the versions of this build"
-        );
-        faults.push(invalid_option("engine_version_max", &max.to_string(), &why));
-    }
 }
 
 fn missing_option(option: &'static str, why: &str) -> StartFault {
@@ -41,7 +31,6 @@ fn variable_hint(option: &str) -> &'static str {
         "members" => " (CLUSTER_MEMBERS in the environment)",
         "address" => " (CLUSTER_ADDRESS in the environment)",
         "secret" => " (CLUSTER_SECRET in the environment)",
-        "engine_version_max" => " (ENGINE_VERSION_MAX in the environment)",
         _ => "",
     }
 }
