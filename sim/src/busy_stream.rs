@@ -1,6 +1,5 @@
 //! Many commands at once on one stream, whose answers tell which state each has seen.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,7 +11,7 @@ use futures_util::future::join_all;
 use crate::Violation;
 use crate::background::BackgroundClient;
 use crate::client::Endpoint;
-use crate::invariants::{check_busy_stream, check_guard};
+use crate::invariants::{Answers, check_busy_stream, check_guard};
 use crate::oracle::Oracle;
 
 const STREAM: &str = "busy";
@@ -113,15 +112,6 @@ impl BusyStream {
     async fn guard(&self, _query: GetGuard) -> Answer<Guard> {
         Ok(self.guard.read(|guard| *guard)?)
     }
-}
-
-/// What the answers have told so far.
-#[derive(Debug, Default)]
-pub(crate) struct Answers {
-    /// The replies of all commands that added an event.
-    pub(crate) added: BTreeSet<u64>,
-    /// The most events that a command has seen or added.
-    pub(crate) most: u64,
 }
 
 /// Sends the commands.

@@ -23,7 +23,7 @@ mod total_order;
 pub use self::evaluations::Evaluations;
 
 pub(crate) use self::conflicts::{
-    check_busy_stream, check_guard, check_next_version, check_one_cancellation,
+    Answers, check_busy_stream, check_guard, check_next_version, check_one_cancellation,
 };
 pub(crate) use self::durability::{check_durable, check_not_behind};
 pub(crate) use self::exactly_once::{

@@ -4,4 +4,5 @@ pub(crate) mod bank;
 pub(crate) mod client;
 pub(crate) mod coverage;
 pub(crate) mod messages;
+pub(crate) mod payment;
 pub(crate) mod shop;

@@ -8,13 +8,12 @@
 //! no duplicates. *When:* at every answer to a cancellation; for histories at the end, and at every
 //! start of a single node.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use catga_core::RecordedEvent;
 
 use super::Invariant;
 use crate::Violation;
-use crate::busy_stream::Answers;
 use crate::oracle::OracleState;
 
 /// Checks that at most one request cancelled the order, and that no request was rejected without
@@ -37,6 +36,15 @@ pub(crate) fn check_one_cancellation(
         return Err(Invariant::Conflicts.broken(what));
     }
     Ok(())
+}
+
+/// The answers of the commands on the busy stream so far.
+#[derive(Debug, Default)]
+pub(crate) struct Answers {
+    /// The replies of all commands that added an event.
+    added: BTreeSet<u64>,
+    /// The most events that a command has seen or added.
+    pub(crate) most: u64,
 }
 
 /// Checks the answer of a command on the busy stream: the number of events with its own, or an error with the number

@@ -7,9 +7,9 @@
 use catga::FaultCode;
 
 use super::Invariant;
-use crate::sagas::bank::Payment;
 use crate::sagas::client::{Answered, fault_code};
 use crate::sagas::messages::{Fact, Kind, Recorded};
+use crate::sagas::payment::Payment;
 use crate::{Coverage, Violation};
 
 /// Checks that all attempts under one key ask for the same.

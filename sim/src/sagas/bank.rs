@@ -11,6 +11,7 @@ use catga_testkit::VirtualHost;
 use tokio::sync::oneshot;
 
 use super::messages::Rejected;
+use super::payment::Payment;
 use crate::invariants::check_same_request;
 use crate::oracle::Oracle;
 
@@ -18,16 +19,6 @@ pub(crate) struct Bank {
     host: Arc<VirtualHost>,
     pub(super) oracle: Arc<Oracle>,
     payments: Mutex<BTreeMap<Uuid, Payment>>,
-}
-
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Payment {
-    pub(crate) order: u64,
-    /// None if no charge has arrived before the refund. A declined charge holds its amount too.
-    pub(crate) cents: Option<u64>,
-    /// The simulated time of the first refund.
-    pub(crate) refunded_ms: Option<u64>,
-    is_declined: bool,
 }
 
 impl Bank {
