@@ -69,6 +69,7 @@ mod serve;
 #[cfg(feature = "servers")]
 mod tape;
 
+pub mod admin;
 pub mod bridges;
 #[cfg(feature = "config")]
 pub mod config;
@@ -78,6 +79,7 @@ pub mod history;
 #[cfg(feature = "logging")]
 pub mod logging;
 pub mod prelude;
+pub mod resilience;
 pub mod status;
 #[cfg(feature = "logging")]
 pub mod telemetry;
@@ -131,11 +133,11 @@ pub use uuid::Uuid;
 
 pub use catga_core::saga::Step;
 pub use catga_core::{
-    Aggregate, Answer, Boundary, Call, Command, Condition, Context, DomainError, Event, EventMeta,
-    Failure, Fault, FaultCode, FaultKind, FieldFault, FieldFaults, Grants, Layer, Loaded, Message,
-    MessageId, NoError, NodeName, Offset, Opened, Outcome, Past, Person, Position, Projection,
-    Query, ReadLevel, RecordedEvent, Request, Rows, SendOptions, Service, Settled, SqlValue, Table,
-    Tag, Timestamp, ToSqlValue, TraceContext, Tx, View, rows,
+    Aggregate, Answer, Boundary, Call, Command, Condition, Context, Delivery, DomainError, Event,
+    EventMeta, Failure, Fault, FaultCode, FaultKind, FieldFault, FieldFaults, Grants, Layer,
+    Loaded, Message, MessageId, NoError, NodeName, Offset, Opened, Outcome, Past, Person, Position,
+    Projection, Query, ReadLevel, RecordedEvent, Request, Rows, SendOptions, Service, Settled,
+    SqlValue, Table, Tag, Timestamp, ToSqlValue, TraceContext, Tx, View, rows,
 };
 #[cfg(feature = "cluster")]
 pub use catga_engine::ENGINE_VERSION;
@@ -144,18 +146,23 @@ pub use catga_macros::{
     Command, DomainError, Event, Id, Past, Query, aggregate, contract, projection, service, table,
 };
 pub use catga_runtime::{
-    Asking, Backup, BackupError, Backups, Builder, CallOptions, Client, ClusterView, DeadLetter,
-    Limits, Listing, MembershipChange, MembershipError, Missed, Node, People, SagaAnswer,
-    SagaHandle, Sagas, Schedule, Sending, Sends, StartError, StartFault, Wiring,
+    Asking, Builder, CallOptions, Client, Limits, Missed, Module, Node, Outside, OutsideError,
+    Schedule, Sending, StartError, StartFault, Wiring,
 };
-pub use catga_runtime::{Breaker, Module, Outside, OutsideError, Rate, Retry};
 
 // Documented in their modules. These paths are supported too.
+#[doc(hidden)]
+pub use crate::admin::{
+    Backup, BackupError, Backups, ClusterView, DeadLetter, Listing, MembershipChange,
+    MembershipError, People, SagaAnswer, SagaHandle, Sagas, Sends,
+};
 #[doc(hidden)]
 pub use crate::history::{
     At, EventPage, Events, HistoryCursor, LiveEvents, ParseCursorError, PastState, StateError,
     StateHistory,
 };
+#[doc(hidden)]
+pub use crate::resilience::{Breaker, Rate, Retry};
 #[doc(hidden)]
 pub use crate::status::{
     CertificateStatus, ClusterStatus, CompensationState, Health, MemberState, MemberStatus,
@@ -166,7 +173,7 @@ pub use crate::status::{
 // Used by generated code and by backends.
 #[doc(hidden)]
 pub use catga_core::{
-    Checkpointed, Class, CommandKind, Contract, ContractList, DecodeError, Delivery, Durable, Each,
+    Checkpointed, Class, CommandKind, Contract, ContractList, DecodeError, Durable, Each,
     EncodeError, EventVisitor, FoldError, Folds, Format, Handle, Identity, Kind, MadeOf, Offers,
     OnFailure, ParsePositionError, PersonCipher, Plain, Quarantined, QueryKind, ReadPast,
     Registrar, RejectionKind, Replied, Report, Scope, SessionId, SnapshotCodec, SqlParams, Stack,

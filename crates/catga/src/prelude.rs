@@ -4,12 +4,11 @@
 pub use crate::OnServers;
 pub use crate::{
     Answer, CallOptions, Catga, Client, Command, Delivery, DomainError, Event, EventMeta, Failure,
-    Fault, FieldFaults, Id, NoError, Node, Query, Rows, Saga, Table, Tag, Timestamp, Tx, Uuid,
-    View, aggregate, contract, projection, rows, service, table,
+    Fault, FieldFaults, Id, NoError, Node, Outside, OutsideError, Query, Rows, Saga, Table, Tag,
+    Timestamp, Tx, Uuid, View, aggregate, contract, projection, rows, service, table,
 };
 #[cfg(feature = "config")]
 pub use crate::{Config, WithConfig};
 #[cfg(feature = "cluster")]
 pub use crate::{InCluster, OnDisk};
-pub use crate::{Outside, OutsideError};
 pub use serde::{Deserialize, Serialize};
