@@ -1,12 +1,14 @@
+mod prefer;
+
 use std::sync::Arc;
 use std::time::Duration;
 
 use axum::http::{HeaderMap, HeaderValue};
 use catga_core::{Context, Fault, ReadLevel, TraceContext};
 
+use self::prefer::Wait;
 use crate::access::{Access, Admitted};
 use crate::invalid::Invalid;
-use crate::prefer::{self, Wait};
 use crate::{Principal, body};
 
 /// A longer `X-Correlation-Id` is cut.

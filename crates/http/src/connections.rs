@@ -1,4 +1,10 @@
+mod body_discarder;
+pub(crate) mod client_stream;
+pub(crate) mod connection_limiter;
+mod head_timer;
+mod log_interval;
 mod opening;
+mod request_phase;
 #[cfg(test)]
 pub(crate) mod tests;
 
@@ -23,14 +29,14 @@ use hyper::service::Service;
 use hyper_util::rt::TokioIo;
 use tokio::sync::watch;
 
+use self::body_discarder::BodyDiscarder;
+use self::client_stream::ClientStream;
+use self::connection_limiter::ConnectionLimiter;
+use self::head_timer::{HeadTimeouts, HeadTimer};
+use self::log_interval::LogInterval;
 use self::opening::Opened;
 pub(crate) use self::opening::{Encryption, plain_router};
-use crate::body_discarder::BodyDiscarder;
-use crate::client_stream::ClientStream;
-use crate::connection_limiter::ConnectionLimiter;
-use crate::head_timer::{HeadTimeouts, HeadTimer};
-use crate::log_interval::LogInterval;
-use crate::request_phase::RequestPhase;
+use self::request_phase::RequestPhase;
 
 /// The longest head of a request; a longer one is answered with 431.
 const HEAD_BYTES_MAX: usize = 64 * 1024;

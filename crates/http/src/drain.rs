@@ -1,3 +1,6 @@
+pub(crate) mod closing;
+pub(crate) mod draining;
+
 use std::future::ready;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
@@ -13,7 +16,7 @@ use tower::layer::layer_fn;
 use tower::util::MapResponseLayer;
 use tower::{Service, service_fn};
 
-use crate::closing::close_after;
+use self::closing::close_after;
 use crate::observer::{Observer, trace_of};
 use crate::problem::Problem;
 

@@ -51,60 +51,40 @@ mod pem;
 mod rates;
 mod watched_files;
 
-mod dispatch;
-mod endpoint;
-
 mod body;
 mod call_headers;
 mod coding;
+mod dispatch;
+mod endpoint;
 mod forwarded_prefix;
-mod json_with_params;
 mod message;
-mod param_value;
 mod params;
-mod prefer;
 mod principal;
 
-mod fault_status;
 mod problem;
 mod reconnect;
 mod reply;
 mod saga_accepted;
 
-mod changes;
 mod etag;
 mod event_route;
 mod page;
 mod sse;
 mod streams;
 
-mod fallback;
-mod observer;
-
 mod admin;
 mod cluster_status;
 mod document;
 mod health;
-mod metrics_page;
-mod swagger;
+mod observer;
 
-mod body_discarder;
-mod client_stream;
-mod closing;
-mod connection_limiter;
 mod connections;
 mod drain;
-mod draining;
 mod error;
 mod from_env;
-mod head_timer;
-mod log_interval;
 mod origins;
-mod request_phase;
 mod server;
-mod setting_origins;
 mod settings;
-mod shutdown_signal;
 mod startup_listener;
 mod upgrade;
 
@@ -117,7 +97,7 @@ pub use callers::Tokens;
 pub use callers::{
     ApiKeys, ApiKeysError, Authentication, AuthenticationError, Authenticator, Principal,
 };
-pub use draining::Draining;
+pub use drain::draining::Draining;
 pub use error::{RoutesError, ServeError};
 pub use from_env::{backups_from_env, backups_from_variables, check_environment};
 #[cfg(feature = "https")]

@@ -1,3 +1,5 @@
+pub(crate) mod json_with_params;
+
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
@@ -9,11 +11,11 @@ use serde_ignored::Path;
 use serde_json::Error;
 use serde_path_to_error::Track;
 
+use self::json_with_params::JsonWithParams;
 use crate::fields::Fields;
 use crate::invalid::Invalid;
-use crate::json_with_params::JsonWithParams;
-use crate::param_value::{ParamValue, ParamsDeserializer};
 use crate::params::Params;
+use crate::params::param_value::{ParamValue, ParamsDeserializer};
 
 /// Reads a message from the parameters of its path; None if that fails. [`read`] then reports why.
 ///

@@ -1,11 +1,12 @@
 #[cfg(test)]
 mod fuzz;
+pub(crate) mod param_value;
 
 use std::borrow::Cow;
 
+use self::param_value::{Param, ParamValue};
 use crate::fields::Fields;
 use crate::invalid::Invalid;
-use crate::param_value::{Param, ParamValue};
 
 /// The parameters of a request, from the path and the query string.
 pub(crate) struct Params<'a> {

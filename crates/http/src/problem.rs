@@ -1,3 +1,5 @@
+pub(crate) mod fault_status;
+
 use std::fmt;
 use std::time::Duration;
 
@@ -9,7 +11,6 @@ use catga_core::{Context, DomainError, Failure, Fault, FaultCode, Outcome};
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use crate::fault_status;
 use crate::invalid::Invalid;
 
 /// The supported content codings, as `Accept-Encoding` lists them.

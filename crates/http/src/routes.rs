@@ -2,8 +2,11 @@ mod assembly;
 mod axum_routes;
 mod callers;
 mod events;
+mod fallback;
+mod metrics_page;
 mod policy_faults;
 mod settings;
+mod swagger;
 
 use std::fmt;
 use std::sync::Arc;

@@ -9,8 +9,8 @@ use catga_core::{Fault, FaultCode};
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use crate::fault_status;
 use crate::forwarded_prefix::add_forwarded_prefix;
+use crate::problem::fault_status;
 use crate::reply::{json, set_location};
 
 /// A saga that has begun and has not answered yet.

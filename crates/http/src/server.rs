@@ -1,5 +1,6 @@
 mod configured;
 mod run;
+mod shutdown_signal;
 mod unread_settings;
 
 use std::fmt;

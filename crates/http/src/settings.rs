@@ -1,9 +1,11 @@
 //! Checks the settings of `http`.
 
+pub(crate) mod setting_origins;
+
 use catga_host::Environment;
 use catga_runtime::StartFault;
 
-use crate::setting_origins::with_origins;
+use self::setting_origins::with_origins;
 use crate::{AdminTokenError, ServeError, from_env, rates};
 
 /// The errors in the settings of a server that do not depend on its routes.

@@ -11,8 +11,8 @@ use catga_host::{BoxFuture, Connection, Environment, Host, Listener};
 use catga_runtime::OpenListener;
 use tokio::sync::oneshot;
 
-use crate::closing::close_after;
 use crate::connections::{ClientLimits, Connections, HEADER_WAIT};
+use crate::drain::closing::close_after;
 use crate::observer::{new_trace, trace_of};
 use crate::problem::Problem;
 use crate::{from_env, health, origins, reconnect, upgrade};

@@ -1,5 +1,7 @@
 //! Limits the open streams and long polls of a server, and ends them in time.
 
+mod changes;
+
 use std::collections::HashMap;
 use std::convert::Infallible;
 use std::net::IpAddr;
@@ -16,8 +18,8 @@ use catga_host::{BoxFuture, Host, timeout};
 use catga_runtime::Node;
 use futures_util::stream::{Stream, StreamExt, iter, unfold};
 
+use self::changes::Changes;
 use crate::access::{Admitted, Guard};
-use crate::changes::Changes;
 use crate::drain::DrainState;
 use crate::sse;
 

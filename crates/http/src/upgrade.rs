@@ -16,7 +16,7 @@ use hyper::upgrade::{OnUpgrade, Parts, Upgraded};
 use hyper_util::rt::TokioIo;
 use tokio::io::AsyncReadExt;
 
-use crate::client_stream::ClientStream;
+use crate::connections::client_stream::ClientStream;
 use crate::observer::{new_trace, trace_of};
 use crate::problem::Problem;
 

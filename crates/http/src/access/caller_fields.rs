@@ -4,7 +4,7 @@ use serde::Serialize;
 use serde_json::{Map, Value};
 
 use super::{Access, AccessError, Admitted};
-use crate::json_with_params::is_same;
+use crate::message::json_with_params::is_same;
 
 /// The fields of a message that the server fills from the credential.
 #[derive(Clone, Debug, Default)]

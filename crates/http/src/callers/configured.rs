@@ -5,7 +5,7 @@ use std::error::Error;
 use catga_host::Environment;
 
 use super::{ApiKeys, Authentication, Options, check_given_prefixes};
-use crate::setting_origins::with_origins;
+use crate::settings::setting_origins::with_origins;
 
 /// The variables of the settings `http.tokens`.
 pub(super) mod of_tokens {

@@ -8,7 +8,7 @@ use axum::http::{Extensions, StatusCode};
 use catga_host::{BoxFuture, Connection, Host, timeout};
 use tokio::io::AsyncReadExt;
 
-use crate::head_timer::HeadTimeouts;
+use super::head_timer::HeadTimeouts;
 use crate::observer::trace_of;
 use crate::problem::{Problem, current_trace};
 

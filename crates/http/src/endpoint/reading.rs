@@ -8,8 +8,8 @@ use crate::access::{AccessError, Admitted, CallerFields, FilledField};
 use crate::dispatch::Dispatch;
 use crate::invalid::Invalid;
 use crate::message;
-use crate::param_value::Param;
 use crate::params::Params;
+use crate::params::param_value::Param;
 
 impl<M: catga_core::Request> Endpoint<M> {
     /// `invalid` has what is wrong with the headers, so that all errors are reported together.

@@ -5,8 +5,8 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::Params;
+use super::param_value::ParamsDeserializer;
 use crate::fields::Fields;
-use crate::param_value::ParamsDeserializer;
 use crate::schema::schema_of;
 
 #[derive(Debug, PartialEq, Serialize, Deserialize, ToSchema)]

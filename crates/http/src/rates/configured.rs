@@ -6,7 +6,7 @@ use catga_host::Environment;
 use catga_runtime::StartFault;
 
 use super::{FAILURES, Rate, RateOptions};
-use crate::setting_origins::with_origins;
+use crate::settings::setting_origins::with_origins;
 
 /// A section, with its `per_second`, `per_minute` and `burst`.
 struct Section {

@@ -11,9 +11,9 @@ use catga_host::BoxFuture;
 use catga_runtime::Node;
 
 use super::policy_faults::policy_faults;
-use super::{ErasedRoute, Routes, Settings};
+use super::{ErasedRoute, Routes, Settings, fallback, metrics_page, swagger};
 use crate::access::{Access, Audience, Guard, NEEDS_CALLERS, guarded};
-use crate::connections::plain_router;
+use crate::connections::{connection_limiter, plain_router};
 use crate::document::BuiltIn;
 use crate::drain::DrainGate;
 use crate::observer::{Observer, observe, observe_layers};
@@ -21,10 +21,7 @@ use crate::operation::Operation;
 use crate::route_path::path_conflicts;
 use crate::saga_accepted::answer_path;
 use crate::streams::Streams;
-use crate::{
-    RoutesError, admin, cluster_status, connection_limiter, document, drain, fallback, health,
-    metrics_page, reconnect, swagger, upgrade,
-};
+use crate::{RoutesError, admin, cluster_status, document, drain, health, reconnect, upgrade};
 
 /// What the routes of one server share.
 pub(crate) struct Assembly {

@@ -10,7 +10,7 @@ use super::{Routes, Settings};
 use crate::access::{Access, Audience, NEEDS_CALLERS};
 use crate::callers::{self, Callers};
 use crate::rates::{RateLimiter, RateOptions};
-use crate::setting_origins::with_origins;
+use crate::settings::setting_origins::with_origins;
 use crate::{Authentication, Rate, ServeError, setting_faults};
 
 const FAILURES_PATHS: [&str; 3] = [

@@ -4,7 +4,7 @@ use catga_host::Environment;
 use catga_runtime::{Backups, Node};
 
 use super::Server;
-use crate::setting_origins::with_origins;
+use crate::settings::setting_origins::with_origins;
 use crate::{ServeError, from_env};
 
 /// The files with the certificate, the key and the CAs of clients.

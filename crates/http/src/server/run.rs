@@ -6,13 +6,13 @@ use std::time::Duration;
 use catga_host::{Environment, Listener, listen_with_localhost, timeout};
 use catga_runtime::Node;
 
+use super::shutdown_signal::ShutdownSignal;
 use super::{Server, configured, unread_settings};
 use crate::admin::BackupDirectory;
 use crate::connections::Connections;
 use crate::drain::DrainState;
 use crate::rates::Proxies;
 use crate::routes::{Apps, Settings};
-use crate::shutdown_signal::ShutdownSignal;
 use crate::{ServeError, from_env, origins};
 
 impl Server {

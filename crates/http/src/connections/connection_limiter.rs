@@ -12,8 +12,8 @@ use catga_core::{Fault, FaultCode};
 use catga_host::Host;
 use tokio::sync::oneshot;
 
-use crate::closing::close_after;
-use crate::log_interval::LogInterval;
+use super::log_interval::LogInterval;
+use crate::drain::closing::close_after;
 use crate::observer::{new_trace, trace_of};
 use crate::problem::Problem;
 

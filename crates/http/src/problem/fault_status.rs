@@ -83,7 +83,7 @@ mod tests {
 
     #[test]
     fn docs_list_every_code_with_its_status_and_outcome() {
-        let docs = include_str!("../../../docs/faults.md");
+        let docs = include_str!("../../../../docs/faults.md");
         for code in FaultCode::ALL {
             let status = of_code(*code);
             let outcome = match code.outcome() {

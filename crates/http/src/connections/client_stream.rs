@@ -7,7 +7,7 @@ use std::time::Duration;
 use catga_host::{BoxFuture, Connection, Host};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use crate::request_phase::RequestPhase;
+use super::request_phase::RequestPhase;
 
 /// How long a closed connection still reads what the client sends.
 const LINGER: Duration = Duration::from_secs(2);

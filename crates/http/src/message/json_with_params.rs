@@ -8,8 +8,8 @@ use serde::{Deserializer, forward_to_deserialize_any};
 use serde_json::{Error, Value};
 
 use crate::invalid::Invalid;
-use crate::param_value::ParamValue;
 use crate::params::Params;
+use crate::params::param_value::ParamValue;
 
 /// Deserializes a JSON object together with the parameters of the path, as if they were fields of it.
 ///

@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 use catga_host::{BoxFuture, Host};
 use hyper::rt::{Sleep, Timer};
 
-use crate::connection_limiter::ConnectionLimiter;
-use crate::request_phase::RequestPhase;
+use super::connection_limiter::ConnectionLimiter;
+use super::request_phase::RequestPhase;
 
 /// The timer for the request heads of one connection, on the host's clock.
 ///

@@ -11,7 +11,7 @@ use catga_host::{Host, timeout};
 use http_body_util::BodyExt;
 use hyper::body::{Frame, Incoming, SizeHint};
 
-use crate::request_phase::RequestPhase;
+use super::request_phase::RequestPhase;
 
 /// How much of a body is discarded at most.
 const UNREAD_BYTES_MAX: usize = 1 << 30;
