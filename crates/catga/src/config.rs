@@ -9,7 +9,7 @@ mod values;
 use catga_core::Layer;
 use catga_runtime::{Backend, Builder};
 
-pub(crate) use self::values::Values;
+pub(crate) use self::values::SettingValues;
 pub use catga_config::{Config, ConfigError, ListedSetting, Loader, Origin, Secret};
 
 /// Applies a [`Config`] to a node.
@@ -37,7 +37,7 @@ impl<B: Backend, E: Layer, H: Layer> WithConfig for Builder<B, E, H> {
             for warning in config.warnings() {
                 tracing::warn!("{warning}");
             }
-            let values = Values(&config);
+            let values = SettingValues(&config);
             limits::apply(values, &mut node.limits);
             backend::apply(values, node);
             #[cfg(feature = "http")]

@@ -2,7 +2,7 @@ use catga_core::NodeName;
 
 use super::{Cluster, EnvironmentError};
 use crate::DataDir;
-use crate::config::Values;
+use crate::config::SettingValues;
 
 impl Cluster {
     /// The cluster of the program, or a new one on its `data`, with the settings in `values`. Updates a `name` that
@@ -10,7 +10,7 @@ impl Cluster {
     pub(crate) fn configured(
         former: Option<Self>,
         data: Option<DataDir>,
-        values: Values<'_>,
+        values: SettingValues<'_>,
         with_storage: impl Fn(DataDir) -> DataDir,
         name: &mut Option<NodeName>,
     ) -> Result<Self, EnvironmentError> {

@@ -39,25 +39,25 @@ impl Cluster {
     }
 
     /// Returns where this node listens if the members reach it at `own`.
-    pub(super) fn listening(&self, own: &MemberAddress) -> Listening {
+    pub(super) fn listening(&self, own: &MemberAddress) -> ListenAddress {
         let address = match self.listen {
             Some(at) if self.has_listen_ip || !at.ip().is_loopback() => at,
             Some(at) => SocketAddr::new(own.loopback().unwrap_or(at.ip()), at.port()),
-            None => SocketAddr::new(Listening::default_ip(own), own.port()),
+            None => SocketAddr::new(ListenAddress::default_ip(own), own.port()),
         };
-        Listening { address, is_configured: self.has_listen_ip }
+        ListenAddress { address, is_configured: self.has_listen_ip }
     }
 }
 
 /// The address on which a node listens for peers and clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Listening {
+pub(super) struct ListenAddress {
     pub(super) address: SocketAddr,
     /// The program or `BIND` set the IP address.
     pub(super) is_configured: bool,
 }
 
-impl Listening {
+impl ListenAddress {
     /// Returns the loopback address in `own` if it is one, and the wildcard address otherwise.
     pub(super) fn default_ip(own: &MemberAddress) -> IpAddr {
         let all = match own.ip() {
@@ -232,7 +232,7 @@ mod tests {
         let any = host.listen(SocketAddr::new(at.parse().expect("an IP address"), 0)).await;
         let address = any.and_then(|any| any.local_addr()).expect("a port is free");
         let own = MemberAddress::parse(&format!("{own}:{}", address.port())).expect("an address");
-        let opened = Listening { address, is_configured }.open(&host, &own, &[]).await;
+        let opened = ListenAddress { address, is_configured }.open(&host, &own, &[]).await;
         opened.map(drop).map_err(|fault| fault.to_string())
     }
 
@@ -266,7 +266,7 @@ mod tests {
         let members = ["127.0.0.1", "127.0.0.2"].map(|ip| {
             MemberAddress::parse(&format!("{ip}:{}", address.port())).expect("an address")
         });
-        let second = Listening { address, is_configured: false };
+        let second = ListenAddress { address, is_configured: false };
         let _second = second.open(&host, &members[1], &members).await.expect("it listens");
         let first = host.listen((Ipv4Addr::LOCALHOST, address.port()).into()).await;
         assert!(first.is_ok(), "{first:?}");
@@ -278,7 +278,7 @@ mod tests {
         let localhost = IpAddr::V4(Ipv4Addr::LOCALHOST);
         let free = host.listen(SocketAddr::new(localhost, 0)).await.and_then(|it| it.local_addr());
         let port = free.expect("a port is free").port();
-        let this = Listening { address: ([192, 0, 2, 1], port).into(), is_configured: true };
+        let this = ListenAddress { address: ([192, 0, 2, 1], port).into(), is_configured: true };
         for (own, is_ok) in [("node1", true), ("127.0.0.1", false)] {
             let own = MemberAddress::parse(&format!("{own}:{port}")).expect("an address");
             let checked = this.check_reached(&host, &own, &[localhost]).await;
@@ -292,7 +292,7 @@ mod tests {
             let address = SocketAddr::new(address.parse().expect("an IP address"), 5001);
             let reached_at: Vec<_> =
                 reached_at.iter().map(|ip| ip.parse().expect("an IP address")).collect();
-            Listening { address, is_configured }.adapt_to(&reached_at).address.ip().to_string()
+            ListenAddress { address, is_configured }.adapt_to(&reached_at).address.ip().to_string()
         };
         assert_eq!(adapted("127.0.0.1", false, &["127.0.1.1"]), "127.0.1.1");
         assert_eq!(adapted("127.0.0.1", false, &["10.0.0.1"]), "127.0.0.1");

@@ -3,7 +3,7 @@
 use catga_core::NodeName;
 use catga_runtime::{AnyBackend, Memory, Overridable, StartFault};
 
-use super::Values;
+use super::SettingValues;
 use crate::{Cluster, DataDir};
 
 /// The settings that only a backend reads. An ending `.` stands for a section.
@@ -11,7 +11,7 @@ const OF_BACKENDS: &[&str] =
     &["app", "node.data_dir", "node.engine_version_max", "storage.", "cluster.", "journal."];
 const OF_DATA: &[&str] = &["node.", "storage."];
 
-pub(super) fn apply(values: Values<'_>, node: &mut Overridable) {
+pub(super) fn apply(values: SettingValues<'_>, node: &mut Overridable) {
     match choose(values, node) {
         Ok(used) => {
             let is_among = |all: &[&str], path: &str| {
@@ -31,7 +31,10 @@ pub(super) fn apply(values: Values<'_>, node: &mut Overridable) {
 }
 
 /// Replaces the backend of `node`, and returns the settings that it has used.
-fn choose(values: Values<'_>, node: &mut Overridable) -> Result<Vec<&'static str>, StartFault> {
+fn choose(
+    values: SettingValues<'_>,
+    node: &mut Overridable,
+) -> Result<Vec<&'static str>, StartFault> {
     let (cluster, data) =
         (node.backend.get::<Cluster>().cloned(), node.backend.get::<DataDir>().cloned());
     #[cfg(feature = "servers")]
@@ -92,7 +95,7 @@ fn choose(values: Values<'_>, node: &mut Overridable) -> Result<Vec<&'static str
     Ok(used)
 }
 
-fn with_storage(values: Values<'_>, mut data: DataDir) -> DataDir {
+fn with_storage(values: SettingValues<'_>, mut data: DataDir) -> DataDir {
     if let Some(bytes) = values.bytes("storage.checkpoint_bytes") {
         data = data.checkpoint_bytes(bytes);
     }

@@ -7,9 +7,9 @@ use catga_host::{Environment, Host};
 use catga_http::{StartupListener, setting_faults};
 use catga_runtime::{AnyBackend, Backend, Limits, Memory, Overridable, Parts, StartFault};
 
-use super::Values;
+use super::SettingValues;
 
-pub(super) fn apply(values: Values<'_>, node: &mut Overridable) {
+pub(super) fn apply(values: SettingValues<'_>, node: &mut Overridable) {
     let variables = values.variables().clone();
     // No error, since the program may run no server, or one of its own with the same variables.
     for fault in setting_faults(&variables) {

@@ -1,8 +1,8 @@
 use catga_runtime::Limits;
 
-use super::Values;
+use super::SettingValues;
 
-pub(super) fn apply(values: Values<'_>, limits: &mut Limits) {
+pub(super) fn apply(values: SettingValues<'_>, limits: &mut Limits) {
     macro_rules! set {
         ($read:ident: $($field:ident),*) => {$(
             if let Some(value) = values.$read(concat!("limits.", stringify!($field))) {

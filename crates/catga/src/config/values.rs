@@ -6,9 +6,9 @@ use catga_host::Environment;
 
 /// Reads the settings of the framework by their paths. The loader has checked their types.
 #[derive(Clone, Copy)]
-pub(crate) struct Values<'a>(pub(super) &'a Config);
+pub(crate) struct SettingValues<'a>(pub(super) &'a Config);
 
-impl<'a> Values<'a> {
+impl<'a> SettingValues<'a> {
     pub(crate) fn variables(self) -> &'a Environment {
         self.0.variables()
     }

@@ -5,7 +5,7 @@ use rcgen::{KeyPair, PKCS_ED25519};
 use rustls::pki_types::UnixTime;
 
 use super::certificate::{NodeKey, check, digest, only_certificate};
-use super::proof::Statement;
+use super::proof::SignedFields;
 use super::{Base64, IssueCertificate, IssuedCertificate, JoinError, JoinToken};
 use crate::certificate_name;
 
@@ -58,7 +58,7 @@ impl JoinRequest {
             return Err(JoinError::Key);
         }
         let node_key = Base64(key.public_key_raw().try_into().map_err(|_| JoinError::Key)?);
-        let signature = Statement { cluster, name, node_key: &node_key }.sign(token.pair());
+        let signature = SignedFields { cluster, name, node_key: &node_key }.sign(token.pair());
         let (public, name) = (token.public_key(), name.to_owned());
         let uri = certificate_name(cluster, &name);
         let request = IssueCertificate { token: public, name, node_key, signature };

@@ -9,13 +9,13 @@ const LABEL: &[u8] = b"catga join 1";
 
 /// The signed parts of a join request.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Statement<'a> {
+pub(super) struct SignedFields<'a> {
     pub(super) cluster: &'a str,
     pub(super) name: &'a str,
     pub(super) node_key: &'a Base64<32>,
 }
 
-impl Statement<'_> {
+impl SignedFields<'_> {
     /// Signs the statement with the private key of the token.
     pub(super) fn sign(&self, token: &Ed25519KeyPair) -> Base64<64> {
         let signature = token.sign(&self.bytes());
@@ -50,14 +50,14 @@ mod tests {
         let token = Ed25519KeyPair::from_seed_unchecked(&[7; 32]).expect("a seed");
         let public = Base64(token.public_key().as_ref().try_into().expect("32 bytes"));
         let (key, other) = (Base64([1; 32]), Base64([2; 32]));
-        let statement = Statement { cluster: "shop", name: "node4", node_key: &key };
+        let statement = SignedFields { cluster: "shop", name: "node4", node_key: &key };
         let signature = statement.sign(&token);
         assert!(statement.verify(&public, &signature));
         for changed in [
-            Statement { cluster: "shed", ..statement },
-            Statement { name: "node5", ..statement },
-            Statement { node_key: &other, ..statement },
-            Statement { cluster: "shopn", name: "ode4", ..statement },
+            SignedFields { cluster: "shed", ..statement },
+            SignedFields { name: "node5", ..statement },
+            SignedFields { node_key: &other, ..statement },
+            SignedFields { cluster: "shopn", name: "ode4", ..statement },
         ] {
             assert!(!changed.verify(&public, &signature), "{changed:?}");
         }

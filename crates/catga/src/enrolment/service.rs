@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::aggregate::{JoinTokenAggregate, JoinTokenCreated, JoinTokenRedeemed};
 use super::authority::Authority;
 use super::join_tokens::JoinTokens;
-use super::proof::Statement;
+use super::proof::SignedFields;
 use super::{
     CreateJoinToken, EnrolmentError, GetJoinToken, IssueCertificate, IssuedCertificate,
     JoinRequest, JoinTokenStatus, RedeemJoinToken,
@@ -84,7 +84,7 @@ impl Enrolment {
 
     fn check_signature(&self, request: &IssueCertificate) -> Result<(), EnrolmentError> {
         let IssueCertificate { token, name, node_key, signature } = request;
-        let statement = Statement { cluster: &self.cluster, name, node_key };
+        let statement = SignedFields { cluster: &self.cluster, name, node_key };
         let is_valid = statement.verify(token, signature);
         if is_valid { Ok(()) } else { Err(EnrolmentError::NotSigned) }
     }

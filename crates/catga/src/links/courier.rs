@@ -16,7 +16,7 @@ use catga_journal::{FillLevel, PeerError};
 use catga_postgres::Registry;
 use catga_tape::{Address, CallError, Courier, CourierHandler, StoreError};
 
-use super::directory::Directory;
+use super::directory::PeerDirectory;
 use super::registration::Registration;
 use crate::cluster::peer_listener::USES_HTTP_UPGRADE;
 
@@ -66,7 +66,7 @@ pub(super) fn with_tls(
 /// Carries requests over the links between the processes of a [`Registry`].
 pub(crate) struct LinkCourier {
     host: Arc<dyn Host>,
-    directory: Arc<Directory>,
+    directory: Arc<PeerDirectory>,
     handler: OnceLock<Arc<dyn CourierHandler>>,
     /// Set while this process serves.
     registration: Mutex<Option<Registration>>,
@@ -80,7 +80,7 @@ impl LinkCourier {
         me: Address,
         endpoint: Endpoint,
     ) -> Self {
-        let directory = Arc::new(Directory::new(registry, transport, me, endpoint));
+        let directory = Arc::new(PeerDirectory::new(registry, transport, me, endpoint));
         Self { host, directory, handler: OnceLock::new(), registration: Mutex::default() }
     }
 
@@ -218,7 +218,7 @@ impl Courier for LinkCourier {
 /// the end of the process is reported at once.
 async fn connect(
     host: &dyn Host,
-    directory: &Directory,
+    directory: &PeerDirectory,
     to: &Address,
 ) -> Result<Endpoint, CallError> {
     let found =
@@ -296,7 +296,7 @@ impl Serve for HandlerAdapter {
 
 impl fmt::Debug for LinkCourier {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Directory { me, endpoint, .. } = &*self.directory;
+        let PeerDirectory { me, endpoint, .. } = &*self.directory;
         f.debug_tuple("LinkCourier").field(me).field(endpoint).finish()
     }
 }

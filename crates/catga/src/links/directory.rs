@@ -11,7 +11,7 @@ const UNREACHED_RENEWALS: u64 = 2;
 
 /// The other processes of the registry, and the links to them.
 #[derive(Debug)]
-pub(super) struct Directory {
+pub(super) struct PeerDirectory {
     pub(super) registry: Registry,
     pub(super) transport: PeerTransport,
     pub(super) me: Address,
@@ -32,7 +32,7 @@ struct Process {
     renewals: Option<u64>,
 }
 
-impl Directory {
+impl PeerDirectory {
     pub(super) fn new(
         registry: Registry,
         transport: PeerTransport,

@@ -4,7 +4,7 @@ use std::time::Duration;
 use catga_host::{Host, Task, timeout};
 use catga_tape::StoreError;
 
-use super::directory::Directory;
+use super::directory::PeerDirectory;
 
 /// How long the registry lists a process that was killed.
 const LIFETIME: Duration = Duration::from_secs(15);
@@ -28,7 +28,7 @@ impl Registration {
     /// When the database cannot be reached, or the registry is full.
     pub(super) async fn start(
         host: &Arc<dyn Host>,
-        directory: &Arc<Directory>,
+        directory: &Arc<PeerDirectory>,
     ) -> Result<Self, StoreError> {
         register(directory).await?;
         let renewing = Box::pin(renew(host.clone(), directory.clone()));
@@ -36,7 +36,7 @@ impl Registration {
     }
 
     /// Removes this process from the registry.
-    pub(super) async fn end(self, host: &dyn Host, directory: &Directory) {
+    pub(super) async fn end(self, host: &dyn Host, directory: &PeerDirectory) {
         drop(self);
         let removed =
             timeout(host, REMOVAL_TIMEOUT, directory.registry.remove(&directory.me)).await;
@@ -55,11 +55,11 @@ impl Drop for Registration {
     }
 }
 
-async fn register(directory: &Directory) -> Result<(), StoreError> {
+async fn register(directory: &PeerDirectory) -> Result<(), StoreError> {
     directory.registry.register(&directory.me, &directory.endpoint, LIFETIME).await
 }
 
-async fn renew(host: Arc<dyn Host>, directory: Arc<Directory>) {
+async fn renew(host: Arc<dyn Host>, directory: Arc<PeerDirectory>) {
     let mut has_failed = false;
     loop {
         host.sleep(RENEWAL_INTERVAL).await;

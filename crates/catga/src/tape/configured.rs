@@ -4,7 +4,7 @@ use catga_runtime::AnyBackend;
 
 use super::{Kind, Servers};
 use crate::DataDir;
-use crate::config::Values;
+use crate::config::SettingValues;
 #[cfg(feature = "nats")]
 use crate::{JournalStore, Nats};
 
@@ -26,7 +26,7 @@ impl Servers {
     pub(crate) fn configured(
         former: Option<Self>,
         data: Option<DataDir>,
-        values: Values<'_>,
+        values: SettingValues<'_>,
         name: &mut Option<NodeName>,
     ) -> Result<Self, VariableError> {
         let default_name = former.as_ref().and_then(|former| former.default_name().ok());
@@ -54,7 +54,7 @@ impl Servers {
     }
 }
 
-fn kind(former: Option<&Kind>, values: Values<'_>) -> Result<Kind, VariableError> {
+fn kind(former: Option<&Kind>, values: SettingValues<'_>) -> Result<Kind, VariableError> {
     let store = values.text("journal.in").map(|store| store.to_ascii_lowercase());
     #[cfg(feature = "postgres")]
     let is_postgres = store.as_deref().map(|store| matches!(store, "postgres" | "postgresql"));
@@ -78,18 +78,18 @@ fn kind(former: Option<&Kind>, values: Values<'_>) -> Result<Kind, VariableError
 }
 
 #[cfg(feature = "nats")]
-fn of_nats(_store: String, values: Values<'_>) -> Result<Kind, VariableError> {
+fn of_nats(_store: String, values: SettingValues<'_>) -> Result<Kind, VariableError> {
     Nats::from_variables(values.variables()).map(Box::new).map(Kind::Nats)
 }
 
 #[cfg(not(feature = "nats"))]
-fn of_nats(value: String, _: Values<'_>) -> Result<Kind, VariableError> {
+fn of_nats(value: String, _: SettingValues<'_>) -> Result<Kind, VariableError> {
     let expected = "this program was built without the feature `nats` of `catga`";
     Err(VariableError { name: "Journal__In", value, expected })
 }
 
 #[cfg(feature = "nats")]
-fn with_values(mut nats: Nats, values: Values<'_>) -> Result<Nats, VariableError> {
+fn with_values(mut nats: Nats, values: SettingValues<'_>) -> Result<Nats, VariableError> {
     nats.options = nats.options.with_variables(values.variables())?;
     let is_chosen = |names: &[&str]| {
         values.text("journal.in").is_none_or(|it| names.contains(&&*it.to_ascii_lowercase()))

@@ -37,7 +37,7 @@ pub enum Rebuild {
 }
 
 /// A fold, until it has failed.
-struct Folding(Result<Box<dyn ViewFold>, String>);
+struct FallibleFold(Result<Box<dyn ViewFold>, String>);
 
 /// Folds each projection and table of `readers` twice: from all events in `dir`, and from those that are left once all
 /// streams are forgotten that have ended or begun again. `dir` and `which` are those of
@@ -68,7 +68,7 @@ pub fn check_without_ended(
         }
         true
     })?;
-    let begin = |view: &'_ ViewType| (*view, [(); 2].map(|()| Folding(caught(view.begin))));
+    let begin = |view: &'_ ViewType| (*view, [(); 2].map(|()| FallibleFold(caught(view.begin))));
     let mut views: Vec<_> = readers.views().iter().map(begin).collect();
     read_events(dir.as_ref(), which, |event| {
         let is_left =
@@ -84,7 +84,7 @@ pub fn check_without_ended(
         true
     })?;
     let compared = views.into_iter().map(|(ViewType { kind, name, .. }, folds)| {
-        let rebuild = match folds.map(Folding::digest) {
+        let rebuild = match folds.map(FallibleFold::digest) {
             [Err(why), _] => Rebuild::Unknown(why),
             [_, Err(why)] => Rebuild::Fails(why),
             [Ok(all), Ok(left)] if all == left => Rebuild::Same,
@@ -95,7 +95,7 @@ pub fn check_without_ended(
     Ok(compared.collect())
 }
 
-impl Folding {
+impl FallibleFold {
     fn fold(&mut self, event: &RecordedEvent) {
         if let Ok(state) = &mut self.0
             && let Err(why) = caught(|| state.fold(event))
