@@ -4,8 +4,8 @@ use std::path::{Path, PathBuf};
 use catga_host::Environment;
 use serde::de::DeserializeOwned;
 
-use crate::entry::{Entry, Key};
-use crate::reader::Reader;
+use crate::entry::{Key, SourceEntry};
+use crate::reader::SettingReader;
 use crate::settings::SETTINGS;
 use crate::{ConfigError, ListedSetting, Loader, section};
 
@@ -28,7 +28,7 @@ use crate::{ConfigError, ListedSetting, Loader, section};
 #[derive(Clone)]
 pub struct Config {
     pub(crate) file: Option<PathBuf>,
-    pub(crate) entries: Vec<Entry>,
+    pub(crate) entries: Vec<SourceEntry>,
     pub(crate) sections: Vec<Key>,
     pub(crate) variables: Environment,
     pub(crate) listing: Vec<ListedSetting>,
@@ -61,7 +61,7 @@ impl Config {
             );
             return Err(ConfigError { faults: vec![fault] });
         }
-        let mut reader = Reader::new(&self.entries);
+        let mut reader = SettingReader::new(&self.entries);
         let value = section::read(&mut reader, &key);
         value.filter(|_| reader.faults.is_empty()).ok_or(ConfigError { faults: reader.faults })
     }

@@ -115,7 +115,7 @@ impl fmt::Display for Key {
 
 /// One value of one source. It has no `Debug`, since it may be a secret.
 #[derive(Clone)]
-pub(crate) struct Entry {
+pub(crate) struct SourceEntry {
     pub(crate) key: Key,
     pub(crate) value: Value,
     pub(crate) origin: Origin,
@@ -143,7 +143,7 @@ impl Value {
     }
 }
 
-impl Entry {
+impl SourceEntry {
     /// A blank variable counts as unset.
     pub(crate) fn is_blank_variable(&self) -> bool {
         matches!(self.origin, Origin::Variable(_)) && trimmed(&self.value.text()).is_empty()

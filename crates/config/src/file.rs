@@ -8,7 +8,7 @@ use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
 use crate::Origin;
-use crate::entry::{Entry, Key, Value};
+use crate::entry::{Key, SourceEntry, Value};
 
 /// The most bytes of a file.
 const BYTES_MAX: usize = 64 << 10;
@@ -26,14 +26,14 @@ pub(crate) fn read(path: &Path) -> io::Result<String> {
 
 /// What a TOML file contains.
 #[derive(Default)]
-pub(crate) struct Contents {
-    pub(crate) entries: Vec<Entry>,
+pub(crate) struct FileContents {
+    pub(crate) entries: Vec<SourceEntry>,
     pub(crate) empty_tables: Vec<(Key, Origin)>,
 }
 
 /// Parses `text`, which is the file at `path`.
-pub(crate) fn parse(path: &Path, text: &str) -> Result<Contents, String> {
-    let mut parser = Parser { path, text, contents: Contents::default() };
+pub(crate) fn parse(path: &Path, text: &str) -> Result<FileContents, String> {
+    let mut parser = Parser { path, text, contents: FileContents::default() };
     match DeTable::parse(text) {
         Ok(table) => parser.add_table(&Key::default(), table.get_ref()),
         // The `Display` of the error quotes the line, which may have a secret.
@@ -48,7 +48,7 @@ pub(crate) fn parse(path: &Path, text: &str) -> Result<Contents, String> {
 struct Parser<'a> {
     path: &'a Path,
     text: &'a str,
-    contents: Contents,
+    contents: FileContents,
 }
 
 impl Parser<'_> {
@@ -79,7 +79,7 @@ impl Parser<'_> {
             other => scalar(other),
         };
         let origin = self.origin(spanned.span().start);
-        let entry = value.map(|value| Entry { key, value, origin, is_alias: false });
+        let entry = value.map(|value| SourceEntry { key, value, origin, is_alias: false });
         self.contents.entries.extend(entry);
     }
 

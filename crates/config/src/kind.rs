@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use catga_host::{Environment, VariableError};
 
-use crate::entry::{Entry, Value, trimmed};
+use crate::entry::{SourceEntry, Value, trimmed};
 
 pub(crate) const TIME: &str = "it must be a time with a unit, such as 500ms, 5s or 2m";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Kind {
+pub(crate) enum ValueKind {
     Text,
     Path,
     List,
@@ -29,13 +29,13 @@ pub(crate) enum Kind {
 /// The name under which a single value is checked.
 const NAME: &str = "BIND";
 
-impl Kind {
+impl ValueKind {
     pub(crate) fn is_secret(self) -> bool {
         matches!(self, Self::Secret | Self::Connection)
     }
 
     /// Says what is wrong with a value. The rules are those of variables, for all sources.
-    pub(crate) fn check(self, entry: &Entry) -> Result<(), String> {
+    pub(crate) fn check(self, entry: &SourceEntry) -> Result<(), String> {
         if matches!(entry.value, Value::List(_)) && !matches!(self, Self::List | Self::Connection) {
             return Err("it must be one value, not a list".to_owned());
         }

@@ -6,9 +6,9 @@ use std::path::PathBuf;
 use catga_host::Environment;
 use serde::de::DeserializeOwned;
 
-use crate::entry::{Entry, Key, Value};
-use crate::file::Contents;
-use crate::reader::Reader;
+use crate::entry::{Key, SourceEntry, Value};
+use crate::file::FileContents;
+use crate::reader::SettingReader;
 use crate::settings::SETTINGS;
 use crate::variables::{self, Variables};
 use crate::{Config, ConfigError, Origin, file, section};
@@ -24,7 +24,7 @@ const OF_CALLERS: [(&str, &str); 2] =
 #[derive(Clone, Default)]
 #[must_use = "a loader reads nothing before `load`"]
 pub struct Loader {
-    values: Vec<Entry>,
+    values: Vec<SourceEntry>,
     sections: Vec<(Key, CheckSection)>,
     file: Option<PathBuf>,
     text: Option<String>,
@@ -33,14 +33,14 @@ pub struct Loader {
     allows_other_sections: bool,
 }
 
-type CheckSection = fn(&mut Reader<'_>, &Key);
+type CheckSection = fn(&mut SettingReader<'_>, &Key);
 
 impl Loader {
     /// Sets the value of a setting, such as `limits.deadline`, as a variable would have it.
     pub fn set(mut self, path: &str, value: impl fmt::Display) -> Self {
         let (key, value) = (Key::parse(path), Value::Text(value.to_string()));
         self.values.retain(|entry| entry.key != key);
-        self.values.push(Entry { key, value, origin: Origin::Code, is_alias: false });
+        self.values.push(SourceEntry { key, value, origin: Origin::Code, is_alias: false });
         self
     }
 
@@ -88,7 +88,7 @@ impl Loader {
             paths.map(|it| Key::parse(it.path).root()).chain(own.clone()).collect();
 
         // Without the file, its values would be reported as missing.
-        let (file, Contents { mut entries, empty_tables }) =
+        let (file, FileContents { mut entries, empty_tables }) =
             self.read_file(&variables).map_err(|fault| ConfigError { faults: vec![fault] })?;
         let mut faults = Vec::new();
         entries.extend(self.values.iter().cloned());
@@ -96,7 +96,7 @@ impl Loader {
         faults.extend(empty_sections_of_callers(&empty_tables, &entries));
         let warnings = variables::misspellings_of_config(&variables);
 
-        let mut reader = Reader { faults, ..Reader::new(&entries) };
+        let mut reader = SettingReader { faults, ..SettingReader::new(&entries) };
         for setting in SETTINGS {
             variables.remove(setting.variable);
             // The origin is stored under the path. One without a dot could be a variable of the program.
@@ -115,7 +115,7 @@ impl Loader {
             check(&mut reader, key);
         }
         reader.reject_unknown(self.allows_other_sections.then_some(sections.as_slice()));
-        let Reader { listing, faults, .. } = reader;
+        let SettingReader { listing, faults, .. } = reader;
         if !faults.is_empty() {
             return Err(ConfigError { faults });
         }
@@ -123,7 +123,7 @@ impl Loader {
         Ok(Config { file, entries, sections: own, variables, listing, warnings })
     }
 
-    fn read_file(&self, variables: &Variables) -> Result<(Option<PathBuf>, Contents), String> {
+    fn read_file(&self, variables: &Variables) -> Result<(Option<PathBuf>, FileContents), String> {
         if let Some(text) = &self.text {
             return Ok((None, file::parse(DEFAULT_FILE.as_ref(), text)?));
         }
@@ -138,7 +138,7 @@ impl Loader {
         match file::read(&path) {
             Ok(text) => file::parse(&path, &text).map(|contents| (Some(path), contents)),
             Err(error) if error.kind() == ErrorKind::NotFound && named.is_none() => {
-                Ok((None, Contents::default()))
+                Ok((None, FileContents::default()))
             }
             Err(error) => Err(format!("cannot read {}: {error}", path.display())),
         }
@@ -146,7 +146,10 @@ impl Loader {
 }
 
 /// The errors for tables of callers that the file has and no source fills.
-fn empty_sections_of_callers(empty_tables: &[(Key, Origin)], entries: &[Entry]) -> Vec<String> {
+fn empty_sections_of_callers(
+    empty_tables: &[(Key, Origin)],
+    entries: &[SourceEntry],
+) -> Vec<String> {
     let fault = |(path, needed): (&str, &str)| {
         let section = Key::parse(path);
         let (_, origin) = empty_tables.iter().find(|(key, _)| key.is_in(&section))?;

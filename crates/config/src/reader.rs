@@ -2,14 +2,14 @@
 
 use std::fmt;
 
-use crate::entry::{Entry, Key, Value, trimmed};
-use crate::kind::Kind;
+use crate::entry::{Key, SourceEntry, Value, trimmed};
+use crate::kind::ValueKind;
 use crate::listed_setting::HIDDEN;
 use crate::settings::Setting;
 use crate::{ListedSetting, Origin, file};
 
-pub(crate) struct Reader<'a> {
-    pub(crate) entries: &'a [Entry],
+pub(crate) struct SettingReader<'a> {
+    pub(crate) entries: &'a [SourceEntry],
     /// The keys of all settings that were looked for.
     pub(crate) known: Vec<Key>,
     /// The sections whose keys cannot be checked, since an error has ended their reading.
@@ -20,13 +20,13 @@ pub(crate) struct Reader<'a> {
 
 /// The value that a setting has.
 #[derive(Clone)]
-pub(crate) struct Found {
-    pub(crate) entry: Entry,
+pub(crate) struct FoundValue {
+    pub(crate) entry: SourceEntry,
     pub(crate) is_hidden: bool,
 }
 
-impl<'a> Reader<'a> {
-    pub(crate) fn new(entries: &'a [Entry]) -> Self {
+impl<'a> SettingReader<'a> {
+    pub(crate) fn new(entries: &'a [SourceEntry]) -> Self {
         let (known, unread) = (Vec::new(), Vec::new());
         Self { entries, known, unread, listing: Vec::new(), faults: Vec::new() }
     }
@@ -34,10 +34,10 @@ impl<'a> Reader<'a> {
     /// The value of a setting of the framework, as its variable would have it, and its origin.
     pub(crate) fn setting(&mut self, setting: &Setting) -> Option<(String, Origin)> {
         let (key, kind) = (Key::parse(setting.path), setting.kind);
-        let rules = Rules {
+        let rules = LookupRules {
             is_secret: kind.is_secret(),
             may_be_file: kind.is_secret(),
-            keeps_blank: kind == Kind::Secret || setting.is_protection,
+            keeps_blank: kind == ValueKind::Secret || setting.is_protection,
         };
         let Some(found) = self.find(&key, rules) else {
             let value = (!setting.default.is_empty()).then(|| setting.default.to_owned());
@@ -59,18 +59,18 @@ impl<'a> Reader<'a> {
     }
 
     /// Finds and lists the value of `key` in the source with the highest rank.
-    pub(crate) fn find(&mut self, key: &Key, rules: Rules) -> Option<Found> {
+    pub(crate) fn find(&mut self, key: &Key, rules: LookupRules) -> Option<FoundValue> {
         let file_key = rules.may_be_file.then(|| key.of_file());
-        let is_file = |entry: &Entry| Some(&entry.key) == file_key.as_ref();
+        let is_file = |entry: &SourceEntry| Some(&entry.key) == file_key.as_ref();
         self.known.extend([key.clone()].into_iter().chain(file_key.clone()));
-        let counts = |entry: &&Entry| match entry.key == *key {
+        let counts = |entry: &&SourceEntry| match entry.key == *key {
             true => rules.keeps_blank || !entry.is_blank_variable(),
             false => is_file(entry) && !entry.is_blank_variable(),
         };
         let mut all: Vec<_> = self.entries.iter().filter(counts).collect();
         all.sort_by_key(|entry| std::cmp::Reverse(entry.origin.rank()));
         let (first, others) = all.split_first()?;
-        let (rivals, overridden): (Vec<&Entry>, _) =
+        let (rivals, overridden): (Vec<&SourceEntry>, _) =
             others.iter().copied().partition(|other| other.origin.rank() == first.origin.rank());
         for rival in rivals.iter().filter(|it| it.key != first.key || it.value != first.value) {
             let (first, rival) = (&first.origin, &rival.origin);
@@ -80,7 +80,7 @@ impl<'a> Reader<'a> {
         // A URL may have a password before `@`, or in its query.
         let is_hidden = rules.is_secret
             || all.iter().any(|entry| is_file(entry) || entry.value.text().contains(['@', '=']));
-        let shown = |entry: &Entry| match trimmed(&entry.value.text()) {
+        let shown = |entry: &SourceEntry| match trimmed(&entry.value.text()) {
             _ if is_hidden => HIDDEN.to_owned(),
             text => text.to_owned(),
         };
@@ -90,14 +90,14 @@ impl<'a> Reader<'a> {
             origin: Some(first.origin.clone()),
             overridden: overridden.iter().map(|it| (it.origin.clone(), shown(it))).collect(),
         });
-        let mut entry = Entry { key: key.clone(), ..Entry::clone(first) };
+        let mut entry = SourceEntry { key: key.clone(), ..SourceEntry::clone(first) };
         if is_file(first) {
             entry.value = Value::Text(self.read_secret(first)?);
         }
-        Some(Found { entry, is_hidden })
+        Some(FoundValue { entry, is_hidden })
     }
 
-    fn read_secret(&mut self, entry: &Entry) -> Option<String> {
+    fn read_secret(&mut self, entry: &SourceEntry) -> Option<String> {
         // The error omits the path, where the secret itself may have been written by mistake.
         let why = match file::read(trimmed(&entry.value.text()).as_ref()) {
             Ok(text) if trimmed(&text).is_empty() => "it is blank".to_owned(),
@@ -109,8 +109,8 @@ impl<'a> Reader<'a> {
         None
     }
 
-    pub(crate) fn invalid(&mut self, found: &Found, why: impl fmt::Display) {
-        let Entry { key, value, origin, .. } = &found.entry;
+    pub(crate) fn invalid(&mut self, found: &FoundValue, why: impl fmt::Display) {
+        let SourceEntry { key, value, origin, .. } = &found.entry;
         self.faults.push(match found.is_hidden {
             true => format!("{origin}: `{key}` is invalid: {why}"),
             false => format!("{origin}: `{key}` is `{}`: {why}", trimmed(&value.text())),
@@ -120,7 +120,7 @@ impl<'a> Reader<'a> {
     /// Reports the values that no setting has read. With `sections`, those outside of them are only listed.
     pub(crate) fn reject_unknown(&mut self, sections: Option<&[Key]>) {
         for entry in self.entries {
-            let Entry { key, origin, .. } = entry;
+            let SourceEntry { key, origin, .. } = entry;
             if self.known.contains(key) || self.unread.iter().any(|section| key.is_in(section)) {
                 continue;
             }
@@ -155,7 +155,7 @@ impl<'a> Reader<'a> {
 
 /// How a value is found and shown.
 #[derive(Clone, Copy)]
-pub(crate) struct Rules {
+pub(crate) struct LookupRules {
     pub(crate) is_secret: bool,
     /// True if `…_file` may name a file with the value.
     pub(crate) may_be_file: bool,

@@ -8,21 +8,21 @@ use std::fmt;
 
 use serde::de::{self, DeserializeOwned};
 
-use crate::entry::{Entry, Key, Value, trimmed};
-use crate::reader::{Found, Reader, Rules};
+use crate::entry::{Key, SourceEntry, Value, trimmed};
+use crate::reader::{FoundValue, LookupRules, SettingReader};
 
 /// Returns the section at `key`. It is only valid if `reader` has no faults afterwards.
-pub(crate) fn read<T: DeserializeOwned>(reader: &mut Reader<'_>, key: &Key) -> Option<T> {
+pub(crate) fn read<T: DeserializeOwned>(reader: &mut SettingReader<'_>, key: &Key) -> Option<T> {
     SettingDeserializer::new(reader, key.clone(), false).run(|place| T::deserialize(place)).ok()
 }
 
 /// A place in the tree, which is a value or a section.
 struct SettingDeserializer<'r, 'a> {
-    reader: &'r mut Reader<'a>,
+    reader: &'r mut SettingReader<'a>,
     key: Key,
-    rules: Rules,
+    rules: LookupRules,
     /// Set once it was looked for, and for an item of a list.
-    found: Option<Found>,
+    found: Option<FoundValue>,
 }
 
 #[derive(Debug)]
@@ -34,8 +34,8 @@ enum Error {
 }
 
 impl<'r, 'a> SettingDeserializer<'r, 'a> {
-    fn new(reader: &'r mut Reader<'a>, key: Key, may_be_file: bool) -> Self {
-        let rules = Rules { is_secret: key.looks_secret(), may_be_file, keeps_blank: false };
+    fn new(reader: &'r mut SettingReader<'a>, key: Key, may_be_file: bool) -> Self {
+        let rules = LookupRules { is_secret: key.looks_secret(), may_be_file, keeps_blank: false };
         Self { reader, key, rules, found: None }
     }
 
@@ -74,7 +74,8 @@ impl<'r, 'a> SettingDeserializer<'r, 'a> {
     /// True if a source has a value at exactly this place.
     fn has_value(&self) -> bool {
         let file = self.rules.may_be_file.then(|| self.key.of_file());
-        let is_here = |entry: &Entry| entry.key == self.key || Some(&entry.key) == file.as_ref();
+        let is_here =
+            |entry: &SourceEntry| entry.key == self.key || Some(&entry.key) == file.as_ref();
         self.found.is_some() || self.entries().any(is_here)
     }
 
@@ -82,7 +83,7 @@ impl<'r, 'a> SettingDeserializer<'r, 'a> {
         self.has_value() || self.entries().any(|entry| entry.key.is_in(&self.key))
     }
 
-    fn entries(&self) -> impl Iterator<Item = &Entry> {
+    fn entries(&self) -> impl Iterator<Item = &SourceEntry> {
         self.reader.entries.iter().filter(|entry| !entry.is_blank_variable())
     }
 
@@ -100,7 +101,7 @@ impl<'r, 'a> SettingDeserializer<'r, 'a> {
     fn reject_merged_keys(&mut self) {
         let mut seen: Vec<(Key, &String)> = Vec::new();
         let entries = self.reader.entries;
-        for Entry { key, origin, .. } in entries.iter().filter(|it| it.key.is_in(&self.key)) {
+        for SourceEntry { key, origin, .. } in entries.iter().filter(|it| it.key.is_in(&self.key)) {
             let Some(name) = key.names.get(self.key.names.len()) else { continue };
             if !matches!(origin, crate::Origin::File(..)) || seen.iter().any(|(_, it)| *it == name)
             {
@@ -122,12 +123,12 @@ impl<'r, 'a> SettingDeserializer<'r, 'a> {
     /// The settings of other variants in lower sources are overridden.
     fn choose_variant(&mut self) -> Option<Key> {
         let depth = self.key.names.len();
-        let is_inside = |entry: &&Entry| entry.key == self.key || entry.key.is_in(&self.key);
+        let is_inside = |entry: &&SourceEntry| entry.key == self.key || entry.key.is_in(&self.key);
         let entries: Vec<_> = self.entries().filter(is_inside).collect();
         let rank = entries.iter().map(|entry| entry.origin.rank()).max()?;
-        let (highest, lower): (Vec<&Entry>, Vec<_>) =
+        let (highest, lower): (Vec<&SourceEntry>, Vec<_>) =
             entries.into_iter().partition(|entry| entry.origin.rank() == rank);
-        let variant_of = |entry: &Entry| Some(self.key.child(entry.key.names.get(depth)?));
+        let variant_of = |entry: &SourceEntry| Some(self.key.child(entry.key.names.get(depth)?));
         let variant = variant_of(highest[0]).filter(|_| self.found.is_none());
         let overridden = lower.into_iter().filter(|entry| variant_of(entry) != variant);
         let overridden: Vec<_> = overridden.map(|entry| entry.key.clone()).collect();
@@ -135,7 +136,7 @@ impl<'r, 'a> SettingDeserializer<'r, 'a> {
         variant
     }
 
-    fn value(&mut self) -> Result<Found, Error> {
+    fn value(&mut self) -> Result<FoundValue, Error> {
         if !self.has_value() {
             self.reader.unread.push(self.key.clone());
             return Err(Error::Invalid("it must be a value, not a section".to_owned()));
@@ -147,7 +148,7 @@ impl<'r, 'a> SettingDeserializer<'r, 'a> {
     }
 
     fn text(&mut self) -> Result<String, Error> {
-        let Found { entry, .. } = self.value()?;
+        let FoundValue { entry, .. } = self.value()?;
         match (&entry.value, &entry.origin) {
             (Value::List(_), _) => {
                 Err(Error::Invalid("it must be one value, not a list".to_owned()))

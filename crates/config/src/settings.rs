@@ -1,6 +1,6 @@
 //! The settings of the framework. `docs/configuration.md` describes each.
 
-use crate::kind::Kind::{
+use crate::kind::ValueKind::{
     self, Bytes, Connection, IpAddress, List, Number, Path, Secret, Text, Time, Unchecked,
 };
 
@@ -8,7 +8,7 @@ pub(crate) struct Setting {
     pub(crate) path: &'static str,
     /// The variable under which its component reads it.
     pub(crate) variable: &'static str,
-    pub(crate) kind: Kind,
+    pub(crate) kind: ValueKind,
     /// The built-in value, for listings; empty if there is none, or if it depends on other settings.
     pub(crate) default: &'static str,
     /// True if a blank value is an error, since a server without the setting admits or reveals more.
@@ -18,18 +18,18 @@ pub(crate) struct Setting {
 const fn row(
     path: &'static str,
     variable: &'static str,
-    kind: Kind,
+    kind: ValueKind,
     default: &'static str,
 ) -> Setting {
     Setting { path, variable, kind, default, is_protection: false }
 }
 
-const fn protection(path: &'static str, variable: &'static str, kind: Kind) -> Setting {
+const fn protection(path: &'static str, variable: &'static str, kind: ValueKind) -> Setting {
     Setting { path, variable, kind, default: "", is_protection: true }
 }
 
-const COUNT: Kind = Number(0, i32::MAX as u64);
-const POSITIVE: Kind = Number(1, i32::MAX as u64);
+const COUNT: ValueKind = Number(0, i32::MAX as u64);
+const POSITIVE: ValueKind = Number(1, i32::MAX as u64);
 
 pub(crate) const SETTINGS: &[Setting] = &[
     row("app", "Catga__App", Text, "catga"),

@@ -6,7 +6,7 @@ use std::ffi::OsString;
 use catga_host::{folded_name, visible_name};
 
 use crate::Origin;
-use crate::entry::{Entry, Key, Value};
+use crate::entry::{Key, SourceEntry, Value};
 use crate::settings::SETTINGS;
 
 pub(crate) type Variables = BTreeMap<String, OsString>;
@@ -19,7 +19,7 @@ pub(crate) fn entries(
     variables: &Variables,
     sections: &[Key],
     faults: &mut Vec<String>,
-) -> Vec<Entry> {
+) -> Vec<SourceEntry> {
     let mut entries = Vec::new();
     for (name, value) in variables {
         let visible = visible_name(name);
@@ -42,7 +42,7 @@ pub(crate) fn entries(
         match value.to_str() {
             Some(text) => {
                 let (value, origin) = (Value::Text(text.into()), Origin::Variable(name.clone()));
-                entries.push(Entry { key, value, origin, is_alias });
+                entries.push(SourceEntry { key, value, origin, is_alias });
             }
             None => faults.push(format!("{name}: the value is not Unicode; write it in UTF-8")),
         }

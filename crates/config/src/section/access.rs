@@ -3,14 +3,14 @@ use serde::de::{DeserializeSeed, MapAccess, SeqAccess};
 use super::map_key::MapKey;
 use super::{Error, SettingDeserializer};
 use crate::entry::Key;
-use crate::reader::{Found, Reader};
+use crate::reader::{FoundValue, SettingReader};
 
 /// A field of a struct, an entry of a map, or an item of a list.
 pub(super) struct Child {
     pub(super) key: Key,
     pub(super) may_be_file: bool,
     /// The value of an item of a list of values.
-    pub(super) found: Option<Found>,
+    pub(super) found: Option<FoundValue>,
 }
 
 impl Child {
@@ -20,12 +20,12 @@ impl Child {
 }
 
 pub(super) struct Children<'r, 'a> {
-    reader: &'r mut Reader<'a>,
+    reader: &'r mut SettingReader<'a>,
     rest: std::vec::IntoIter<Child>,
 }
 
 impl<'r, 'a> Children<'r, 'a> {
-    pub(super) fn new(reader: &'r mut Reader<'a>, children: Vec<Child>) -> Self {
+    pub(super) fn new(reader: &'r mut SettingReader<'a>, children: Vec<Child>) -> Self {
         Self { reader, rest: children.into_iter() }
     }
 

@@ -3,9 +3,9 @@ use serde::de::{Deserializer, Visitor};
 
 use super::access::{Child, Children};
 use super::{Error, SettingDeserializer};
-use crate::entry::{Entry, Value, trimmed, variant_name};
+use crate::entry::{SourceEntry, Value, trimmed, variant_name};
 use crate::kind::TIME;
-use crate::reader::Found;
+use crate::reader::FoundValue;
 use crate::{parse_duration, secret};
 
 macro_rules! integers {
@@ -114,7 +114,7 @@ impl<'de> Deserializer<'de> for &mut SettingDeserializer<'_, '_> {
             let items = items.into_iter().map(Child::at).collect();
             return visitor.visit_seq(Children::new(self.reader, items));
         }
-        let Found { entry, is_hidden } = self.value()?;
+        let FoundValue { entry, is_hidden } = self.value()?;
         let items = match &entry.value {
             Value::List(items) => items.clone(),
             value => {
@@ -124,7 +124,7 @@ impl<'de> Deserializer<'de> for &mut SettingDeserializer<'_, '_> {
             }
         };
         let items = items.into_iter().map(|value| Child {
-            found: Some(Found { entry: Entry { value, ..entry.clone() }, is_hidden }),
+            found: Some(FoundValue { entry: SourceEntry { value, ..entry.clone() }, is_hidden }),
             ..Child::at(entry.key.clone())
         });
         visitor.visit_seq(Children::new(self.reader, items.collect()))
