@@ -16,7 +16,7 @@ use catga_telemetry::NodeTracer;
 pub use self::caller::Caller;
 pub(crate) use self::caller_fields::{CallerFields, FilledField};
 pub(crate) use self::error::AccessError;
-pub(crate) use self::guard::{Admitted, Audience, Guard, RECHECK_INTERVAL};
+pub(crate) use self::guard::{AdmittedClient, Audience, Guard, RECHECK_INTERVAL};
 pub(crate) use self::middleware::guarded;
 pub(crate) use self::policy::{NEEDS_CALLERS, Policy};
 use crate::AdminToken;

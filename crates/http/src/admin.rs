@@ -34,7 +34,7 @@ use crate::document::BuiltIn;
 use crate::observer::{Observer, trace_of};
 use crate::operation::Operation;
 use crate::problem::Problem;
-use crate::routes::Settings;
+use crate::routes::RouteSettings;
 
 /// What the operator routes share.
 #[derive(Clone)]
@@ -57,7 +57,7 @@ pub(crate) struct AdminRouters {
 
 pub(crate) fn routers(
     observer: &Arc<Observer>,
-    settings: &Settings,
+    settings: &RouteSettings,
     aggregates: Aggregates,
 ) -> AdminRouters {
     let state = AdminState {

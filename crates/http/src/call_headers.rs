@@ -6,8 +6,8 @@ use std::time::Duration;
 use axum::http::{HeaderMap, HeaderValue};
 use catga_core::{Context, Fault, ReadLevel, TraceContext};
 
-use self::prefer::Wait;
-use crate::access::{Access, Admitted};
+use self::prefer::WaitPreference;
+use crate::access::{Access, AdmittedClient};
 use crate::invalid::Invalid;
 use crate::{Principal, body};
 
@@ -74,11 +74,11 @@ impl CallHeaders {
         self.context.principal = principal;
     }
 
-    pub(crate) fn set_admitted(&mut self, admitted: &Admitted, access: &Access) {
+    pub(crate) fn set_admitted(&mut self, admitted: &AdmittedClient, access: &Access) {
         match admitted {
-            Admitted::Caller(caller) => self.set_caller(caller),
-            Admitted::Anonymous if access.callers.is_some() => self.set_anonymous(),
-            Admitted::Anonymous | Admitted::Operator => {}
+            AdmittedClient::Caller(caller) => self.set_caller(caller),
+            AdmittedClient::Anonymous if access.callers.is_some() => self.set_anonymous(),
+            AdmittedClient::Anonymous | AdmittedClient::Operator => {}
         }
     }
 
@@ -225,12 +225,14 @@ impl CallHeaders {
             return;
         }
         match wait {
-            Some(Wait::Applied(wait)) => {
+            Some(WaitPreference::Applied(wait)) => {
                 self.context.deadline = Some(wait);
                 self.has_context = true;
             }
-            Some(Wait::Invalid(detail)) => self.invalid.push(Invalid::header("Prefer", detail)),
-            Some(Wait::Ignored) | None => {}
+            Some(WaitPreference::Invalid(detail)) => {
+                self.invalid.push(Invalid::header("Prefer", detail))
+            }
+            Some(WaitPreference::Ignored) | None => {}
         }
     }
 

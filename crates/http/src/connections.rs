@@ -34,7 +34,7 @@ use self::client_stream::ClientStream;
 use self::connection_limiter::ConnectionLimiter;
 use self::head_timer::{HeadTimeouts, HeadTimer};
 use self::log_interval::LogInterval;
-use self::opening::Opened;
+use self::opening::ReadyConnection;
 pub(crate) use self::opening::{Encryption, plain_router};
 use self::request_phase::RequestPhase;
 
@@ -202,10 +202,10 @@ impl Connections {
         let served = async move {
             let (phase, timeouts) = (Arc::<RequestPhase>::default(), limits.head_timeouts());
             let opened = match &tls {
-                None => Opened::new(connection),
+                None => ReadyConnection::new(connection),
                 Some((tls, _)) => tokio::select! {
                     biased;
-                    opened = Box::pin(Opened::detect(connection, &**tls, &*host, timeouts)) => {
+                    opened = Box::pin(ReadyConnection::detect(connection, &**tls, &*host, timeouts)) => {
                         let failed = |error: &io::Error| tracing::debug!(%error, "a handshake failed");
                         let Ok(opened) = opened.inspect_err(failed) else { return };
                         opened
@@ -214,7 +214,7 @@ impl Connections {
                     _ = draining.changed() => return,
                 },
             };
-            let Opened { connection, plain_start, extensions } = opened;
+            let ReadyConnection { connection, plain_start, extensions } = opened;
             if let Some((_, plain_app)) = tls.filter(|_| plain_start.is_some() && !permit.is_spare)
             {
                 app = plain_app;

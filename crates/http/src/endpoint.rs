@@ -15,7 +15,7 @@ use axum::response::Response;
 use catga_core::{Answer, CatchPanic, Decryption, Failure, Fault, FaultCode, Outcome, Report};
 
 pub(crate) use self::stream_check::StreamCheck;
-use crate::access::{AccessError, Admitted, CallerFields, Guard};
+use crate::access::{AccessError, AdmittedClient, CallerFields, Guard};
 use crate::body::{self, BodyError};
 use crate::call_headers::CallHeaders;
 use crate::coding::{self, CodingError};
@@ -32,7 +32,7 @@ use crate::problem::Problem;
 use crate::reply::{VISIBLE, json_bytes, keep_private, set_location, set_position, to_json};
 use crate::routes::Assembly;
 use crate::saga_accepted::accepted;
-use crate::streams::Streams;
+use crate::streams::StreamLimiter;
 
 /// Derives the `Location` of what a command created from its reply.
 pub(crate) type Location<M> =
@@ -54,7 +54,7 @@ pub(crate) struct Endpoint<M: catga_core::Request> {
     is_paged: bool,
     key_retention: Option<Duration>,
     /// Set if the query is live.
-    streams: Option<Arc<Streams>>,
+    streams: Option<Arc<StreamLimiter>>,
     /// Set if the handler is a saga.
     pub(crate) saga: Option<AnswerRoute>,
 }
@@ -221,9 +221,9 @@ impl<M: catga_core::Request> Endpoint<M> {
         guard: &Guard,
         parts: &Parts,
         headers: &mut CallHeaders,
-    ) -> Result<Admitted, CallError<M::Error>> {
+    ) -> Result<AdmittedClient, CallError<M::Error>> {
         let admitted = match guard.is_idle() {
-            true => Admitted::Anonymous,
+            true => AdmittedClient::Anonymous,
             // Boxed, so that it does not enlarge the future of a server without callers.
             false => Box::pin(guard.admit(parts)).await?,
         };

@@ -16,7 +16,7 @@ use catga_runtime::{Events, HistoryCursor, LiveEvents, Node};
 use futures_util::stream::unfold;
 
 pub(crate) use self::event_json::{EventJson, EventWriters};
-use crate::access::{Admitted, Guard, Policy, RECHECK_INTERVAL};
+use crate::access::{AdmittedClient, Guard, Policy, RECHECK_INTERVAL};
 use crate::admin::{Parameters, parameters};
 use crate::call_headers::CallHeaders;
 use crate::endpoint::StreamCheck;
@@ -26,7 +26,7 @@ use crate::page::link_next;
 use crate::principal::PrincipalReader;
 use crate::reply::{json_bytes, keep_private, set_position};
 use crate::routes::Assembly;
-use crate::streams::{self, Streams};
+use crate::streams::{self, StreamLimiter};
 use crate::{Page, Problem, sse};
 
 pub(crate) struct EventRoute {
@@ -34,7 +34,7 @@ pub(crate) struct EventRoute {
     metrics: RouteMetrics,
     guard: Arc<Guard>,
     principal: Option<PrincipalReader>,
-    streams: Arc<Streams>,
+    streams: Arc<StreamLimiter>,
     writers: EventWriters,
     /// The number of parameters in the path, which are the parts of the key.
     key_parts: usize,
@@ -45,7 +45,7 @@ pub(crate) struct EventRoute {
 struct Reader {
     route: Arc<EventRoute>,
     request: Parts,
-    admitted: Admitted,
+    admitted: AdmittedClient,
     context: Context,
     trace: u128,
 }

@@ -9,7 +9,7 @@ use catga_host::Environment;
 use catga_runtime::Backups;
 
 use crate::error::ORIGIN_EXPECTED;
-use crate::origins::Origin;
+use crate::origins::CorsOrigin;
 use crate::rates::{EXPECTED_PROXY, Network};
 use crate::{AdminToken, ServeError};
 
@@ -116,7 +116,7 @@ pub(crate) fn drain_wait(variables: &Environment) -> Result<Option<Duration>, Se
 }
 
 /// The allowed CORS origins: `CORS_ORIGINS`, separated by commas.
-pub(crate) fn cors_origins(variables: &Environment) -> Result<Vec<Origin>, ServeError> {
+pub(crate) fn cors_origins(variables: &Environment) -> Result<Vec<CorsOrigin>, ServeError> {
     let read = |value: String| {
         let (name, expected) = ("CORS_ORIGINS", ORIGIN_EXPECTED);
         value.parse().map_err(|()| ServeError::Environment { name, value, expected })
@@ -210,7 +210,7 @@ mod tests {
     fn cors_origins_are_separated_by_commas_and_an_invalid_one_is_reported_by_name() {
         let with = |value: &str| cors_origins(&Environment::from_iter([("CORS_ORIGINS", value)]));
         let both = with(" http://localhost:3000/,\nhttps://shop.example ").expect("two origins");
-        let read = |text: &str| text.parse::<Origin>().expect("an origin");
+        let read = |text: &str| text.parse::<CorsOrigin>().expect("an origin");
         assert_eq!(both, [read("http://localhost:3000"), read("https://shop.example")]);
         assert_eq!(with("").expect("none"), []);
         let why = with("http://a,shop.example").expect_err("no scheme").to_string();

@@ -10,7 +10,7 @@ use serde::Serialize;
 use crate::access::{Access, Audience, Guard};
 use crate::connections::Encryption;
 use crate::drain::DrainState;
-use crate::routes::Settings;
+use crate::routes::RouteSettings;
 
 /// The body of every health response.
 #[derive(Debug, Serialize)]
@@ -47,7 +47,7 @@ struct HealthState {
 pub(crate) fn router(
     node: &Node,
     version: String,
-    settings: &Settings,
+    settings: &RouteSettings,
     access: &Arc<Access>,
 ) -> Router {
     let state = HealthState {

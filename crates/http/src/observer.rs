@@ -111,7 +111,7 @@ impl Observer {
 
 /// What a route within layers knows of its request.
 #[derive(Clone)]
-struct Deferred {
+struct DeferredRecord {
     metrics: RouteMetrics,
     trace: Option<u128>,
     message: Option<MessageId>,
@@ -127,7 +127,11 @@ impl RouteMetrics {
         message: Option<MessageId>,
     ) {
         if self.observer.is_deferring {
-            response.extensions_mut().insert(Deferred { metrics: self.clone(), trace, message });
+            response.extensions_mut().insert(DeferredRecord {
+                metrics: self.clone(),
+                trace,
+                message,
+            });
         } else {
             self.record_status(response.status(), started, trace, message);
         }
@@ -193,10 +197,10 @@ pub(crate) async fn observe_layers(
     let path = request.extensions().get::<MatchedPath>().cloned();
     let mut response = next.run(request).await;
     let status = response.status();
-    let Deferred { metrics, trace, message } =
+    let DeferredRecord { metrics, trace, message } =
         response.extensions_mut().remove().unwrap_or_else(|| {
             let path = path.as_ref().map_or("none", MatchedPath::as_str);
-            Deferred { metrics: observer.route(&method, path, status), trace, message: None }
+            DeferredRecord { metrics: observer.route(&method, path, status), trace, message: None }
         });
     metrics.record_status(status, started, trace, message);
     response

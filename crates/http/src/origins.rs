@@ -17,7 +17,7 @@ use crate::reply::{POSITION, VISIBLE};
 /// An origin that may call the node from a browser, as browsers write it (`https://shop.example`), or `*`
 /// for all.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Origin(HeaderValue);
+pub(crate) struct CorsOrigin(HeaderValue);
 
 /// How long a browser may cache the answer to a preflight request.
 const MAX_AGE: Duration = Duration::from_secs(3600);
@@ -26,7 +26,7 @@ const MAX_AGE: Duration = Duration::from_secs(3600);
 const ALLOWED: &str = "authorization,catga-position,catga-read,content-type,idempotency-key,prefer,\
                        traceparent,x-correlation-id";
 
-impl FromStr for Origin {
+impl FromStr for CorsOrigin {
     type Err = ();
 
     fn from_str(text: &str) -> Result<Self, ()> {
@@ -61,18 +61,18 @@ impl FromStr for Origin {
 ///
 /// # Errors
 /// The first invalid origin.
-pub(crate) fn read(texts: &[String]) -> Result<Vec<Origin>, ServeError> {
+pub(crate) fn read(texts: &[String]) -> Result<Vec<CorsOrigin>, ServeError> {
     let read = |text: &String| text.trim().parse().map_err(|()| ServeError::Origin(text.clone()));
     texts.iter().map(read).collect()
 }
 
 /// Lets pages of `origins` call `app` from a browser (CORS,
 /// <https://fetch.spec.whatwg.org/#http-cors-protocol>).
-pub(crate) fn allow(origins: &[Origin], app: Router) -> Router {
-    let is_any = origins.iter().any(|Origin(origin)| origin == "*");
+pub(crate) fn allow(origins: &[CorsOrigin], app: Router) -> Router {
+    let is_any = origins.iter().any(|CorsOrigin(origin)| origin == "*");
     let allowed = match is_any {
         true => AllowOrigin::any(),
-        false => AllowOrigin::list(origins.iter().map(|Origin(origin)| origin.clone())),
+        false => AllowOrigin::list(origins.iter().map(|CorsOrigin(origin)| origin.clone())),
     };
     let methods =
         [Method::GET, Method::HEAD, Method::POST, Method::PUT, Method::PATCH, Method::DELETE];
@@ -121,7 +121,7 @@ mod tests {
             ("capacitor://localhost", "capacitor://localhost"),
             ("*", "*"),
         ] {
-            assert_eq!(given.parse(), Ok(Origin(HeaderValue::from_static(read))), "{given}");
+            assert_eq!(given.parse(), Ok(CorsOrigin(HeaderValue::from_static(read))), "{given}");
         }
         for wrong in [
             "",
@@ -133,7 +133,7 @@ mod tests {
             "https://*.shop.example",
             "http://localhost:99999",
         ] {
-            assert_eq!(wrong.parse::<Origin>(), Err(()), "{wrong}");
+            assert_eq!(wrong.parse::<CorsOrigin>(), Err(()), "{wrong}");
         }
     }
 }

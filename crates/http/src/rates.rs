@@ -131,7 +131,7 @@ impl RateLimiter {
     }
 }
 
-fn too_many_failures((_, wait): buckets::Exhausted) -> AccessError {
+fn too_many_failures((_, wait): buckets::RateExceeded) -> AccessError {
     AccessError::RateLimited("this address has sent too many wrong credentials".to_owned(), wait)
 }
 

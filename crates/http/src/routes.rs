@@ -19,11 +19,11 @@ use catga_runtime::Node;
 use serde::Serialize;
 use utoipa::ToSchema;
 
-pub(crate) use self::assembly::{Apps, Assembly};
+pub(crate) use self::assembly::{Assembly, Routers};
 use self::axum_routes::ApplyLayer;
 use self::callers::AccessOptions;
 pub(crate) use self::events::EventsOperation;
-pub(crate) use self::settings::Settings;
+pub(crate) use self::settings::RouteSettings;
 use crate::access::Audience;
 use crate::admin::Aggregates;
 use crate::endpoint::Endpoint;
@@ -176,7 +176,7 @@ impl Routes {
     /// All invalid routes at once.
     pub fn into_router(self, node: Node) -> Result<Router, RoutesError> {
         let routes = self.configured(&node).map_err(RoutesError)?;
-        Ok(routes.assemble(node, &Settings::default())?.regular)
+        Ok(routes.assemble(node, &RouteSettings::default())?.regular)
     }
 
     /// True if the program determines who calls.

@@ -18,8 +18,8 @@ use catga_host::{BoxFuture, Host, timeout};
 use catga_runtime::Node;
 use futures_util::stream::{Stream, StreamExt, iter, unfold};
 
-use self::changes::Changes;
-use crate::access::{Admitted, Guard};
+use self::changes::ChangeNotifier;
+use crate::access::{AdmittedClient, Guard};
 use crate::drain::DrainState;
 use crate::sse;
 
@@ -34,8 +34,8 @@ const COMMENT_INTERVAL: Duration = Duration::from_secs(15);
 const RETRY_AFTER_END: &str = "retry: 100\n\n";
 const RETRY_AFTER_FAILURE: &str = "retry: 1000\n\n";
 
-pub(crate) struct Streams {
-    pub(crate) changes: Arc<Changes>,
+pub(crate) struct StreamLimiter {
+    pub(crate) changes: Arc<ChangeNotifier>,
     drain: DrainState,
     open: Mutex<OpenCounts>,
 }
@@ -55,16 +55,16 @@ enum Client {
 
 /// The permit of one stream or long poll.
 pub(crate) struct OpenStream {
-    streams: Arc<Streams>,
+    streams: Arc<StreamLimiter>,
     client: Option<Client>,
     host: Arc<dyn Host>,
     /// Ready when the server drains or the credential has ended.
     ended: BoxFuture<'static, ()>,
 }
 
-impl Streams {
+impl StreamLimiter {
     pub(crate) fn start(node: &Node, drain: &DrainState) -> Arc<Self> {
-        let (changes, drain) = (Changes::start(node), drain.clone());
+        let (changes, drain) = (ChangeNotifier::start(node), drain.clone());
         let streams = Arc::new(Self { changes, drain, open: Mutex::default() });
         let weak = Arc::downgrade(&streams);
         node.register_table("live streams", move || {
@@ -78,11 +78,11 @@ impl Streams {
     pub(crate) fn open(
         self: &Arc<Self>,
         guard: &Arc<Guard>,
-        admitted: &Admitted,
+        admitted: &AdmittedClient,
         request: &Parts,
     ) -> Result<OpenStream, Fault> {
         let caller =
-            if let Admitted::Caller(caller) = admitted { Some(caller.clone()) } else { None };
+            if let AdmittedClient::Caller(caller) = admitted { Some(caller.clone()) } else { None };
         let client = match &caller {
             Some(caller) => Some(Client::Caller(caller.id.clone(), caller.tenant.clone())),
             None => guard.access.rates.address_of(request).map(Client::Address),

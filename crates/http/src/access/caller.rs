@@ -33,13 +33,13 @@ use crate::{Principal, Problem};
 /// ```
 #[derive(Clone)]
 pub struct Caller {
-    authenticated: Authenticated,
+    authenticated: AuthenticatedCaller,
     request: Arc<Parts>,
 }
 
 /// What the guard of a route leaves in the request.
 #[derive(Clone)]
-pub(super) struct Authenticated {
+pub(super) struct AuthenticatedCaller {
     pub(super) principal: Principal,
     pub(super) guard: Arc<Guard>,
 }
@@ -59,12 +59,13 @@ impl Caller {
     /// Ready once the credential has expired, is revoked, cannot be checked, or has lost a grant. It is checked
     /// each minute. A handler that lasts, such as that of a WebSocket, should end then.
     pub fn ended(&self) -> impl Future<Output = ()> + Send + use<> {
-        let Self { authenticated: Authenticated { principal, guard }, request } = self.clone();
+        let Self { authenticated: AuthenticatedCaller { principal, guard }, request } =
+            self.clone();
         async move { guard.credential_ended(principal, &request).await }
     }
 
     fn of(request: &Parts) -> Option<Self> {
-        let authenticated = request.extensions.get::<Authenticated>()?.clone();
+        let authenticated = request.extensions.get::<AuthenticatedCaller>()?.clone();
         Some(Self { authenticated, request: Arc::new(request.clone()) })
     }
 }

@@ -3,7 +3,7 @@ use std::sync::Arc;
 use serde::Serialize;
 use serde_json::{Map, Value};
 
-use super::{Access, AccessError, Admitted};
+use super::{Access, AccessError, AdmittedClient};
 use crate::message::json_with_params::is_same;
 
 /// The fields of a message that the server fills from the credential.
@@ -25,13 +25,13 @@ impl CallerFields {
     /// When the fields would not identify this caller. At startup it is not always known who has a tenant.
     pub(crate) fn values(
         &self,
-        admitted: &Admitted,
+        admitted: &AdmittedClient,
         access: &Access,
     ) -> Result<Vec<FilledField<'_>>, AccessError> {
         let denied = |why: &str| Err(AccessError::Denied(why.to_owned()));
         let caller = match admitted {
             _ if self.names().next().is_none() => return Ok(Vec::new()),
-            Admitted::Caller(caller) => caller,
+            AdmittedClient::Caller(caller) => caller,
             _ => return denied("this route needs a caller"),
         };
         let id = self.caller.as_deref().map(|name| (name, Arc::clone(&caller.id)));

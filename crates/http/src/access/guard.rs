@@ -30,7 +30,7 @@ pub(crate) enum Audience {
 
 /// Who has sent a request that is admitted.
 #[derive(Clone, Debug)]
-pub(crate) enum Admitted {
+pub(crate) enum AdmittedClient {
     Anonymous,
     /// It has the admin token.
     Operator,
@@ -78,7 +78,7 @@ impl Guard {
         self.access.callers.is_none() && self.audience != Audience::Operators
     }
 
-    pub(crate) async fn admit(&self, request: &Parts) -> Result<Admitted, AccessError> {
+    pub(crate) async fn admit(&self, request: &Parts) -> Result<AdmittedClient, AccessError> {
         let sender = self.identify(request).await?;
         self.admit_as(sender, request)
     }
@@ -89,7 +89,7 @@ impl Guard {
     }
 
     /// Authenticates a request, and counts a wrong credential.
-    pub(super) async fn identify(&self, request: &Parts) -> Result<Admitted, AccessError> {
+    pub(super) async fn identify(&self, request: &Parts) -> Result<AdmittedClient, AccessError> {
         let Access { callers, rates, .. } = &*self.access;
         let was_checked = AtomicBool::new(false);
         let throttle = || {
@@ -100,7 +100,7 @@ impl Guard {
             (Some(_), Err(AccessError::Unauthenticated(_))) => {
                 rates.count_failure(request, was_checked.load(Ordering::Relaxed))?;
             }
-            (Some(callers), Ok(Admitted::Caller(_))) => cross_site::check(request, callers)?,
+            (Some(callers), Ok(AdmittedClient::Caller(_))) => cross_site::check(request, callers)?,
             _ => {}
         }
         sender
@@ -109,15 +109,15 @@ impl Guard {
     /// Authorizes a request, and counts it against the rates.
     pub(super) fn admit_as(
         &self,
-        admitted: Admitted,
+        admitted: AdmittedClient,
         request: &Parts,
-    ) -> Result<Admitted, AccessError> {
+    ) -> Result<AdmittedClient, AccessError> {
         let rates = &self.access.rates;
         self.authorize(&admitted)?;
         match &admitted {
-            Admitted::Caller(caller) => rates.count(&self.limits, Some(caller), request)?,
-            Admitted::Anonymous => rates.count(&self.limits, None, request)?,
-            Admitted::Operator => {}
+            AdmittedClient::Caller(caller) => rates.count(&self.limits, Some(caller), request)?,
+            AdmittedClient::Anonymous => rates.count(&self.limits, None, request)?,
+            AdmittedClient::Operator => {}
         }
         Ok(admitted)
     }
@@ -142,42 +142,42 @@ impl Guard {
         &self,
         request: &Parts,
         throttle: Throttle<'_>,
-    ) -> Result<Admitted, AccessError> {
+    ) -> Result<AdmittedClient, AccessError> {
         let Access { callers, admin_token, operator_grant, .. } = &*self.access;
         if let Some(token) = admin_token.as_ref().filter(|_| self.audience != Audience::Callers) {
             match token.verify(&request.headers) {
-                Ok(()) => return Ok(Admitted::Operator),
+                Ok(()) => return Ok(AdmittedClient::Operator),
                 Err(why) if self.audience == Audience::Operators && operator_grant.is_none() => {
                     return Err(AccessError::unauthenticated(why));
                 }
                 Err(_) => {}
             }
         }
-        let Some(callers) = callers else { return Ok(Admitted::Anonymous) };
+        let Some(callers) = callers else { return Ok(AdmittedClient::Anonymous) };
         let caller = callers.identify(request, throttle).await?;
-        Ok(caller.map_or(Admitted::Anonymous, Admitted::Caller))
+        Ok(caller.map_or(AdmittedClient::Anonymous, AdmittedClient::Caller))
     }
 
-    fn authorize(&self, admitted: &Admitted) -> Result<(), AccessError> {
+    fn authorize(&self, admitted: &AdmittedClient) -> Result<(), AccessError> {
         let subject = &self.subject;
         match admitted {
-            Admitted::Operator => Ok(()),
-            Admitted::Anonymous
+            AdmittedClient::Operator => Ok(()),
+            AdmittedClient::Anonymous
                 if self.audience == Audience::Anyone || self.needs_no_credential() =>
             {
                 Ok(())
             }
-            Admitted::Anonymous => {
+            AdmittedClient::Anonymous => {
                 let advice = self.access.callers.as_ref().map(|callers| callers.advice());
                 let advice = advice.as_deref().unwrap_or("send the admin token");
                 Err(AccessError::Unauthenticated(format!("{subject} needs a caller: {advice}")))
             }
-            Admitted::Caller(_)
+            AdmittedClient::Caller(_)
                 if self.audience == Audience::Operators && self.access.operator_grant.is_none() =>
             {
                 Err(AccessError::Denied(format!("{subject} needs the admin token")))
             }
-            Admitted::Caller(caller) => {
+            AdmittedClient::Caller(caller) => {
                 match self.grants.iter().find(|grant| !caller.grants.contains(grant)) {
                     Some(grant) => {
                         Err(AccessError::Denied(format!("{subject} needs the grant `{grant}`")))

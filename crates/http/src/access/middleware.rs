@@ -12,8 +12,8 @@ use axum::response::Response;
 use catga_core::CurrentCall;
 use hyper::body::Frame;
 
-use super::caller::Authenticated;
-use super::{AccessError, Admitted, Guard};
+use super::caller::AuthenticatedCaller;
+use super::{AccessError, AdmittedClient, Guard};
 use crate::call_headers::CallHeaders;
 use crate::observer::{new_trace, trace_in};
 use crate::reply::keep_private;
@@ -35,12 +35,12 @@ async fn admit(State(guard): State<Arc<Guard>>, request: Request, next: Next) ->
             if guard.admits_anyone() =>
         {
             parts.extensions.insert(error);
-            Ok(Admitted::Anonymous)
+            Ok(AdmittedClient::Anonymous)
         }
         sender => sender,
     };
     let principal = match sender.and_then(|sender| guard.admit_as(sender, &parts)) {
-        Ok(Admitted::Caller(principal)) => principal,
+        Ok(AdmittedClient::Caller(principal)) => principal,
         Ok(_) => return next.run(Request::from_parts(parts, body)).await,
         Err(error) => {
             let trace = trace_in(&parts.headers).unwrap_or_else(|| new_trace(&*guard.access.host));
@@ -53,7 +53,7 @@ async fn admit(State(guard): State<Arc<Guard>>, request: Request, next: Next) ->
         headers.set_trace(tracer.admit(trace));
     }
     let call = CurrentCall::of(headers.context());
-    parts.extensions.insert(Authenticated { principal, guard });
+    parts.extensions.insert(AuthenticatedCaller { principal, guard });
     let mut response = call.scope(next.run(Request::from_parts(parts, body))).await;
     keep_private(&mut response);
     if response.body().size_hint().exact().is_some() {

@@ -5,7 +5,7 @@ const WAIT_MAX: Duration = Duration::from_secs(300);
 
 /// A `wait` preference.
 #[derive(Debug, PartialEq)]
-pub(crate) enum Wait {
+pub(crate) enum WaitPreference {
     Applied(Duration),
     /// It cannot be met, which is no error (RFC 7240, 2).
     Ignored,
@@ -16,7 +16,7 @@ pub(crate) enum Wait {
 
 /// The first `wait` preference of a `Prefer` header (RFC 7240, 4.3), if it has one. Fractions of a second
 /// are allowed.
-pub(crate) fn wait(header: &str) -> Option<Wait> {
+pub(crate) fn wait(header: &str) -> Option<WaitPreference> {
     value_of(header, "wait").map(seconds)
 }
 
@@ -45,15 +45,17 @@ fn split_unquoted(text: &str, separator: char) -> impl Iterator<Item = &str> {
     })
 }
 
-fn seconds(text: &str) -> Wait {
+fn seconds(text: &str) -> WaitPreference {
     if text.starts_with(|char: char| char.is_ascii_alphabetic()) {
-        return Wait::Invalid("wait must be a number of seconds, such as `wait=5` or `wait=0.5`");
+        return WaitPreference::Invalid(
+            "wait must be a number of seconds, such as `wait=5` or `wait=0.5`",
+        );
     }
     // `f64` would accept signs and exponents.
     let is_plain = text.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.');
     let seconds = text.parse::<f64>().ok().filter(|_| is_plain);
     let wait = seconds.map(|seconds| Duration::from_secs_f64(seconds.min(WAIT_MAX.as_secs_f64())));
-    wait.filter(|wait| !wait.is_zero()).map_or(Wait::Ignored, Wait::Applied)
+    wait.filter(|wait| !wait.is_zero()).map_or(WaitPreference::Ignored, WaitPreference::Applied)
 }
 
 #[cfg(test)]
@@ -62,7 +64,7 @@ mod tests {
 
     #[test]
     fn the_first_wait_counts_among_all_preferences() {
-        let ms = |ms| Some(Wait::Applied(Duration::from_millis(ms)));
+        let ms = |ms| Some(WaitPreference::Applied(Duration::from_millis(ms)));
         assert_eq!(wait("wait=5"), ms(5000));
         assert_eq!(wait("respond-async, WAIT = \"0.25\"; x=1, handling=lenient"), ms(250));
         assert_eq!(wait("wait=0.001"), ms(1));
@@ -77,22 +79,26 @@ mod tests {
     fn a_long_wait_is_shortened() {
         let digits = "9".repeat(400);
         for long in ["301", "600", "99999999999999999999", &digits] {
-            assert_eq!(wait(&format!("wait={long}")), Some(Wait::Applied(WAIT_MAX)), "{long}");
+            assert_eq!(
+                wait(&format!("wait={long}")),
+                Some(WaitPreference::Applied(WAIT_MAX)),
+                "{long}"
+            );
         }
     }
 
     #[test]
     fn a_wait_that_cannot_be_met_is_ignored() {
         for value in ["", "=", "=\"\"", "=0", "=0.0", "=-1", "=1e1", "=5s", "=1.2.3", "=,"] {
-            assert_eq!(wait(&format!("wait{value}")), Some(Wait::Ignored), "{value}");
+            assert_eq!(wait(&format!("wait{value}")), Some(WaitPreference::Ignored), "{value}");
         }
-        assert_eq!(wait("wait=0, wait=2"), Some(Wait::Ignored));
+        assert_eq!(wait("wait=0, wait=2"), Some(WaitPreference::Ignored));
     }
 
     #[test]
     fn a_word_in_place_of_a_wait_is_invalid() {
         for word in ["wait=soon", "wait=\"never\"", "wait=inf"] {
-            assert!(matches!(wait(word), Some(Wait::Invalid(_))), "{word}");
+            assert!(matches!(wait(word), Some(WaitPreference::Invalid(_))), "{word}");
         }
     }
 }

@@ -30,14 +30,14 @@ pub(crate) trait Encryption: fmt::Debug + Send + Sync + 'static {
 }
 
 /// A connection that is ready for HTTP.
-pub(super) struct Opened {
+pub(super) struct ReadyConnection {
     pub(super) connection: Connection,
     /// The first byte of a plain connection to a server with TLS, which has been read.
     pub(super) plain_start: Option<u8>,
     pub(super) extensions: Extensions,
 }
 
-impl Opened {
+impl ReadyConnection {
     pub(super) fn new(connection: Connection) -> Self {
         Self { connection, plain_start: None, extensions: Extensions::new() }
     }

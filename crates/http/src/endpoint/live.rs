@@ -15,7 +15,7 @@ use futures_util::stream::unfold;
 use tokio::sync::watch;
 
 use super::{CallError, Endpoint};
-use crate::access::Admitted;
+use crate::access::AdmittedClient;
 use crate::call_headers::CallHeaders;
 use crate::dispatch::AskQuery;
 use crate::etag::EntityTag;
@@ -30,7 +30,7 @@ const PAUSE_MAX: Duration = Duration::from_secs(1);
 struct LiveQuery<M: Query> {
     endpoint: Arc<Endpoint<M>>,
     request: Parts,
-    admitted: Admitted,
+    admitted: AdmittedClient,
     context: Context,
     level: ReadLevel,
     changes: watch::Receiver<u64>,

@@ -4,7 +4,7 @@ use axum::extract::{FromRequestParts, RawPathParams};
 use axum::http::request::Parts;
 
 use super::{CallError, Endpoint};
-use crate::access::{AccessError, Admitted, CallerFields, FilledField};
+use crate::access::{AccessError, AdmittedClient, CallerFields, FilledField};
 use crate::dispatch::Dispatch;
 use crate::invalid::Invalid;
 use crate::message;
@@ -17,7 +17,7 @@ impl<M: catga_core::Request> Endpoint<M> {
         &self,
         parts: &mut Parts,
         body: &[u8],
-        admitted: &Admitted,
+        admitted: &AdmittedClient,
         mut invalid: Vec<Invalid>,
     ) -> Result<M, CallError<M::Error>> {
         let path = if self.has_path_params {

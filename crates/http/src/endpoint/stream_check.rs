@@ -8,7 +8,7 @@ use catga_runtime::CallOptions;
 
 use super::{CallError, Endpoint};
 use crate::Problem;
-use crate::access::Admitted;
+use crate::access::AdmittedClient;
 use crate::dispatch::AskQuery;
 
 /// Such a query, without its type.
@@ -17,7 +17,7 @@ pub(crate) trait StreamCheck: Send + Sync {
     fn check<'a>(
         &'a self,
         request: &'a Parts,
-        admitted: &'a Admitted,
+        admitted: &'a AdmittedClient,
         context: &'a Context,
         trace: u128,
     ) -> BoxFuture<'a, Result<(), Problem>>;
@@ -27,7 +27,7 @@ impl<M: Query> StreamCheck for Endpoint<M> {
     fn check<'a>(
         &'a self,
         request: &'a Parts,
-        admitted: &'a Admitted,
+        admitted: &'a AdmittedClient,
         context: &'a Context,
         trace: u128,
     ) -> BoxFuture<'a, Result<(), Problem>> {

@@ -22,7 +22,7 @@ pub(crate) struct Limit {
 }
 
 /// The rate that is exceeded, and the time until it admits a request.
-pub(super) type Exhausted = (Rate, Duration);
+pub(super) type RateExceeded = (Rate, Duration);
 
 pub(super) struct Buckets<K>(Mutex<Table<K>>);
 
@@ -46,7 +46,12 @@ impl<K> Default for Buckets<K> {
 
 impl<K: Clone + Eq + Hash + Send + 'static> Buckets<K> {
     /// Takes a token from the bucket of `key` in each limit, or in none.
-    pub(super) fn take(&self, limits: &[Limit], key: &K, now: Duration) -> Result<(), Exhausted> {
+    pub(super) fn take(
+        &self,
+        limits: &[Limit],
+        key: &K,
+        now: Duration,
+    ) -> Result<(), RateExceeded> {
         let mut table = self.lock(now);
         let refused = limits.iter().filter_map(|limit| table.after_one(limit, key, now).err());
         if let Some(exhausted) = refused.max_by_key(|(_, wait)| *wait) {
@@ -68,7 +73,7 @@ impl<K: Clone + Eq + Hash + Send + 'static> Buckets<K> {
     }
 
     /// Checks that the bucket of `key` has a token.
-    pub(super) fn check(&self, limit: &Limit, key: &K, now: Duration) -> Result<(), Exhausted> {
+    pub(super) fn check(&self, limit: &Limit, key: &K, now: Duration) -> Result<(), RateExceeded> {
         self.lock(now).after_one(limit, key, now).map(drop)
     }
 
@@ -103,7 +108,7 @@ impl<K: Clone + Eq + Hash> Table<K> {
     }
 
     /// When the bucket would be full again after one more request.
-    fn after_one(&self, limit: &Limit, key: &K, now: Duration) -> Result<Duration, Exhausted> {
+    fn after_one(&self, limit: &Limit, key: &K, now: Duration) -> Result<Duration, RateExceeded> {
         let (rate, interval) = (limit.rate, limit.rate.interval());
         let full_at = self.full_at.get(&self.bucket(limit, key)).map_or(now, |at| now.max(*at));
         match (full_at + interval - now).saturating_sub(rate.refill_time()) {

@@ -11,7 +11,7 @@ use catga_host::BoxFuture;
 use catga_runtime::Node;
 
 use super::policy_faults::policy_faults;
-use super::{ErasedRoute, Routes, Settings, fallback, metrics_page, swagger};
+use super::{ErasedRoute, RouteSettings, Routes, fallback, metrics_page, swagger};
 use crate::access::{Access, Audience, Guard, NEEDS_CALLERS, guarded};
 use crate::connections::{connection_limiter, plain_router};
 use crate::document::BuiltIn;
@@ -20,7 +20,7 @@ use crate::observer::{Observer, observe, observe_layers};
 use crate::operation::Operation;
 use crate::route_path::path_conflicts;
 use crate::saga_accepted::answer_path;
-use crate::streams::Streams;
+use crate::streams::StreamLimiter;
 use crate::{RoutesError, admin, cluster_status, document, drain, health, reconnect, upgrade};
 
 /// What the routes of one server share.
@@ -28,12 +28,12 @@ pub(crate) struct Assembly {
     pub(crate) node: Node,
     pub(crate) observer: Arc<Observer>,
     pub(crate) access: Arc<Access>,
-    pub(crate) settings: Settings,
-    streams: OnceCell<Arc<Streams>>,
+    pub(crate) settings: RouteSettings,
+    streams: OnceCell<Arc<StreamLimiter>>,
 }
 
 /// The routers of a server.
-pub(crate) struct Apps {
+pub(crate) struct Routers {
     pub(crate) regular: Router,
     /// For connections above the limit.
     pub(crate) spare: Router,
@@ -41,15 +41,19 @@ pub(crate) struct Apps {
     pub(crate) plain: Router,
 }
 
-impl Apps {
+impl Routers {
     pub(crate) fn map(self, change: impl Fn(Router) -> Router) -> Self {
         Self { regular: change(self.regular), spare: change(self.spare), ..self }
     }
 }
 
 impl Routes {
-    pub(crate) fn assemble(mut self, node: Node, settings: &Settings) -> Result<Apps, RoutesError> {
-        let settings = Settings { principal: self.principal.take(), ..settings.clone() };
+    pub(crate) fn assemble(
+        mut self,
+        node: Node,
+        settings: &RouteSettings,
+    ) -> Result<Routers, RoutesError> {
+        let settings = RouteSettings { principal: self.principal.take(), ..settings.clone() };
         let mut faults = Vec::new();
         let access = std::mem::take(&mut self.access).start(&node, &settings, &mut faults);
         let document = self.describe(&node, &access, faults)?;
@@ -123,12 +127,14 @@ impl Routes {
 
 impl Assembly {
     /// Only a server with a route that streams has them.
-    pub(crate) fn streams(&self) -> Arc<Streams> {
-        Arc::clone(self.streams.get_or_init(|| Streams::start(&self.node, &self.settings.drain)))
+    pub(crate) fn streams(&self) -> Arc<StreamLimiter> {
+        Arc::clone(
+            self.streams.get_or_init(|| StreamLimiter::start(&self.node, &self.settings.drain)),
+        )
     }
 
     /// `outer` observes what is outside of the layers of the program.
-    fn apps(&self, mut routes: Routes, document: String, outer: &Arc<Observer>) -> Apps {
+    fn apps(&self, mut routes: Routes, document: String, outer: &Arc<Observer>) -> Routers {
         let Self { node, access, settings, .. } = self;
         let (layers, version) = (std::mem::take(&mut routes.layers), routes.version.clone());
         let mut regular = self.service_routes(routes, document);
@@ -149,7 +155,7 @@ impl Assembly {
         let regular = regular.merge(always.clone());
         let close = |router| drain::close_connections(router, settings.drain.clone());
         let regular = close(fallback::reject_methods(regular, outer));
-        Apps { regular, spare, plain: close(plain_router(always)) }
+        Routers { regular, spare, plain: close(plain_router(always)) }
     }
 
     /// All routes but those of probes and peers.

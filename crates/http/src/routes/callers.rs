@@ -6,7 +6,7 @@ use axum::Router;
 use catga_host::Environment;
 use catga_runtime::Node;
 
-use super::{Routes, Settings};
+use super::{RouteSettings, Routes};
 use crate::access::{Access, Audience, NEEDS_CALLERS};
 use crate::callers::{self, Callers};
 use crate::rates::{RateLimiter, RateOptions};
@@ -138,7 +138,7 @@ impl AccessOptions {
     pub(super) fn start(
         self,
         node: &Node,
-        settings: &Settings,
+        settings: &RouteSettings,
         faults: &mut Vec<String>,
     ) -> Arc<Access> {
         let has_callers = self.has_callers();

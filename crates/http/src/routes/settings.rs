@@ -10,7 +10,7 @@ use crate::rates::Proxies;
 
 /// The settings of the server that its routes need.
 #[derive(Clone, Debug)]
-pub(crate) struct Settings {
+pub(crate) struct RouteSettings {
     pub(crate) body_wait: Duration,
     pub(crate) admin: Option<AdminToken>,
     pub(crate) operator_grant: Option<String>,
@@ -21,7 +21,7 @@ pub(crate) struct Settings {
     pub(crate) principal: Option<PrincipalReader>,
 }
 
-impl Default for Settings {
+impl Default for RouteSettings {
     fn default() -> Self {
         Self {
             body_wait: BODY_WAIT,

@@ -12,12 +12,12 @@ use crate::admin::BackupDirectory;
 use crate::connections::Connections;
 use crate::drain::DrainState;
 use crate::rates::Proxies;
-use crate::routes::{Apps, Settings};
+use crate::routes::{RouteSettings, Routers};
 use crate::{ServeError, from_env, origins};
 
 impl Server {
     /// Takes the options that the routes need.
-    async fn settings(&mut self, variables: &Environment) -> Result<Settings, ServeError> {
+    async fn settings(&mut self, variables: &Environment) -> Result<RouteSettings, ServeError> {
         let proxies = Proxies(match self.proxies.take() {
             Some(texts) => {
                 let read = |text: String| text.parse().map_err(|()| ServeError::Proxy(text));
@@ -34,14 +34,14 @@ impl Server {
             Some(backups) => Some(BackupDirectory::open(&self.node, backups).await),
             None => None,
         };
-        Ok(Settings {
+        Ok(RouteSettings {
             body_wait: self.limits.body_wait,
             admin: self.admin.take(),
             operator_grant: self.operator_grant.take(),
             proxies,
             tls,
             backups,
-            ..Settings::default()
+            ..RouteSettings::default()
         })
     }
 
@@ -63,7 +63,7 @@ impl Server {
             unread_settings::check(&node)?;
         }
         let apps = routes.assemble(node.clone(), &settings)?;
-        let Apps { regular, spare, plain } = match &*origins {
+        let Routers { regular, spare, plain } = match &*origins {
             [] => apps,
             some => apps.map(|app| origins::allow(some, app)),
         };

@@ -13,14 +13,14 @@ const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
 ///
 /// It does not track which views a query reads: a handler may read them through other services, tasks or the history,
 /// and a missed one would leave a client with an old reply for good.
-pub(crate) struct Changes {
+pub(crate) struct ChangeNotifier {
     node: Node,
     /// The sum of all offsets, which grows with each change.
     progress: watch::Sender<u64>,
     sampler: Mutex<Task>,
 }
 
-impl Changes {
+impl ChangeNotifier {
     pub(crate) fn start(node: &Node) -> Arc<Self> {
         let progress = watch::Sender::new(0);
         // The task is aborted with the routes.
@@ -47,7 +47,7 @@ impl Changes {
     }
 }
 
-impl Drop for Changes {
+impl Drop for ChangeNotifier {
     fn drop(&mut self) {
         self.sampler.get_mut().unwrap_or_else(PoisonError::into_inner).abort();
     }
