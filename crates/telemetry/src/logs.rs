@@ -17,7 +17,7 @@ use tracing_subscriber::{EnvFilter, fmt};
 
 pub use self::filter::FILTER;
 use self::filter::directives;
-use self::lines::{Format, Lines};
+use self::lines::{LineWriter, LogFormat};
 use self::raft_stop::WithoutRaftStop;
 use crate::Tracer;
 
@@ -47,14 +47,15 @@ pub fn start_logging(variables: &Environment, tracer: Option<Tracer>) -> io::Res
         valid.push(FILTER);
     }
     let filter = EnvFilter::builder().with_default_directive(LevelFilter::INFO.into());
-    let configured_format = variables.parse::<Format>("LOG_FORMAT", "it must be text or json");
-    let format = configured_format.clone().ok().flatten().unwrap_or(Format::Text);
-    let lines = fmt::layer().with_writer(Lines::new(&writer, format)).log_internal_errors(false);
+    let configured_format = variables.parse::<LogFormat>("LOG_FORMAT", "it must be text or json");
+    let format = configured_format.clone().ok().flatten().unwrap_or(LogFormat::Text);
+    let lines =
+        fmt::layer().with_writer(LineWriter::new(&writer, format)).log_internal_errors(false);
     let lines = match format {
-        Format::Text => {
+        LogFormat::Text => {
             lines.with_ansi(io::stderr().is_terminal() && allows_colors(variables)).boxed()
         }
-        Format::Json => {
+        LogFormat::Json => {
             writer.report_as_json();
             lines.json().flatten_event(true).with_span_list(false).boxed()
         }
@@ -91,7 +92,7 @@ fn allows_colors(variables: &Environment) -> bool {
 }
 
 /// Writes the same text as the default panic hook.
-fn report_panic(info: &PanicHookInfo<'_>, mut output: BackgroundWriter, format: Format) {
+fn report_panic(info: &PanicHookInfo<'_>, mut output: BackgroundWriter, format: LogFormat) {
     let thread = thread::current();
     let backtrace = Backtrace::capture();
     let trace = match backtrace.status() {
@@ -100,8 +101,8 @@ fn report_panic(info: &PanicHookInfo<'_>, mut output: BackgroundWriter, format: 
     };
     let text = format!("thread '{}' {info}\n{trace}\n", thread.name().unwrap_or("<unnamed>"));
     let text = match format {
-        Format::Text => text,
-        Format::Json => format!("{}\n", serde_json::json!({"level": "ERROR", "message": text})),
+        LogFormat::Text => text,
+        LogFormat::Json => format!("{}\n", serde_json::json!({"level": "ERROR", "message": text})),
     };
     // The background writer never fails.
     let _ = output.write_all(text.as_bytes());

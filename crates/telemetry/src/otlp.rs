@@ -17,9 +17,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use catga_host::Environment;
 
-use self::client::{Client, ExportError};
+use self::client::{CollectorClient, ExportError};
 use self::queue::SpanQueue;
-use self::settings::Settings;
+use self::settings::OtlpSettings;
 use crate::exporter::Exporter;
 
 /// The waits before the second and the third attempt to send a batch.
@@ -33,8 +33,8 @@ pub(crate) fn start_exporter(
     variables: &Environment,
     warnings: &mut Vec<String>,
 ) -> io::Result<Option<Arc<dyn Exporter>>> {
-    let configured = Settings::read(variables, warnings).and_then(|settings| {
-        settings.map(|settings| Ok((Client::new(&settings)?, settings))).transpose()
+    let configured = OtlpSettings::read(variables, warnings).and_then(|settings| {
+        settings.map(|settings| Ok((CollectorClient::new(&settings)?, settings))).transpose()
     });
     let (client, settings) = match configured {
         Ok(Some(configured)) => configured,
@@ -51,8 +51,8 @@ pub(crate) fn start_exporter(
 }
 
 struct BatchSender {
-    client: Client,
-    settings: Settings,
+    client: CollectorClient,
+    settings: OtlpSettings,
     queue: Arc<SpanQueue>,
 }
 

@@ -15,10 +15,10 @@ const SLOW_THRESHOLD: Duration = Duration::from_millis(250);
 ///
 /// It also exports the spans that the program opens with `tracing` within a sampled call.
 #[derive(Clone, Debug)]
-pub struct Tracer(pub(crate) Arc<Shared>);
+pub struct Tracer(pub(crate) Arc<SharedTracer>);
 
 #[derive(Debug)]
-pub(crate) struct Shared {
+pub(crate) struct SharedTracer {
     pub(crate) slow_threshold: Duration,
     pub(crate) sampler: Sampler,
     /// None without a collector.
@@ -45,7 +45,7 @@ impl Tracer {
             .inspect_err(|error| warnings.push(format!("{error}; using {SLOW_THRESHOLD:?}")));
         let sampler = Sampler::read(variables)
             .inspect_err(|error| warnings.push(format!("{error}; using parentbased_always_on")));
-        Ok(Self(Arc::new(Shared {
+        Ok(Self(Arc::new(SharedTracer {
             slow_threshold: slow_threshold.ok().flatten().unwrap_or(SLOW_THRESHOLD),
             sampler: sampler.unwrap_or_default(),
             exporter: start_exporter(variables, &mut warnings)?,
@@ -66,7 +66,7 @@ impl Tracer {
     /// The tracer in the subscriber of this thread.
     pub(crate) fn current() -> Option<Self> {
         let tracer = tracing::dispatcher::get_default(|it| it.downcast_ref::<Self>().cloned())?;
-        let Shared { warnings, warned, .. } = &*tracer.0;
+        let SharedTracer { warnings, warned, .. } = &*tracer.0;
         warned.call_once(|| warnings.iter().for_each(|warning| tracing::warn!("{warning}")));
         Some(tracer)
     }

@@ -10,12 +10,12 @@ use tracing_subscriber::fmt::MakeWriter;
 
 /// The value of `LOG_FORMAT`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Format {
+pub(super) enum LogFormat {
     Text,
     Json,
 }
 
-impl FromStr for Format {
+impl FromStr for LogFormat {
     type Err = ();
 
     fn from_str(text: &str) -> Result<Self, ()> {
@@ -29,19 +29,19 @@ impl FromStr for Format {
 
 /// Takes whole lines: the layer of `fmt` writes each event by one call, on the thread that logs it.
 #[derive(Clone, Debug)]
-pub(super) struct Lines {
+pub(super) struct LineWriter {
     writer: BackgroundWriter,
-    format: Format,
+    format: LogFormat,
     trace_id: Option<u128>,
 }
 
-impl Lines {
-    pub(super) fn new(writer: &BackgroundWriter, format: Format) -> Self {
+impl LineWriter {
+    pub(super) fn new(writer: &BackgroundWriter, format: LogFormat) -> Self {
         Self { writer: writer.clone(), format, trace_id: None }
     }
 }
 
-impl MakeWriter<'_> for Lines {
+impl MakeWriter<'_> for LineWriter {
     type Writer = Self;
 
     fn make_writer(&self) -> Self {
@@ -54,7 +54,7 @@ impl MakeWriter<'_> for Lines {
     }
 }
 
-impl Write for Lines {
+impl Write for LineWriter {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
         let extended = self.trace_id.and_then(|id| with_trace_id(line, self.format, id));
         self.writer.write_all(extended.as_deref().unwrap_or(line))?;
@@ -66,10 +66,10 @@ impl Write for Lines {
     }
 }
 
-fn with_trace_id(line: &[u8], format: Format, id: u128) -> Option<Vec<u8>> {
+fn with_trace_id(line: &[u8], format: LogFormat, id: u128) -> Option<Vec<u8>> {
     let (start, end) = match format {
-        Format::Text => (line.strip_suffix(b"\n")?, format!(" trace_id={id:032x}\n")),
-        Format::Json => (line.strip_suffix(b"}\n")?, format!(",\"trace_id\":\"{id:032x}\"}}\n")),
+        LogFormat::Text => (line.strip_suffix(b"\n")?, format!(" trace_id={id:032x}\n")),
+        LogFormat::Json => (line.strip_suffix(b"}\n")?, format!(",\"trace_id\":\"{id:032x}\"}}\n")),
     };
     Some([start, end.as_bytes()].concat())
 }
@@ -82,13 +82,13 @@ mod tests {
 
     use super::*;
 
-    fn log_of_a_call(format: Format) -> String {
+    fn log_of_a_call(format: LogFormat) -> String {
         let (reader, pipe) = io::pipe().expect("a pipe");
-        let lines = Lines::new(&BackgroundWriter::new(pipe).expect("a thread"), format);
+        let lines = LineWriter::new(&BackgroundWriter::new(pipe).expect("a thread"), format);
         let builder = tracing_subscriber::fmt().with_ansi(false).with_writer(lines);
         let dispatch = match format {
-            Format::Text => tracing::Dispatch::new(builder.finish()),
-            Format::Json => builder.json().flatten_event(true).finish().into(),
+            LogFormat::Text => tracing::Dispatch::new(builder.finish()),
+            LogFormat::Json => builder.json().flatten_event(true).finish().into(),
         };
         let mut context = Context::default();
         context.trace = Some(TraceContext { trace_id: 0xabc, span_id: 1, flags: 0 });
@@ -105,12 +105,15 @@ mod tests {
     #[test]
     fn a_line_of_a_handler_has_the_trace_id_once() {
         let id = format!("{:032x}", 0xabc);
-        let text = log_of_a_call(Format::Text);
+        let text = log_of_a_call(LogFormat::Text);
         assert!(text.contains(&format!("charged trace_id={id}\n")), "{text}");
         assert_eq!(text.matches("trace_id").count(), 2, "{text}");
         let trace_id = |line: &str| {
             serde_json::from_str::<serde_json::Value>(line).expect("JSON")["trace_id"].clone()
         };
-        assert_eq!(Vec::from_iter(log_of_a_call(Format::Json).lines().map(trace_id)), [&id, "own"]);
+        assert_eq!(
+            Vec::from_iter(log_of_a_call(LogFormat::Json).lines().map(trace_id)),
+            [&id, "own"]
+        );
     }
 }

@@ -18,13 +18,13 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 
-use super::settings::Settings;
+use super::settings::OtlpSettings;
 
 /// A longer response is read as an empty one.
 const RESPONSE_BYTES_MAX: usize = 64 << 10;
 
 /// Posts batches to the collector, each on a new connection. It follows no redirects and uses no proxy.
-pub(super) struct Client {
+pub(super) struct CollectorClient {
     /// Not that of the program, which may be busy or gone. It is some until the drop.
     runtime: Option<Runtime>,
     /// Some for `https`.
@@ -38,8 +38,8 @@ pub(super) struct ExportError {
     pub(super) retry_after: Option<Duration>,
 }
 
-impl Client {
-    pub(super) fn new(settings: &Settings) -> Result<Self, String> {
+impl CollectorClient {
+    pub(super) fn new(settings: &OtlpSettings) -> Result<Self, String> {
         let is_tls = settings.endpoint.scheme_str() == Some("https");
         let tls = is_tls.then(|| connector(settings.certificate.as_deref())).transpose()?;
         let runtime = Builder::new_current_thread().enable_all().max_blocking_threads(2).build();
@@ -47,7 +47,7 @@ impl Client {
     }
 
     /// Blocks until the collector has answered, or the timeout has passed. Returns the body of the response.
-    pub(super) fn post(&self, settings: &Settings, body: Bytes) -> Result<Bytes, ExportError> {
+    pub(super) fn post(&self, settings: &OtlpSettings, body: Bytes) -> Result<Bytes, ExportError> {
         let runtime = self.runtime.as_ref().expect("a client has its runtime until it is dropped");
         let exchange = async { timeout(settings.timeout, self.exchange(settings, body)).await };
         let mut retry_after = None;
@@ -67,7 +67,7 @@ impl Client {
 
     async fn exchange(
         &self,
-        Settings { endpoint, headers, .. }: &Settings,
+        OtlpSettings { endpoint, headers, .. }: &OtlpSettings,
         body: Bytes,
     ) -> Result<Response<Bytes>, Box<dyn Error>> {
         let host = endpoint.host().unwrap_or_default().trim_matches(['[', ']']);
@@ -98,7 +98,7 @@ impl Client {
     }
 }
 
-impl Drop for Client {
+impl Drop for CollectorClient {
     fn drop(&mut self) {
         // An ordinary drop panics within another runtime, and waits for a name lookup that hangs.
         if let Some(runtime) = self.runtime.take() {

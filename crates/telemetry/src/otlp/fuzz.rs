@@ -2,7 +2,7 @@ use catga_fuzz::Choices;
 use catga_host::Environment;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
-use super::settings::{Settings, pairs};
+use super::settings::{OtlpSettings, pairs};
 
 #[test]
 fn variables_of_the_exporter_are_read_or_named() {
@@ -17,7 +17,7 @@ fn variables_of_the_exporter_are_read_or_named() {
             ("OTEL_EXPORTER_OTLP_HEADERS", format!("key={}", choices.text(40))),
             ("OTEL_RESOURCE_ATTRIBUTES", choices.text(40)),
         ]);
-        match Settings::read(&variables, &mut Vec::new()) {
+        match OtlpSettings::read(&variables, &mut Vec::new()) {
             Ok(settings) => assert!(settings.is_some_and(|it| it.endpoint.host().is_some())),
             Err(error) => assert!(error.contains("OTEL_"), "{error}"),
         }

@@ -8,7 +8,7 @@ use crate::exporter::Exporter;
 
 /// How spans wait for their request.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Batching {
+pub(super) struct BatchOptions {
     pub(super) queue_spans: usize,
     pub(super) batch_spans: usize,
     /// How long a batch that is not full waits.
@@ -18,7 +18,7 @@ pub(super) struct Batching {
 /// The spans that wait for the thread of the exporter.
 #[derive(Debug)]
 pub(super) struct SpanQueue {
-    batching: Batching,
+    batching: BatchOptions,
     state: Mutex<State>,
     /// Notified when a batch is full, when the queue closes, and when the thread ends.
     changed: Condvar,
@@ -34,13 +34,13 @@ struct State {
 }
 
 impl SpanQueue {
-    pub(super) fn new(batching: Batching) -> Self {
+    pub(super) fn new(batching: BatchOptions) -> Self {
         Self { batching, state: Mutex::default(), changed: Condvar::new(), lost: AtomicU64::new(0) }
     }
 
     /// Waits for the next batch; none once the queue is closed and empty.
     pub(super) fn next_batch(&self) -> Option<Vec<Span>> {
-        let Batching { batch_spans, delay, .. } = self.batching;
+        let BatchOptions { batch_spans, delay, .. } = self.batching;
         loop {
             let mut state = self.wait(delay, |it| it.is_closed || it.spans.len() >= batch_spans);
             let count = state.spans.len().min(batch_spans);

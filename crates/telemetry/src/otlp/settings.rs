@@ -10,7 +10,7 @@ use hyper::header::{HeaderName, HeaderValue};
 use hyper::{HeaderMap, Uri};
 use percent_encoding::percent_decode_str;
 
-use super::queue::Batching;
+use super::queue::BatchOptions;
 
 /// Variables that would have an effect with an SDK of OpenTelemetry, and the values that describe this exporter.
 const IGNORED: [(&str, &str, &str); 8] = [
@@ -34,17 +34,17 @@ macro_rules! option {
 }
 
 #[derive(Debug)]
-pub(super) struct Settings {
+pub(super) struct OtlpSettings {
     pub(super) endpoint: Uri,
     pub(super) headers: HeaderMap,
     pub(super) timeout: Duration,
     /// The file of the CAs; none for those of the system.
     pub(super) certificate: Option<PathBuf>,
     pub(super) resource: Vec<(String, String)>,
-    pub(super) batching: Batching,
+    pub(super) batching: BatchOptions,
 }
 
-impl Settings {
+impl OtlpSettings {
     /// None if no collector is named, or traces are switched off.
     pub(super) fn read(
         variables: &Environment,
@@ -82,7 +82,7 @@ impl Settings {
             timeout: Duration::from_millis(number(option!(variables, "TIMEOUT"), 10_000)?.into()),
             certificate: certificate.map_err(|error| error.to_string())?,
             resource: resource(variables)?,
-            batching: Batching {
+            batching: BatchOptions {
                 queue_spans,
                 batch_spans: queue_spans
                     .min(number("OTEL_BSP_MAX_EXPORT_BATCH_SIZE", 512)? as usize),
@@ -175,7 +175,7 @@ mod tests {
         let base = Some((ENDPOINT, "http://localhost:4318/")).filter(|_| variable.0 != ENDPOINT);
         let mut warnings = Vec::new();
         let settings =
-            Settings::read(&base.into_iter().chain([variable]).collect(), &mut warnings)?;
+            OtlpSettings::read(&base.into_iter().chain([variable]).collect(), &mut warnings)?;
         Ok((settings.map(|settings| settings.endpoint.to_string()), warnings))
     }
 
