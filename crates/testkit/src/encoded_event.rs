@@ -5,7 +5,7 @@ use catga_core::{
     Context, Message, MessageId, NewEvent, Offset, RecordedEvent, StreamEvent, Timestamp, Tx,
 };
 
-use crate::past::Past;
+use crate::past::PastEvents;
 use crate::value::{Read, Value};
 
 /// An encoded event, and how its payload is decoded.
@@ -20,7 +20,8 @@ impl EncodedEvent {
     #[track_caller]
     pub(crate) fn of<E: StreamEvent>(event: E) -> Self {
         let (id, now) = (MessageId::default(), Timestamp::default());
-        let mut tx = Tx::new(id, 0, now, Offset::ZERO, Context::default(), Arc::<Past>::default());
+        let mut tx =
+            Tx::new(id, 0, now, Offset::ZERO, Context::default(), Arc::<PastEvents>::default());
         tx.append(event);
         let staged = tx.finish().map(|staged| staged.events);
         match staged.as_deref() {
@@ -33,13 +34,13 @@ impl EncodedEvent {
 
 /// The decoders of payloads, by event name.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Readers {
+pub(crate) struct PayloadDecoders {
     by_name: BTreeMap<String, Read>,
     /// The format of the message under test, which its events usually share.
     pub(crate) fallback: Option<Read>,
 }
 
-impl Readers {
+impl PayloadDecoders {
     pub(crate) fn add(&mut self, written: &EncodedEvent) {
         self.by_name.insert(written.event.name.to_string(), written.read);
     }

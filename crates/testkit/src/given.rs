@@ -12,9 +12,9 @@ use catga_core::{
 use uuid::Uuid;
 
 use crate::clock::START;
-use crate::encoded_event::{EncodedEvent, Readers};
+use crate::encoded_event::{EncodedEvent, PayloadDecoders};
 use crate::events::IntoEvents;
-use crate::past::{INCARNATION, Past};
+use crate::past::{INCARNATION, PastEvents};
 
 pub use self::running::Enter;
 pub(crate) use self::running::encoded;
@@ -22,10 +22,10 @@ pub(crate) use self::running::encoded;
 /// Begins a test, without any events.
 pub fn given() -> Given {
     Given {
-        past: Past::default(),
+        past: PastEvents::default(),
         now: START,
         context: Context::default(),
-        readers: Readers::default(),
+        readers: PayloadDecoders::default(),
     }
 }
 
@@ -36,10 +36,10 @@ pub fn given() -> Given {
 /// `Given`.
 #[derive(Clone, Debug)]
 pub struct Given {
-    pub(crate) past: Past,
+    pub(crate) past: PastEvents,
     now: Timestamp,
     pub(crate) context: Context,
-    readers: Readers,
+    readers: PayloadDecoders,
 }
 
 impl Given {
@@ -177,14 +177,14 @@ impl Given {
     }
 
     /// Appends the events of a command.
-    pub(crate) fn append(&mut self, events: Vec<NewEvent>, readers: Readers) {
+    pub(crate) fn append(&mut self, events: Vec<NewEvent>, readers: PayloadDecoders) {
         self.readers = readers;
         for event in events {
             self.past.record(event, self.now);
         }
     }
 
-    pub(crate) fn into_past(self) -> Past {
+    pub(crate) fn into_past(self) -> PastEvents {
         self.past
     }
 

@@ -13,9 +13,9 @@ pub(crate) const INCARNATION: u64 = 1;
 
 /// The events that were recorded before, each as its own effect.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Past(Vec<RecordedEvent>);
+pub(crate) struct PastEvents(Vec<RecordedEvent>);
 
-impl Past {
+impl PastEvents {
     /// Records `event` as a journal would, with the next offset and the next version of its stream.
     pub(crate) fn record(&mut self, event: NewEvent, at: Timestamp) {
         let offset = self.offset().next();
@@ -69,7 +69,7 @@ impl Past {
 }
 
 /// For transactions under test.
-impl Source for Past {
+impl Source for PastEvents {
     fn read_stream<'a>(
         &'a self,
         stream: &'a StreamName,

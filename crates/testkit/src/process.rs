@@ -20,11 +20,11 @@ struct State {
     tasks: u64,
     /// Tasks that were woken while the process was paused.
     woken: BTreeMap<u64, Waker>,
-    adopted: BTreeMap<u64, Adopted>,
+    adopted: BTreeMap<u64, AdoptedTask>,
 }
 
 /// A task that other code spawns.
-enum Adopted {
+enum AdoptedTask {
     /// It has not been polled yet, and may never be.
     New(BoxFuture<'static, ()>),
     Running(Waker),
@@ -55,7 +55,7 @@ impl Process {
     pub(crate) fn adopt(self: &Arc<Self>, task: BoxFuture<'static, ()>) -> BoxFuture<'static, ()> {
         let mut state = self.lock();
         let (number, generation) = (state.next_task(), state.generation);
-        state.adopted.insert(number, Adopted::New(task));
+        state.adopted.insert(number, AdoptedTask::New(task));
         drop(state);
         let process = Arc::clone(self);
         Box::pin(ProcessTask { process, number, adopted_in: Some(generation), task: None })
@@ -88,11 +88,11 @@ impl Process {
         let mut never_ran = Vec::new();
         for (number, adopted) in adopted {
             match adopted {
-                Adopted::New(task) => never_ran.push(task),
-                Adopted::Running(waker) => {
+                AdoptedTask::New(task) => never_ran.push(task),
+                AdoptedTask::Running(waker) => {
                     ending.push(number);
                     wakes.push(waker.clone());
-                    state.adopted.insert(number, Adopted::Running(waker));
+                    state.adopted.insert(number, AdoptedTask::Running(waker));
                 }
             }
         }
@@ -118,8 +118,8 @@ impl Process {
             return Action::Pause;
         }
         if adopted_in.is_some()
-            && let Some(Adopted::New(task)) =
-                state.adopted.insert(number, Adopted::Running(waker.clone()))
+            && let Some(AdoptedTask::New(task)) =
+                state.adopted.insert(number, AdoptedTask::Running(waker.clone()))
         {
             return Action::Begin(task);
         }

@@ -17,7 +17,7 @@ use catga_runtime::{Builder, CallOptions, Wiring};
 pub use self::end::SagaEnd;
 use self::faults::{FaultSearch, describe};
 use self::injector::Injector;
-use self::scenario::{Action, Scenario};
+use self::scenario::{Scenario, ScenarioAction};
 use crate::encoded_event::EncodedEvent;
 use crate::given::encoded;
 use crate::{Given, block_on};
@@ -127,13 +127,13 @@ impl<S: Service, C: Command> SagaTest<S, C> {
     /// If the event cannot be encoded.
     #[track_caller]
     pub fn publish_after<E: StreamEvent>(mut self, time: Duration, event: E) -> Self {
-        self.scenario.add(time, Action::Publish(EncodedEvent::of(event).event));
+        self.scenario.add(time, ScenarioAction::Publish(EncodedEvent::of(event).event));
         self
     }
 
     /// Cancels the saga in each run, this long after it has begun. A saga without an end needs it.
     pub fn cancel_after(mut self, time: Duration) -> Self {
-        self.scenario.add(time, Action::Cancel);
+        self.scenario.add(time, ScenarioAction::Cancel);
         self
     }
 

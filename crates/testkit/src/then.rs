@@ -9,7 +9,7 @@ use std::fmt;
 
 use catga_core::{Answer, Condition, DomainError, Failure, NewEvent, Staged};
 
-use crate::encoded_event::Readers;
+use crate::encoded_event::PayloadDecoders;
 use crate::given::Given;
 
 /// The result of the command under test: its answer, the events that it recorded, and the conditions of its
@@ -24,7 +24,7 @@ pub struct Then<R, E> {
     pub(crate) given: Given,
     pub(crate) answer: Answer<R, E>,
     pub(crate) staged: Staged,
-    pub(crate) readers: Readers,
+    pub(crate) readers: PayloadDecoders,
 }
 
 impl<R, E> Then<R, E> {

@@ -209,7 +209,7 @@ impl VirtualHost {
     }
 
     async fn stop(&self, lost: Lost) {
-        let _ending = Ending::begin(&self.ending);
+        let _ending = StopGuard::begin(&self.ending);
         // First, because a dead process has no further effect, whatever its tasks do while they are
         // dropped.
         self.network.iter().for_each(|network| match lost {
@@ -324,16 +324,16 @@ impl fmt::Debug for VirtualHost {
 }
 
 /// Counts a running call of [`VirtualHost::stop`].
-struct Ending<'a>(&'a AtomicU64);
+struct StopGuard<'a>(&'a AtomicU64);
 
-impl<'a> Ending<'a> {
+impl<'a> StopGuard<'a> {
     fn begin(ending: &'a AtomicU64) -> Self {
         ending.fetch_add(1, Ordering::Relaxed);
         Self(ending)
     }
 }
 
-impl Drop for Ending<'_> {
+impl Drop for StopGuard<'_> {
     fn drop(&mut self) {
         self.0.fetch_sub(1, Ordering::Relaxed);
     }

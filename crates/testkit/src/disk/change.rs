@@ -5,14 +5,14 @@ use std::path::Path;
 use std::sync::Arc;
 
 use super::content::Content;
-use super::state::State;
+use super::state::DiskState;
 
 /// Identifies a file, whatever its name is.
 pub(super) type FileId = u64;
 
-/// A change of a disk. Applying it to a [`State`] gives the next state.
+/// A change of a disk. Applying it to a [`DiskState`] gives the next state.
 #[derive(Clone, Debug)]
-pub(super) enum Change {
+pub(super) enum DiskChange {
     Content(FileId, ContentChange),
     Name(NameChange),
     /// A sync of a file: all changes up to `upto` are durable, or will never be if it failed.
@@ -36,7 +36,7 @@ pub(super) enum Change {
         mask: u8,
     },
     /// A power loss, with the state after it.
-    Crashed(Box<State>),
+    Crashed(Box<DiskState>),
 }
 
 /// A change of the content of a file.
@@ -109,7 +109,7 @@ pub(super) enum DirEntry {
 }
 
 /// The line of a trace. It has the length and the hash of written data.
-impl fmt::Display for Change {
+impl fmt::Display for DiskChange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Content(file, ContentChange::Write { at, data }) => {

@@ -3,7 +3,7 @@ use fastrand::Rng;
 use super::change::{ContentChange, NameChange};
 use super::content::Content;
 use super::counts::Counts;
-use super::state::{Image, State};
+use super::state::{DiskState, Image};
 
 /// A disk writes a sector atomically: a torn write consists of whole sectors.
 const SECTOR: u64 = 512;
@@ -58,7 +58,7 @@ impl LossPattern {
     }
 }
 
-impl State {
+impl DiskState {
     /// The state after a crash that loses `lost`. Adds the losses to `counts`.
     pub(super) fn after_crash(&self, lost: Lost, random: &mut Rng, counts: &mut Counts) -> Self {
         let mut found = self.durable.clone();

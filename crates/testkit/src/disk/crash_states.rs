@@ -2,12 +2,12 @@ use std::vec;
 
 use fastrand::Rng;
 
-use super::change::Change;
+use super::change::DiskChange;
 use super::counts::Counts;
 use super::crash::Lost;
 use super::recording::Recording;
 use super::sim_disk::SimDisk;
-use super::state::State;
+use super::state::DiskState;
 
 /// The possible states of a disk after a power loss at any moment of a [`Recording`]: before the first
 /// change, and after each.
@@ -46,8 +46,8 @@ use super::state::State;
 /// ```
 #[derive(Debug)]
 pub struct CrashStates {
-    state: State,
-    changes: vec::IntoIter<Change>,
+    state: DiskState,
+    changes: vec::IntoIter<DiskChange>,
     /// How many changes were replayed.
     after: usize,
     /// The index of the next state at this moment.

@@ -7,19 +7,19 @@ use std::time::Duration;
 
 use fastrand::Rng;
 
-use super::change::{Change, ContentChange, DirEntry, FileId, NameChange};
+use super::change::{ContentChange, DirEntry, DiskChange, FileId, NameChange};
 use super::counts::Counts;
 use super::crash::{Lost, sectors};
 use super::fault::{Call, Faults};
 use super::paths::dir_of;
 use super::recording::Recording;
-use super::state::{Image, State};
+use super::state::{DiskState, Image};
 use super::syncing::PendingSync;
 use crate::Trace;
 
 /// The state of a [`SimDisk`](super::SimDisk), behind its lock.
 pub(super) struct DiskInner {
-    pub(super) state: State,
+    pub(super) state: DiskState,
     pub(super) random: Rng,
     /// Counts the processes that have used the disk: the handles of earlier ones are invalid.
     pub(super) generation: u64,
@@ -42,7 +42,7 @@ pub(super) struct DiskInner {
 }
 
 impl DiskInner {
-    pub(super) fn new(state: State, seed: u64) -> Self {
+    pub(super) fn new(state: DiskState, seed: u64) -> Self {
         Self {
             state,
             random: Rng::with_seed(seed),
@@ -64,7 +64,7 @@ impl DiskInner {
     }
 
     /// Applies a change. All changes go through here, so that they are traced and recorded.
-    pub(super) fn perform(&mut self, change: Change) {
+    pub(super) fn perform(&mut self, change: DiskChange) {
         self.trace.note(&change);
         self.state.apply(&change);
         if let Some(recording) = &mut self.recording {
@@ -137,7 +137,7 @@ impl DiskInner {
             return Err(self.full(path));
         }
         let file = self.state.next_file;
-        self.perform(Change::Name(NameChange::Create { path: Arc::clone(path), file }));
+        self.perform(DiskChange::Name(NameChange::Create { path: Arc::clone(path), file }));
         Ok(file)
     }
 
@@ -168,7 +168,7 @@ impl DiskInner {
         if !written.is_empty() {
             self.counts.writes += 1;
             let change = ContentChange::Write { at, data: written.into() };
-            self.perform(Change::Content(file, change));
+            self.perform(DiskChange::Content(file, change));
         }
         fault?;
         if fits < data.len() { Err(self.full(path)) } else { Ok(()) }
@@ -187,7 +187,7 @@ impl DiskInner {
         } else {
             self.counts.crashes += 1;
             let found = self.state.after_crash(lost, &mut self.random, &mut self.counts);
-            self.perform(Change::Crashed(Box::new(found)));
+            self.perform(DiskChange::Crashed(Box::new(found)));
         }
     }
 
@@ -198,9 +198,9 @@ impl DiskInner {
         self.open.clear();
         self.locks.clear();
         self.trace.note("wiped");
-        let State { seq, next_file, .. } = self.state;
-        let empty = State::durable(seq, next_file, Image::default());
-        self.perform(Change::Crashed(Box::new(empty)));
+        let DiskState { seq, next_file, .. } = self.state;
+        let empty = DiskState::durable(seq, next_file, Image::default());
+        self.perform(DiskChange::Crashed(Box::new(empty)));
     }
 
     /// Frees the files that have neither a name nor an open handle.

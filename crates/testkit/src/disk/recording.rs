@@ -1,16 +1,16 @@
-use super::change::Change;
-use super::state::State;
+use super::change::DiskChange;
+use super::state::DiskState;
 
 /// The changes of a disk since [`SimDisk::record`](super::SimDisk::record), and its state before them.
 /// Clones share the written data.
 #[derive(Clone, Debug)]
 pub struct Recording {
-    pub(super) base: State,
-    pub(super) changes: Vec<Change>,
+    pub(super) base: DiskState,
+    pub(super) changes: Vec<DiskChange>,
 }
 
 impl Recording {
-    pub(super) fn of(base: State) -> Self {
+    pub(super) fn of(base: DiskState) -> Self {
         Self { base, changes: Vec::new() }
     }
 

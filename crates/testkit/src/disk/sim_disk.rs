@@ -5,14 +5,14 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use super::change::{Change, DirEntry};
+use super::change::{DirEntry, DiskChange};
 use super::counts::Counts;
 use super::crash::Lost;
 use super::fault::Fault;
 use super::inner::{DiskInner, io_error};
 use super::paths::absolute;
 use super::recording::Recording;
-use super::state::State;
+use super::state::DiskState;
 use crate::Trace;
 
 /// The disk of a simulated machine. It outlives the processes of the machine, loses unsynced changes in a
@@ -55,13 +55,13 @@ pub struct SimDisk {
 impl SimDisk {
     /// An empty disk of 1 TiB, whose syncs take up to 3 ms. `seed` determines all random decisions.
     pub fn new(seed: u64) -> Self {
-        let disk = Self::with_state(State::default(), seed);
+        let disk = Self::with_state(DiskState::default(), seed);
         disk.set_sync_time(Duration::from_micros(200)..=Duration::from_millis(3));
         disk
     }
 
     /// A disk whose syncs take no time.
-    pub(super) fn with_state(state: State, seed: u64) -> Self {
+    pub(super) fn with_state(state: DiskState, seed: u64) -> Self {
         Self { inner: Arc::new(Mutex::new(DiskInner::new(state, seed))) }
     }
 
@@ -131,7 +131,7 @@ impl SimDisk {
             return Err(io_error(io::ErrorKind::UnexpectedEof, &path));
         }
         inner.counts.flips += 1;
-        inner.perform(Change::Flipped { file, at: byte, mask: 1 << (byte % 8) });
+        inner.perform(DiskChange::Flipped { file, at: byte, mask: 1 << (byte % 8) });
         Ok(())
     }
 

@@ -4,7 +4,7 @@ use std::sync::{Arc, MutexGuard};
 
 use catga_host::{BoxFuture, File};
 
-use super::change::{Change, ContentChange, FileId};
+use super::change::{ContentChange, DiskChange, FileId};
 use super::content::Content;
 use super::fault::Call;
 use super::inner::{DiskInner, io_error};
@@ -73,7 +73,7 @@ impl File for SimFile {
             return Err(inner.full(&self.path));
         }
         if missing > 0 || content.len() < len {
-            inner.perform(Change::Content(self.file, ContentChange::Allocate(len)));
+            inner.perform(DiskChange::Content(self.file, ContentChange::Allocate(len)));
         }
         Ok(())
     }
@@ -82,7 +82,7 @@ impl File for SimFile {
         let mut inner = self.inner_for_write()?;
         inner.check_fault(Call::Resize, &self.path)?;
         if self.content(&inner)?.len() != len {
-            inner.perform(Change::Content(self.file, ContentChange::SetLen(len)));
+            inner.perform(DiskChange::Content(self.file, ContentChange::SetLen(len)));
         }
         Ok(())
     }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use catga_host::{BoxFuture, File, Files, Lock, Open};
 
-use super::change::{Change, DirEntry, NameChange};
+use super::change::{DirEntry, DiskChange, NameChange};
 use super::fault::Call;
 use super::inner::io_error;
 use super::paths::{absolute, dir_of};
@@ -61,7 +61,7 @@ impl Files for SimDisk {
                     inner.check_writable()?;
                 }
                 for dir in missing.into_iter().rev() {
-                    inner.perform(Change::Name(NameChange::MakeDir { path: dir.into() }));
+                    inner.perform(DiskChange::Name(NameChange::MakeDir { path: dir.into() }));
                 }
                 inner.begin_sync(self, SyncTarget::NewDir(Arc::clone(&path)), None)
             };
@@ -93,7 +93,7 @@ impl Files for SimDisk {
             return Err(io_error(io::ErrorKind::IsADirectory, &to));
         }
         if from != to {
-            inner.perform(Change::Name(NameChange::Rename { from, to, file }));
+            inner.perform(DiskChange::Name(NameChange::Rename { from, to, file }));
             inner.sweep();
         }
         Ok(())
@@ -105,7 +105,7 @@ impl Files for SimDisk {
         inner.check_fault(Call::Remove, &path)?;
         inner.check_writable()?;
         inner.file(&path)?;
-        inner.perform(Change::Name(NameChange::Remove { path }));
+        inner.perform(DiskChange::Name(NameChange::Remove { path }));
         inner.sweep();
         Ok(())
     }

@@ -3,14 +3,14 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::Path;
 use std::sync::Arc;
 
-use super::change::{Change, ContentChange, DirEntry, FileId, NameChange};
+use super::change::{ContentChange, DirEntry, DiskChange, FileId, NameChange};
 use super::content::Content;
 
 /// Everything on a disk: the readable state, the durable state, and the changes between them.
 ///
 /// It depends only on the changes, so that a recording can be replayed.
 #[derive(Clone, Debug, Default)]
-pub(super) struct State {
+pub(super) struct DiskState {
     /// The number of changes.
     pub(super) seq: u64,
     pub(super) next_file: FileId,
@@ -44,44 +44,44 @@ impl Image {
     }
 }
 
-impl State {
+impl DiskState {
     /// A state without any other changes.
     pub(super) fn durable(seq: u64, next_file: FileId, durable: Image) -> Self {
         let live = durable.clone();
         Self { seq, next_file, live, durable, contents: BTreeMap::new(), names: Vec::new() }
     }
 
-    pub(super) fn apply(&mut self, change: &Change) {
+    pub(super) fn apply(&mut self, change: &DiskChange) {
         self.seq += 1;
         match change {
-            Change::Content(file, change) => {
+            DiskChange::Content(file, change) => {
                 change.apply(self.live.files.entry(*file).or_default());
                 self.contents.entry(*file).or_default().push((self.seq, change.clone()));
             }
-            Change::Name(change) => self.apply_name(change),
-            Change::Synced { file, upto, succeeded } => {
+            DiskChange::Name(change) => self.apply_name(change),
+            DiskChange::Synced { file, upto, succeeded } => {
                 self.settle_content(*file, *upto, *succeeded);
             }
-            Change::DirSynced { dir, upto, succeeded } => {
+            DiskChange::DirSynced { dir, upto, succeeded } => {
                 let within = |path: &Arc<Path>| path.parent() == Some(&**dir);
                 let is_covered =
                     |seq, change: &NameChange| seq <= *upto && change.paths().any(within);
                 self.settle_names(*succeeded, is_covered);
             }
-            Change::DirMade(dir) => self.settle_names(true, |_, change| match change {
+            DiskChange::DirMade(dir) => self.settle_names(true, |_, change| match change {
                 NameChange::MakeDir { path } => dir.starts_with(path),
                 _ => false,
             }),
-            Change::Flipped { file, at, mask } => {
+            DiskChange::Flipped { file, at, mask } => {
                 for image in [&mut self.live, &mut self.durable] {
                     if let Some(content) = image.files.get_mut(file) {
                         content.flip(*at, *mask);
                     }
                 }
             }
-            Change::Crashed(found) => {
+            DiskChange::Crashed(found) => {
                 let seq = self.seq;
-                *self = Self { seq, ..State::clone(found) };
+                *self = Self { seq, ..DiskState::clone(found) };
             }
         }
     }

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::change::{Change, FileId};
+use super::change::{DiskChange, FileId};
 use super::inner::DiskInner;
 use super::sim_disk::SimDisk;
 
@@ -74,17 +74,17 @@ impl DiskInner {
         let succeeded = error.is_none();
         match target {
             SyncTarget::File(file) => {
-                self.perform(Change::Synced { file, upto, succeeded });
+                self.perform(DiskChange::Synced { file, upto, succeeded });
                 self.counts.syncs += u64::from(succeeded);
                 self.counts.failed_syncs += u64::from(!succeeded);
             }
             SyncTarget::Dir(dir) => {
-                self.perform(Change::DirSynced { dir, upto, succeeded });
+                self.perform(DiskChange::DirSynced { dir, upto, succeeded });
                 self.sweep();
                 self.counts.dir_syncs += u64::from(succeeded);
                 self.counts.failed_syncs += u64::from(!succeeded);
             }
-            SyncTarget::NewDir(dir) => self.perform(Change::DirMade(dir)),
+            SyncTarget::NewDir(dir) => self.perform(DiskChange::DirMade(dir)),
         }
         error.map_or(Ok(()), Err)
     }

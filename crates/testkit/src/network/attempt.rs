@@ -8,7 +8,7 @@ use super::connection::{Connection, Payload, Side, Socket};
 use super::delivery::NO_ROOM_WAIT;
 use super::machine::{BACKLOG_MAX, MachineId};
 use super::sending::ended;
-use super::state::{Event, NetworkState};
+use super::state::{NetworkEvent, NetworkState};
 
 /// A `connect` that has not returned yet.
 pub(super) struct Attempt {
@@ -43,7 +43,7 @@ impl NetworkState {
         let attempt = Attempt { from, to, step: Step::Requested, waker: None };
         self.attempts.insert(number, attempt);
         let latency = self.paths.draw_latency(from.0, to.0);
-        self.schedule_in(latency, Event::Attempt(number));
+        self.schedule_in(latency, NetworkEvent::Attempt(number));
         Ok(Some(number))
     }
 
@@ -92,12 +92,12 @@ impl NetworkState {
             Step::Requested => {
                 let listening = self.machines[to.0].listeners.get(&to.1);
                 if listening.is_some_and(|it| it.backlog.len() >= BACKLOG_MAX) {
-                    return self.schedule_in(NO_ROOM_WAIT, Event::Attempt(number));
+                    return self.schedule_in(NO_ROOM_WAIT, NetworkEvent::Attempt(number));
                 }
                 let answer = Step::Answered(listening.map(|listening| listening.id));
                 self.set_step(number, answer);
                 let latency = self.paths.draw_latency(to.0, from.0);
-                self.schedule_in(latency, Event::Attempt(number));
+                self.schedule_in(latency, NetworkEvent::Attempt(number));
             }
             Step::Answered(_) if !self.is_open(to.0, from.0) => self.hold_attempt(number),
             Step::Answered(listener) => {
@@ -135,7 +135,7 @@ impl NetworkState {
         for (number, from, to) in held {
             self.set_step(number, Step::Requested);
             let delay = self.paths.draw_retransmission(from, to);
-            self.schedule_in(delay, Event::Attempt(number));
+            self.schedule_in(delay, NetworkEvent::Attempt(number));
         }
     }
 

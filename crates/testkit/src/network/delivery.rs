@@ -6,7 +6,7 @@ use tokio::time::Instant;
 
 use super::connection::{Ack, EndState, Payload, Segment, Side};
 use super::machine::{BACKLOG_MAX, MachineId};
-use super::state::{Event, NetworkState};
+use super::state::{NetworkEvent, NetworkState};
 
 /// The delay of a retry after a full backlog: the first retransmission timeout of TCP.
 pub(super) const NO_ROOM_WAIT: Duration = Duration::from_secs(1);
@@ -24,7 +24,7 @@ impl NetworkState {
             let Some(due) = pipe.segments.front().map(|first| first.due) else { return };
             if due > now {
                 pipe.is_scheduled = true;
-                return self.schedule(due, Event::Deliver(connection, side));
+                return self.schedule(due, NetworkEvent::Deliver(connection, side));
             }
             if !is_open {
                 return self.hold(connection, side);
@@ -182,7 +182,7 @@ impl NetworkState {
             segment.due = segment.due.max(due);
         }
         pipe.is_scheduled = true;
-        self.schedule(due, Event::Deliver(connection, side));
+        self.schedule(due, NetworkEvent::Deliver(connection, side));
     }
 
     fn release_ack(
@@ -200,7 +200,7 @@ impl NetworkState {
         if let Ack::HeldBack(bytes) = it.pipe(side).ack {
             it.pipe(side).ack = Ack::InFlight(bytes);
             let delay = self.paths.draw_retransmission(reader, writer);
-            self.schedule_in(delay, Event::Ack(connection, side));
+            self.schedule_in(delay, NetworkEvent::Ack(connection, side));
         }
     }
 }

@@ -3,11 +3,11 @@ use std::task::{Context, Poll, ready};
 
 use tokio::time::{Instant, Sleep, sleep_until};
 
-use super::sim_network::{SimNetwork, Weak};
+use super::sim_network::{SimNetwork, WeakNetwork};
 
 /// The task that processes the events of a network when they are due. It ends with the network.
 pub(super) struct EventLoop {
-    network: Weak,
+    network: WeakNetwork,
     sleep: Pin<Box<Sleep>>,
 }
 

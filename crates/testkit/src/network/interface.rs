@@ -10,7 +10,7 @@ use super::machine::MachineId;
 use super::sending::ended;
 use super::sim_network::SimNetwork;
 use super::state::NetworkState;
-use super::stream::Stream;
+use super::stream::SimStream;
 
 /// The connection of a host to its network.
 pub(crate) struct NetworkInterface {
@@ -161,7 +161,7 @@ async fn connect(
     let guard = AttemptGuard { network, number };
     let done = poll_fn(|cx| guard.network.with(|net| net.poll_attempt(number, cx)));
     let socket = done.await?;
-    Ok(Connection::new(Stream { network: network.clone(), socket }))
+    Ok(Connection::new(SimStream { network: network.clone(), socket }))
 }
 
 /// Abandons an attempt that is dropped before it is done.

@@ -10,7 +10,7 @@ use super::machine::MachineId;
 use super::sending::ended;
 use super::sim_network::SimNetwork;
 use super::state::NetworkState;
-use super::stream::Stream;
+use super::stream::SimStream;
 
 /// A port on which a process listens.
 pub(super) struct SimListener {
@@ -29,7 +29,7 @@ impl Accept for SimListener {
             let accepted = poll_fn(|cx| self.network.with(|net| net.poll_accept(&call, cx)));
             let (socket, peer) = accepted.await?;
             let network = self.network.clone();
-            Ok((Connection::new(Stream { network, socket }), peer))
+            Ok((Connection::new(SimStream { network, socket }), peer))
         })
     }
 

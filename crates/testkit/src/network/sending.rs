@@ -7,7 +7,7 @@ use tokio::io::ReadBuf;
 use tokio::time::Instant;
 
 use super::connection::{Ack, CHUNK_BYTES, EndState, Payload, Segment, Side, Socket, WINDOW_BYTES};
-use super::state::{Event, NetworkState};
+use super::state::{NetworkEvent, NetworkState};
 
 /// A reader acknowledges when it has read this much, like TCP.
 const ACK_BYTES: usize = WINDOW_BYTES / 4;
@@ -140,7 +140,7 @@ impl NetworkState {
         if pipe.is_held {
             self.counts.held_back += 1;
         } else if !std::mem::replace(&mut pipe.is_scheduled, true) {
-            self.schedule(due, Event::Deliver(connection, side));
+            self.schedule(due, NetworkEvent::Deliver(connection, side));
         }
     }
 
@@ -152,7 +152,7 @@ impl NetworkState {
         if pipe.ack == Ack::None && pipe.read_bytes >= ACK_BYTES {
             pipe.ack = Ack::InFlight(std::mem::take(&mut pipe.read_bytes));
             let latency = self.paths.draw_latency(reader, writer);
-            self.schedule_in(latency, Event::Ack(connection, side));
+            self.schedule_in(latency, NetworkEvent::Ack(connection, side));
         }
     }
 }

@@ -52,7 +52,7 @@ pub struct SimNetwork {
 }
 
 /// A weak reference to a network.
-pub(super) struct Weak(sync::Weak<Mutex<NetworkState>>);
+pub(super) struct WeakNetwork(sync::Weak<Mutex<NetworkState>>);
 
 impl SimNetwork {
     /// A network without machines, with latencies of 0.1 to 2 ms. `seed` determines all random decisions;
@@ -198,8 +198,8 @@ impl SimNetwork {
         changed
     }
 
-    pub(super) fn downgrade(&self) -> Weak {
-        Weak(Arc::downgrade(&self.net))
+    pub(super) fn downgrade(&self) -> WeakNetwork {
+        WeakNetwork(Arc::downgrade(&self.net))
     }
 
     #[track_caller]
@@ -211,7 +211,7 @@ impl SimNetwork {
     }
 }
 
-impl Weak {
+impl WeakNetwork {
     pub(super) fn upgrade(&self) -> Option<SimNetwork> {
         self.0.upgrade().map(|net| SimNetwork { net })
     }

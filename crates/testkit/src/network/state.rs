@@ -29,7 +29,7 @@ pub(super) struct NetworkState {
     pub(super) attempts: BTreeMap<u64, Attempt>,
     pub(super) connections: BTreeMap<u64, Connection>,
     /// Ordered by time, and then by the order in which they were scheduled.
-    events: BTreeMap<(Instant, u64), Event>,
+    events: BTreeMap<(Instant, u64), NetworkEvent>,
     /// The last id that was assigned.
     last_id: u64,
     /// Wakes the event loop, and when it will wake by itself.
@@ -42,7 +42,7 @@ pub(super) struct NetworkState {
 }
 
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Event {
+pub(super) enum NetworkEvent {
     /// Delivers the segments of this end that are due.
     Deliver(u64, Side),
     /// Delivers an acknowledgement to this end.
@@ -96,7 +96,7 @@ impl NetworkState {
         self.machines[to].is_up && !self.paths.is_cut(from, to)
     }
 
-    pub(super) fn schedule(&mut self, due: Instant, event: Event) {
+    pub(super) fn schedule(&mut self, due: Instant, event: NetworkEvent) {
         let number = self.next_id();
         self.events.insert((due, number), event);
         if self.armed.is_none_or(|armed| due < armed) {
@@ -104,7 +104,7 @@ impl NetworkState {
         }
     }
 
-    pub(super) fn schedule_in(&mut self, delay: Duration, event: Event) {
+    pub(super) fn schedule_in(&mut self, delay: Duration, event: NetworkEvent) {
         self.schedule(Instant::now() + delay, event);
     }
 
@@ -119,9 +119,9 @@ impl NetworkState {
                 break;
             }
             match next.remove() {
-                Event::Deliver(connection, side) => self.deliver(connection, side, now),
-                Event::Ack(connection, side) => self.receive_ack(connection, side),
-                Event::Attempt(attempt) => self.step_attempt(attempt),
+                NetworkEvent::Deliver(connection, side) => self.deliver(connection, side, now),
+                NetworkEvent::Ack(connection, side) => self.receive_ack(connection, side),
+                NetworkEvent::Attempt(attempt) => self.step_attempt(attempt),
             }
         }
         self.trace_deliveries();

@@ -51,7 +51,7 @@ pub(super) enum InjectedFault {
 
 /// The steps and the effects of a run, in order.
 #[derive(Default)]
-pub(super) struct Observed {
+pub(super) struct ObservedRun {
     pub(super) steps: Vec<Step>,
     pub(super) effects: Vec<Effect>,
 }
@@ -84,11 +84,11 @@ impl FaultSearch {
     }
 
     /// Adds the runs for what the run with `faults` was the first to show.
-    pub(super) fn extend(&mut self, faults: &[InjectedFault], observed: Observed) {
+    pub(super) fn extend(&mut self, faults: &[InjectedFault], observed: ObservedRun) {
         if faults.len() == FAULTS_MAX {
             return;
         }
-        let (Observed { mut steps, effects }, mut added) = (observed, Vec::new());
+        let (ObservedRun { mut steps, effects }, mut added) = (observed, Vec::new());
         steps.retain(|step| self.known.insert(step.clone()));
         for step in &steps {
             added.extend(

@@ -9,7 +9,7 @@ use catga_core::saga::{AttemptError, StepResult};
 use catga_host::BoxFuture;
 use catga_runtime::{AttemptFuture, DueAttempt, Moment, SagaHook};
 
-use super::faults::{Effect, InjectedFault, Observed, Step, StepFault};
+use super::faults::{Effect, InjectedFault, ObservedRun, Step, StepFault};
 use super::scenario::RunningSaga;
 
 /// The error of each injected failure.
@@ -26,7 +26,7 @@ pub(super) struct Injector {
 #[derive(Default)]
 struct State {
     saga: Option<RunningSaga>,
-    observed: Observed,
+    observed: ObservedRun,
     /// The label and its occurrence, by saga, run and number of the step.
     occurrences: BTreeMap<(String, u64, u32), (String, usize)>,
     attempts: BTreeMap<Step, u32>,
@@ -50,7 +50,7 @@ impl Injector {
     }
 
     /// Releases the node, which refers to this injector.
-    pub(super) fn finish(&self) -> Observed {
+    pub(super) fn finish(&self) -> ObservedRun {
         std::mem::take(&mut *self.lock()).observed
     }
 
@@ -88,7 +88,7 @@ impl State {
             self.committed += 1;
             return self.committed;
         }
-        let Observed { steps, effects } = &mut self.observed;
+        let ObservedRun { steps, effects } = &mut self.observed;
         effects.push(Effect { number: effects.len() + 1, step: steps.last().cloned() });
         effects.len()
     }

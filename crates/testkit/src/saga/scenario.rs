@@ -29,7 +29,7 @@ const AFTERMATH: Duration = Duration::from_hours(25);
 const PAGE: usize = 1000;
 
 #[derive(Debug)]
-pub(super) enum Action {
+pub(super) enum ScenarioAction {
     Publish(NewEvent),
     Cancel,
 }
@@ -40,7 +40,7 @@ pub(super) struct Scenario {
     pub(super) time_limit: Duration,
     command: &'static str,
     /// Ordered by their time since the begin of the saga.
-    actions: Vec<(Duration, Action)>,
+    actions: Vec<(Duration, ScenarioAction)>,
 }
 
 /// The saga under test, with its node.
@@ -59,7 +59,7 @@ impl Scenario {
         Self { given, time_limit: Duration::from_hours(60 * 24), command, actions: Vec::new() }
     }
 
-    pub(super) fn add(&mut self, time: Duration, action: Action) {
+    pub(super) fn add(&mut self, time: Duration, action: ScenarioAction) {
         self.actions.push((time, action));
         self.actions.sort_by_key(|(time, _)| *time);
     }
@@ -110,10 +110,10 @@ impl Scenario {
             saga.wait_for_end(*time, injector).await?;
             sleep(time.saturating_sub(saga.began.elapsed())).await;
             match action {
-                Action::Publish(event) => {
+                ScenarioAction::Publish(event) => {
                     saga.node.publish_encoded(event.clone()).await.map_err(node_failed)?
                 }
-                Action::Cancel => saga.clone().cancel().await,
+                ScenarioAction::Cancel => saga.clone().cancel().await,
             }
         }
         self.expect_end(saga, injector).await?;

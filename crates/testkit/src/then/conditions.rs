@@ -4,7 +4,7 @@ use catga_core::{Condition, DomainError, RecordedEvent};
 
 use super::Then;
 use crate::events::IntoEvents;
-use crate::past::Past;
+use crate::past::PastEvents;
 
 /// Checks of the conditions.
 impl<R: fmt::Debug, E: DomainError> Then<R, E> {
@@ -97,11 +97,11 @@ impl<R: fmt::Debug, E: DomainError> Then<R, E> {
 
     /// The past with the events of another command.
     #[track_caller]
-    fn after(&self, others: impl IntoEvents) -> Past {
+    fn after(&self, others: impl IntoEvents) -> PastEvents {
         self.given.clone().events(others).into_past()
     }
 
-    fn conflict<'a>(&'a self, past: &'a Past) -> Option<(&'a Condition, &'a RecordedEvent)> {
+    fn conflict<'a>(&'a self, past: &'a PastEvents) -> Option<(&'a Condition, &'a RecordedEvent)> {
         let conditions = self.staged.conditions.iter();
         conditions
             .filter_map(|condition| past.conflict(condition).map(|event| (condition, event)))
