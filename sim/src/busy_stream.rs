@@ -11,7 +11,7 @@ use futures_util::future::join_all;
 use crate::Violation;
 use crate::background::BackgroundClient;
 use crate::client::Endpoint;
-use crate::invariants::{Answers, check_busy_stream, check_guard};
+use crate::invariants::{BusyStreamReplies, check_busy_stream, check_guard};
 use crate::oracle::Oracle;
 
 const STREAM: &str = "busy";
@@ -23,7 +23,7 @@ const BURST_MAX: usize = 12;
 /// A command on the busy stream. The reply is the number of its events, with that of this command.
 #[derive(Command, Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[command(name = "busy.act", reply = u64, error = Seen)]
-pub(crate) enum Act {
+pub(crate) enum BusyCommand {
     /// Adds an event.
     Add,
     /// Adds an event if the stream `guard` has so many.
@@ -88,8 +88,8 @@ pub(crate) struct BusyStream {
 
 #[service]
 impl BusyStream {
-    async fn act(&self, act: Act, tx: &mut Tx) -> Answer<u64, Seen> {
-        if act == Act::Disturb {
+    async fn act(&self, act: BusyCommand, tx: &mut Tx) -> Answer<u64, Seen> {
+        if act == BusyCommand::Disturb {
             tx.append(Added { stream: GUARD.to_owned(), guard: None });
             return Ok(0);
         }
@@ -97,8 +97,8 @@ impl BusyStream {
         let stream = tx.open::<Events>(STREAM).await?;
         let seen = Seen(count(stream.state()));
         let guard = match act {
-            Act::Look => return Err(seen.into()),
-            Act::AddIf(expected) => {
+            BusyCommand::Look => return Err(seen.into()),
+            BusyCommand::AddIf(expected) => {
                 if count(tx.open::<Events>(GUARD).await?.state()) != expected {
                     return Err(seen.into());
                 }
@@ -119,12 +119,12 @@ impl BusyStream {
 pub(crate) struct BusyStreamClient {
     oracle: Arc<Oracle>,
     rng: Rng,
-    answers: Answers,
+    answers: BusyStreamReplies,
 }
 
 impl BusyStreamClient {
     pub(crate) fn new(oracle: Arc<Oracle>, seed: u64) -> Self {
-        Self { oracle, rng: Rng::with_seed(seed), answers: Answers::default() }
+        Self { oracle, rng: Rng::with_seed(seed), answers: BusyStreamReplies::default() }
     }
 }
 
@@ -137,10 +137,10 @@ impl BackgroundClient for BusyStreamClient {
         let Some(Ok(guard)) = guard else { return Ok(()) };
         check_guard(&mut self.oracle.lock(), guard.ignored)?;
         let act = |rng: &mut Rng| match rng.u8(0..8) {
-            0 => Act::Disturb,
-            1..=3 => Act::AddIf(guard.events),
-            4..=6 => Act::Look,
-            _ => Act::Add,
+            0 => BusyCommand::Disturb,
+            1..=3 => BusyCommand::AddIf(guard.events),
+            4..=6 => BusyCommand::Look,
+            _ => BusyCommand::Add,
         };
         let acts: Vec<_> = (0..self.rng.usize(1..=BURST_MAX)).map(|_| act(&mut self.rng)).collect();
         let deadline = Duration::from_millis(self.rng.u64(100..2_000));
@@ -153,7 +153,7 @@ impl BackgroundClient for BusyStreamClient {
         let before = self.answers.most;
         for (act, answer) in answered {
             let seen = match answer {
-                Ok(_) if act == Act::Disturb => continue,
+                Ok(_) if act == BusyCommand::Disturb => continue,
                 Ok(count) => Ok(count),
                 Err(Failure::Domain(Seen(count))) => Err(count),
                 Err(Failure::Fault(_)) => continue,

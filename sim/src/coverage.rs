@@ -4,9 +4,9 @@ use catga::{Position, ReadLevel};
 use catga_testkit::disk::Counts;
 use serde::{Deserialize, Serialize};
 
-use crate::faulty_service::Observed;
+use crate::faulty_service::ObservedState;
 use crate::invariants::Evaluations;
-use crate::nemesis::End;
+use crate::nemesis::ProcessEnd;
 use crate::{Invariant, SagaCoverage};
 
 /// Counts the faults and requests of a run, to find runs that tested nothing.
@@ -255,15 +255,15 @@ impl Coverage {
         self.session_reads += u64::from(seen.is_some());
     }
 
-    pub(crate) fn count(&mut self, end: End) {
+    pub(crate) fn count(&mut self, end: ProcessEnd) {
         match end {
-            End::PowerCut => self.power_cuts += 1,
-            End::Kill => self.kills += 1,
-            End::Stop => self.stops += 1,
+            ProcessEnd::PowerCut => self.power_cuts += 1,
+            ProcessEnd::Kill => self.kills += 1,
+            ProcessEnd::Stop => self.stops += 1,
         }
     }
 
-    pub(crate) fn add_observed(&mut self, deeds: &Observed) {
+    pub(crate) fn add_observed(&mut self, deeds: &ObservedState) {
         self.panics += deeds.panics;
         self.endless += deeds.hangs;
         self.broken_deliveries += deeds.broken_deliveries;

@@ -14,7 +14,7 @@ const SEEDS_MAX: u64 = 200;
 
 /// The first seed that detected a failpoint.
 #[derive(Debug, Serialize, Deserialize)]
-struct Caught {
+struct DetectedFailpoint {
     bug: String,
     what: String,
     nodes: u8,
@@ -141,7 +141,7 @@ pub(crate) fn run(options: &Options, out: &Path) -> Result<()> {
         };
         println!("{:>24} {seed:>4}  {said}", bug.name());
         let (bug, what) = (bug.name().to_owned(), what(bug).to_owned());
-        all.push(Caught { bug, what, nodes, ticks, seed, said });
+        all.push(DetectedFailpoint { bug, what, nodes, ticks, seed, said });
     }
     let text = serde_json::to_string_pretty(&all)? + "\n";
     fs::write(out, text).with_context(|| format!("write {}", out.display()))

@@ -8,7 +8,7 @@ mod service;
 
 pub(crate) use self::client::{FILLING_BYTES, FaultyServiceClient};
 pub(crate) use self::node_deliveries::NodeDeliveries;
-pub(crate) use self::observations::{Observations, Observed};
+pub(crate) use self::observations::{Observations, ObservedState};
 pub(crate) use self::service::{FaultyService, GetBrittle, GetNoted, Panic};
 
 use catga::prelude::*;

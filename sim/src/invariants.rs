@@ -23,11 +23,12 @@ mod total_order;
 pub use self::evaluations::Evaluations;
 
 pub(crate) use self::conflicts::{
-    Answers, check_busy_stream, check_guard, check_next_version, check_one_cancellation,
+    BusyStreamReplies, check_busy_stream, check_guard, check_next_version, check_one_cancellation,
 };
 pub(crate) use self::durability::{check_durable, check_not_behind};
 pub(crate) use self::exactly_once::{
-    Counted, check_created_once, check_key_retention, check_no_duplicates, check_same_answer,
+    DeduplicationModel, check_created_once, check_key_retention, check_no_duplicates,
+    check_same_answer,
 };
 pub(crate) use self::isolation::{TriggerOutcome, check_isolated, is_definite};
 pub(crate) use self::leaders::Leaders;
@@ -39,7 +40,7 @@ pub(crate) use self::resources::{MeasuredNode, check_resources};
 pub(crate) use self::sagas::{check_order, check_same_request, check_signals};
 pub(crate) use self::snapshots::{Snapshots, check_records};
 pub(crate) use self::timers::check_timers;
-pub(crate) use self::total_order::{Delivered, Hashes, check_offsets_rise};
+pub(crate) use self::total_order::{AppliedEntries, RollingHashes, check_offsets_rise};
 
 use crate::Violation;
 

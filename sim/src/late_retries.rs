@@ -24,13 +24,13 @@ pub(crate) struct LateRetries {
     oracle: Arc<Oracle>,
     retention: Duration,
     rng: Rng,
-    keys: Vec<Used>,
+    keys: Vec<UsedKey>,
     used: u64,
 }
 
 /// A key with the orders that were created under it.
 #[derive(Debug)]
-struct Used {
+struct UsedKey {
     product: String,
     since: Duration,
     orders: BTreeSet<OrderId>,
@@ -52,7 +52,7 @@ impl BackgroundClient for LateRetries {
         if self.keys.len() < KEYS {
             self.used += 1;
             let product = format!("late-{}", self.used);
-            self.keys.push(Used { product, since: now, orders: BTreeSet::new() });
+            self.keys.push(UsedKey { product, since: now, orders: BTreeSet::new() });
         }
         let key = self.rng.usize(..self.keys.len());
         let product = self.keys[key].product.clone();

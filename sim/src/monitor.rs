@@ -6,7 +6,9 @@ use catga_engine::{Engine, Limits, MemoryState};
 use catga_journal::observed::Observer;
 use catga_journal::{Delivered as Entry, LogIndex};
 
-use crate::invariants::{Counted, Delivered, Evaluations, Hashes, Leaders, Snapshots};
+use crate::invariants::{
+    AppliedEntries, DeduplicationModel, Evaluations, Leaders, RollingHashes, Snapshots,
+};
 use crate::oracle::Oracle;
 use crate::{Invariant, Violation};
 
@@ -15,17 +17,17 @@ use crate::{Invariant, Violation};
 pub(crate) struct Monitor {
     oracle: Arc<Oracle>,
     limits: Limits,
-    seen: Mutex<Seen>,
+    seen: Mutex<MonitorState>,
 }
 
 #[derive(Debug, Default)]
-struct Seen {
-    hashes: Hashes,
+struct MonitorState {
+    hashes: RollingHashes,
     leaders: Leaders,
-    delivered: Delivered,
+    delivered: AppliedEntries,
     snapshots: Snapshots,
     /// Result of the last replay.
-    counted: Counted,
+    counted: DeduplicationModel,
     evaluated: Evaluations,
 }
 
@@ -50,8 +52,8 @@ impl Monitor {
     /// Replays all applied entries, compares every checkpoint, and returns the engine.
     pub(crate) fn replay(&self) -> Result<Engine<MemoryState>, Violation> {
         let seen = &mut *self.lock();
-        seen.counted = Counted::default();
-        let Seen { delivered, snapshots, counted, evaluated, .. } = seen;
+        seen.counted = DeduplicationModel::default();
+        let MonitorState { delivered, snapshots, counted, evaluated, .. } = seen;
         snapshots.replay(delivered, self.limits, counted, evaluated)
     }
 
@@ -74,7 +76,7 @@ impl Monitor {
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, Seen> {
+    fn lock(&self) -> MutexGuard<'_, MonitorState> {
         self.seen.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

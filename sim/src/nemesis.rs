@@ -5,18 +5,18 @@ use catga_testkit::VirtualHost;
 use catga_testkit::disk::{Call, Fault};
 use fastrand::Rng;
 
-use crate::single_node::Handle;
+use crate::single_node::JournalHandle;
 use crate::{Coverage, Invariant, Violation, tuning::Tuning};
 
 /// How a process ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum End {
+pub(crate) enum ProcessEnd {
     PowerCut,
     Kill,
     Stop,
 }
 
-impl End {
+impl ProcessEnd {
     pub(crate) fn draw(rng: &mut Rng) -> Self {
         match rng.u8(0..10) {
             0..=5 => Self::PowerCut,
@@ -32,7 +32,7 @@ impl End {
 /// If the journal stops although no disk call failed. A full disk may only delay it.
 pub(crate) async fn inject_faults(
     host: &VirtualHost,
-    handle: &Handle,
+    handle: &JournalHandle,
     tuning: &Tuning,
     rng: &mut Rng,
     coverage: &mut Coverage,

@@ -24,9 +24,9 @@ use crate::invariants::{
 };
 use crate::late_retries::LateRetries;
 use crate::monitor::Monitor;
-use crate::nemesis::{End, inject_faults};
+use crate::nemesis::{ProcessEnd, inject_faults};
 use crate::oracle::{Oracle, VIOLATION};
-use crate::single_node::{self, Handle};
+use crate::single_node::{self, JournalHandle};
 use crate::tuning::Tuning;
 use crate::{Coverage, Invariant, Violation, cluster};
 
@@ -242,13 +242,13 @@ impl NodeSimulation {
         self.oracle.lock().coverage += coverage;
         injected?;
         self.oracle.verdict()?;
-        let end = End::draw(&mut self.rng);
+        let end = ProcessEnd::draw(&mut self.rng);
         self.host.trace().note(format_args!("{end:?}"));
         self.oracle.lock().coverage.count(end);
         match end {
-            End::PowerCut => self.host.power_cut().await,
-            End::Kill => self.host.crash().await,
-            End::Stop => {
+            ProcessEnd::PowerCut => self.host.power_cut().await,
+            ProcessEnd::Kill => self.host.crash().await,
+            ProcessEnd::Stop => {
                 node.shutdown().await;
                 if self.host.disk().counts().faults == faults {
                     self.observations.deliveries(single_node::NAME, NodeDeliveries::stopped);
@@ -290,7 +290,7 @@ impl NodeSimulation {
         drop(self.host.spawn(C::NAME, Box::pin(work)));
     }
 
-    async fn start(&mut self) -> Result<(Node, Handle), Violation> {
+    async fn start(&mut self) -> Result<(Node, JournalHandle), Violation> {
         let start = single_node::start(self.host.clone(), &self.tuning, &self.observations).await;
         let failed = start.as_ref().err().map(ToString::to_string);
         check_started(&mut self.oracle.lock().coverage.evaluated, failed)?;
@@ -303,7 +303,7 @@ impl NodeSimulation {
     }
 
     /// Checks that the node has each acknowledged order once, as it was answered.
-    async fn check(&mut self, node: &Node, handle: &Handle) -> Result<(), Violation> {
+    async fn check(&mut self, node: &Node, handle: &JournalHandle) -> Result<(), Violation> {
         let fault = |fault: Fault| Invariant::Liveness.broken(fault.to_string());
         handle.head(ReadLevel::Linearizable).await.map_err(fault)?;
         let applied = handle.rolling_hash();

@@ -18,16 +18,16 @@ const DATA: &str = "/data/node1";
 pub(crate) const NAME: &str = "node1";
 
 /// The journal of a node, for direct access.
-pub(crate) type Handle = Arc<Replica<SingleNodeLog>>;
+pub(crate) type JournalHandle = Arc<Replica<SingleNodeLog>>;
 
 /// Starts the order service on the machine's current disk.
 pub(crate) async fn start(
     host: Arc<dyn Host>,
     tuning: &Tuning,
     observations: &Arc<Observations>,
-) -> Result<(Node, Handle), StartError> {
+) -> Result<(Node, JournalHandle), StartError> {
     let opened = Arc::default();
-    let backend = Alone { tuning: tuning.clone(), opened: Arc::clone(&opened) };
+    let backend = ObservedSingleNode { tuning: tuning.clone(), opened: Arc::clone(&opened) };
     let limits = tuning.limits(host.now());
     let node = Catga::builder()
         .name(NAME)
@@ -59,12 +59,12 @@ pub(crate) fn faulty_service(
 
 /// Opens a single node on disk and keeps a handle of its journal.
 #[derive(Debug)]
-struct Alone {
+struct ObservedSingleNode {
     tuning: Tuning,
-    opened: Arc<Mutex<Option<Handle>>>,
+    opened: Arc<Mutex<Option<JournalHandle>>>,
 }
 
-impl Backend for Alone {
+impl Backend for ObservedSingleNode {
     async fn open(self, host: Arc<dyn Host>, node: NodeName) -> Result<Parts, Fault> {
         let tuning = self.tuning;
         let mut options = DataOptions::new(node, DATA);

@@ -21,7 +21,7 @@ const VOTES: [FrameKind; 2] =
 /// the one before.
 #[derive(Debug)]
 pub(super) struct Corruption {
-    what: What,
+    what: CorruptedFile,
     path: PathBuf,
     at: u64,
     /// Number of the process that ran when the bit was flipped.
@@ -31,7 +31,7 @@ pub(super) struct Corruption {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum What {
+enum CorruptedFile {
     Log,
     Vote,
     Checkpoint,
@@ -45,7 +45,7 @@ impl Corruption {
             0 => {
                 let path = rng.choice(paths(disk, &["checkpoint", "snapshot"]))?;
                 let length = disk.contents(&path).ok()?.len() as u64;
-                (What::Checkpoint, path, rng.u64(..length.max(1)))
+                (CorruptedFile::Checkpoint, path, rng.u64(..length.max(1)))
             }
             _ => in_log(disk, rng)?,
         };
@@ -57,9 +57,9 @@ impl Corruption {
     pub(super) fn count(&self, coverage: &mut Coverage) {
         let cluster = &mut coverage.cluster;
         match self.what {
-            What::Log => cluster.rotten_logs += 1,
-            What::Vote => cluster.rotten_votes += 1,
-            What::Checkpoint => cluster.rotten_checkpoints += 1,
+            CorruptedFile::Log => cluster.rotten_logs += 1,
+            CorruptedFile::Vote => cluster.rotten_votes += 1,
+            CorruptedFile::Checkpoint => cluster.rotten_checkpoints += 1,
         }
     }
 
@@ -74,7 +74,7 @@ impl Corruption {
     /// If the corrupted log is still in use.
     pub(super) fn check_tolerated(&self, machine: &Machine) -> Result<(), Violation> {
         let is_there = byte(machine.host.disk(), &self.path, self.at) == Some(self.byte);
-        match is_there && self.what != What::Checkpoint {
+        match is_there && self.what != CorruptedFile::Checkpoint {
             true => {
                 let (name, path, at) = (machine.name(), self.path.display(), self.at);
                 let what = format!("{name} serves although byte {at} of {path} is corrupted");
@@ -87,7 +87,7 @@ impl Corruption {
 
 /// Chooses a byte of a log frame that was certainly synced: corruption after that is
 /// indistinguishable from an incomplete write.
-fn in_log(disk: &SimDisk, rng: &mut Rng) -> Option<(What, PathBuf, u64)> {
+fn in_log(disk: &SimDisk, rng: &mut Rng) -> Option<(CorruptedFile, PathBuf, u64)> {
     let mut found = Vec::new();
     for path in paths(disk, &["log"]) {
         // A preallocated segment may have no header yet.
@@ -105,7 +105,7 @@ fn in_log(disk: &SimDisk, rng: &mut Rng) -> Option<(What, PathBuf, u64)> {
     found.retain(|(_, frame)| frame.kind == kind);
     let (path, frame) = rng.choice(found)?;
     let at = frame.at + rng.u64(..FRAME_BYTES + frame.payload.len() as u64);
-    let what = if VOTES.contains(&kind) { What::Vote } else { What::Log };
+    let what = if VOTES.contains(&kind) { CorruptedFile::Vote } else { CorruptedFile::Log };
     Some((what, path, at))
 }
 

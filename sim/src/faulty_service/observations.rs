@@ -5,10 +5,10 @@ use super::NodeDeliveries;
 
 /// What the service did on all nodes. It survives their crashes.
 #[derive(Debug, Default)]
-pub(crate) struct Observations(Mutex<Observed>);
+pub(crate) struct Observations(Mutex<ObservedState>);
 
 #[derive(Debug, Default)]
-pub(crate) struct Observed {
+pub(crate) struct ObservedState {
     /// Commands that panicked and succeed on the next attempt.
     pub(crate) panicked: BTreeSet<String>,
     /// Number of deliveries by event.
@@ -22,7 +22,7 @@ pub(crate) struct Observed {
 }
 
 impl Observations {
-    pub(crate) fn lock(&self) -> MutexGuard<'_, Observed> {
+    pub(crate) fn lock(&self) -> MutexGuard<'_, ObservedState> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

@@ -40,7 +40,7 @@ pub(crate) fn check_one_cancellation(
 
 /// The answers of the commands on the busy stream so far.
 #[derive(Debug, Default)]
-pub(crate) struct Answers {
+pub(crate) struct BusyStreamReplies {
     /// The replies of all commands that added an event.
     added: BTreeSet<u64>,
     /// The most events that a command has seen or added.
@@ -54,7 +54,7 @@ pub(crate) struct Answers {
 /// later command reaches again.
 pub(crate) fn check_busy_stream(
     known: &mut OracleState,
-    answers: &mut Answers,
+    answers: &mut BusyStreamReplies,
     before: u64,
     seen: Result<u64, u64>,
 ) -> Result<(), Violation> {

@@ -83,7 +83,7 @@ pub(crate) fn check_key_retention(
 
 /// A naive deduplication table, to check the engine's verdicts.
 #[derive(Debug, Default)]
-pub(crate) struct Counted {
+pub(crate) struct DeduplicationModel {
     /// By id, without the effects that opened a session.
     ids: BTreeMap<MessageId, Offset>,
     /// The last effect of each key, and its journal time.
@@ -92,7 +92,7 @@ pub(crate) struct Counted {
     pub(crate) again: u64,
 }
 
-impl Counted {
+impl DeduplicationModel {
     /// Checks the engine's `verdict` on `effect` at a journal time.
     pub(crate) fn check(
         &mut self,

@@ -7,7 +7,7 @@
 use catga::FaultCode;
 
 use super::Invariant;
-use crate::sagas::client::{Answered, fault_code};
+use crate::sagas::client::{AnsweredOrder, fault_code};
 use crate::sagas::messages::{Fact, Kind, Recorded};
 use crate::sagas::payment::Payment;
 use crate::{Coverage, Violation};
@@ -35,7 +35,7 @@ pub(crate) fn check_signals(order: u64, signals: &[Fact]) -> Result<(), Violatio
 
 /// Checks the order of a client, with its child or its second run.
 pub(crate) fn check_order(
-    (order, answer): &Answered,
+    (order, answer): &AnsweredOrder,
     events: &[Recorded],
     payments: &[Payment],
     coverage: &mut Coverage,

@@ -16,7 +16,7 @@ use catga_core::payload_hash;
 use catga_engine::{Applied, Engine, Entry, Limits, MemoryState};
 use catga_journal::{Journal, LogIndex};
 
-use super::{Counted, Delivered, Evaluations, Invariant};
+use super::{AppliedEntries, DeduplicationModel, Evaluations, Invariant};
 use crate::Violation;
 
 /// Hashes of all written checkpoints.
@@ -57,9 +57,9 @@ impl Snapshots {
     /// `counted` checks each verdict.
     pub(crate) fn replay(
         &self,
-        delivered: &Delivered,
+        delivered: &AppliedEntries,
         limits: Limits,
-        counted: &mut Counted,
+        counted: &mut DeduplicationModel,
         evaluated: &mut Evaluations,
     ) -> Result<Engine<MemoryState>, Violation> {
         let mut engine = Engine::new(MemoryState::new(), limits);

@@ -17,9 +17,9 @@ use crate::Violation;
 
 /// The rolling hash at each offset, with the first node observed there.
 #[derive(Debug, Default)]
-pub(crate) struct Hashes(BTreeMap<Offset, (u64, String)>);
+pub(crate) struct RollingHashes(BTreeMap<Offset, (u64, String)>);
 
-impl Hashes {
+impl RollingHashes {
     /// The node called `name` has `hash` at `offset`.
     pub(crate) fn observe(
         &mut self,
@@ -47,9 +47,9 @@ impl Hashes {
 
 /// Every applied entry and its term, by log index.
 #[derive(Debug, Default)]
-pub(crate) struct Delivered(BTreeMap<u64, (u64, Bytes)>);
+pub(crate) struct AppliedEntries(BTreeMap<u64, (u64, Bytes)>);
 
-impl Delivered {
+impl AppliedEntries {
     pub(crate) fn applied(
         &mut self,
         name: &str,

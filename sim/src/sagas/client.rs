@@ -16,7 +16,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(100);
 /// The names of alarms.
 const ALARMS: u64 = 6;
 
-pub(crate) type Answered = (Order, Answer<u64, Rejected>);
+pub(crate) type AnsweredOrder = (Order, Answer<u64, Rejected>);
 
 pub(crate) struct SagaClient<'a, F> {
     pub(crate) host: &'a dyn Host,
@@ -26,7 +26,7 @@ pub(crate) struct SagaClient<'a, F> {
 
 impl<E: Endpoint, F: Fn() -> Option<E>> SagaClient<'_, F> {
     /// Sends an order under its key until it has the answer of the saga, and sometimes cancels it meanwhile.
-    pub(crate) async fn place(&self, number: u64, rng: &mut Rng) -> Answered {
+    pub(crate) async fn place(&self, number: u64, rng: &mut Rng) -> AnsweredOrder {
         let kinds =
             [Kind::Sleeps, Kind::AwaitsEvents, Kind::PacksParcels, Kind::HasChild, Kind::RunsAgain];
         let order = Order {
