@@ -6,7 +6,7 @@ use crate::{Anomaly, Finding, Rejection};
 /// State of an order during the replay; in `doubts`, what commands with unknown offset may have
 /// done.
 #[derive(Clone, Copy, Debug, Default)]
-struct Replayed {
+struct ReplayedOrder {
     created: bool,
     cancelled: bool,
 }
@@ -17,8 +17,8 @@ pub(super) fn check(
     has_journals: bool,
     findings: &mut Vec<Finding>,
 ) {
-    let mut orders = BTreeMap::<&str, Replayed>::new();
-    let mut doubts = BTreeMap::<&str, Replayed>::new();
+    let mut orders = BTreeMap::<&str, ReplayedOrder>::new();
+    let mut doubts = BTreeMap::<&str, ReplayedOrder>::new();
     for one in ordered.iter().filter(|one| one.at.is_none()) {
         // With journals there is no doubt: a command that they lack never took effect.
         if !has_journals && one.command.may_have_run() {
@@ -43,7 +43,7 @@ pub(super) fn check(
 
 impl OrderedCommand<'_> {
     /// Applies the command. Returns why its answer is impossible, if so.
-    fn step(&self, order: &mut Replayed, doubt: Replayed) -> Option<String> {
+    fn step(&self, order: &mut ReplayedOrder, doubt: ReplayedOrder) -> Option<String> {
         let answer = self.command.answer();
         let rejected =
             answer.and_then(|answer| answer.rejection()).map(|rejection| &*rejection.code);
