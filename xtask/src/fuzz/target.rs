@@ -31,7 +31,7 @@ enum Program {
 
 /// A build message of cargo.
 #[derive(Deserialize)]
-struct Built {
+struct BuildMessage {
     executable: Option<PathBuf>,
     profile: Option<Profile>,
 }
@@ -118,7 +118,7 @@ impl Target {
             bail!("the tests of {} do not build", self.package);
         }
         let built = output.stdout.split(|byte| *byte == b'\n');
-        let built = built.filter_map(|line| serde_json::from_slice::<Built>(line).ok());
+        let built = built.filter_map(|line| serde_json::from_slice::<BuildMessage>(line).ok());
         let program = built
             .filter(|built| built.profile.as_ref().is_some_and(|profile| profile.test))
             .find_map(|built| built.executable);

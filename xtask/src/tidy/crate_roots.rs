@@ -3,7 +3,7 @@
 use proc_macro2::{Group, TokenTree};
 
 use super::{
-    files::Rust,
+    files::RustFile,
     finding::Finding,
     items::{Item, is_punct, items, words},
 };
@@ -11,11 +11,11 @@ use super::{
 /// Number of lines from which on the modules should be grouped.
 const LONG: usize = 80;
 
-pub(super) fn check(rust: &[Rust<'_>]) -> Vec<Finding> {
+pub(super) fn check(rust: &[RustFile<'_>]) -> Vec<Finding> {
     rust.iter().filter(|rust| rust.file.path.ends_with("src/lib.rs")).flat_map(of).collect()
 }
 
-fn of(rust: &Rust<'_>) -> Vec<Finding> {
+fn of(rust: &RustFile<'_>) -> Vec<Finding> {
     let path = &rust.file.path;
     let items = items(rust.tokens.clone());
     // Functions of procedural macros must be in `lib.rs` and need their imports.

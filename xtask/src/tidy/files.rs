@@ -18,7 +18,7 @@ pub(super) struct File {
 
 /// A Rust file and its tokens, so that rules ignore comments and strings.
 #[derive(Debug)]
-pub(super) struct Rust<'a> {
+pub(super) struct RustFile<'a> {
     pub(super) file: &'a File,
     pub(super) tokens: TokenStream,
 }
@@ -83,11 +83,11 @@ fn is_skipped(parent: &Path, name: &str) -> bool {
 }
 
 /// Parses all Rust files; a file that cannot be parsed is a finding.
-pub(super) fn rust(files: &[File]) -> (Vec<Rust<'_>>, Vec<Finding>) {
+pub(super) fn rust(files: &[File]) -> (Vec<RustFile<'_>>, Vec<Finding>) {
     let (mut rust, mut unreadable) = (Vec::new(), Vec::new());
     for file in files.iter().filter(|file| file.path.ends_with(".rs")) {
         match file.text.parse() {
-            Ok(tokens) => rust.push(Rust { file, tokens }),
+            Ok(tokens) => rust.push(RustFile { file, tokens }),
             Err(error) => unreadable.push(Finding::error(
                 &file.path,
                 proc_macro2::LexError::span(&error).start().line,

@@ -1,7 +1,7 @@
 //! Checks the length of files.
 
 use super::{
-    files::{File, Rust},
+    files::{File, RustFile},
     finding::Finding,
     items::items,
 };
@@ -17,7 +17,7 @@ pub(super) struct Size<'a> {
 }
 
 /// Measures all files except tests.
-pub(super) fn measure<'a>(rust: &[Rust<'a>]) -> Vec<Size<'a>> {
+pub(super) fn measure<'a>(rust: &[RustFile<'a>]) -> Vec<Size<'a>> {
     let measured = rust.iter().filter(|rust| counts(rust.file));
     measured.map(|rust| Size { path: &rust.file.path, lines: lines(rust) }).collect()
 }
@@ -52,7 +52,7 @@ fn counts(file: &File) -> bool {
 }
 
 /// Counts the lines before a final test module.
-fn lines(rust: &Rust<'_>) -> usize {
+fn lines(rust: &RustFile<'_>) -> usize {
     match items(rust.tokens.clone()).last() {
         Some(last) if last.is_test_module() => last.first_attribute_line() - 1,
         _ => rust.file.text.lines().count(),

@@ -3,13 +3,13 @@
 use proc_macro2::{Delimiter, Group, TokenStream, TokenTree};
 
 use super::{
-    files::Rust,
+    files::RustFile,
     finding::Finding,
     items::{is_cfg_test, is_ident, is_punct, words},
 };
 
-pub(super) fn check(rust: &[Rust<'_>]) -> Vec<Finding> {
-    let of_file = |rust: &Rust<'_>| {
+pub(super) fn check(rust: &[RustFile<'_>]) -> Vec<Finding> {
+    let of_file = |rust: &RustFile<'_>| {
         let mut scan = Scan { path: &rust.file.path, findings: Vec::new() };
         let context = Context { in_test: rust.file.is_test(), in_wait: false };
         scan.tokens(rust.tokens.clone(), context);
