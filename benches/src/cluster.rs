@@ -13,7 +13,7 @@ mod rivals;
 
 use anyhow::Result;
 
-use self::lanes::Stage;
+use self::lanes::Deployment;
 use crate::harness::{Options, Report, busy, take_turns_by};
 use crate::orders::PAYLOAD_BYTES;
 
@@ -44,7 +44,7 @@ const READ_HTTP: &str = "read/http";
 /// Runs the benchmark.
 pub(crate) fn run(options: &Options) -> Result<()> {
     let before = busy()?;
-    let stage = Stage::set(options)?;
+    let stage = Deployment::set(options)?;
     let rounds = options.pick(3, 5);
     let rows = take_turns_by(options, rounds, stage.lanes(options), |a, b| a.clients == b.clients)?;
     let mut notes = vec![

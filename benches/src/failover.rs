@@ -17,7 +17,7 @@ use anyhow::Result;
 use self::incident::Incident;
 use self::phase::{SETTLED, WRITERS, run_phase};
 use crate::harness::{Options, Report, busy, progress};
-use crate::trio::{Timing, Trio};
+use crate::process_cluster::{ProcessCluster, Timing};
 
 /// Runs the benchmark.
 pub(crate) fn run(options: &Options) -> Result<()> {
@@ -32,8 +32,13 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let mut phases = Vec::new();
     for (incident, times) in plan {
         bar.set_message(incident.case());
-        phases
-            .push(run_phase(Trio::start(Timing::Short)?, incident, times, SETTLED, || bar.inc(1))?);
+        phases.push(run_phase(
+            ProcessCluster::start(Timing::Short)?,
+            incident,
+            times,
+            SETTLED,
+            || bar.inc(1),
+        )?);
     }
     bar.finish_and_clear();
     let mut notes = vec![

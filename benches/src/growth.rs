@@ -14,7 +14,7 @@ use catga::{Node, Offset, StreamName};
 use tokio::runtime::Runtime;
 
 use self::counter::{Add, EVENTS_PER_STREAM, start_on, stream_of};
-use crate::harness::{Bar, Figures, Latency, Options, Report, Row, Shared, folder};
+use crate::harness::{Bar, Figures, Latency, Options, Report, Row, SharedLatency, folder};
 use crate::journal::load::runtime;
 
 const CLIENTS: u64 = 64;
@@ -29,7 +29,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let time = Duration::from_millis(options.pick(1500, 5000));
     let dir = tempfile::Builder::new().prefix("growth-").tempdir_in(folder()?)?;
     let mut rows = Vec::new();
-    let mut grown = Grown::start(dir.path())?;
+    let mut grown = GrownJournal::start(dir.path())?;
     let bar = crate::harness::progress(*sizes.last().unwrap_or(&0));
     for events in sizes {
         bar.set_message(format!("growing to {events} events"));
@@ -66,7 +66,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     report.publish()
 }
 
-struct Grown {
+struct GrownJournal {
     runtime: Runtime,
     node: Option<(Node, Arc<dyn Journal>)>,
     dir: std::path::PathBuf,
@@ -74,7 +74,7 @@ struct Grown {
     sent: [u64; CLIENTS as usize],
 }
 
-impl Grown {
+impl GrownJournal {
     fn start(dir: &Path) -> Result<Self> {
         let runtime = runtime(2)?;
         let node = runtime.block_on(start_on(dir)).context("the node does not start")?;
@@ -94,7 +94,7 @@ impl Grown {
         const STEP: u64 = 50_000;
         while self.events() < events {
             let each = (events - self.events()).min(STEP).div_ceil(CLIENTS);
-            self.send(move |sent| sent < each, &Shared::new())?;
+            self.send(move |sent| sent < each, &SharedLatency::new())?;
             progress(self.events());
         }
         Ok(())
@@ -104,7 +104,7 @@ impl Grown {
     fn send(
         &mut self,
         more: impl Fn(u64) -> bool + Clone + Send + 'static,
-        latency: &Shared,
+        latency: &SharedLatency,
     ) -> Result<()> {
         let node = self.node()?.0.clone();
         let sent = self.sent;
@@ -134,7 +134,7 @@ impl Grown {
     }
 
     fn append(&mut self, time: Duration) -> Result<Figures> {
-        let (latency, before) = (Shared::new(), self.events());
+        let (latency, before) = (SharedLatency::new(), self.events());
         let start = Instant::now();
         let until = start + time;
         self.send(move |_| Instant::now() < until, &latency)?;

@@ -17,14 +17,14 @@ pub(crate) mod server;
 mod table;
 mod turns;
 
-pub(crate) use self::alloc::Counting;
+pub(crate) use self::alloc::CountingAllocator;
 pub(crate) use self::bar::Bar;
 pub(crate) use self::busy::busy;
 pub(crate) use self::cpu::cpu_time;
 pub(crate) use self::disk_use::bytes_in;
 pub(crate) use self::figures::{Figures, Row};
-pub(crate) use self::latency::{Latency, Recorder, Shared};
-pub(crate) use self::measure::{Measured, measured};
+pub(crate) use self::latency::{Latency, Recorder, SharedLatency};
+pub(crate) use self::measure::{Cost, measured};
 pub(crate) use self::options::Options;
 pub(crate) use self::report::{Report, folder};
 pub(crate) use self::resident::resident_mb;

@@ -8,7 +8,7 @@
 mod harness;
 
 mod orders;
-mod trio;
+mod process_cluster;
 
 mod backends;
 mod cluster;
@@ -30,10 +30,10 @@ use tracing::level_filters::LevelFilter;
 use tracing_subscriber::prelude::*;
 use tracing_subscriber::registry::LookupSpan;
 
-use crate::harness::{Counting, Options};
+use crate::harness::{CountingAllocator, Options};
 
 #[global_allocator]
-static ALLOCATOR: Counting = Counting::new();
+static ALLOCATOR: CountingAllocator = CountingAllocator::new();
 
 /// Runs a benchmark.
 #[derive(Debug, Parser)]
@@ -67,7 +67,7 @@ enum Bench {
     Serve { subject: edge::Subject },
     /// A node for `cluster`, `failover`, `saga` and `backends`, which runs until its input closes
     #[command(hide = true)]
-    Node(trio::NodeArgs),
+    Node(process_cluster::NodeArgs),
     /// A server for the appends of `events`
     #[command(hide = true)]
     Streams(events::appends::ServerArgs),
@@ -111,7 +111,7 @@ fn main() -> Result<()> {
         Bench::Streams(args) => events::appends::serve(&args),
         Bench::Deposits(args) => events::keys::deposit(&args),
         Bench::Ended(args) => events::ended::run(&args),
-        Bench::Node(args) => trio::run_node(&args),
+        Bench::Node(args) => process_cluster::run_node(&args),
         Bench::Serve { subject } => edge::serve(subject),
     }
 }

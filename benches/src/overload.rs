@@ -10,7 +10,7 @@ use catga::{Catga, Command, Node, OnDisk};
 use tokio::runtime::Builder;
 
 use self::open_loop::Outcome;
-use self::service::{CONNECTIONS, Pooled};
+use self::service::{CONNECTIONS, PooledOrders};
 use crate::harness::load::{self, Writer};
 use crate::harness::{Bar, Figures, Options, Report, Row, folder};
 use crate::orders::{CreateOrder, PAYLOAD_BYTES, WaitOrder, slow};
@@ -51,7 +51,7 @@ fn case<C: Command>(
     let dir = tempfile::tempdir_in(folder()?)?;
     let seconds = |quick, full| Duration::from_secs(options.pick(quick, full));
     let (peak, outcome) = Builder::new_multi_thread().enable_all().build()?.block_on(async {
-        let builder = Catga::builder().data_dir(dir.path()).service(|_| Pooled::new());
+        let builder = Catga::builder().data_dir(dir.path()).service(|_| PooledOrders::new());
         let node = builder.start().await?;
         let clients: Vec<_> = (0..CLIENTS).map(|_| Client(node.clone(), command)).collect();
         let peak = load::run(&clients, seconds(3, 10)).await?;

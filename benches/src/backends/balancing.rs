@@ -5,9 +5,10 @@ use std::cell::RefCell;
 use anyhow::Result;
 
 use crate::harness::{Figures, Lane, Options, Report, take_turns};
-use crate::trio::{Backend, Load, NODES, Trio, Work};
+use crate::process_cluster::{Backend, Load, NODES, ProcessCluster, Workload};
 
-const CASES: [(&str, Work); 2] = [("handler/compute", Work::Compute), ("handler/wait", Work::Wait)];
+const CASES: [(&str, Workload); 2] =
+    [("handler/compute", Workload::Compute), ("handler/wait", Workload::Wait)];
 
 const SUBJECTS: [(&str, bool); 2] = [("raft", false), ("balanced", true)];
 
@@ -22,7 +23,7 @@ pub(super) fn measure(options: &Options, report: &mut Report) -> Result<()> {
     let mut clusters = Vec::new();
     for (subject, balanced) in SUBJECTS.into_iter().filter(|(subject, _)| options.wants(subject)) {
         let backend = Backend { balanced, slow_handlers: true, ..Backend::default() };
-        clusters.push((subject, RefCell::new(Trio::start_on(backend)?)));
+        clusters.push((subject, RefCell::new(ProcessCluster::start_on(backend)?)));
     }
     let mut lanes = Vec::new();
     for (case, work) in CASES {

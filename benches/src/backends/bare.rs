@@ -24,13 +24,13 @@ const CLIENTS_PER_CONNECTION: usize = 8;
 
 /// A client that writes [`PAYLOAD_BYTES`] and waits for the acknowledgement.
 #[derive(Clone)]
-pub(super) enum Bare {
+pub(super) enum BareClient {
     Publish(Arc<jetstream::Context>),
     Insert(Arc<Client>, Statement),
     Add(MultiplexedConnection),
 }
 
-impl Bare {
+impl BareClient {
     /// Creates the stream or the table, and connects this number of clients.
     pub(super) async fn connect(servers: &Servers, clients: usize) -> Result<Vec<Self>> {
         let (url, shared_by) = match servers {
@@ -76,7 +76,7 @@ impl Bare {
     }
 }
 
-impl Writer for Bare {
+impl Writer for BareClient {
     async fn write(&mut self) -> Result<()> {
         match self {
             Self::Publish(client) => drop(client.publish(NAME, PAYLOAD.into()).await?.await?),

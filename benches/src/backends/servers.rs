@@ -1,7 +1,7 @@
 use anyhow::Result;
 use catga_servers::{Nats, NatsCluster, Postgres, Redis};
 
-use crate::trio::Backend;
+use crate::process_cluster::Backend;
 
 /// A system that holds the journal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -8,7 +8,7 @@ use super::servers::Store;
 use crate::failover::incident::Incident;
 use crate::failover::phase::{SETTLED, WRITERS, run_phase};
 use crate::harness::{Bar, Options, Report, Row, progress};
-use crate::trio::Trio;
+use crate::process_cluster::ProcessCluster;
 
 /// A second election after a silence within 10 s would double the election timeout.
 const UNCONTESTED: Duration = Duration::from_millis(10_500);
@@ -32,7 +32,9 @@ pub(super) fn measure(options: &Options, store: Store, report: &mut Report) -> R
         }
         let (servers, bar) = (store.start()?, progress(times as u64).with_message(case.clone()));
         let phase =
-            run_phase(Trio::start_on(servers.backend())?, incident, times, pause, || bar.inc(1));
+            run_phase(ProcessCluster::start_on(servers.backend())?, incident, times, pause, || {
+                bar.inc(1)
+            });
         let row = Row { settings: store.settings(), ..phase.with_context(|| case.clone())?.row };
         bar.finish_and_clear();
         let ms = [row.figures.p50_us, row.figures.p99_us].map(|us| us.map(|us| us / 1e3));

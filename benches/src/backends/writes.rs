@@ -6,10 +6,10 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use tokio::runtime::Runtime;
 
-use super::bare::Bare;
+use super::bare::BareClient;
 use super::servers::Store;
 use crate::harness::{Bar, Lane, Options, Report, load, take_turns};
-use crate::trio::{Load, Trio, Work};
+use crate::process_cluster::{Load, ProcessCluster, Workload};
 
 const CLIENTS: [usize; 3] = [1, 64, 256];
 
@@ -32,8 +32,8 @@ pub(super) fn measure(options: &Options, store: Store, report: &mut Report) -> R
         return Ok(());
     };
     let (servers, runtime) = (store.start()?, &Runtime::new()?);
-    let trio = &RefCell::new(Trio::start_on(servers.backend())?);
-    let bare = runtime.block_on(Bare::connect(&servers, most));
+    let trio = &RefCell::new(ProcessCluster::start_on(servers.backend())?);
+    let bare = runtime.block_on(BareClient::connect(&servers, most));
     let bare = &bare.with_context(|| format!("cannot connect to {}", store.name()))?;
     let ms = options.pick(400, 1500);
     let lanes = CLIENTS.into_iter().flat_map(|clients| {
@@ -47,7 +47,7 @@ pub(super) fn measure(options: &Options, store: Store, report: &mut Report) -> R
         let orders = move || {
             let mut trio = trio.borrow_mut();
             let leader = trio.leader()?;
-            trio.load(leader, Load { work: Work::Write, clients, ms })
+            trio.load(leader, Load { work: Workload::Write, clients, ms })
         };
         let writes =
             move || runtime.block_on(load::run(&bare[..clients], Duration::from_millis(ms)));

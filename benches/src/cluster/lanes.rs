@@ -16,10 +16,10 @@ use super::{
     WRITE_FOLLOWER, WRITE_HTTP, WRITE_LEADER, WRITE_LEADER_TELEMETRY, WRITE_LEADER_TLS,
 };
 use crate::harness::{Figures, Lane, Options};
-use crate::trio::{Load, NODES, Timing, Trio, Work};
+use crate::process_cluster::{Load, NODES, ProcessCluster, Timing, Workload};
 
 /// Everything that runs during the measurement.
-pub(super) struct Stage {
+pub(super) struct Deployment {
     time: Duration,
     /// Runtime of the HTTP and database clients: one thread saturates their servers.
     runtime: Runtime,
@@ -29,9 +29,9 @@ pub(super) struct Stage {
 }
 
 /// The Catga nodes, new in each round, so that earlier orders do not slow a round down.
-type Nodes = Option<Trio>;
+type Nodes = Option<ProcessCluster>;
 
-impl Stage {
+impl Deployment {
     pub(super) fn set(options: &Options) -> Result<Self> {
         let runtime = Builder::new_current_thread().enable_all().build()?;
         Ok(Self {
@@ -72,13 +72,17 @@ impl Stage {
             }
             // The first lane of a round starts the nodes.
             lane(WRITE_LEADER, "three nodes", self.afresh(clients));
-            lane(WRITE_FOLLOWER, "", self.in_process(Work::Write, clients, 1));
+            lane(WRITE_FOLLOWER, "", self.in_process(Workload::Write, clients, 1));
             if REMOTE.contains(&clients) && clients != 16 {
                 lane(WRITE_HTTP, "", self.over_http(over_http::write, clients));
             }
             if READERS.contains(&clients) {
-                lane(READ_LOCAL, "", self.in_process(Work::ReadLocal, clients, 0));
-                lane(READ_LINEARIZABLE, "", self.in_process(Work::ReadLinearizable, clients, 0));
+                lane(READ_LOCAL, "", self.in_process(Workload::ReadLocal, clients, 0));
+                lane(
+                    READ_LINEARIZABLE,
+                    "",
+                    self.in_process(Workload::ReadLinearizable, clients, 0),
+                );
                 lane(READ_HTTP, "", self.over_http(over_http::read, clients));
             }
         }
@@ -89,7 +93,7 @@ impl Stage {
     /// Returns a lane with clients in the process of the node at this distance from the leader.
     fn in_process(
         &self,
-        work: Work,
+        work: Workload,
         clients: usize,
         after: usize,
     ) -> Box<dyn FnMut() -> Result<Figures> + '_> {
@@ -123,7 +127,7 @@ impl Stage {
 
     /// Returns a lane with clients at the leader of new nodes.
     fn afresh(&self, clients: usize) -> Box<dyn FnMut() -> Result<Figures> + '_> {
-        let mut round = self.in_process(Work::Write, clients, 0);
+        let mut round = self.in_process(Workload::Write, clients, 0);
         Box::new(move || {
             *self.nodes.borrow_mut() = None;
             round()
@@ -132,10 +136,10 @@ impl Stage {
 
     /// Returns a lane with clients at the leader of separate nodes with TLS.
     fn by_tls(&self, clients: usize) -> Box<dyn FnMut() -> Result<Figures> + '_> {
-        let load = Load { work: Work::Write, clients, ms: self.time.as_millis() as u64 };
+        let load = Load { work: Workload::Write, clients, ms: self.time.as_millis() as u64 };
         Box::new(move || {
             *self.nodes.borrow_mut() = None;
-            let mut trio = Trio::start_with_tls(Timing::Usual)?;
+            let mut trio = ProcessCluster::start_with_tls(Timing::Usual)?;
             let leader = trio.leader()?;
             trio.load(leader, load)
         })
@@ -143,11 +147,11 @@ impl Stage {
 
     /// Returns a lane with clients at the leader of separate nodes that export traces.
     fn with_telemetry(&self, clients: usize) -> Box<dyn FnMut() -> Result<Figures> + '_> {
-        let load = Load { work: Work::Write, clients, ms: self.time.as_millis() as u64 };
+        let load = Load { work: Workload::Write, clients, ms: self.time.as_millis() as u64 };
         Box::new(move || {
             *self.nodes.borrow_mut() = None;
             let collector = Collector::start()?;
-            let mut trio = Trio::start_with_collector(collector.address)?;
+            let mut trio = ProcessCluster::start_with_collector(collector.address)?;
             let leader = trio.leader()?;
             let figures = trio.load(leader, load)?;
             ensure!(collector.has_spans(), "the nodes have exported no spans");
@@ -155,11 +159,14 @@ impl Stage {
         })
     }
 
-    fn with_leader<T>(&self, work: impl FnOnce(&mut Trio, usize) -> Result<T>) -> Result<T> {
+    fn with_leader<T>(
+        &self,
+        work: impl FnOnce(&mut ProcessCluster, usize) -> Result<T>,
+    ) -> Result<T> {
         let mut nodes = self.nodes.borrow_mut();
         let trio = match nodes.take() {
             Some(trio) => trio,
-            None => Trio::start(Timing::Usual)?,
+            None => ProcessCluster::start(Timing::Usual)?,
         };
         let trio = nodes.insert(trio);
         let leader = trio.leader()?;

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 use anyhow::Result;
 
 use super::connection::Connection;
-use crate::harness::{Figures, Recorder, Shared};
+use crate::harness::{Figures, Recorder, SharedLatency};
 
 /// Repeats the request for `time` on each connection.
 pub(crate) async fn run(
@@ -18,7 +18,7 @@ pub(crate) async fn run(
     for _ in 0..connections {
         open.push(Connection::open(address).await?);
     }
-    let latency = Shared::new();
+    let latency = SharedLatency::new();
     let start = Instant::now();
     let client =
         |open| tokio::spawn(client(open, request.to_vec(), start + time, latency.recorder()));

@@ -89,7 +89,7 @@ struct Segment {
 }
 
 /// The sizes of sealed segments, by [`Segment::first`].
-pub(super) type Sealed = BTreeMap<String, u64>;
+pub(super) type SealedSizes = BTreeMap<String, u64>;
 
 /// Runs a case on a runtime of its own, and fails if it takes longer than `limit`.
 pub(super) fn run_within<T>(limit: Duration, case: impl Future<Output = Result<T>>) -> Result<T> {
@@ -151,8 +151,8 @@ impl Shop {
     }
 
     /// The segments of the history but the newest.
-    pub(super) fn sealed(&self) -> Result<Sealed> {
-        let mut sealed: Sealed =
+    pub(super) fn sealed(&self) -> Result<SealedSizes> {
+        let mut sealed: SealedSizes =
             self.segments()?.into_iter().map(|it| (it.first, it.bytes)).collect();
         sealed.pop_last();
         ensure!(!sealed.is_empty(), "{} has no sealed segment", self.history_dir().display());
@@ -160,14 +160,14 @@ impl Shop {
     }
 
     /// True if each of `sealed` has a file that is compacted.
-    pub(super) fn has_compacted(&self, sealed: &Sealed) -> Result<bool> {
+    pub(super) fn has_compacted(&self, sealed: &SealedSizes) -> Result<bool> {
         let segments = self.segments()?;
         let has = |first: &String| segments.iter().any(|it| it.is_compacted && it.first == *first);
         Ok(sealed.keys().all(has))
     }
 
     /// True if one of `sealed` still has its original file.
-    pub(super) fn has_originals(&self, sealed: &Sealed) -> Result<bool> {
+    pub(super) fn has_originals(&self, sealed: &SealedSizes) -> Result<bool> {
         Ok(self.segments()?.iter().any(|it| !it.is_compacted && sealed.contains_key(&it.first)))
     }
 

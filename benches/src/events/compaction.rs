@@ -12,7 +12,7 @@ use tokio::time::sleep;
 use super::accounts::Deposit;
 use super::carts::{ITEM_BYTES, Shop, run_within};
 use super::{Results, fresh_dir, single_row};
-use crate::harness::{Bar, Figures, Options, Shared};
+use crate::harness::{Bar, Figures, Options, SharedLatency};
 
 const CASE: &str = "compaction";
 
@@ -77,7 +77,7 @@ pub(super) fn measure(options: &Options) -> Result<Results> {
 
 /// Has each client deposit in an account of its own until `work` has ended.
 async fn writes_during(node: &Node, work: impl Future<Output = Result<()>>) -> Result<Figures> {
-    let (latency, has_ended) = (Shared::new(), Arc::new(AtomicBool::new(false)));
+    let (latency, has_ended) = (SharedLatency::new(), Arc::new(AtomicBool::new(false)));
     let (mut clients, start) = (JoinSet::new(), Instant::now());
     for account in 0..CLIENTS as u64 {
         let (node, has_ended, mut latency) = (node.clone(), has_ended.clone(), latency.recorder());

@@ -7,7 +7,7 @@ use catga::Node;
 
 use super::accounts::{self, Deposit};
 use super::{CLIENTS, Results, fresh_dir};
-use crate::harness::{Bar, Figures, Lane, Options, Recorder, Row, Shared, take_turns};
+use crate::harness::{Bar, Figures, Lane, Options, Recorder, Row, SharedLatency, take_turns};
 use crate::journal::load::runtime;
 
 const ONE_STREAM: &str = "one-stream";
@@ -84,7 +84,7 @@ fn deposits(storage: Storage, subject: &str, clients: usize, time: Duration) -> 
         ONE_STREAM => 0,
         _ => client as u64,
     };
-    let latency = Shared::new();
+    let latency = SharedLatency::new();
     let run = |time: Duration| -> Result<()> {
         runtime.block_on(async {
             let until = Instant::now() + time;

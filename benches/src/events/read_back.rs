@@ -8,7 +8,7 @@ use catga::MessagePack;
 use catga_core::{ReadBackError, read_back, read_back_encoded};
 
 use super::{Results, fresh_dir, single_row};
-use crate::harness::{Bar, Figures, Options, Shared, cpu_time};
+use crate::harness::{Bar, Figures, Options, SharedLatency, cpu_time};
 use crate::journal::load::{Load, runtime};
 use crate::orders::{self, CreateOrder, Order, OrderCreated};
 
@@ -40,8 +40,12 @@ pub(super) fn measure(options: &Options) -> Result<Results> {
             Some(ns) => ns,
             None => *check_ns.insert(check(&order, count)?),
         };
-        let load =
-            Load { runtime: &runtime, node: &node, clients: CLIENTS, latency: Shared::new() };
+        let load = Load {
+            runtime: &runtime,
+            node: &node,
+            clients: CLIENTS,
+            latency: SharedLatency::new(),
+        };
         let before = cpu_time()?;
         load.run(Duration::from_secs(60), count.into())?;
         let used = cpu_time()?.saturating_sub(before);

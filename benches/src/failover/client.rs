@@ -32,7 +32,7 @@ const PATIENCE: Duration = Duration::from_secs(1);
 const BREATH: Duration = Duration::from_millis(1);
 
 /// Why an attempt must be retried.
-enum Failed {
+enum RetryReason {
     TurnedAway,
     Broken,
     /// Error status.
@@ -69,16 +69,16 @@ impl Client {
     }
 
     /// Records the outcome of an attempt. Returns true if the order is acknowledged.
-    fn note(&self, answer: Result<Result<Order, Failed>, Elapsed>, sent: Instant) -> bool {
+    fn note(&self, answer: Result<Result<Order, RetryReason>, Elapsed>, sent: Instant) -> bool {
         let mut ledger = self.ledger.lock().unwrap_or_else(PoisonError::into_inner);
         match answer {
             Ok(Ok(order)) => {
                 ledger.acknowledge(&self.customer, sent, order.order_id);
                 return true;
             }
-            Ok(Err(Failed::TurnedAway)) => ledger.failures.turned_away += 1,
-            Ok(Err(Failed::Broken)) => ledger.failures.broken += 1,
-            Ok(Err(Failed::Refused(status))) => {
+            Ok(Err(RetryReason::TurnedAway)) => ledger.failures.turned_away += 1,
+            Ok(Err(RetryReason::Broken)) => ledger.failures.broken += 1,
+            Ok(Err(RetryReason::Refused(status))) => {
                 *ledger.failures.refused.entry(status).or_default() += 1;
             }
             Err(_) => ledger.failures.late += 1,
@@ -95,21 +95,21 @@ impl Client {
         self.at = server;
     }
 
-    async fn attempt(&mut self, request: &[u8]) -> Result<Order, Failed> {
+    async fn attempt(&mut self, request: &[u8]) -> Result<Order, RetryReason> {
         let kept = self.connection.take().filter(Connection::is_open);
         let mut connection = match kept {
             Some(connection) => connection,
             None => {
                 let opened = Connection::open(self.servers[self.at]).await;
-                opened.map_err(|_| Failed::TurnedAway)?
+                opened.map_err(|_| RetryReason::TurnedAway)?
             }
         };
-        let answer = connection.exchange(request).await.map_err(|_| Failed::Broken)?;
+        let answer = connection.exchange(request).await.map_err(|_| RetryReason::Broken)?;
         if !answer.is_success() {
-            return Err(Failed::Refused(answer.status().to_owned()));
+            return Err(RetryReason::Refused(answer.status().to_owned()));
         }
         let closes = answer.header("connection").is_some_and(|what| what == "close");
-        let order = serde_json::from_slice(answer.body).map_err(|_| Failed::Broken)?;
+        let order = serde_json::from_slice(answer.body).map_err(|_| RetryReason::Broken)?;
         self.connection = Some(connection).filter(|_| !closes);
         Ok(order)
     }

@@ -5,11 +5,11 @@ use anyhow::Result;
 use rustix::process::Signal;
 
 use super::writers::Writers;
-use crate::trio::Trio;
+use crate::process_cluster::ProcessCluster;
 
 /// Effect of an incident.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Happened {
+pub(super) struct IncidentEffect {
     /// Time without acknowledgements.
     pub(super) took: Duration,
     /// Failed requests that had been sent.
@@ -39,10 +39,10 @@ impl Incident {
     /// Injects the fault at `leader` and repairs it.
     pub(super) fn happen(
         self,
-        trio: &mut Trio,
+        trio: &mut ProcessCluster,
         leader: usize,
         writers: &Writers,
-    ) -> Result<Happened> {
+    ) -> Result<IncidentEffect> {
         let (start, failed) = (Instant::now(), writers.failed());
         let (took, failed_by_then) = match self {
             Self::Kill => {
@@ -68,6 +68,6 @@ impl Incident {
         if self != Self::Stop {
             trio.restart(leader)?;
         }
-        Ok(Happened { took, failed: failed_by_then - failed })
+        Ok(IncidentEffect { took, failed: failed_by_then - failed })
     }
 }

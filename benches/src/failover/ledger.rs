@@ -3,7 +3,7 @@ use std::fmt;
 use std::time::{Duration, Instant};
 
 use crate::orders::OrderId;
-use crate::trio::Ask;
+use crate::process_cluster::ControlRequest;
 
 /// Status of a server that did not process the request, such as a draining one.
 const SENDS_ON: &str = "503";
@@ -59,8 +59,8 @@ impl Ledger {
     }
 
     /// Returns the request to a node to check all orders.
-    pub(super) fn audit(&self) -> Ask {
-        Ask::Audit {
+    pub(super) fn audit(&self) -> ControlRequest {
+        ControlRequest::Audit {
             acknowledged: self.counts.clone().into_iter().collect(),
             orders: self.acknowledged.iter().map(|acknowledged| acknowledged.order).collect(),
         }

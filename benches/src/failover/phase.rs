@@ -7,7 +7,7 @@ use super::incident::Incident;
 use super::ledger::Failures;
 use super::writers::Writers;
 use crate::harness::{Figures, Latency, Row};
-use crate::trio::{Audit, NODES, Trio};
+use crate::process_cluster::{Audit, NODES, ProcessCluster};
 
 /// Number of writers.
 pub(crate) const WRITERS: usize = 16;
@@ -30,7 +30,7 @@ pub(crate) struct Phase {
 
 /// Repeats the incident at the current leader, with a `pause` between two, then checks all orders.
 pub(crate) fn run_phase(
-    mut trio: Trio,
+    mut trio: ProcessCluster,
     incident: Incident,
     times: usize,
     pause: Duration,

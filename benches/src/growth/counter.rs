@@ -78,7 +78,7 @@ pub(super) fn stream_of(client: u64, sent: u64) -> StreamName {
 /// Starts a node on disk and returns its journal.
 pub(super) async fn start_on(dir: &Path) -> Result<(Node, Arc<dyn Journal>), StartError> {
     let tapped = Arc::default();
-    let backend = Tapped { dir: DataDir::new(dir), journal: Arc::clone(&tapped) };
+    let backend = ObservedDataDir { dir: DataDir::new(dir), journal: Arc::clone(&tapped) };
     let builder = Catga::builder().backend(backend);
     let node = builder.service(|n| Counting { _count: n.projection() }).start().await?;
     let journal = tapped.lock().unwrap_or_else(PoisonError::into_inner).take();
@@ -87,12 +87,12 @@ pub(super) async fn start_on(dir: &Path) -> Result<(Node, Arc<dyn Journal>), Sta
 
 /// A data directory that keeps a handle of its journal.
 #[derive(Debug)]
-struct Tapped {
+struct ObservedDataDir {
     dir: DataDir,
     journal: Arc<Mutex<Option<Arc<dyn Journal>>>>,
 }
 
-impl Backend for Tapped {
+impl Backend for ObservedDataDir {
     async fn open(self, host: Arc<dyn Host>, node: NodeName) -> Result<Parts, Fault> {
         let parts = self.dir.open(host, node).await?;
         let journal = Arc::clone(&parts.journal);

@@ -10,7 +10,7 @@ use mimalloc::MiMalloc;
 
 /// Counts allocations of all threads while `count` runs; otherwise only forwards, so that measured
 /// times are those of the underlying allocator.
-pub(crate) struct Counting {
+pub(crate) struct CountingAllocator {
     inner: MiMalloc,
 }
 
@@ -25,7 +25,7 @@ static ON: AtomicBool = AtomicBool::new(false);
 static COUNT: AtomicU64 = AtomicU64::new(0);
 static BYTES: AtomicU64 = AtomicU64::new(0);
 
-impl Counting {
+impl CountingAllocator {
     pub(crate) const fn new() -> Self {
         Self { inner: MiMalloc }
     }
@@ -53,7 +53,7 @@ fn note(bytes: usize) {
 
 // SAFETY: every call is forwarded to the underlying allocator with the same arguments; counting
 // neither allocates nor panics.
-unsafe impl GlobalAlloc for Counting {
+unsafe impl GlobalAlloc for CountingAllocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         note(layout.size());
         // SAFETY: the caller upholds the contract of the underlying allocator.

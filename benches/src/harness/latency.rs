@@ -31,19 +31,19 @@ impl Latency {
 
 /// A histogram shared by all clients, because one per client would use too much memory.
 #[derive(Clone, Debug)]
-pub(crate) struct Shared(Arc<Mutex<Latency>>);
+pub(crate) struct SharedLatency(Arc<Mutex<Latency>>);
 
 /// Buffer of one client.
 #[derive(Debug)]
 pub(crate) struct Recorder {
-    shared: Shared,
+    shared: SharedLatency,
     noted: Vec<Duration>,
 }
 
 /// Buffer size, large enough to avoid contention for the lock.
 const NOTED_MAX: usize = 256;
 
-impl Shared {
+impl SharedLatency {
     pub(crate) fn new() -> Self {
         Self(Arc::new(Mutex::new(Latency::new())))
     }

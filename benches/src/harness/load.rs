@@ -3,7 +3,7 @@ use std::time::{Duration, Instant};
 use anyhow::Result;
 use tokio::task::JoinSet;
 
-use super::{Figures, Recorder, Shared};
+use super::{Figures, Recorder, SharedLatency};
 
 /// Writes as many bytes as a Catga command, and waits for the acknowledgement.
 pub(crate) trait Writer: Clone + Send + 'static {
@@ -12,7 +12,7 @@ pub(crate) trait Writer: Clone + Send + 'static {
 
 /// Runs the writers for `time`, after a warm-up of a fifth of that.
 pub(crate) async fn run<W: Writer>(writers: &[W], time: Duration) -> Result<Figures> {
-    let latency = Shared::new();
+    let latency = SharedLatency::new();
     work(writers, time / 5, &latency).await?;
     latency.take();
     let start = Instant::now();
@@ -22,7 +22,7 @@ pub(crate) async fn run<W: Writer>(writers: &[W], time: Duration) -> Result<Figu
     Ok(Figures::of(latency.len(), took.as_secs_f64(), &latency))
 }
 
-async fn work<W: Writer>(writers: &[W], time: Duration, latency: &Shared) -> Result<()> {
+async fn work<W: Writer>(writers: &[W], time: Duration, latency: &SharedLatency) -> Result<()> {
     let until = Instant::now() + time;
     let mut clients = JoinSet::new();
     for writer in writers {

@@ -1,11 +1,11 @@
 use std::time::{Duration, Instant};
 
-use super::Counting;
+use super::CountingAllocator;
 use super::alloc::Allocated;
 
 /// Cost of some work.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Measured {
+pub(crate) struct Cost {
     pub(crate) took: Duration,
     /// Zero unless counted.
     pub(crate) allocated: Allocated,
@@ -13,16 +13,16 @@ pub(crate) struct Measured {
 
 /// Runs `work` and measures it. With `count` it counts allocations, which makes the time less
 /// precise.
-pub(crate) fn measured(count: bool, work: impl FnOnce()) -> Measured {
+pub(crate) fn measured(count: bool, work: impl FnOnce()) -> Cost {
     if count {
-        Counting::start();
+        CountingAllocator::start();
         let start = Instant::now();
         work();
         let took = start.elapsed();
-        let allocated = Counting::stop();
-        return Measured { took, allocated };
+        let allocated = CountingAllocator::stop();
+        return Cost { took, allocated };
     }
     let start = Instant::now();
     work();
-    Measured { took: start.elapsed(), allocated: Allocated::default() }
+    Cost { took: start.elapsed(), allocated: Allocated::default() }
 }

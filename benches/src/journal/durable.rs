@@ -10,7 +10,7 @@ use tempfile::TempDir;
 
 use super::CLIENTS;
 use super::load::{Load, runtime};
-use crate::harness::{Bar, Figures, Lane, Latency, Options, Row, Shared, folder};
+use crate::harness::{Bar, Figures, Lane, Latency, Options, Row, SharedLatency, folder};
 use crate::orders;
 
 const CASE: &str = "order/durable";
@@ -44,7 +44,7 @@ fn ours(clients: usize, time: Duration) -> Result<Figures> {
     let dir = fresh_dir()?;
     let runtime = runtime(2)?;
     let node = runtime.block_on(orders::start_on(dir.path())).context("the node does not start")?;
-    let load = Load { runtime: &runtime, node: &node, clients, latency: Shared::new() };
+    let load = Load { runtime: &runtime, node: &node, clients, latency: SharedLatency::new() };
     load.run(time / 5, i64::MAX)?;
     load.latency.take();
     let start = Instant::now();
@@ -79,7 +79,7 @@ fn record_bytes() -> Result<usize> {
     let runtime = runtime(2)?;
     let node = runtime.block_on(orders::start_on(dir.path())).context("the node does not start")?;
     let before = written(&dir.path().join("log"))?;
-    let load = Load { runtime: &runtime, node: &node, clients: 16, latency: Shared::new() };
+    let load = Load { runtime: &runtime, node: &node, clients: 16, latency: SharedLatency::new() };
     load.run(Duration::from_secs(60), ORDERS)?;
     let (sent, after) = (load.latency.take().len(), written(&dir.path().join("log"))?);
     runtime.block_on(node.shutdown());

@@ -6,7 +6,7 @@ use anyhow::Result;
 use catga::Node;
 use tokio::runtime::{Builder, Runtime};
 
-use crate::harness::{Recorder, Shared};
+use crate::harness::{Recorder, SharedLatency};
 use crate::orders::CreateOrder;
 
 /// Creates a runtime with this number of workers.
@@ -22,7 +22,7 @@ pub(crate) struct Load<'a> {
     pub(crate) runtime: &'a Runtime,
     pub(crate) node: &'a Node,
     pub(crate) clients: usize,
-    pub(crate) latency: Shared,
+    pub(crate) latency: SharedLatency,
 }
 
 impl Load<'_> {

@@ -6,7 +6,7 @@ use anyhow::{Context, Result};
 
 use super::CLIENTS;
 use super::load::{Load, runtime};
-use crate::harness::{Bar, Figures, Lane, Options, Row, Shared, cpu_time, measured};
+use crate::harness::{Bar, Figures, Lane, Options, Row, SharedLatency, cpu_time, measured};
 use crate::orders;
 
 const CASE: &str = "order/memory";
@@ -40,7 +40,7 @@ fn round(workers: usize, clients: usize, time: Duration) -> Result<Figures> {
         let node = orders::start().await;
         node.context("the node does not start")
     })?;
-    let load = Load { runtime: &runtime, node: &node, clients, latency: Shared::new() };
+    let load = Load { runtime: &runtime, node: &node, clients, latency: SharedLatency::new() };
     load.run(time / 5, OPS_MAX / 10)?;
     load.latency.take();
     let (start, ran) = (Instant::now(), cpu_time()?);

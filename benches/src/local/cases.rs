@@ -5,10 +5,10 @@ use tokio::runtime::Runtime;
 
 use super::mediator::Mediator;
 use super::work;
-use crate::harness::{Measured, measured};
+use crate::harness::{Cost, measured};
 
 /// Runs a number of operations and measures them, with allocations on request.
-pub(super) type Batch = Box<dyn FnMut(u64, bool) -> Measured>;
+pub(super) type Batch = Box<dyn FnMut(u64, bool) -> Cost>;
 
 /// A case with the number of calls per operation.
 #[derive(Clone, Copy, Debug)]

@@ -18,9 +18,9 @@ pub(super) const LAYERS: &str = "layers/command";
 pub(super) const OUTSIDE: &str = "outside/call";
 
 /// Has code before and after the call, which the compiler cannot remove.
-struct Observing;
+struct ObservingLayer;
 
-impl Layer for Observing {
+impl Layer for ObservingLayer {
     async fn around<C: Call>(&self, call: C) -> C::Outcome {
         black_box(call.name());
         let outcome = call.proceed().await;
@@ -32,7 +32,7 @@ impl Layer for Observing {
 /// The cases with their settings.
 pub(super) fn batches(runtime: &Rc<Runtime>) -> Result<[(&'static str, &'static str, Batch); 2]> {
     let (give, given) = mpsc::channel();
-    let builder = Catga::builder().edge(Observing).layer(Observing).layer(Observing);
+    let builder = Catga::builder().edge(ObservingLayer).layer(ObservingLayer).layer(ObservingLayer);
     let builder = builder.service(move |n| {
         let bank = n.outside::<Infallible>("bank").retry(|_| true).breaker(|_| true);
         give.send(bank.rate(Rate::per_second(1_000_000_000))).expect("the receiver waits");

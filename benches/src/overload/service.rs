@@ -7,16 +7,16 @@ use crate::orders::{CreateOrder, Order, OrderError, WaitOrder, slow};
 pub(super) const CONNECTIONS: usize = 16;
 
 /// Records orders. It has no projection, whose growth would hide that of the backlog.
-pub(super) struct Pooled(Semaphore);
+pub(super) struct PooledOrders(Semaphore);
 
-impl Pooled {
+impl PooledOrders {
     pub(super) fn new() -> Self {
         Self(Semaphore::new(CONNECTIONS))
     }
 }
 
 #[service]
-impl Pooled {
+impl PooledOrders {
     async fn wait(&self, cmd: WaitOrder, tx: &mut Tx) -> Answer<Order> {
         let _connection = self.0.acquire().await;
         tokio::time::sleep(slow::WAIT).await;

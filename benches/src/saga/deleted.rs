@@ -18,7 +18,7 @@ use super::service::{Sagas, begin_sleepers};
 use super::{DELETED, size, sleepers, timers};
 use crate::harness::{Figures, Options, Row, bytes_in};
 use crate::orders::with_service;
-use crate::trio::directory;
+use crate::process_cluster::directory;
 
 /// The pointers of `sleep_until`. The deleted ones have times before those of the measured timers.
 const POINTERS: &str = "catga.agenda/saga/date/";

@@ -15,7 +15,7 @@ use crate::edge::connection::Connection;
 use crate::edge::requests;
 use crate::harness::folder;
 use crate::harness::server::{Server, program, wait_until};
-use crate::trio::{directory, free_ports};
+use crate::process_cluster::{directory, free_ports};
 
 pub(super) const VERSION: &str = "1.7.12";
 const SDK_VERSION: &str = "1.17.2";

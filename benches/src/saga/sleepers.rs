@@ -13,7 +13,7 @@ use super::service::{Sagas, begin_sleepers};
 use super::{SLEEP, size};
 use crate::harness::{Figures, Lane, Options, Row, bytes_in, take_turns};
 use crate::orders::with_service;
-use crate::trio::{NodeProcess, directory};
+use crate::process_cluster::{NodeProcess, directory};
 
 const SLEEP_MS: u64 = 14 * 24 * 3_600_000;
 

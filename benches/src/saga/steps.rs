@@ -13,14 +13,17 @@ use super::{CLIENTS, CLUSTER, HTTP, IN_PROCESS, size};
 use crate::edge::{load, requests};
 use crate::harness::{Figures, Lane, Options, Row, take_turns};
 use crate::orders::CreateOrder;
-use crate::trio::{Ask, Load, NodeProcess, Trio, Work, directory};
+use crate::process_cluster::{
+    ControlRequest, Load, NodeProcess, ProcessCluster, Workload, directory,
+};
 
 pub(super) fn run(options: &Options) -> Result<(Vec<Row>, String)> {
     let runtime = &Builder::new_current_thread().enable_all().build()?;
     let (ms, rounds) = (size(options, [100, 500, 2_000]), options.pick(3, 5));
     let mut rows = Vec::new();
     for clients in CLIENTS {
-        let [saga, plain] = [Work::Saga, Work::Write].map(|work| Load { work, clients, ms });
+        let [saga, plain] =
+            [Workload::Saga, Workload::Write].map(|work| Load { work, clients, ms });
         let pair = [("catga", saga), ("plain", plain)];
         let lanes = pair.map(|(subject, load)| lane(IN_PROCESS, subject, load, in_process));
         rows.extend(take_turns(options, rounds, lanes.into())?);
@@ -33,7 +36,7 @@ pub(super) fn run(options: &Options) -> Result<(Vec<Row>, String)> {
 
         let trio = RefCell::new(None);
         let at_leader = |load| {
-            let mut nodes = trio.take().map_or_else(Trio::start_with_sagas, Ok)?;
+            let mut nodes = trio.take().map_or_else(ProcessCluster::start_with_sagas, Ok)?;
             let leader = nodes.leader()?;
             trio.borrow_mut().insert(nodes).load(leader, load)
         };
@@ -53,7 +56,7 @@ fn lane<'a>(
     load: Load,
     mut measure: impl FnMut(Load) -> Result<Figures> + 'a,
 ) -> Lane<'a> {
-    let ops = if load.work == Work::Saga { STEPS.len() as f64 } else { 1.0 };
+    let ops = if load.work == Workload::Saga { STEPS.len() as f64 } else { 1.0 };
     let round = Box::new(move || {
         let calls = measure(load)?;
         let ops_per_s = calls.ops_per_s.map(|rate| rate * ops);
@@ -65,7 +68,7 @@ fn lane<'a>(
 fn in_process(load: Load) -> Result<Figures> {
     let dir = directory()?;
     let (mut node, _) = NodeProcess::start_alone(&dir.path().join("node"))?;
-    node.ask(&Ask::Load(load))
+    node.ask(&ControlRequest::Load(load))
 }
 
 fn over_http(runtime: &Runtime, load: Load) -> Result<Figures> {
@@ -97,7 +100,7 @@ fn post(
 ) -> Result<Figures> {
     let (order, time) = (CreateOrder::sample(7), Duration::from_millis(ms));
     let request = match work {
-        Work::Saga => requests::post(PATH, &RunSteps { order }, None),
+        Workload::Saga => requests::post(PATH, &RunSteps { order }, None),
         _ => requests::post("/orders", &order, None),
     };
     runtime.block_on(load::run(address, &request, clients, time / 5))?;

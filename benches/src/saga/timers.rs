@@ -9,7 +9,7 @@ use tokio::runtime::Runtime;
 use super::service::{Sagas, begin_sleepers};
 use super::{TIMER_BUSY, TIMER_IDLE, size};
 use crate::harness::{Figures, Lane, Latency, Options, Row, take_turns};
-use crate::trio::directory;
+use crate::process_cluster::directory;
 
 pub(super) fn run(options: &Options) -> Result<(Vec<Row>, String)> {
     let (runtime, ms) = (&Runtime::new()?, size(options, [50, 1_000, 4_000]));

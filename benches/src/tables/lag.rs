@@ -9,7 +9,7 @@ use tokio::task::JoinSet;
 
 use crate::harness::load::{self, Writer};
 use crate::harness::{Figures, Latency};
-use crate::trio::directory;
+use crate::process_cluster::directory;
 
 pub(super) const CLIENTS: usize = 64;
 

@@ -14,7 +14,7 @@ use crate::harness::load::{self, Writer};
 use crate::harness::server::{Server, wait_until};
 use crate::harness::{Figures, folder};
 use crate::orders::PAYLOAD_BYTES;
-use crate::trio::{NODES, free_ports};
+use crate::process_cluster::{NODES, free_ports};
 
 /// Three etcd servers with default settings.
 pub(super) struct Etcd {

@@ -14,7 +14,7 @@ use serde::Serialize;
 use tokio::runtime::Builder;
 use tracing_subscriber::prelude::*;
 
-use super::asked::{Ask, Audit};
+use super::control::{Audit, ControlRequest};
 use super::{Backend, in_process, name};
 use crate::orders::{self, CountOrders, GetOrder, OrderId, SlowOrders};
 use crate::saga::service::{PATH, RunSteps, Sagas};
@@ -120,9 +120,11 @@ pub(crate) fn run(args: &NodeArgs) -> Result<()> {
     });
     for line in std::io::stdin().lock().lines() {
         match serde_json::from_str(&line?)? {
-            Ask::Leader => tell(&node.cluster().status().leader.map(|name| name.to_string()))?,
-            Ask::Load(load) => tell(&runtime.block_on(in_process::run(&node, load))?)?,
-            Ask::Audit { acknowledged, orders } => {
+            ControlRequest::Leader => {
+                tell(&node.cluster().status().leader.map(|name| name.to_string()))?
+            }
+            ControlRequest::Load(load) => tell(&runtime.block_on(in_process::run(&node, load))?)?,
+            ControlRequest::Audit { acknowledged, orders } => {
                 tell(&runtime.block_on(audit(&node, acknowledged, orders))?)?;
             }
         }

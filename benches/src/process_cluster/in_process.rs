@@ -7,8 +7,8 @@ use catga::{Command, Failure, Node, Outcome, ReadLevel};
 use tokio::task::{JoinSet, yield_now};
 use tokio::time::sleep;
 
-use super::asked::{Load, Work};
-use crate::harness::{Figures, Recorder, Shared};
+use super::control::{Load, Workload};
+use crate::harness::{Figures, Recorder, SharedLatency};
 use crate::orders::{ComputeOrder, CreateOrder, GetOrder, OrderId, WaitOrder};
 use crate::saga::service::RunSteps;
 
@@ -16,7 +16,7 @@ use crate::saga::service::RunSteps;
 pub(super) async fn run(node: &Node, load: Load) -> Result<Figures> {
     let order = node.send(CreateOrder::sample(0)).await.context("no order to read")?;
     let time = Duration::from_millis(load.ms);
-    let latency = Shared::new();
+    let latency = SharedLatency::new();
     work(node, load, order.order_id, time / 5, &latency).await?;
     latency.take();
     let (before, start) = (node.position().offset.0, Instant::now());
@@ -24,7 +24,7 @@ pub(super) async fn run(node: &Node, load: Load) -> Result<Figures> {
     let took = start.elapsed();
     let latency = latency.take();
     let effects = (node.position().offset.0 - before) as f64;
-    let effects_per_saga = (load.work == Work::Saga).then(|| effects / latency.len() as f64);
+    let effects_per_saga = (load.work == Workload::Saga).then(|| effects / latency.len() as f64);
     Ok(Figures { effects_per_saga, ..Figures::of(latency.len(), took.as_secs_f64(), &latency) })
 }
 
@@ -33,7 +33,7 @@ async fn work(
     load: Load,
     order: OrderId,
     time: Duration,
-    latency: &Shared,
+    latency: &SharedLatency,
 ) -> Result<()> {
     let until = Instant::now() + time;
     let mut clients = JoinSet::new();
@@ -63,23 +63,23 @@ const BREATH: Duration = Duration::from_millis(1);
 const TURN: u64 = 256;
 
 impl Client {
-    async fn work(self, work: Work, mut latency: Recorder) -> Result<()> {
+    async fn work(self, work: Workload, mut latency: Recorder) -> Result<()> {
         let sample = CreateOrder::sample(self.number);
         let (mut start, mut ops) = (Instant::now(), 0);
         while start < self.until {
             match work {
-                Work::Write => self.write(|| sample.clone()).await?,
-                Work::Compute => self.write(|| ComputeOrder { order: sample.clone() }).await?,
-                Work::Wait => self.write(|| WaitOrder { order: sample.clone() }).await?,
-                Work::Saga => self.write(|| RunSteps { order: sample.clone() }).await?,
-                Work::ReadLocal => self.read(ReadLevel::Local).await?,
-                Work::ReadLinearizable => self.read(ReadLevel::Linearizable).await?,
+                Workload::Write => self.write(|| sample.clone()).await?,
+                Workload::Compute => self.write(|| ComputeOrder { order: sample.clone() }).await?,
+                Workload::Wait => self.write(|| WaitOrder { order: sample.clone() }).await?,
+                Workload::Saga => self.write(|| RunSteps { order: sample.clone() }).await?,
+                Workload::ReadLocal => self.read(ReadLevel::Local).await?,
+                Workload::ReadLinearizable => self.read(ReadLevel::Linearizable).await?,
             }
             let end = Instant::now();
             latency.record(end - start);
             start = end;
             ops += 1;
-            if work == Work::ReadLocal && ops % TURN == 0 {
+            if work == Workload::ReadLocal && ops % TURN == 0 {
                 yield_now().await;
                 start = Instant::now();
             }

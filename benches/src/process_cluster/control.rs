@@ -6,7 +6,7 @@ use crate::orders::OrderId;
 
 /// A request to a node.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) enum Ask {
+pub(crate) enum ControlRequest {
     /// Returns the name of the leader, if known.
     Leader,
     /// Runs clients in this process and returns their results.
@@ -23,14 +23,14 @@ pub(crate) enum Ask {
 /// Clients in the process of a node.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(crate) struct Load {
-    pub(crate) work: Work,
+    pub(crate) work: Workload,
     pub(crate) clients: usize,
     pub(crate) ms: u64,
 }
 
 /// Operation of the clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Work {
+pub(crate) enum Workload {
     /// Creates an order.
     Write,
     /// Creates an order with a handler that computes first.

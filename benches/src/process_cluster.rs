@@ -1,8 +1,8 @@
 //! Three processes of the order service, each with a data directory, and the parent that controls
 //! them. `catga-fleet` controls processes over HTTP alone; here, clients also run inside of them.
 
-mod asked;
 mod backend;
+mod control;
 mod in_process;
 mod node;
 mod process;
@@ -16,8 +16,8 @@ use anyhow::{Context, Result, bail};
 use catga_cli::certificates;
 use tempfile::TempDir;
 
-pub(crate) use self::asked::{Ask, Audit, Load, Work};
 pub(crate) use self::backend::Backend;
+pub(crate) use self::control::{Audit, ControlRequest, Load, Workload};
 pub(crate) use self::node::NodeArgs;
 pub(crate) use self::node::run as run_node;
 pub(crate) use self::process::NodeProcess;
@@ -37,7 +37,7 @@ pub(crate) enum Timing {
 
 /// The nodes, which are killed when dropped.
 #[derive(Debug)]
-pub(crate) struct Trio {
+pub(crate) struct ProcessCluster {
     timing: Timing,
     /// Directory of the certificates, if TLS is used.
     tls: Option<PathBuf>,
@@ -57,7 +57,7 @@ const VALID: Duration = Duration::from_secs(24 * 3600);
 /// Time limit for an election.
 const LEADER_WAIT: Duration = Duration::from_secs(20);
 
-impl Trio {
+impl ProcessCluster {
     /// Starts all nodes on the disk of the results, and waits for a leader.
     pub(crate) fn start(timing: Timing) -> Result<Self> {
         Self::start_in(directory()?, timing, None, false, Backend::default())
@@ -142,7 +142,7 @@ impl Trio {
 
     /// Runs clients in the process of a node.
     pub(crate) fn load(&mut self, number: usize, load: Load) -> Result<Figures> {
-        self.nodes[number].ask(&Ask::Load(load))
+        self.nodes[number].ask(&ControlRequest::Load(load))
     }
 
     /// Runs the clients of `load` in the process of each node at the same time.
@@ -150,8 +150,9 @@ impl Trio {
     pub(crate) fn load_all(&mut self, load: Load) -> Result<Vec<Figures>> {
         thread::scope(|scope| {
             let nodes = self.nodes.iter_mut();
-            let running =
-                Vec::from_iter(nodes.map(|node| scope.spawn(move || node.ask(&Ask::Load(load)))));
+            let running = Vec::from_iter(
+                nodes.map(|node| scope.spawn(move || node.ask(&ControlRequest::Load(load)))),
+            );
             running.into_iter().map(|load| load.join().expect("a request does not panic")).collect()
         })
     }

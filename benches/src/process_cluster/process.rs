@@ -13,7 +13,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde::de::DeserializeOwned;
 
 use super::Backend;
-use super::asked::Ask;
+use super::control::ControlRequest;
 use super::node::NodeArgs;
 use crate::harness::resident_mb;
 
@@ -82,7 +82,7 @@ impl NodeProcess {
     }
 
     /// Sends a request and waits for the answer, which the node sends only after its start.
-    pub(crate) fn ask<T: DeserializeOwned>(&mut self, ask: &Ask) -> Result<T> {
+    pub(crate) fn ask<T: DeserializeOwned>(&mut self, ask: &ControlRequest) -> Result<T> {
         let mut line = serde_json::to_string(ask)?;
         line.push('\n');
         let mut answer = String::new();
@@ -99,7 +99,7 @@ impl NodeProcess {
 
     /// Returns the leader that this node knows.
     pub(super) fn leader(&mut self) -> Result<Option<String>> {
-        self.ask(&Ask::Leader)
+        self.ask(&ControlRequest::Leader)
     }
 
     /// Returns the resident memory.
