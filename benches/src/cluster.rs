@@ -44,9 +44,10 @@ const READ_HTTP: &str = "read/http";
 /// Runs the benchmark.
 pub(crate) fn run(options: &Options) -> Result<()> {
     let before = busy()?;
-    let stage = Deployment::set(options)?;
+    let deployment = Deployment::start(options)?;
     let rounds = options.pick(3, 5);
-    let rows = take_turns_by(options, rounds, stage.lanes(options), |a, b| a.clients == b.clients)?;
+    let rows =
+        take_turns_by(options, rounds, deployment.lanes(options), |a, b| a.clients == b.clients)?;
     let mut notes = vec![
         "Closed loop: each client goes on when it is answered. Catga's writes are whole commands, \
          acknowledged once they are on the disks of a majority and applied."
@@ -55,7 +56,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
          process, to the node that leads; JetStream acknowledges before it has synced."
             .to_owned(),
     ];
-    notes.extend(stage.missing().iter().cloned());
+    notes.extend(deployment.missing().iter().cloned());
     notes.push(before);
     let mut report = Report {
         bench: "cluster",

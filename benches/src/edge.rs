@@ -17,7 +17,7 @@ use std::time::Duration;
 use anyhow::Result;
 use tokio::runtime::{Builder, Runtime};
 
-use self::child::Child;
+use self::child::ServerProcess;
 use self::requests::Requests;
 use crate::harness::{Bar, Lane, Options, Report, Row, take_turns};
 use crate::orders::{CreateOrder, PAYLOAD_BYTES};
@@ -65,7 +65,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let time = Duration::from_millis(options.pick(1500, 4000));
     // One thread saturates the servers and leaves them the other cores.
     let runtime = Builder::new_current_thread().enable_all().build()?;
-    let servers = [Child::start(Subject::Catga)?, Child::start(Subject::Axum)?];
+    let servers = [ServerProcess::start(Subject::Catga)?, ServerProcess::start(Subject::Axum)?];
     let requests: Vec<Requests> = servers
         .iter()
         .map(|server| runtime.block_on(Requests::of(server)))
@@ -121,7 +121,7 @@ fn token_lanes(runtime: &Runtime, time: Duration) -> Result<Vec<Lane<'_>>> {
     let authorization = format!("authorization: Bearer {}", catga_server::token()?);
     let with_token = requests::with_headers(&plain, &authorization);
     let lane = |(subject, request): (Subject, Vec<u8>)| {
-        let server = Child::start(subject)?;
+        let server = ServerProcess::start(subject)?;
         let round = move || {
             let server = &server;
             runtime.block_on(load::run(server.address, &request, CONNECTIONS[1], time))

@@ -78,8 +78,8 @@ impl ProcessCluster {
 
     /// Like [`Self::start`], with telemetry and its default sampler.
     pub(crate) fn start_with_collector(address: SocketAddr) -> Result<Self> {
-        let trio = Self::new(directory()?, Timing::Usual, None, false, Backend::default());
-        Self { collector: Some(address), ..trio }.spawn_all()
+        let cluster = Self::new(directory()?, Timing::Usual, None, false, Backend::default());
+        Self { collector: Some(address), ..cluster }.spawn_all()
     }
 
     /// Like [`Self::start`], with another backend than the plain Raft cluster.

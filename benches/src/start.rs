@@ -7,7 +7,7 @@ mod program;
 
 use anyhow::Result;
 
-use self::program::Program;
+use self::program::ServiceProcess;
 use crate::harness::{Bar, Figures, Lane, Options, Report, Row, take_turns};
 
 /// Runs the benchmark.
@@ -32,11 +32,11 @@ fn of_example(options: &Options) -> Result<Vec<Row>> {
     let program = build::release()?;
     let bytes = std::fs::metadata(&program)?.len();
     let serving = || {
-        let (_program, took) = Program::start(&program)?;
+        let (_program, took) = ServiceProcess::start(&program)?;
         Ok(Figures { ms: Some(took.as_secs_f64() * 1e3), ..Figures::default() })
     };
     let idle = || {
-        let (program, _) = Program::start(&program)?;
+        let (program, _) = ServiceProcess::start(&program)?;
         Ok(Figures { rss_mb: Some(program.idle_rss_mb()?), ..Figures::default() })
     };
     let lanes = vec![lane("serving", serving), lane("idle", idle)];

@@ -28,8 +28,8 @@ pub(super) fn measure(options: &Options, report: &mut Report) -> Result<()> {
     let mut lanes = Vec::new();
     for (case, work) in CASES {
         let load = Load { work, clients: CLIENTS_PER_NODE, ms: options.pick(400, 2000) };
-        for (subject, trio) in &clusters {
-            let round = Box::new(move || Ok(together(&trio.borrow_mut().load_all(load)?)));
+        for (subject, cluster) in &clusters {
+            let round = Box::new(move || Ok(together(&cluster.borrow_mut().load_all(load)?)));
             lanes.push(Lane { case: case.to_owned(), subject, settings: "", clients, round });
         }
     }

@@ -9,7 +9,7 @@ use redis::AsyncConnectionConfig;
 use redis::aio::MultiplexedConnection;
 use tokio_postgres::{Client, NoTls, Statement};
 
-use super::servers::Servers;
+use super::servers::StoreServers;
 use crate::harness::load::Writer;
 use crate::harness::server::wait_until;
 use crate::orders::PAYLOAD_BYTES;
@@ -32,21 +32,21 @@ pub(super) enum BareClient {
 
 impl BareClient {
     /// Creates the stream or the table, and connects this number of clients.
-    pub(super) async fn connect(servers: &Servers, clients: usize) -> Result<Vec<Self>> {
+    pub(super) async fn connect(servers: &StoreServers, clients: usize) -> Result<Vec<Self>> {
         let (url, shared_by) = match servers {
-            Servers::JetStream(cluster) => {
+            StoreServers::JetStream(cluster) => {
                 let leader = wait_until(&[], "the stream has a leader", async || {
                     stream_leader(cluster).await
                 });
                 (leader.await?, CLIENTS_PER_CONNECTION)
             }
-            Servers::Postgres(server) => {
+            StoreServers::Postgres(server) => {
                 let create =
                     format!("create table {NAME} (id bigserial primary key, bytes bytea not null)");
                 connect_to_postgres(&server.url()).await?.batch_execute(&create).await?;
                 (server.url(), 1)
             }
-            Servers::Redis(server, _) => (server.url(), CLIENTS_PER_CONNECTION),
+            StoreServers::Redis(server, _) => (server.url(), CLIENTS_PER_CONNECTION),
         };
         let mut writers = Vec::new();
         while writers.len() < clients {
@@ -56,18 +56,18 @@ impl BareClient {
         Ok(writers)
     }
 
-    async fn open(servers: &Servers, url: &str) -> Result<Self> {
+    async fn open(servers: &StoreServers, url: &str) -> Result<Self> {
         Ok(match servers {
-            Servers::JetStream(_) => {
+            StoreServers::JetStream(_) => {
                 Self::Publish(Arc::new(jetstream::new(async_nats::connect(url).await?)))
             }
-            Servers::Postgres(_) => {
+            StoreServers::Postgres(_) => {
                 let client = connect_to_postgres(url).await?;
                 let insert =
                     client.prepare(&format!("insert into {NAME} (bytes) values ($1)")).await?;
                 Self::Insert(Arc::new(client), insert)
             }
-            Servers::Redis(..) => {
+            StoreServers::Redis(..) => {
                 let config = AsyncConnectionConfig::new().set_response_timeout(None);
                 let client = redis::Client::open(url)?;
                 Self::Add(client.get_multiplexed_async_connection_with_config(&config).await?)

@@ -12,7 +12,7 @@ pub(super) enum Store {
 }
 
 /// The running servers of a store. They end when this is dropped.
-pub(super) enum Servers {
+pub(super) enum StoreServers {
     JetStream(NatsCluster),
     Postgres(Postgres),
     /// NATS connects the nodes.
@@ -39,19 +39,19 @@ impl Store {
         }
     }
 
-    pub(super) fn start(self) -> Result<Servers> {
+    pub(super) fn start(self) -> Result<StoreServers> {
         Ok(match self {
-            Self::JetStream => Servers::JetStream(NatsCluster::start("")?),
+            Self::JetStream => StoreServers::JetStream(NatsCluster::start("")?),
             // Each bare client has a connection.
             Self::Postgres => {
-                Servers::Postgres(Postgres::start(&["fsync=on", "max_connections=600"])?)
+                StoreServers::Postgres(Postgres::start(&["fsync=on", "max_connections=600"])?)
             }
-            Self::Redis => Servers::Redis(Redis::start(&[])?, Box::new(Nats::start("")?)),
+            Self::Redis => StoreServers::Redis(Redis::start(&[])?, Box::new(Nats::start("")?)),
         })
     }
 }
 
-impl Servers {
+impl StoreServers {
     /// The options of nodes that use these servers.
     pub(super) fn backend(&self) -> Backend {
         let none = Backend::default();

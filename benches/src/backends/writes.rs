@@ -32,7 +32,7 @@ pub(super) fn measure(options: &Options, store: Store, report: &mut Report) -> R
         return Ok(());
     };
     let (servers, runtime) = (store.start()?, &Runtime::new()?);
-    let trio = &RefCell::new(ProcessCluster::start_on(servers.backend())?);
+    let cluster = &RefCell::new(ProcessCluster::start_on(servers.backend())?);
     let bare = runtime.block_on(BareClient::connect(&servers, most));
     let bare = &bare.with_context(|| format!("cannot connect to {}", store.name()))?;
     let ms = options.pick(400, 1500);
@@ -45,9 +45,9 @@ pub(super) fn measure(options: &Options, store: Store, report: &mut Report) -> R
             round,
         };
         let orders = move || {
-            let mut trio = trio.borrow_mut();
-            let leader = trio.leader()?;
-            trio.load(leader, Load { work: Workload::Write, clients, ms })
+            let mut cluster = cluster.borrow_mut();
+            let leader = cluster.leader()?;
+            cluster.load(leader, Load { work: Workload::Write, clients, ms })
         };
         let writes =
             move || runtime.block_on(load::run(&bare[..clients], Duration::from_millis(ms)));

@@ -10,7 +10,7 @@ use tokio::runtime::{Builder, Runtime};
 use super::collector::Collector;
 use super::over_http;
 #[cfg(feature = "rivals")]
-use super::rivals::Rivals;
+use super::rivals::OtherDatabases;
 use super::{
     BY_TLS, CLIENTS, READ_HTTP, READ_LINEARIZABLE, READ_LOCAL, READERS, REMOTE, WITH_TELEMETRY,
     WRITE_FOLLOWER, WRITE_HTTP, WRITE_LEADER, WRITE_LEADER_TELEMETRY, WRITE_LEADER_TLS,
@@ -25,20 +25,20 @@ pub(super) struct Deployment {
     runtime: Runtime,
     nodes: RefCell<Nodes>,
     #[cfg(feature = "rivals")]
-    rivals: Rivals,
+    rivals: OtherDatabases,
 }
 
 /// The Catga nodes, new in each round, so that earlier orders do not slow a round down.
 type Nodes = Option<ProcessCluster>;
 
 impl Deployment {
-    pub(super) fn set(options: &Options) -> Result<Self> {
+    pub(super) fn start(options: &Options) -> Result<Self> {
         let runtime = Builder::new_current_thread().enable_all().build()?;
         Ok(Self {
             time: Duration::from_millis(options.pick(700, 2500)),
             nodes: RefCell::default(),
             #[cfg(feature = "rivals")]
-            rivals: Rivals::start(&runtime, options)?,
+            rivals: OtherDatabases::start(&runtime, options)?,
             runtime,
         })
     }
@@ -71,7 +71,7 @@ impl Deployment {
                 lane(WRITE_LEADER_TELEMETRY, "three nodes", self.with_telemetry(clients));
             }
             // The first lane of a round starts the nodes.
-            lane(WRITE_LEADER, "three nodes", self.afresh(clients));
+            lane(WRITE_LEADER, "three nodes", self.with_new_nodes(clients));
             lane(WRITE_FOLLOWER, "", self.in_process(Workload::Write, clients, 1));
             if REMOTE.contains(&clients) && clients != 16 {
                 lane(WRITE_HTTP, "", self.over_http(over_http::write, clients));
@@ -98,7 +98,9 @@ impl Deployment {
         after: usize,
     ) -> Box<dyn FnMut() -> Result<Figures> + '_> {
         let load = Load { work, clients, ms: self.time.as_millis() as u64 };
-        Box::new(move || self.with_leader(|trio, leader| trio.load((leader + after) % NODES, load)))
+        Box::new(move || {
+            self.with_leader(|cluster, leader| cluster.load((leader + after) % NODES, load))
+        })
     }
 
     fn over_http(
@@ -107,8 +109,8 @@ impl Deployment {
         clients: usize,
     ) -> Box<dyn FnMut() -> Result<Figures> + '_> {
         Box::new(move || {
-            self.with_leader(|trio, leader| {
-                work(&self.runtime, trio.address(leader), clients, self.time)
+            self.with_leader(|cluster, leader| {
+                work(&self.runtime, cluster.address(leader), clients, self.time)
             })
         })
     }
@@ -126,7 +128,7 @@ impl Deployment {
     }
 
     /// Returns a lane with clients at the leader of new nodes.
-    fn afresh(&self, clients: usize) -> Box<dyn FnMut() -> Result<Figures> + '_> {
+    fn with_new_nodes(&self, clients: usize) -> Box<dyn FnMut() -> Result<Figures> + '_> {
         let mut round = self.in_process(Workload::Write, clients, 0);
         Box::new(move || {
             *self.nodes.borrow_mut() = None;
@@ -139,9 +141,9 @@ impl Deployment {
         let load = Load { work: Workload::Write, clients, ms: self.time.as_millis() as u64 };
         Box::new(move || {
             *self.nodes.borrow_mut() = None;
-            let mut trio = ProcessCluster::start_with_tls(Timing::Usual)?;
-            let leader = trio.leader()?;
-            trio.load(leader, load)
+            let mut cluster = ProcessCluster::start_with_tls(Timing::Usual)?;
+            let leader = cluster.leader()?;
+            cluster.load(leader, load)
         })
     }
 
@@ -151,9 +153,9 @@ impl Deployment {
         Box::new(move || {
             *self.nodes.borrow_mut() = None;
             let collector = Collector::start()?;
-            let mut trio = ProcessCluster::start_with_collector(collector.address)?;
-            let leader = trio.leader()?;
-            let figures = trio.load(leader, load)?;
+            let mut cluster = ProcessCluster::start_with_collector(collector.address)?;
+            let leader = cluster.leader()?;
+            let figures = cluster.load(leader, load)?;
             ensure!(collector.has_spans(), "the nodes have exported no spans");
             Ok(figures)
         })
@@ -164,12 +166,12 @@ impl Deployment {
         work: impl FnOnce(&mut ProcessCluster, usize) -> Result<T>,
     ) -> Result<T> {
         let mut nodes = self.nodes.borrow_mut();
-        let trio = match nodes.take() {
-            Some(trio) => trio,
+        let cluster = match nodes.take() {
+            Some(cluster) => cluster,
             None => ProcessCluster::start(Timing::Usual)?,
         };
-        let trio = nodes.insert(trio);
-        let leader = trio.leader()?;
-        work(trio, leader)
+        let cluster = nodes.insert(cluster);
+        let leader = cluster.leader()?;
+        work(cluster, leader)
     }
 }

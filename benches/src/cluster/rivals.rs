@@ -17,13 +17,13 @@ use crate::harness::server::program;
 use crate::harness::{Lane, Options};
 
 /// The installed databases.
-pub(super) struct Rivals {
+pub(super) struct OtherDatabases {
     etcd: Option<Etcd>,
     jetstream: Option<JetStream>,
     missing: Vec<String>,
 }
 
-impl Rivals {
+impl OtherDatabases {
     pub(super) fn start(runtime: &Runtime, options: &Options) -> Result<Self> {
         let mut rivals = Self { etcd: None, jetstream: None, missing: Vec::new() };
         let mut find = |subject: &str, name: &str| {

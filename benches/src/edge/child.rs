@@ -9,13 +9,13 @@ use super::Subject;
 use crate::harness::resident_mb;
 
 /// A server in a child process, which is killed when dropped.
-pub(super) struct Child {
+pub(super) struct ServerProcess {
     pub(super) subject: Subject,
     pub(super) address: SocketAddr,
     process: process::Child,
 }
 
-impl Child {
+impl ServerProcess {
     /// Starts the server and waits until it accepts connections.
     pub(super) fn start(subject: Subject) -> Result<Self> {
         let address = SocketAddr::from(([127, 0, 0, 1], catga_fleet::free_port(1)));
@@ -43,7 +43,7 @@ impl Child {
     }
 }
 
-impl Drop for Child {
+impl Drop for ServerProcess {
     fn drop(&mut self) {
         // The process may have exited.
         let _ = self.process.kill();

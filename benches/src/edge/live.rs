@@ -8,7 +8,7 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-use super::child::Child;
+use super::child::ServerProcess;
 use super::connection::Connection;
 use super::{Subject, requests};
 use crate::harness::Figures;
@@ -25,7 +25,7 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 pub(super) async fn round() -> Result<Figures> {
     let maximum = getrlimit(Resource::Nofile).maximum;
     setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum })?;
-    let server = Child::start(Subject::Live)?;
+    let server = ServerProcess::start(Subject::Live)?;
     let order = CreateOrder::sample(7);
     let (change, path) =
         (requests::post("/orders", &order, None), format!("/counts/{}", order.customer_id));

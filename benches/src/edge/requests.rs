@@ -4,7 +4,7 @@ use anyhow::{Context, Result, ensure};
 use serde::Serialize;
 
 use super::Subject;
-use super::child::Child;
+use super::child::ServerProcess;
 use super::connection::{Answer, Connection};
 use crate::orders::CreateOrder;
 
@@ -20,7 +20,7 @@ type Shape = (String, Vec<String>, Vec<String>);
 
 impl Requests {
     /// Creates the requests, and one order to read.
-    pub(super) async fn of(server: &Child) -> Result<Self> {
+    pub(super) async fn of(server: &ServerProcess) -> Result<Self> {
         let mut connection = Connection::open(server.address).await?;
         let create = post("/orders", &CreateOrder::sample(7), None);
         let posted = connection.call(&create).await?;

@@ -37,28 +37,28 @@ impl Incident {
     }
 
     /// Injects the fault at `leader` and repairs it.
-    pub(super) fn happen(
+    pub(super) fn inject(
         self,
-        trio: &mut ProcessCluster,
+        cluster: &mut ProcessCluster,
         leader: usize,
         writers: &Writers,
     ) -> Result<IncidentEffect> {
         let (start, failed) = (Instant::now(), writers.failed());
         let (took, failed_by_then) = match self {
             Self::Kill => {
-                trio.node(leader).signal(Signal::KILL)?;
+                cluster.node(leader).signal(Signal::KILL)?;
                 let took = writers.first_after(start, leader)?;
                 (took, writers.failed())
             }
             Self::Stop => {
-                trio.node(leader).signal(Signal::STOP)?;
+                cluster.node(leader).signal(Signal::STOP)?;
                 let took = writers.first_after(start, leader);
-                trio.node(leader).signal(Signal::CONT)?;
+                cluster.node(leader).signal(Signal::CONT)?;
                 (took?, writers.failed())
             }
             Self::Drain => {
-                trio.node(leader).signal(Signal::TERM)?;
-                let end = trio.node(leader).ended()?;
+                cluster.node(leader).signal(Signal::TERM)?;
+                let end = cluster.node(leader).ended()?;
                 anyhow::ensure!(end.success(), "a node that was asked to end ended with {end}");
                 // Requests sent before its end may still be answered.
                 thread::sleep(Duration::from_millis(100));
@@ -66,7 +66,7 @@ impl Incident {
             }
         };
         if self != Self::Stop {
-            trio.restart(leader)?;
+            cluster.restart(leader)?;
         }
         Ok(IncidentEffect { took, failed: failed_by_then - failed })
     }

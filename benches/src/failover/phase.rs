@@ -30,34 +30,34 @@ pub(crate) struct Phase {
 
 /// Repeats the incident at the current leader, with a `pause` between two, then checks all orders.
 pub(crate) fn run_phase(
-    mut trio: ProcessCluster,
+    mut cluster: ProcessCluster,
     incident: Incident,
     times: usize,
     pause: Duration,
     done: impl Fn(),
 ) -> Result<Phase> {
-    let servers: Vec<_> = (0..NODES).map(|number| trio.address(number)).collect();
+    let servers: Vec<_> = (0..NODES).map(|number| cluster.address(number)).collect();
     let mut writers = Writers::start(&servers, WRITERS, PACE)?;
     let (mut latency, mut failed) = (Latency::new(), 0);
     for number in 0..times {
         let pause = if number == 0 { SETTLED } else { pause };
         // Vary the moment between two heartbeats.
         thread::sleep(pause + Duration::from_millis(fastrand::u64(0..100)));
-        let leader = trio.leader()?;
-        let happened = incident.happen(&mut trio, leader, &writers);
+        let leader = cluster.leader()?;
+        let happened = incident.inject(&mut cluster, leader, &writers);
         let happened =
             happened.with_context(|| format!("{}, time {}", incident.case(), number + 1))?;
         latency.record(happened.took);
         failed += happened.failed;
-        trio.leader()?;
+        cluster.leader()?;
         done();
     }
     writers.end()?;
     let ledger = writers.ledger();
     let (mut audit, mut rss_mb) = (Audit::default(), 0.0_f64);
     for number in 0..NODES {
-        rss_mb = rss_mb.max(trio.node(number).resident_mb()?);
-        let of_node: Audit = trio.node(number).ask(&ledger.audit())?;
+        rss_mb = rss_mb.max(cluster.node(number).resident_mb()?);
+        let of_node: Audit = cluster.node(number).ask(&ledger.audit())?;
         audit.lost = audit.lost.max(of_node.lost);
         audit.doubled = audit.doubled.max(of_node.doubled);
     }

@@ -10,7 +10,7 @@ use anyhow::{Context, Result, ensure};
 
 /// A server in a child process, which is killed when dropped.
 #[derive(Debug)]
-pub(crate) struct Server {
+pub(crate) struct ExternalServer {
     process: Child,
     log: PathBuf,
 }
@@ -23,24 +23,24 @@ pub(crate) fn program(name: &str) -> Option<PathBuf> {
     folders.map(|folder| folder.join(name)).find(|program| program.is_file())
 }
 
-impl Server {
+impl ExternalServer {
     /// Starts the server with its output in `log`.
     pub(crate) fn start(command: &mut Command, log: &Path) -> Result<Self> {
-        let said = File::create(log)?;
-        command.stdin(Stdio::null()).stdout(said.try_clone()?).stderr(said);
+        let output = File::create(log)?;
+        command.stdin(Stdio::null()).stdout(output.try_clone()?).stderr(output);
         let process = command.spawn().with_context(|| format!("cannot start {command:?}"))?;
         Ok(Self { process, log: log.to_owned() })
     }
 
     /// Returns the output.
-    fn said(&self) -> String {
+    fn output(&self) -> String {
         fs::read_to_string(&self.log).unwrap_or_default()
     }
 }
 
 /// Retries until there is an answer.
 pub(crate) async fn wait_until<T>(
-    servers: &[Server],
+    servers: &[ExternalServer],
     what: &str,
     mut ask: impl AsyncFnMut() -> Result<T>,
 ) -> Result<T> {
@@ -49,16 +49,16 @@ pub(crate) async fn wait_until<T>(
         match ask().await {
             Ok(answer) => return Ok(answer),
             Err(error) => {
-                let said = servers.iter().map(Server::said).collect::<String>();
+                let output = servers.iter().map(ExternalServer::said).collect::<String>();
                 let in_time = start.elapsed() < Duration::from_secs(20);
-                ensure!(in_time, "waited in vain until {what}: {error:#}\n{said}");
+                ensure!(in_time, "timed out waiting until {what}: {error:#}\n{output}");
             }
         }
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }
 
-impl Drop for Server {
+impl Drop for ExternalServer {
     fn drop(&mut self) {
         // The process may have exited.
         let _ = self.process.kill();

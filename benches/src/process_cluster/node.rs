@@ -121,11 +121,13 @@ pub(crate) fn run(args: &NodeArgs) -> Result<()> {
     for line in std::io::stdin().lock().lines() {
         match serde_json::from_str(&line?)? {
             ControlRequest::Leader => {
-                tell(&node.cluster().status().leader.map(|name| name.to_string()))?
+                respond(&node.cluster().status().leader.map(|name| name.to_string()))?
             }
-            ControlRequest::Load(load) => tell(&runtime.block_on(in_process::run(&node, load))?)?,
+            ControlRequest::Load(load) => {
+                respond(&runtime.block_on(in_process::run(&node, load))?)?
+            }
             ControlRequest::Audit { acknowledged, orders } => {
-                tell(&runtime.block_on(audit(&node, acknowledged, orders))?)?;
+                respond(&runtime.block_on(audit(&node, acknowledged, orders))?)?;
             }
         }
     }
@@ -133,7 +135,7 @@ pub(crate) fn run(args: &NodeArgs) -> Result<()> {
     process::exit(0);
 }
 
-fn tell(what: &impl Serialize) -> Result<()> {
+fn respond(what: &impl Serialize) -> Result<()> {
     let mut out = std::io::stdout().lock();
     serde_json::to_writer(&mut out, what)?;
     out.write_all(b"\n")?;

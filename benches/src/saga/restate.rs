@@ -14,7 +14,7 @@ use super::service::{PATH, STEPS};
 use crate::edge::connection::Connection;
 use crate::edge::requests;
 use crate::harness::folder;
-use crate::harness::server::{Server, program, wait_until};
+use crate::harness::server::{ExternalServer, program, wait_until};
 use crate::process_cluster::{directory, free_ports};
 
 pub(super) const VERSION: &str = "1.7.12";
@@ -26,7 +26,7 @@ const ADVICE: &str =
 /// The processes, which are killed when this is dropped.
 pub(super) struct Restate {
     pub(super) ingress: SocketAddr,
-    _servers: [Server; 2],
+    _servers: [ExternalServer; 2],
     _dir: TempDir,
 }
 
@@ -49,8 +49,8 @@ impl Restate {
         node.arg(script).arg(service.to_string());
         node.envs([("NODE_ENV", "production"), ("RESTATE_LOGGING", "WARN")]);
         let servers = [
-            Server::start(&mut server, &dir.path().join("server.log"))?,
-            Server::start(&mut node, &dir.path().join("service.log"))?,
+            ExternalServer::start(&mut server, &dir.path().join("server.log"))?,
+            ExternalServer::start(&mut node, &dir.path().join("service.log"))?,
         ];
         let deployment = json!({ "uri": format!("http://{}", loopback(service)) });
         let register = async || post(admin, "/deployments", &deployment).await;

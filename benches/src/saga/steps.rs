@@ -34,11 +34,11 @@ pub(super) fn run(options: &Options) -> Result<(Vec<Row>, String)> {
         lanes.push(restate_lane(runtime, saga));
         rows.extend(take_turns(options, rounds, lanes)?);
 
-        let trio = RefCell::new(None);
+        let cluster = RefCell::new(None);
         let at_leader = |load| {
-            let mut nodes = trio.take().map_or_else(ProcessCluster::start_with_sagas, Ok)?;
+            let mut nodes = cluster.take().map_or_else(ProcessCluster::start_with_sagas, Ok)?;
             let leader = nodes.leader()?;
-            trio.borrow_mut().insert(nodes).load(leader, load)
+            cluster.borrow_mut().insert(nodes).load(leader, load)
         };
         let lanes = pair.map(|(subject, load)| lane(CLUSTER, subject, load, at_leader));
         rows.extend(take_turns(options, rounds, lanes.into())?);

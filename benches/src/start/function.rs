@@ -43,7 +43,7 @@ pub(super) fn rows(options: &Options) -> Result<Vec<Row>> {
         let nats = catga_servers::Nats::start("")?;
         let events = runtime.block_on(fill(&nats.url(), history))?;
         let round = || {
-            let (instance, took) = runtime.block_on(Instance::start(&nats.url()))?;
+            let (instance, took) = runtime.block_on(FunctionProcess::start(&nats.url()))?;
             instance.stop()?;
             let ms = Some(took.as_secs_f64() * 1e3);
             Ok(Figures { ms, events: Some(events), ..Figures::default() })
@@ -55,7 +55,7 @@ pub(super) fn rows(options: &Options) -> Result<Vec<Row>> {
 
 /// Creates the journal with at least so many orders, and returns their number.
 async fn fill(nats: &str, orders: u64) -> Result<u64> {
-    let (instance, _) = Instance::start(nats).await?;
+    let (instance, _) = FunctionProcess::start(nats).await?;
     let (mut placed, time) = (1, Duration::from_millis(200));
     while placed < orders {
         let start = Instant::now();
@@ -71,12 +71,12 @@ fn order() -> Vec<u8> {
 }
 
 /// A process that ends with this one.
-struct Instance {
+struct FunctionProcess {
     process: Child,
     address: SocketAddr,
 }
 
-impl Instance {
+impl FunctionProcess {
     /// Returns the time from exec until the first order is acknowledged.
     async fn start(nats: &str) -> Result<(Self, Duration)> {
         let address = SocketAddr::from(([127, 0, 0, 1], catga_fleet::free_port(1)));

@@ -10,13 +10,13 @@ use anyhow::{Context, Result, ensure};
 use crate::harness::resident_mb;
 
 /// A process of the order service, which is killed when dropped.
-pub(super) struct Program {
+pub(super) struct ServiceProcess {
     process: Child,
     /// Data directory, if there is one.
     _folder: tempfile::TempDir,
 }
 
-impl Program {
+impl ServiceProcess {
     /// Starts the program and returns the time from exec to the first answer.
     pub(super) fn start(program: &Path) -> Result<(Self, Duration)> {
         let folder = tempfile::tempdir()?;
@@ -51,7 +51,7 @@ impl Program {
     }
 }
 
-impl Drop for Program {
+impl Drop for ServiceProcess {
     fn drop(&mut self) {
         // The process may have exited.
         let _ = self.process.kill();

@@ -11,7 +11,7 @@ use tonic::transport::{Channel, Endpoint};
 
 use super::etcd_api::{self, PutRequest};
 use crate::harness::load::{self, Writer};
-use crate::harness::server::{Server, wait_until};
+use crate::harness::server::{ExternalServer, wait_until};
 use crate::harness::{Figures, folder};
 use crate::orders::PAYLOAD_BYTES;
 use crate::process_cluster::{NODES, free_ports};
@@ -22,7 +22,7 @@ pub(super) struct Etcd {
     leader: Endpoint,
     /// Number of the next key. All keys are new, like orders.
     next: Arc<AtomicU64>,
-    _servers: Vec<Server>,
+    _servers: Vec<ExternalServer>,
     _dir: TempDir,
 }
 
@@ -54,7 +54,7 @@ impl Etcd {
             for name in settings.filter(|name| name.to_string_lossy().starts_with("ETCD_")) {
                 command.env_remove(name);
             }
-            servers.push(Server::start(&mut command, &dir.path().join(name + ".log"))?);
+            servers.push(ExternalServer::start(&mut command, &dir.path().join(name + ".log"))?);
         }
         let leader =
             wait_until(&servers, "etcd has a leader", async || leader(for_clients).await).await?;

@@ -10,7 +10,7 @@ use prost::bytes::Bytes;
 use tempfile::TempDir;
 
 use crate::harness::load::{self, Writer};
-use crate::harness::server::{Server, wait_until};
+use crate::harness::server::{ExternalServer, wait_until};
 use crate::harness::{Figures, folder};
 use crate::orders::PAYLOAD_BYTES;
 use crate::process_cluster::{NODES, free_ports};
@@ -19,7 +19,7 @@ use crate::process_cluster::{NODES, free_ports};
 pub(super) struct JetStream {
     /// Address of the stream's leader.
     leader: String,
-    _servers: Vec<Server>,
+    _servers: Vec<ExternalServer>,
     _dir: TempDir,
 }
 
@@ -48,7 +48,7 @@ impl JetStream {
             fs::write(&file, settings)?;
             let mut command = Command::new(program);
             command.arg("--config").arg(file);
-            servers.push(Server::start(&mut command, &store.with_extension("log"))?);
+            servers.push(ExternalServer::start(&mut command, &store.with_extension("log"))?);
         }
         let urls: Vec<_> =
             for_clients.iter().map(|port| format!("nats://127.0.0.1:{port}")).collect();

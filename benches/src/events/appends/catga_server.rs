@@ -15,7 +15,7 @@ use super::{Client, DATA, Store};
 use crate::edge::connection::Connection;
 use crate::edge::requests::post;
 use crate::events::fresh_dir;
-use crate::harness::server::{Server, wait_until};
+use crate::harness::server::{ExternalServer, wait_until};
 
 const PATH: &str = "/events";
 
@@ -90,7 +90,7 @@ pub(crate) fn serve(args: &ServerArgs) -> Result<()> {
 
 pub(super) struct Catga {
     address: SocketAddr,
-    _server: [Server; 1],
+    _server: [ExternalServer; 1],
     _dir: TempDir,
 }
 
@@ -100,7 +100,7 @@ impl Catga {
         let address = SocketAddr::from(([127, 0, 0, 1], catga_fleet::free_port(1)));
         let mut command = std::process::Command::new(env::current_exe()?);
         command.arg("streams").arg(dir.path().join("data")).arg(address.to_string());
-        let server = [Server::start(&mut command, &dir.path().join("server.log"))?];
+        let server = [ExternalServer::start(&mut command, &dir.path().join("server.log"))?];
         wait_until(&server, "Catga listens", async || Connection::open(address).await).await?;
         Ok(Self { address, _server: server, _dir: dir })
     }

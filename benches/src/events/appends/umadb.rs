@@ -14,7 +14,7 @@ use tonic_prost::ProstCodec;
 use super::{Client, DATA, Store};
 use crate::events::fresh_dir;
 use crate::harness::folder;
-use crate::harness::server::{Server, program, wait_until};
+use crate::harness::server::{ExternalServer, program, wait_until};
 
 pub(super) const VERSION: &str = "0.7.8";
 
@@ -29,7 +29,7 @@ const ADVICE: &str =
 
 pub(super) struct UmaDb {
     endpoint: Endpoint,
-    _server: [Server; 1],
+    _server: [ExternalServer; 1],
     _dir: TempDir,
 }
 
@@ -40,7 +40,7 @@ impl UmaDb {
         let mut command = command()?;
         command.args(["--listen", &address]).args(options);
         command.arg("--db-path").arg(dir.path().join("uma.db"));
-        let server = [Server::start(&mut command, &dir.path().join("server.log"))?];
+        let server = [ExternalServer::start(&mut command, &dir.path().join("server.log"))?];
         // As its own client sets them.
         let endpoint = Endpoint::from_shared(format!("http://{address}"))?
             .tcp_nodelay(true)
