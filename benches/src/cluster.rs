@@ -4,16 +4,16 @@
 //! All subjects alternate per number of clients, so that other load on the machine does not change
 //! their ratios.
 
-mod bars;
 mod collector;
-mod lanes;
+mod goals;
+mod measurements;
 mod over_http;
 #[cfg(feature = "rivals")]
 mod rivals;
 
 use anyhow::Result;
 
-use self::lanes::Deployment;
+use self::measurements::Deployment;
 use crate::harness::{Options, Report, busy, take_turns_by};
 use crate::orders::PAYLOAD_BYTES;
 
@@ -46,8 +46,9 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let before = busy()?;
     let deployment = Deployment::start(options)?;
     let rounds = options.pick(3, 5);
-    let rows =
-        take_turns_by(options, rounds, deployment.lanes(options), |a, b| a.clients == b.clients)?;
+    let rows = take_turns_by(options, rounds, deployment.measurements(options), |a, b| {
+        a.clients == b.clients
+    })?;
     let mut notes = vec![
         "Closed loop: each client goes on when it is answered. Catga's writes are whole commands, \
          acknowledged once they are on the disks of a majority and applied."
@@ -62,9 +63,9 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         bench: "cluster",
         payload_bytes: Some(PAYLOAD_BYTES),
         rows,
-        bars: Vec::new(),
+        goals: Vec::new(),
         notes,
     };
-    report.bars = bars::bars(&report);
+    report.goals = goals::goals(&report);
     report.publish()
 }

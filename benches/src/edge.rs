@@ -19,7 +19,7 @@ use tokio::runtime::{Builder, Runtime};
 
 use self::child::ServerProcess;
 use self::requests::Requests;
-use crate::harness::{Bar, Lane, Options, Report, Row, take_turns};
+use crate::harness::{Goal, Measurement, Options, Report, Row, take_turns};
 use crate::orders::{CreateOrder, PAYLOAD_BYTES};
 
 /// The servers.
@@ -71,13 +71,13 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         .map(|server| runtime.block_on(Requests::of(server)))
         .collect::<Result<_>>()?;
     requests::check_alike(&requests[0], &requests[1])?;
-    let mut lanes = Vec::new();
+    let mut measurements = Vec::new();
     for case in CASES {
         for connections in CONNECTIONS {
             for (server, requests) in servers.iter().zip(&requests) {
                 let request = if case == "post" { &requests.post } else { &requests.get };
                 let runtime = &runtime;
-                lanes.push(Lane {
+                measurements.push(Measurement {
                     case: case.to_owned(),
                     subject: server.subject.name(),
                     settings: "",
@@ -89,20 +89,20 @@ pub(crate) fn run(options: &Options) -> Result<()> {
             }
         }
     }
-    lanes.extend(token_lanes(&runtime, time)?);
-    lanes.push(Lane {
+    measurements.extend(token_measurements(&runtime, time)?);
+    measurements.push(Measurement {
         case: LIVE.to_owned(),
         subject: "catga",
         settings: "",
         clients: Some(live::STREAMS),
         round: Box::new(|| runtime.block_on(live::round())),
     });
-    let rows = take_turns(options, options.pick(3, 5), lanes)?;
+    let rows = take_turns(options, options.pick(3, 5), measurements)?;
     let mut report = Report {
         bench: "edge",
         payload_bytes: Some(PAYLOAD_BYTES),
         rows,
-        bars: Vec::new(),
+        goals: Vec::new(),
         notes: vec![
             "HTTP/1.1, keep-alive, one request under way per connection; both log warnings only."
                 .to_owned(),
@@ -110,23 +110,23 @@ pub(crate) fn run(options: &Options) -> Result<()> {
                 .to_owned(),
         ],
     };
-    report.bars = bars(&report);
+    report.goals = goals(&report);
     report.publish()
 }
 
 /// `POST` with a token that the server has verified before, and to a server without callers. Both servers are new, so
 /// that they hold equally many orders.
-fn token_lanes(runtime: &Runtime, time: Duration) -> Result<Vec<Lane<'_>>> {
+fn token_measurements(runtime: &Runtime, time: Duration) -> Result<Vec<Measurement<'_>>> {
     let plain = requests::post("/orders", &CreateOrder::sample(7), None);
     let authorization = format!("authorization: Bearer {}", catga_server::token()?);
     let with_token = requests::with_headers(&plain, &authorization);
-    let lane = |(subject, request): (Subject, Vec<u8>)| {
+    let measurement = |(subject, request): (Subject, Vec<u8>)| {
         let server = ServerProcess::start(subject)?;
         let round = move || {
             let server = &server;
             runtime.block_on(load::run(server.address, &request, CONNECTIONS[1], time))
         };
-        Ok(Lane {
+        Ok(Measurement {
             case: TOKEN.to_owned(),
             subject: subject.name(),
             settings: "",
@@ -134,33 +134,33 @@ fn token_lanes(runtime: &Runtime, time: Duration) -> Result<Vec<Lane<'_>>> {
             round: Box::new(round),
         })
     };
-    [(Subject::Tokens, with_token), (Subject::Catga, plain)].into_iter().map(lane).collect()
+    [(Subject::Tokens, with_token), (Subject::Catga, plain)].into_iter().map(measurement).collect()
 }
 
 /// At least 90 % of plain axum's throughput, and the requirements for tokens and live streams.
-fn bars(report: &Report) -> Vec<Bar> {
-    let mut bars = Vec::new();
+fn goals(report: &Report) -> Vec<Goal> {
+    let mut goals = Vec::new();
     for case in CASES {
         for connections in CONNECTIONS {
             let ops = |subject| report.row(case, subject, Some(connections))?.figures.ops_per_s;
             if let (Some(catga), Some(axum)) = (ops("catga"), ops("axum")) {
-                let bar = Bar::at_least(case, "catga", "of axum", catga / axum, 0.9);
-                bars.push(bar.clients(connections));
+                let goal = Goal::at_least(case, "catga", "of axum", catga / axum, 0.9);
+                goals.push(goal.clients(connections));
             }
         }
     }
     let ops = |subject| report.row(TOKEN, subject, Some(CONNECTIONS[1]))?.figures.ops_per_s;
     if let (Some(with), Some(without)) = (ops("tokens"), ops("catga")) {
-        let bar = Bar::at_least(TOKEN, "tokens", "of no callers", with / without, 0.97);
-        bars.push(bar.clients(CONNECTIONS[1]));
+        let goal = Goal::at_least(TOKEN, "tokens", "of no callers", with / without, 0.97);
+        goals.push(goal.clients(CONNECTIONS[1]));
     }
     if let Some(Row { figures, .. }) = report.row(LIVE, "catga", Some(live::STREAMS)) {
         for (what, value, limit) in
             [("ms", figures.ms, 150.0), ("bytes", figures.bytes_per_op, 20e3)]
         {
-            let bar = value.map(|value| Bar::at_most(LIVE, "catga", what, value, limit));
-            bars.extend(bar.map(|bar| bar.clients(live::STREAMS)));
+            let goal = value.map(|value| Goal::at_most(LIVE, "catga", what, value, limit));
+            goals.extend(goal.map(|goal| goal.clients(live::STREAMS)));
         }
     }
-    bars
+    goals
 }

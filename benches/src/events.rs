@@ -22,7 +22,7 @@ use catga::Node;
 use tempfile::TempDir;
 use tokio::task::JoinSet;
 
-use crate::harness::{Bar, Figures, Options, Report, Row, folder};
+use crate::harness::{Figures, Goal, Options, Report, Row, folder};
 
 const CLIENTS: [usize; 4] = [1, 16, 64, 256];
 
@@ -33,14 +33,14 @@ const FILLERS: usize = 256;
 #[derive(Default)]
 struct Results {
     rows: Vec<Row>,
-    bars: Vec<Bar>,
+    goals: Vec<Goal>,
     notes: Vec<String>,
 }
 
 /// Runs the benchmark.
 pub(crate) fn run(options: &Options) -> Result<()> {
-    let Results { rows, bars, notes } = Results::default();
-    let mut report = Report { bench: "events", payload_bytes: None, bars, rows, notes };
+    let Results { rows, goals, notes } = Results::default();
+    let mut report = Report { bench: "events", payload_bytes: None, goals, rows, notes };
     for measure in [
         appends::measure,
         deposits::measure,
@@ -53,10 +53,10 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         compaction::measure,
         ended::measure,
     ] {
-        let Results { rows, bars, notes } = measure(options)?;
+        let Results { rows, goals, notes } = measure(options)?;
         report.notes.extend(notes.into_iter().filter(|_| !rows.is_empty()));
         report.rows.extend(rows);
-        report.bars.extend(bars);
+        report.goals.extend(goals);
     }
     report.notes.push("A command that fails ends the benchmark.".to_owned());
     report.publish()

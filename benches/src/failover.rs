@@ -5,8 +5,8 @@
 //! acknowledged. The time is measured from the signal to the first acknowledgement of an order that
 //! was sent after it.
 
-mod bars;
 mod client;
+mod goals;
 pub(crate) mod incident;
 mod ledger;
 pub(crate) mod phase;
@@ -28,19 +28,19 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         (Incident::Stop, options.pick(5, 20)),
         (Incident::Drain, options.pick(5, 20)),
     ];
-    let bar = progress(plan.iter().map(|(_, times)| *times as u64).sum());
+    let progress_bar = progress(plan.iter().map(|(_, times)| *times as u64).sum());
     let mut phases = Vec::new();
     for (incident, times) in plan {
-        bar.set_message(incident.case());
+        progress_bar.set_message(incident.case());
         phases.push(run_phase(
             ProcessCluster::start(Timing::Short)?,
             incident,
             times,
             SETTLED,
-            || bar.inc(1),
+            || progress_bar.inc(1),
         )?);
     }
-    bar.finish_and_clear();
+    progress_bar.finish_and_clear();
     let mut notes = vec![
         format!(
             "Election after 150 ms, heartbeat 50 ms; {WRITERS} writers by HTTP, 500 orders a \
@@ -55,7 +55,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     ];
     notes.extend(phases.iter().map(|phase| format!("{}: {}", phase.row.case, phase.failures)));
     notes.push(before);
-    let bars = phases.iter().flat_map(bars::of).collect();
+    let goals = phases.iter().flat_map(goals::of).collect();
     let rows = phases.into_iter().map(|phase| phase.row).collect();
-    Report { bench: "failover", payload_bytes: None, rows, bars, notes }.publish()
+    Report { bench: "failover", payload_bytes: None, rows, goals, notes }.publish()
 }

@@ -14,7 +14,7 @@ use catga::{Node, Offset, StreamName};
 use tokio::runtime::Runtime;
 
 use self::counter::{Add, EVENTS_PER_STREAM, start_on, stream_of};
-use crate::harness::{Bar, Figures, Latency, Options, Report, Row, SharedLatency, folder};
+use crate::harness::{Figures, Goal, Latency, Options, Report, Row, SharedLatency, folder};
 use crate::journal::load::runtime;
 
 const CLIENTS: u64 = 64;
@@ -30,11 +30,11 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let dir = tempfile::Builder::new().prefix("growth-").tempdir_in(folder()?)?;
     let mut rows = Vec::new();
     let mut grown = GrownJournal::start(dir.path())?;
-    let bar = crate::harness::progress(*sizes.last().unwrap_or(&0));
+    let progress_bar = crate::harness::progress(*sizes.last().unwrap_or(&0));
     for events in sizes {
-        bar.set_message(format!("growing to {events} events"));
-        grown.grow_to(*events, |now| bar.set_position(now))?;
-        bar.set_message(format!("measuring at {events} events"));
+        progress_bar.set_message(format!("growing to {events} events"));
+        grown.grow_to(*events, |now| progress_bar.set_position(now))?;
+        progress_bar.set_message(format!("measuring at {events} events"));
         let mut row = |case: &str, figures: Figures, clients| {
             rows.push(Row {
                 case: case.to_owned(),
@@ -51,16 +51,16 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         row("read-by-id", grown.read_events()?, None);
         row("restart", grown.restart()?, None);
     }
-    bar.finish_and_clear();
+    progress_bar.finish_and_clear();
     let report = Report {
         bench: "growth",
         payload_bytes: Some(counter::PAYLOAD_BYTES),
-        bars: bars(&rows),
+        goals: goals(&rows),
         rows,
         notes: vec![
             format!("Streams of {EVENTS_PER_STREAM} events; an event by id is found by position."),
             "A restart follows an end without a last checkpoint, as a kill is one.".to_owned(),
-            "Bars compare the largest journal with the smallest.".to_owned(),
+            "Goals compare the largest journal with the smallest.".to_owned(),
         ],
     };
     report.publish()
@@ -214,23 +214,23 @@ fn rss_mb() -> Result<f64> {
 
 /// Limits for growth: appends within 15 %, reads of 100 events within 50 %, single events within 50
 /// µs.
-fn bars(rows: &[Row]) -> Vec<Bar> {
+fn goals(rows: &[Row]) -> Vec<Goal> {
     let of = |case: &str| rows.iter().filter(|row| row.case == case).collect::<Vec<_>>();
-    let mut bars = Vec::new();
+    let mut goals = Vec::new();
     if let (Some(small), Some(large)) = (of("append").first(), of("append").last())
         && let (Some(small), Some(large)) = (small.figures.ops_per_s, large.figures.ops_per_s)
     {
-        let bar = Bar::at_least("append", "catga", "of the smallest", large / small, 0.85);
-        bars.push(bar.clients(CLIENTS as usize));
+        let goal = Goal::at_least("append", "catga", "of the smallest", large / small, 0.85);
+        goals.push(goal.clients(CLIENTS as usize));
     }
     // The smallest journal has no full stream.
     if let [_, small, .., large] = &*of("read-stream")
         && let (Some(small), Some(large)) = (small.figures.p50_us, large.figures.p50_us)
     {
-        bars.push(Bar::at_most("read-stream", "catga", "times", large / small, 1.5));
+        goals.push(Goal::at_most("read-stream", "catga", "times", large / small, 1.5));
     }
     if let Some(p50) = of("read-by-id").last().and_then(|row| row.figures.p50_us) {
-        bars.push(Bar::at_most("read-by-id", "catga", "µs p50", p50, 50.0));
+        goals.push(Goal::at_most("read-by-id", "catga", "µs p50", p50, 50.0));
     }
-    bars
+    goals
 }

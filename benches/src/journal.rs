@@ -15,15 +15,15 @@ const CLIENTS: [usize; 4] = [1, 16, 64, 256];
 /// Runs the benchmark.
 pub(crate) fn run(options: &Options) -> Result<()> {
     let rounds = options.pick(3, 5);
-    let mut rows = take_turns(options, rounds, memory::lanes(options))?;
-    let (record_bytes, lanes) = durable::lanes(options)?;
-    rows.extend(take_turns(options, rounds, lanes)?);
-    let mut bars = memory::bars(&rows);
-    bars.extend(durable::bars(&rows));
+    let mut rows = take_turns(options, rounds, memory::measurements(options))?;
+    let (record_bytes, measurements) = durable::measurements(options)?;
+    rows.extend(take_turns(options, rounds, measurements)?);
+    let mut goals = memory::goals(&rows);
+    goals.extend(durable::goals(&rows));
     let report = Report {
         bench: "journal",
         payload_bytes: Some(PAYLOAD_BYTES),
-        bars,
+        goals,
         rows,
         notes: vec![
             "Closed loop: each client sends its next command when it is answered.".to_owned(),

@@ -3,10 +3,10 @@
 //! All subjects run the same [`work`] with their own dispatch; `direct` calls it. An operation of a
 //! case `-x100` consists of a hundred calls, and of `-x10` of ten.
 
-mod bars;
 mod cases;
 mod catga;
 mod direct;
+mod goals;
 mod mediator;
 mod messages;
 mod peers;
@@ -20,7 +20,7 @@ use anyhow::Result;
 use tokio::runtime::{Builder, Runtime};
 
 use self::cases::{Batch, CASES, batches};
-use crate::harness::{Figures, Lane, Options, Report, take_turns};
+use crate::harness::{Figures, Measurement, Options, Report, take_turns};
 
 /// Minimum number of calls per batch, so that entering the runtime is negligible.
 const BATCH_CALLS: u64 = 1000;
@@ -36,21 +36,23 @@ struct Subject {
 pub(crate) fn run(options: &Options) -> Result<()> {
     let runtime = Rc::new(Builder::new_current_thread().enable_all().build()?);
     let time = Duration::from_millis(options.pick(40, 200));
-    let mut lanes = lanes(time, subjects(&runtime)?);
-    lanes.extend(wrapped::batches(&runtime)?.map(|(case, settings, mut batch)| Lane {
-        case: case.to_owned(),
-        subject: "catga",
-        settings,
-        clients: None,
-        round: Box::new(move || Ok(round(&mut batch, BATCH_CALLS, time))),
+    let mut measurements = measurements(time, subjects(&runtime)?);
+    measurements.extend(wrapped::batches(&runtime)?.map(|(case, settings, mut batch)| {
+        Measurement {
+            case: case.to_owned(),
+            subject: "catga",
+            settings,
+            clients: None,
+            round: Box::new(move || Ok(round(&mut batch, BATCH_CALLS, time))),
+        }
     }));
-    let rows = take_turns(options, options.pick(3, 5), lanes)?;
-    let bars = bars::of(&rows);
+    let rows = take_turns(options, options.pick(3, 5), measurements)?;
+    let goals = goals::of(&rows);
     let report = Report {
         bench: "local",
         payload_bytes: None,
         rows,
-        bars,
+        goals,
         notes: vec![
             "One operation of a case -x100 is a hundred calls, of -x10 ten; one thread.".to_owned(),
             "medi-rs hands events to a queue and a worker; the others call in place.".to_owned(),
@@ -74,16 +76,16 @@ fn subjects(runtime: &Rc<Runtime>) -> Result<Vec<Subject>> {
     ])
 }
 
-/// Returns one lane per case and subject, grouped by case.
-fn lanes(time: Duration, mut subjects: Vec<Subject>) -> Vec<Lane<'static>> {
-    let mut lanes = Vec::new();
+/// Returns one measurement per case and subject, grouped by case.
+fn measurements(time: Duration, mut subjects: Vec<Subject>) -> Vec<Measurement<'static>> {
+    let mut measurements = Vec::new();
     for (place, case) in CASES.iter().enumerate() {
         for subject in &mut subjects {
             let Some(mut batch) = subject.batches[place].take() else {
                 continue;
             };
             let ops = BATCH_CALLS / case.calls;
-            lanes.push(Lane {
+            measurements.push(Measurement {
                 case: case.name.to_owned(),
                 subject: subject.name,
                 settings: subject.settings,
@@ -92,7 +94,7 @@ fn lanes(time: Duration, mut subjects: Vec<Subject>) -> Vec<Lane<'static>> {
             });
         }
     }
-    lanes
+    measurements
 }
 
 /// Runs batches of `ops` operations for `time`. Returns the median batch, because other processes

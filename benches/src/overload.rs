@@ -12,7 +12,7 @@ use tokio::runtime::Builder;
 use self::open_loop::Outcome;
 use self::service::{CONNECTIONS, PooledOrders};
 use crate::harness::load::{self, Writer};
-use crate::harness::{Bar, Figures, Options, Report, Row, folder};
+use crate::harness::{Figures, Goal, Options, Report, Row, folder};
 use crate::orders::{CreateOrder, PAYLOAD_BYTES, WaitOrder, slow};
 
 /// The offered load, in peaks.
@@ -33,7 +33,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     ];
     let payload_bytes = Some(PAYLOAD_BYTES);
     let mut report =
-        Report { bench: "overload", payload_bytes, rows: Vec::new(), bars: Vec::new(), notes };
+        Report { bench: "overload", payload_bytes, rows: Vec::new(), goals: Vec::new(), notes };
     case(options, &mut report, "pool", || WaitOrder { order: CreateOrder::sample(7) })?;
     case(options, &mut report, "cpu", || CreateOrder::sample(7))?;
     report.publish()
@@ -70,11 +70,11 @@ fn add(report: &mut Report, case: &str, peak: Figures, outcome: Outcome) {
     let Outcome { offered, done, rejected, failed, memory_growth } = outcome;
     let of_peak = |it: &Figures| it.ops_per_s.unwrap_or(0.0) / peak.ops_per_s.unwrap_or(0.0);
     let rejected_ms = rejected.p99_us.unwrap_or(0.0) / 1e3;
-    report.bars.extend([
-        Bar::at_least(case, "offered", "of the peak", of_peak(&offered), FACTOR * 0.95),
-        Bar::at_least(case, "done", "of the peak", of_peak(&done), 0.9),
-        Bar::at_most(case, "done", "memory at the end, of the beginning", memory_growth, 1.25),
-        Bar::at_most(case, "rejected", "p99 ms", rejected_ms, 5.0),
+    report.goals.extend([
+        Goal::at_least(case, "offered", "of the peak", of_peak(&offered), FACTOR * 0.95),
+        Goal::at_least(case, "done", "of the peak", of_peak(&done), 0.9),
+        Goal::at_most(case, "done", "memory at the end, of the beginning", memory_growth, 1.25),
+        Goal::at_most(case, "rejected", "p99 ms", rejected_ms, 5.0),
     ]);
     let all = [
         ("peak", peak),

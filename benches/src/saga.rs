@@ -1,8 +1,8 @@
 //! Sagas: their steps beside plain commands and Restate, sleeping sagas, timers, deleted pointers, and the driver alone.
 
-mod bars;
 mod deleted;
 mod driver;
+mod goals;
 mod restate;
 pub(crate) mod service;
 mod sleepers;
@@ -44,7 +44,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         bench: "saga",
         payload_bytes: Some(PAYLOAD_BYTES),
         rows: Vec::new(),
-        bars: Vec::new(),
+        goals: Vec::new(),
         notes: vec![busy()?],
     };
     // The sleepers and the deleted pointers come last, since the disk may be busy after them.
@@ -53,7 +53,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         report.notes.extend((!rows.is_empty()).then_some(note));
         report.rows.extend(rows);
     }
-    report.bars = bars::bars(&report);
+    report.goals = goals::goals(&report);
     report.publish()
 }
 

@@ -8,12 +8,12 @@ mod program;
 use anyhow::Result;
 
 use self::program::ServiceProcess;
-use crate::harness::{Bar, Figures, Lane, Options, Report, Row, take_turns};
+use crate::harness::{Figures, Goal, Measurement, Options, Report, Row, take_turns};
 
 /// Runs the benchmark.
 pub(crate) fn run(options: &Options) -> Result<()> {
     let rows = of_example(options)?;
-    let bars = bars(&rows);
+    let goals = goals(&rows);
     #[cfg(feature = "backends")]
     let rows = [rows, function::rows(options)?].concat();
     let notes = vec![
@@ -21,7 +21,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         "function: this program without a disk, from exec to the first order in JetStream."
             .to_owned(),
     ];
-    Report { bench: "start", payload_bytes: None, rows, bars, notes }.publish()
+    Report { bench: "start", payload_bytes: None, rows, goals, notes }.publish()
 }
 
 /// Builds the order service and measures it, if one of its cases is selected.
@@ -39,18 +39,18 @@ fn of_example(options: &Options) -> Result<Vec<Row>> {
         let (program, _) = ServiceProcess::start(&program)?;
         Ok(Figures { rss_mb: Some(program.idle_rss_mb()?), ..Figures::default() })
     };
-    let lanes = vec![lane("serving", serving), lane("idle", idle)];
-    let mut rows = take_turns(options, options.pick(5, 15), lanes)?;
+    let measurements = vec![measurement("serving", serving), measurement("idle", idle)];
+    let mut rows = take_turns(options, options.pick(5, 15), measurements)?;
     let size = move || Ok(Figures { mb: Some(bytes as f64 / 1e6), ..Figures::default() });
-    rows.extend(take_turns(options, 3, vec![lane("size", size)])?);
+    rows.extend(take_turns(options, 3, vec![measurement("size", size)])?);
     if !options.quick {
         rows.extend(build::cold(options)?);
     }
     Ok(rows)
 }
 
-fn lane<'a>(case: &str, round: impl FnMut() -> Result<Figures> + 'a) -> Lane<'a> {
-    Lane {
+fn measurement<'a>(case: &str, round: impl FnMut() -> Result<Figures> + 'a) -> Measurement<'a> {
+    Measurement {
         case: case.to_owned(),
         subject: "catga",
         settings: "",
@@ -59,8 +59,8 @@ fn lane<'a>(case: &str, round: impl FnMut() -> Result<Figures> + 'a) -> Lane<'a>
     }
 }
 
-fn bars(rows: &[Row]) -> Vec<Bar> {
-    let mut bars = Vec::new();
+fn goals(rows: &[Row]) -> Vec<Goal> {
+    let mut goals = Vec::new();
     for row in rows {
         let figures = &row.figures;
         let limits = [
@@ -70,9 +70,9 @@ fn bars(rows: &[Row]) -> Vec<Bar> {
         ];
         for (what, value, limit) in limits {
             if let Some(value) = value {
-                bars.push(Bar::at_most(&row.case, row.subject, what, value, limit));
+                goals.push(Goal::at_most(&row.case, row.subject, what, value, limit));
             }
         }
     }
-    bars
+    goals
 }

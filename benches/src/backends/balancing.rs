@@ -4,7 +4,7 @@ use std::cell::RefCell;
 
 use anyhow::Result;
 
-use crate::harness::{Figures, Lane, Options, Report, take_turns};
+use crate::harness::{Figures, Measurement, Options, Report, take_turns};
 use crate::process_cluster::{Backend, Load, NODES, ProcessCluster, Workload};
 
 const CASES: [(&str, Workload); 2] =
@@ -25,15 +25,21 @@ pub(super) fn measure(options: &Options, report: &mut Report) -> Result<()> {
         let backend = Backend { balanced, slow_handlers: true, ..Backend::default() };
         clusters.push((subject, RefCell::new(ProcessCluster::start_on(backend)?)));
     }
-    let mut lanes = Vec::new();
+    let mut measurements = Vec::new();
     for (case, work) in CASES {
         let load = Load { work, clients: CLIENTS_PER_NODE, ms: options.pick(400, 2000) };
         for (subject, cluster) in &clusters {
             let round = Box::new(move || Ok(together(&cluster.borrow_mut().load_all(load)?)));
-            lanes.push(Lane { case: case.to_owned(), subject, settings: "", clients, round });
+            measurements.push(Measurement {
+                case: case.to_owned(),
+                subject,
+                settings: "",
+                clients,
+                round,
+            });
         }
     }
-    report.rows.extend(take_turns(options, options.pick(3, 5), lanes)?);
+    report.rows.extend(take_turns(options, options.pick(3, 5), measurements)?);
     Ok(())
 }
 

@@ -9,9 +9,9 @@ use crate::orders::slow::{MULTIPLICATIONS, WAIT};
 /// Runs the benchmark. Only the servers of one case run at a time.
 pub(crate) fn run(options: &Options) -> Result<()> {
     let before = busy()?;
-    let (rows, bars, notes) = Default::default();
+    let (rows, goals, notes) = Default::default();
     let mut report =
-        Report { bench: "backends", payload_bytes: Some(PAYLOAD_BYTES), rows, bars, notes };
+        Report { bench: "backends", payload_bytes: Some(PAYLOAD_BYTES), rows, goals, notes };
     for store in Store::ALL {
         writes::measure(options, store, &mut report)?;
     }

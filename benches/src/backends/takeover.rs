@@ -7,13 +7,13 @@ use anyhow::{Context, Result};
 use super::servers::Store;
 use crate::failover::incident::Incident;
 use crate::failover::phase::{SETTLED, WRITERS, run_phase};
-use crate::harness::{Bar, Options, Report, Row, progress};
+use crate::harness::{Goal, Options, Report, Row, progress};
 use crate::process_cluster::ProcessCluster;
 
 /// A second election after a silence within 10 s would double the election timeout.
 const UNCONTESTED: Duration = Duration::from_millis(10_500);
 
-/// Adds the rows and the bars of `store`, for a leader that is killed and for one that is suspended.
+/// Adds the rows and the goals of `store`, for a leader that is killed and for one that is suspended.
 pub(super) fn measure(options: &Options, store: Store, report: &mut Report) -> Result<()> {
     let plan = [
         (
@@ -30,19 +30,20 @@ pub(super) fn measure(options: &Options, store: Store, report: &mut Report) -> R
         if !options.wants("catga") || !options.wants_case(&case, Some(WRITERS)) {
             continue;
         }
-        let (servers, bar) = (store.start()?, progress(times as u64).with_message(case.clone()));
+        let (servers, progress_bar) =
+            (store.start()?, progress(times as u64).with_message(case.clone()));
         let phase =
             run_phase(ProcessCluster::start_on(servers.backend())?, incident, times, pause, || {
-                bar.inc(1)
+                progress_bar.inc(1)
             });
         let row = Row { settings: store.settings(), ..phase.with_context(|| case.clone())?.row };
-        bar.finish_and_clear();
+        progress_bar.finish_and_clear();
         let ms = [row.figures.p50_us, row.figures.p99_us].map(|us| us.map(|us| us / 1e3));
         let counts = [("lost", row.figures.lost), ("doubled", row.figures.doubled)];
         let counts = counts.map(|(what, count)| ((what, 0.0), count.map(|count| count as f64)));
         for ((what, limit), value) in goals.iter().copied().zip(ms).chain(counts) {
-            let bar = value.map(|value| Bar::at_most(&case, row.subject, what, value, limit));
-            report.bars.extend(bar.map(|bar| bar.clients(WRITERS)));
+            let goal = value.map(|value| Goal::at_most(&case, row.subject, what, value, limit));
+            report.goals.extend(goal.map(|goal| goal.clients(WRITERS)));
         }
         report.rows.push(Row { case, ..row });
     }

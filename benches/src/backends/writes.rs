@@ -8,7 +8,7 @@ use tokio::runtime::Runtime;
 
 use super::bare::BareClient;
 use super::servers::Store;
-use crate::harness::{Bar, Lane, Options, Report, load, take_turns};
+use crate::harness::{Goal, Measurement, Options, Report, load, take_turns};
 use crate::process_cluster::{Load, ProcessCluster, Workload};
 
 const CLIENTS: [usize; 3] = [1, 64, 256];
@@ -24,7 +24,7 @@ fn goals(store: Store) -> [f64; 3] {
     }
 }
 
-/// Adds the rows and the bars of `store`. Both subjects alternate on the same servers.
+/// Adds the rows and the goals of `store`. Both subjects alternate on the same servers.
 pub(super) fn measure(options: &Options, store: Store, report: &mut Report) -> Result<()> {
     let case = format!("write/{}", store.name());
     let wanted = CLIENTS.into_iter().filter(|clients| options.wants_case(&case, Some(*clients)));
@@ -36,8 +36,8 @@ pub(super) fn measure(options: &Options, store: Store, report: &mut Report) -> R
     let bare = runtime.block_on(BareClient::connect(&servers, most));
     let bare = &bare.with_context(|| format!("cannot connect to {}", store.name()))?;
     let ms = options.pick(400, 1500);
-    let lanes = CLIENTS.into_iter().flat_map(|clients| {
-        let lane = |subject, round| Lane {
+    let measurements = CLIENTS.into_iter().flat_map(|clients| {
+        let measurement = |subject, round| Measurement {
             case: case.clone(),
             subject,
             settings: store.settings(),
@@ -51,14 +51,14 @@ pub(super) fn measure(options: &Options, store: Store, report: &mut Report) -> R
         };
         let writes =
             move || runtime.block_on(load::run(&bare[..clients], Duration::from_millis(ms)));
-        [lane(CATGA, Box::new(orders)), lane(BARE, Box::new(writes))]
+        [measurement(CATGA, Box::new(orders)), measurement(BARE, Box::new(writes))]
     });
-    report.rows.extend(take_turns(options, options.pick(3, 5), lanes.collect())?);
+    report.rows.extend(take_turns(options, options.pick(3, 5), measurements.collect())?);
     for (clients, goal) in CLIENTS.into_iter().zip(goals(store)) {
         let rate = |subject| report.row(&case, subject, Some(clients))?.figures.ops_per_s;
         if let Some((orders, writes)) = rate(CATGA).zip(rate(BARE)) {
-            report.bars.push(
-                Bar::at_least(&case, CATGA, "× bare", orders / writes, goal).clients(clients),
+            report.goals.push(
+                Goal::at_least(&case, CATGA, "× bare", orders / writes, goal).clients(clients),
             );
         }
     }

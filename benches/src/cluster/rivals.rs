@@ -14,7 +14,7 @@ use self::etcd::Etcd;
 use self::jetstream::JetStream;
 use super::WRITE_LEADER;
 use crate::harness::server::program;
-use crate::harness::{Lane, Options};
+use crate::harness::{Measurement, Options};
 
 /// The installed databases.
 pub(super) struct OtherDatabases {
@@ -51,25 +51,25 @@ impl OtherDatabases {
         &self.missing
     }
 
-    pub(super) fn lanes<'a>(
+    pub(super) fn measurements<'a>(
         &'a self,
         runtime: &'a Runtime,
         clients: usize,
         time: Duration,
-    ) -> Vec<Lane<'a>> {
-        let mut lanes = Vec::new();
-        let mut lane = |subject, settings, round| {
+    ) -> Vec<Measurement<'a>> {
+        let mut measurements = Vec::new();
+        let mut measurement = |subject, settings, round| {
             let (case, clients) = (WRITE_LEADER.to_owned(), Some(clients));
-            lanes.push(Lane { case, subject, settings, clients, round });
+            measurements.push(Measurement { case, subject, settings, clients, round });
         };
         if let Some(etcd) = &self.etcd {
             let round = move || runtime.block_on(etcd.put(clients, time));
-            lane("etcd", "put, as it comes", Box::new(round));
+            measurement("etcd", "put, as it comes", Box::new(round));
         }
         if let Some(jetstream) = &self.jetstream {
             let round = move || runtime.block_on(jetstream.publish(clients, time));
-            lane("jetstream", "R3, file, no fsync", Box::new(round));
+            measurement("jetstream", "R3, file, no fsync", Box::new(round));
         }
-        lanes
+        measurements
     }
 }

@@ -21,7 +21,7 @@ use tokio::sync::Mutex;
 
 use super::{CLIENTS, Results};
 use crate::harness::load::{self, Writer};
-use crate::harness::{Bar, Lane, Options, Row, take_turns};
+use crate::harness::{Goal, Measurement, Options, Row, take_turns};
 use crate::journal::load::runtime;
 use crate::orders::PAYLOAD_BYTES;
 
@@ -76,15 +76,15 @@ fn new_stream() -> u64 {
     NEXT.fetch_add(1, Ordering::Relaxed)
 }
 
-/// Collects the lanes of the stores.
-struct Lanes<'a> {
+/// Collects the measurements of the stores.
+struct Measurements<'a> {
     options: &'a Options,
     runtime: &'a Runtime,
     time: Duration,
-    all: Vec<Lane<'a>>,
+    all: Vec<Measurement<'a>>,
 }
 
-impl Lanes<'_> {
+impl Measurements<'_> {
     /// Starts a store if it is selected.
     fn add<S: Store>(
         &mut self,
@@ -109,7 +109,7 @@ impl Lanes<'_> {
                 })
             };
             let (case, round) = (CASE.to_owned(), Box::new(round));
-            self.all.push(Lane { case, subject, settings, clients: Some(clients), round });
+            self.all.push(Measurement { case, subject, settings, clients: Some(clients), round });
         }
         Ok(())
     }
@@ -132,8 +132,8 @@ pub(super) fn measure(options: &Options) -> Result<Results> {
     // One thread leaves the servers the other cores.
     let runtime = runtime(1)?;
     let time = Duration::from_millis(time);
-    let mut lanes = Lanes { options, runtime: &runtime, time, all: Vec::new() };
-    lanes.add((CATGA, ""), catga_server::Catga::start())?;
+    let mut measurements = Measurements { options, runtime: &runtime, time, all: Vec::new() };
+    measurements.add((CATGA, ""), catga_server::Catga::start())?;
     let mut notes = vec![format!(
         "append: one event of {PAYLOAD_BYTES} bytes, on condition that the writer's stream has not changed; synced \
          before it is acknowledged. Each store is a server on this machine: Catga over HTTP/1.1 with JSON, UmaDB \
@@ -141,26 +141,26 @@ pub(super) fn measure(options: &Options) -> Result<Results> {
     )];
     #[cfg(feature = "rivals")]
     {
-        lanes.add(("umadb", umadb::VERSION), umadb::UmaDb::start(&[]))?;
-        lanes.add(("umadb-tuned", umadb::VERSION), umadb::UmaDb::start(umadb::TUNED))?;
-        lanes.add(("postgres", "fsync=on"), async { postgres::Postgres::start().await })?;
+        measurements.add(("umadb", umadb::VERSION), umadb::UmaDb::start(&[]))?;
+        measurements.add(("umadb-tuned", umadb::VERSION), umadb::UmaDb::start(umadb::TUNED))?;
+        measurements.add(("postgres", "fsync=on"), async { postgres::Postgres::start().await })?;
         notes.push(format!("umadb has its defaults, umadb-tuned `{}`.", umadb::TUNED.join(" ")));
     }
     #[cfg(not(feature = "rivals"))]
     notes.push("MISSING: UmaDB and PostgreSQL; run `cargo xtask bench events`.".to_owned());
-    lanes.all.sort_by_key(|lane| lane.clients);
-    let rows = take_turns(options, rounds, lanes.all)?;
-    let bars = CLIENTS.into_iter().filter_map(|clients| lead(&rows, clients)).collect();
-    Ok(Results { rows, bars, notes })
+    measurements.all.sort_by_key(|measurement| measurement.clients);
+    let rows = take_turns(options, rounds, measurements.all)?;
+    let goals = CLIENTS.into_iter().filter_map(|clients| lead(&rows, clients)).collect();
+    Ok(Results { rows, goals, notes })
 }
 
 /// Catga must be ahead of all others.
-fn lead(rows: &[Row], clients: usize) -> Option<Bar> {
+fn lead(rows: &[Row], clients: usize) -> Option<Goal> {
     let best = |is_catga: bool| {
         let rows = rows.iter().filter(|row| row.clients == Some(clients));
         let rows = rows.filter(|row| (row.subject == CATGA) == is_catga);
         rows.filter_map(|row| row.figures.ops_per_s).reduce(f64::max)
     };
     let ratio = best(true)? / best(false)?;
-    Some(Bar::at_least(CASE, CATGA, "of the best other", ratio, 1.0).clients(clients))
+    Some(Goal::at_least(CASE, CATGA, "of the best other", ratio, 1.0).clients(clients))
 }

@@ -12,7 +12,7 @@ use tokio::time::sleep;
 use super::accounts::Deposit;
 use super::carts::{ITEM_BYTES, Shop, run_within};
 use super::{Results, fresh_dir, single_row};
-use crate::harness::{Bar, Figures, Options, SharedLatency};
+use crate::harness::{Figures, Goal, Options, SharedLatency};
 
 const CASE: &str = "compaction";
 
@@ -60,9 +60,9 @@ pub(super) fn measure(options: &Options) -> Result<Results> {
     let lost = 100.0 * (1.0 - rate(&meanwhile) / rate(&before));
     let seconds = meanwhile.seconds;
     let mb_per_s = seconds.map_or(0.0, |seconds| mb / seconds);
-    let bars = [
-        Bar::at_least(CASE, HISTORY, "MB/s", mb_per_s, MB_PER_S_MIN),
-        Bar::at_most(CASE, MEANWHILE, "% lost", lost.max(0.0), LOST_PERCENT_MAX),
+    let goals = [
+        Goal::at_least(CASE, HISTORY, "MB/s", mb_per_s, MB_PER_S_MIN),
+        Goal::at_most(CASE, MEANWHILE, "% lost", lost.max(0.0), LOST_PERCENT_MAX),
     ];
     let history = Figures { mb: Some(mb), seconds, ..Figures::default() };
     let rows = [(HISTORY, history), (BEFORE, before), (MEANWHILE, meanwhile)];
@@ -70,7 +70,7 @@ pub(super) fn measure(options: &Options) -> Result<Results> {
                 the start of the pass until all are rewritten, with the leader's pause of a second after each request.";
     Ok(Results {
         rows: rows.map(|(subject, figures)| single_row(CASE, subject, CLIENTS, figures)).into(),
-        bars: bars.map(|bar| bar.clients(CLIENTS)).into(),
+        goals: goals.map(|goal| goal.clients(CLIENTS)).into(),
         notes: vec![note.to_owned()],
     })
 }

@@ -7,7 +7,9 @@ use catga::Node;
 
 use super::accounts::{self, Deposit};
 use super::{CLIENTS, Results, fresh_dir};
-use crate::harness::{Bar, Figures, Lane, Options, Recorder, Row, SharedLatency, take_turns};
+use crate::harness::{
+    Figures, Goal, Measurement, Options, Recorder, Row, SharedLatency, take_turns,
+};
 use crate::journal::load::runtime;
 
 const ONE_STREAM: &str = "one-stream";
@@ -32,11 +34,11 @@ impl Storage {
 pub(super) fn measure(options: &Options) -> Result<Results> {
     let (rounds, time) = options.pick((3, 500), (5, 2000));
     let time = Duration::from_millis(time);
-    let mut lanes = Vec::new();
+    let mut measurements = Vec::new();
     for storage in [Storage::Memory, Storage::Disk] {
         for clients in CLIENTS {
             for subject in [ONE_STREAM, MANY_STREAMS] {
-                lanes.push(Lane {
+                measurements.push(Measurement {
                     case: storage.case().to_owned(),
                     subject,
                     settings: "",
@@ -46,15 +48,15 @@ pub(super) fn measure(options: &Options) -> Result<Results> {
             }
         }
     }
-    let rows = take_turns(options, rounds, lanes)?;
+    let rows = take_turns(options, rounds, measurements)?;
     let note = "deposit: each command loads an account and deposits a cent: on the same account for all clients, or on \
                 one of its own for each.";
-    Ok(Results { bars: shares(&rows), rows, notes: vec![note.to_owned()] })
+    Ok(Results { goals: shares(&rows), rows, notes: vec![note.to_owned()] })
 }
 
 /// All clients on one stream must get half of what they get on streams of their own.
-fn shares(rows: &[Row]) -> Vec<Bar> {
-    let bar = |storage: Storage, clients: usize| {
+fn shares(rows: &[Row]) -> Vec<Goal> {
+    let goal = |storage: Storage, clients: usize| {
         let ops = |subject| {
             let row = rows.iter().find(|row| {
                 row.case == storage.case() && row.subject == subject && row.clients == Some(clients)
@@ -62,11 +64,11 @@ fn shares(rows: &[Row]) -> Vec<Bar> {
             row.and_then(|row| row.figures.ops_per_s)
         };
         let ratio = ops(ONE_STREAM)? / ops(MANY_STREAMS)?;
-        let bar = Bar::at_least(storage.case(), ONE_STREAM, "of many streams", ratio, 0.5);
-        Some(bar.clients(clients))
+        let goal = Goal::at_least(storage.case(), ONE_STREAM, "of many streams", ratio, 0.5);
+        Some(goal.clients(clients))
     };
     let all = [Storage::Memory, Storage::Disk].into_iter();
-    all.flat_map(|storage| [64, 256].into_iter().filter_map(move |clients| bar(storage, clients)))
+    all.flat_map(|storage| [64, 256].into_iter().filter_map(move |clients| goal(storage, clients)))
         .collect()
 }
 

@@ -13,7 +13,7 @@ use tokio::time::sleep;
 use super::accounts::Deposit;
 use super::carts::{ITEM_BYTES, Shop, run_within};
 use super::{FILLERS, Results, fresh_dir, single_row};
-use crate::harness::{Bar, Figures, Options, bytes_in, resident_mb};
+use crate::harness::{Figures, Goal, Options, bytes_in, resident_mb};
 
 const CASE: &str = "ended";
 
@@ -126,11 +126,17 @@ pub(super) fn measure(options: &Options) -> Result<Results> {
 
     let rss_mb = ending.rss_mb.max(forgetting.rss_mb);
     let left = compacted.history_mb / ending.history_mb;
-    let bars = [
-        Bar::at_least(CASE, FORGETTING, "of ending", ending.seconds / forgetting.seconds, RATE_MIN),
-        Bar::at_most(CASE, FORGETTING, "rss MB", rss_mb, RESIDENT_MB_MAX),
-        Bar::at_most(CASE, COMPACTED, "of the history", left, HISTORY_LEFT_MAX),
-        Bar::at_most(CASE, RESTART, "ms", restart_ms, RESTART_MS_MAX),
+    let goals = [
+        Goal::at_least(
+            CASE,
+            FORGETTING,
+            "of ending",
+            ending.seconds / forgetting.seconds,
+            RATE_MIN,
+        ),
+        Goal::at_most(CASE, FORGETTING, "rss MB", rss_mb, RESIDENT_MB_MAX),
+        Goal::at_most(CASE, COMPACTED, "of the history", left, HISTORY_LEFT_MAX),
+        Goal::at_most(CASE, RESTART, "ms", restart_ms, RESTART_MS_MAX),
     ];
     let figures = |phase: &Phase| Figures {
         ops_per_s: Some(streams as f64 / phase.seconds),
@@ -151,7 +157,7 @@ pub(super) fn measure(options: &Options) -> Result<Results> {
     );
     Ok(Results {
         rows: rows.map(|(subject, figures)| single_row(CASE, subject, FILLERS, figures)).into(),
-        bars: bars.map(|bar| bar.clients(FILLERS)).into(),
+        goals: goals.map(|goal| goal.clients(FILLERS)).into(),
         notes: vec![note],
     })
 }

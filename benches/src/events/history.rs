@@ -8,7 +8,7 @@ use catga::prelude::*;
 use catga::{Events, StartError};
 
 use super::{Results, for_each, fresh_dir, single_row};
-use crate::harness::{Bar, Figures, Options};
+use crate::harness::{Figures, Goal, Options};
 use crate::journal::load::runtime;
 
 const ALL: &str = "history/all";
@@ -99,15 +99,15 @@ pub(super) fn measure(options: &Options) -> Result<Results> {
             for subject in ["first", "repeated"] {
                 let seconds = read(question.clone(), expected).await?;
                 let (ms, rate) = (seconds * 1e3, events as f64 / seconds);
-                let bar = match case {
-                    ALL => Bar::at_least(case, subject, "events/s", rate, EVENTS_PER_S),
-                    _ => Bar::at_most(case, subject, "ms", ms, QUESTION_MS),
+                let goal = match case {
+                    ALL => Goal::at_least(case, subject, "events/s", rate, EVENTS_PER_S),
+                    _ => Goal::at_most(case, subject, "ms", ms, QUESTION_MS),
                 };
                 let (events, ms, ops_per_s) =
                     (Some(events), Some(ms), (case == ALL).then_some(rate));
                 let figures = Figures { events, ms, ops_per_s, ..Figures::default() };
                 results.rows.push(single_row(case, subject, 1, figures));
-                results.bars.push(bar.clients(1));
+                results.goals.push(goal.clients(1));
             }
             node.shutdown().await;
         }

@@ -14,7 +14,7 @@ use tempfile::TempDir;
 
 use super::accounts::{self, Deposit};
 use super::{FILLERS, Results, for_each, fresh_dir};
-use crate::harness::{Bar, Figures, Options, Row, bytes_in, resident_mb};
+use crate::harness::{Figures, Goal, Options, Row, bytes_in, resident_mb};
 use crate::journal::load::runtime;
 
 const CASE: &str = "keys";
@@ -132,7 +132,9 @@ pub(super) fn measure(options: &Options) -> Result<Results> {
         without.take_turn()?;
         if ROWS_AT.contains(&turn) {
             let rows = [with.row(WITH, per_turn)?, without.row(WITHOUT, per_turn)?];
-            results.bars.extend(bars(&rows).into_iter().flatten().map(|bar| bar.clients(FILLERS)));
+            results
+                .goals
+                .extend(goals(&rows).into_iter().flatten().map(|goal| goal.clients(FILLERS)));
             results.rows.extend(rows);
         }
     }
@@ -143,12 +145,12 @@ pub(super) fn measure(options: &Options) -> Result<Results> {
     Ok(results)
 }
 
-fn bars([with, without]: &[Row; 2]) -> Option<[Bar; 3]> {
+fn goals([with, without]: &[Row; 2]) -> Option<[Goal; 3]> {
     let (case, with, without) = (&with.case, &with.figures, &without.figures);
     let bytes_per_key = (with.mb? - without.mb?) * 1e6 / with.events? as f64;
     Some([
-        Bar::at_least(case, WITH, "rate", with.ops_per_s? / without.ops_per_s?, RATE_MIN),
-        Bar::at_most(case, WITH, "disk bytes a key", bytes_per_key, BYTES_PER_KEY_MAX),
-        Bar::at_most(case, WITH, "more rss MB", with.rss_mb? - without.rss_mb?, RESIDENT_MB_MAX),
+        Goal::at_least(case, WITH, "rate", with.ops_per_s? / without.ops_per_s?, RATE_MIN),
+        Goal::at_most(case, WITH, "disk bytes a key", bytes_per_key, BYTES_PER_KEY_MAX),
+        Goal::at_most(case, WITH, "more rss MB", with.rss_mb? - without.rss_mb?, RESIDENT_MB_MAX),
     ])
 }

@@ -7,7 +7,7 @@ use catga::Node;
 
 use super::accounts::{self, Deposit};
 use super::{Results, for_each, fresh_dir, single_row};
-use crate::harness::{Bar, Figures, Latency, Options};
+use crate::harness::{Figures, Goal, Latency, Options};
 use crate::journal::load::runtime;
 
 pub(super) const CASE: &str = "deposit/long-stream";
@@ -58,19 +58,19 @@ pub(super) fn measure(options: &Options) -> Result<Results> {
             Figures { ops_per_s: None, ..figures }
         });
         let ratio = long.p50_us.zip(short.p50_us).map(|(long, short)| long / short);
-        let bar = ratio.map(|ratio| {
-            Bar::at_most(CASE, "next commands", "of a short stream", ratio, SLOWER_MAX).clients(1)
+        let goal = ratio.map(|ratio| {
+            Goal::at_most(CASE, "next commands", "of a short stream", ratio, SLOWER_MAX).clients(1)
         });
         let ms = first.as_secs_f64() * 1e3;
-        let mut bars = Vec::from_iter(bar);
-        bars.push(Bar::at_most(CASE, "first command", "ms", ms, FIRST_MS_MAX).clients(1));
+        let mut goals = Vec::from_iter(goal);
+        goals.push(Goal::at_most(CASE, "first command", "ms", ms, FIRST_MS_MAX).clients(1));
         let first = Figures { ms: Some(ms), ..Figures::default() };
         let rows = vec![
             row("first command", events, first),
             row("next commands", events, long),
             row("short stream", COMMANDS, short),
         ];
-        Ok(Results { rows, bars, notes: Vec::new() })
+        Ok(Results { rows, goals, notes: Vec::new() })
     })
 }
 

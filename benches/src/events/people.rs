@@ -8,7 +8,7 @@ use catga::prelude::*;
 use catga::{Personal, RootKeys};
 
 use super::{Results, for_each, fresh_dir, single_row};
-use crate::harness::{Bar, Figures, Options};
+use crate::harness::{Figures, Goal, Options};
 use crate::journal::load::runtime;
 
 const CASE: &str = "people/rotate";
@@ -82,7 +82,7 @@ pub(super) fn measure(options: &Options) -> Result<Results> {
     let rate = people as f64 / seconds;
     let (events, ops_per_s, seconds) = (Some(people), Some(rate), Some(seconds));
     let figures = Figures { events, ops_per_s, seconds, ..Figures::default() };
-    let bar = Bar::at_most(CASE, SUBJECT, "s for a million", 1e6 / rate, SECONDS_PER_MILLION);
-    let (rows, bars) = (vec![single_row(CASE, SUBJECT, 1, figures)], vec![bar.clients(1)]);
-    Ok(Results { rows, bars, notes: Vec::new() })
+    let goal = Goal::at_most(CASE, SUBJECT, "s for a million", 1e6 / rate, SECONDS_PER_MILLION);
+    let (rows, goals) = (vec![single_row(CASE, SUBJECT, 1, figures)], vec![goal.clients(1)]);
+    Ok(Results { rows, goals, notes: Vec::new() })
 }

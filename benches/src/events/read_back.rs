@@ -8,7 +8,7 @@ use catga::MessagePack;
 use catga_core::{ReadBackError, read_back, read_back_encoded};
 
 use super::{Results, fresh_dir, single_row};
-use crate::harness::{Bar, Figures, Options, SharedLatency, cpu_time};
+use crate::harness::{Figures, Goal, Options, SharedLatency, cpu_time};
 use crate::journal::load::{Load, runtime};
 use crate::orders::{self, CreateOrder, Order, OrderCreated};
 
@@ -52,8 +52,8 @@ pub(super) fn measure(options: &Options) -> Result<Results> {
         let order_ns = used.as_secs_f64() * 1e9 / load.latency.take().len() as f64;
         runtime.block_on(node.shutdown());
         results.rows.push(row(subject, order_ns));
-        let bar = Bar::at_most(CASE, subject, "read-back", check_ns / order_ns, share);
-        results.bars.push(bar.clients(CLIENTS));
+        let goal = Goal::at_most(CASE, subject, "read-back", check_ns / order_ns, share);
+        results.goals.push(goal.clients(CLIENTS));
     }
     results.rows.extend(check_ns.map(|ns| row(SUBJECT, ns)));
     results.notes.push("read-back: ns/op is processor time, of all threads.".to_owned());

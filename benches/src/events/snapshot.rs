@@ -8,7 +8,7 @@ use catga::prelude::*;
 
 use super::long_stream::{CASE, EVENTS};
 use super::{Results, for_each, fresh_dir, single_row};
-use crate::harness::{Bar, Figures, Options};
+use crate::harness::{Figures, Goal, Options};
 use crate::journal::load::runtime;
 
 const SUBJECT: &str = "first command, snapshot";
@@ -87,6 +87,6 @@ pub(super) fn measure(options: &Options) -> Result<Results> {
     })?;
     let figures = Figures { events: Some(EVENTS), ms: Some(ms), ..Figures::default() };
     let rows = vec![single_row(CASE, SUBJECT, 1, figures)];
-    let bars = vec![Bar::at_most(CASE, SUBJECT, "ms", ms, MS_MAX).clients(1)];
-    Ok(Results { rows, bars, notes: Vec::new() })
+    let goals = vec![Goal::at_most(CASE, SUBJECT, "ms", ms, MS_MAX).clients(1)];
+    Ok(Results { rows, goals, notes: Vec::new() })
 }

@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use super::fsync::{self, Fsync};
 use super::table::table;
-use super::{Bar, Row};
+use super::{Goal, Row};
 
 /// Results of a benchmark.
 #[derive(Debug)]
@@ -15,7 +15,7 @@ pub(crate) struct Report {
     /// Size of a command, if all are equal.
     pub(crate) payload_bytes: Option<usize>,
     pub(crate) rows: Vec<Row>,
-    pub(crate) bars: Vec<Bar>,
+    pub(crate) goals: Vec<Goal>,
     /// Notes below the table.
     pub(crate) notes: Vec<String>,
 }
@@ -47,7 +47,7 @@ impl Report {
         let path = folder()?.join(format!("{}.json", self.bench));
         let text = serde_json::to_string_pretty(&written)?;
         fs::write(&path, text + "\n").with_context(|| format!("cannot write {path:?}"))?;
-        println!("{}", table(&self.rows, &self.bars));
+        println!("{}", table(&self.rows, &self.goals));
         for note in &self.notes {
             println!("{note}");
         }

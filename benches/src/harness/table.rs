@@ -1,7 +1,7 @@
 use comfy_table::{CellAlignment, Table, presets};
 
-use super::bar::short;
-use super::{Bar, Row};
+use super::goal::short;
+use super::{Goal, Row};
 
 type Figure = fn(&Row) -> Option<f64>;
 
@@ -27,7 +27,7 @@ const COLUMNS: &[(&str, Figure)] = &[
 ];
 
 /// Formats the rows as a table.
-pub(super) fn table(rows: &[Row], bars: &[Bar]) -> Table {
+pub(super) fn table(rows: &[Row], goals: &[Goal]) -> Table {
     let columns: Vec<_> =
         COLUMNS.iter().filter(|(_, figure)| rows.iter().any(|row| figure(row).is_some())).collect();
     let has_clients = rows.iter().any(|row| row.clients.is_some());
@@ -36,7 +36,7 @@ pub(super) fn table(rows: &[Row], bars: &[Bar]) -> Table {
     let mut header = vec!["case".to_owned(), "subject".to_owned()];
     header.extend(has_clients.then(|| "clients".to_owned()));
     header.extend(columns.iter().map(|(name, _)| (*name).to_owned()));
-    header.extend(["spread".to_owned(), "bar".to_owned()]);
+    header.extend(["spread".to_owned(), "goal".to_owned()]);
     let numbers = 2..header.len() - 1;
     table.set_header(header);
     for row in rows {
@@ -50,7 +50,7 @@ pub(super) fn table(rows: &[Row], bars: &[Bar]) -> Table {
         }
         cells.extend(columns.iter().map(|(_, figure)| number(figure(row))));
         cells.push(format!("{:.0} %", row.spread * 100.0));
-        cells.push(verdicts(row, bars));
+        cells.push(verdicts(row, goals));
         table.add_row(cells);
     }
     for place in numbers {
@@ -61,9 +61,9 @@ pub(super) fn table(rows: &[Row], bars: &[Bar]) -> Table {
     table
 }
 
-fn verdicts(row: &Row, bars: &[Bar]) -> String {
-    let own = bars.iter().filter(|bar| {
-        bar.case == row.case && bar.subject == row.subject && bar.clients == row.clients
+fn verdicts(row: &Row, goals: &[Goal]) -> String {
+    let own = goals.iter().filter(|goal| {
+        goal.case == row.case && goal.subject == row.subject && goal.clients == row.clients
     });
-    own.map(Bar::text).collect::<Vec<_>>().join("; ")
+    own.map(Goal::text).collect::<Vec<_>>().join("; ")
 }

@@ -10,7 +10,7 @@ use tempfile::TempDir;
 
 use super::CLIENTS;
 use super::load::{Load, runtime};
-use crate::harness::{Bar, Figures, Lane, Latency, Options, Row, SharedLatency, folder};
+use crate::harness::{Figures, Goal, Latency, Measurement, Options, Row, SharedLatency, folder};
 use crate::orders;
 
 const CASE: &str = "order/durable";
@@ -18,21 +18,21 @@ const CASE: &str = "order/durable";
 /// Required share of the plain file's throughput, by number of clients.
 const SHARES: [(usize, f64); 4] = [(1, 0.7), (16, 0.55), (64, 0.45), (256, 0.32)];
 
-/// Bytes per order in the log, and the lanes.
-pub(super) fn lanes(options: &Options) -> Result<(usize, Vec<Lane<'static>>)> {
+/// Bytes per order in the log, and the measurements.
+pub(super) fn measurements(options: &Options) -> Result<(usize, Vec<Measurement<'static>>)> {
     let time = Duration::from_millis(options.pick(700, 3000));
     let bytes = record_bytes().context("the bytes of an order cannot be told")?;
-    let mut lanes = Vec::new();
+    let mut measurements = Vec::new();
     for clients in CLIENTS {
-        let mut lane = |subject, settings, round| {
+        let mut measurement = |subject, settings, round| {
             let (case, clients) = (CASE.to_owned(), Some(clients));
-            lanes.push(Lane { case, subject, settings, clients, round });
+            measurements.push(Measurement { case, subject, settings, clients, round });
         };
-        lane("catga", "a single node", Box::new(move || ours(clients, time)));
+        measurement("catga", "a single node", Box::new(move || ours(clients, time)));
         let bare = move || bare(clients, bytes, time);
-        lane("append-fdatasync", "one file", Box::new(bare));
+        measurement("append-fdatasync", "one file", Box::new(bare));
     }
-    Ok((bytes, lanes))
+    Ok((bytes, measurements))
 }
 
 /// On the disk of the results.
@@ -97,16 +97,16 @@ fn written(dir: &Path) -> Result<usize> {
     Ok(written)
 }
 
-pub(super) fn bars(rows: &[Row]) -> Vec<Bar> {
+pub(super) fn goals(rows: &[Row]) -> Vec<Goal> {
     let ops = |subject, clients| {
         let row = rows
             .iter()
             .find(|row| row.case == CASE && row.subject == subject && row.clients == Some(clients));
         row.and_then(|row| row.figures.ops_per_s)
     };
-    let bar = |(clients, share)| {
+    let goal = |(clients, share)| {
         let ratio = ops("catga", clients)? / ops("append-fdatasync", clients)?;
-        Some(Bar::at_least(CASE, "catga", "of the bare file", ratio, share).clients(clients))
+        Some(Goal::at_least(CASE, "catga", "of the bare file", ratio, share).clients(clients))
     };
-    SHARES.into_iter().filter_map(bar).collect()
+    SHARES.into_iter().filter_map(goal).collect()
 }

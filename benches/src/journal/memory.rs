@@ -6,7 +6,7 @@ use anyhow::{Context, Result};
 
 use super::CLIENTS;
 use super::load::{Load, runtime};
-use crate::harness::{Bar, Figures, Lane, Options, Row, SharedLatency, cpu_time, measured};
+use crate::harness::{Figures, Goal, Measurement, Options, Row, SharedLatency, cpu_time, measured};
 use crate::orders;
 
 const CASE: &str = "order/memory";
@@ -14,14 +14,14 @@ const CASE: &str = "order/memory";
 /// Maximum number of operations per round, because nothing is ever removed from memory.
 const OPS_MAX: i64 = 1_000_000;
 
-pub(super) fn lanes(options: &Options) -> Vec<Lane<'static>> {
+pub(super) fn measurements(options: &Options) -> Vec<Measurement<'static>> {
     let time = Duration::from_millis(options.pick(700, 2000));
-    let mut lanes = Vec::new();
+    let mut measurements = Vec::new();
     for clients in CLIENTS {
         for (subject, settings, workers) in
             [("catga", "two workers", 2), ("catga-1core", "one thread", 1)]
         {
-            lanes.push(Lane {
+            measurements.push(Measurement {
                 case: CASE.to_owned(),
                 subject,
                 settings,
@@ -30,7 +30,7 @@ pub(super) fn lanes(options: &Options) -> Vec<Lane<'static>> {
             });
         }
     }
-    lanes
+    measurements
 }
 
 /// A new node for each round, so that memory is empty.
@@ -60,19 +60,19 @@ fn round(workers: usize, clients: usize, time: Duration) -> Result<Figures> {
 }
 
 /// 3 µs per command on one core, or 300,000 commands per second.
-pub(super) fn bars(rows: &[Row]) -> Vec<Bar> {
-    let mut bars = Vec::new();
+pub(super) fn goals(rows: &[Row]) -> Vec<Goal> {
+    let mut goals = Vec::new();
     for row in rows.iter().filter(|row| row.case == CASE) {
         let (Some(clients), Some(ns), Some(ops)) =
             (row.clients, row.figures.ns_per_op, row.figures.ops_per_s)
         else {
             continue;
         };
-        bars.push(if row.subject == "catga-1core" {
-            Bar::at_most(CASE, row.subject, "µs on one core", ns / 1e3, 3.0).clients(clients)
+        goals.push(if row.subject == "catga-1core" {
+            Goal::at_most(CASE, row.subject, "µs on one core", ns / 1e3, 3.0).clients(clients)
         } else {
-            Bar::at_least(CASE, row.subject, "ops/s", ops, 300_000.0).clients(clients)
+            Goal::at_least(CASE, row.subject, "ops/s", ops, 300_000.0).clients(clients)
         });
     }
-    bars
+    goals
 }

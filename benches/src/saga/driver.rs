@@ -9,7 +9,7 @@ use catga_core::saga::{CATEGORY, Driver, SagaInfo, StepResult};
 
 use super::service::{STEPS, run_steps};
 use super::{DRIVER, size};
-use crate::harness::{Figures, Lane, Options, Row, take_turns};
+use crate::harness::{Figures, Measurement, Options, Row, take_turns};
 
 pub(super) fn run(options: &Options) -> Result<(Vec<Row>, String)> {
     let (sagas, stream) =
@@ -20,11 +20,16 @@ pub(super) fn run(options: &Options) -> Result<(Vec<Row>, String)> {
         let ns_per_op = start.elapsed().as_nanos() as f64 / (sagas as f64 * STEPS.len() as f64);
         Ok(Figures { ns_per_op: Some(ns_per_op), ..Figures::default() })
     });
-    let lane =
-        Lane { case: DRIVER.to_owned(), subject: "catga", settings: "", clients: None, round };
+    let measurement = Measurement {
+        case: DRIVER.to_owned(),
+        subject: "catga",
+        settings: "",
+        clients: None,
+        round,
+    };
     let note =
         "driver: an op is a step with the encoding of its result, and its share of a new driver.";
-    Ok((take_turns(options, 5, vec![lane])?, note.to_owned()))
+    Ok((take_turns(options, 5, vec![measurement])?, note.to_owned()))
 }
 
 fn drive(stream: &StreamName) -> Result<()> {

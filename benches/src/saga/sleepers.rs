@@ -11,7 +11,7 @@ use tokio::runtime::Runtime;
 
 use super::service::{Sagas, begin_sleepers};
 use super::{SLEEP, size};
-use crate::harness::{Figures, Lane, Options, Row, bytes_in, take_turns};
+use crate::harness::{Figures, Measurement, Options, Row, bytes_in, take_turns};
 use crate::orders::with_service;
 use crate::process_cluster::{NodeProcess, directory};
 
@@ -21,7 +21,7 @@ pub(super) fn run(options: &Options) -> Result<(Vec<Row>, String)> {
     let (dir, count) = (directory()?, size(options, [1_000, 50_000, 1_000_000]));
     // A started node rehearses and counts its sagas.
     let settle = Duration::from_millis(size(options, [300, 1_000, 6_000]));
-    let lane = |subject, count| {
+    let measurement = |subject, count| {
         let dir = dir.path().join(subject);
         let round = Box::new(move || {
             if !dir.exists() {
@@ -29,13 +29,14 @@ pub(super) fn run(options: &Options) -> Result<(Vec<Row>, String)> {
             }
             restart(&dir, settle)
         });
-        Lane { case: SLEEP.to_owned(), subject, settings: "", clients: None, round }
+        Measurement { case: SLEEP.to_owned(), subject, settings: "", clients: None, round }
     };
     let note = format!(
         "sleep: {count} sleeping sagas against none, in a new process after a shutdown. ms until the \
          node has started, rss {settle:?} later; MB is the whole data directory, bytes/op its growth per saga."
     );
-    let mut rows = take_turns(options, 3, vec![lane("catga", count), lane("empty", 0)])?;
+    let mut rows =
+        take_turns(options, 3, vec![measurement("catga", count), measurement("empty", 0)])?;
     if let [full, empty] = &mut *rows {
         let mb = full.figures.mb.zip(empty.figures.mb);
         full.figures.bytes_per_op = mb.map(|(full, empty)| (full - empty) * 1e6 / count as f64);

@@ -11,7 +11,7 @@ use super::restate::{self, Restate};
 use super::service::{PATH, RunSteps, STEPS};
 use super::{CLIENTS, CLUSTER, HTTP, IN_PROCESS, size};
 use crate::edge::{load, requests};
-use crate::harness::{Figures, Lane, Options, Row, take_turns};
+use crate::harness::{Figures, Measurement, Options, Row, take_turns};
 use crate::orders::CreateOrder;
 use crate::process_cluster::{
     ControlRequest, Load, NodeProcess, ProcessCluster, Workload, directory,
@@ -25,14 +25,16 @@ pub(super) fn run(options: &Options) -> Result<(Vec<Row>, String)> {
         let [saga, plain] =
             [Workload::Saga, Workload::Write].map(|work| Load { work, clients, ms });
         let pair = [("catga", saga), ("plain", plain)];
-        let lanes = pair.map(|(subject, load)| lane(IN_PROCESS, subject, load, in_process));
-        rows.extend(take_turns(options, rounds, lanes.into())?);
+        let measurements =
+            pair.map(|(subject, load)| measurement(IN_PROCESS, subject, load, in_process));
+        rows.extend(take_turns(options, rounds, measurements.into())?);
 
         // Restate and the cluster start with their first round, and end with their case.
         let serve = |load| over_http(runtime, load);
-        let mut lanes = Vec::from(pair.map(|(subject, load)| lane(HTTP, subject, load, serve)));
-        lanes.push(restate_lane(runtime, saga));
-        rows.extend(take_turns(options, rounds, lanes)?);
+        let mut measurements =
+            Vec::from(pair.map(|(subject, load)| measurement(HTTP, subject, load, serve)));
+        measurements.push(restate_measurement(runtime, saga));
+        rows.extend(take_turns(options, rounds, measurements)?);
 
         let cluster = RefCell::new(None);
         let at_leader = |load| {
@@ -40,8 +42,9 @@ pub(super) fn run(options: &Options) -> Result<(Vec<Row>, String)> {
             let leader = nodes.leader()?;
             cluster.borrow_mut().insert(nodes).load(leader, load)
         };
-        let lanes = pair.map(|(subject, load)| lane(CLUSTER, subject, load, at_leader));
-        rows.extend(take_turns(options, rounds, lanes.into())?);
+        let measurements =
+            pair.map(|(subject, load)| measurement(CLUSTER, subject, load, at_leader));
+        rows.extend(take_turns(options, rounds, measurements.into())?);
     }
     let note = "steps: closed loop, on disk, without idempotency keys. An op is a plain command or one \
                 of the 3 external steps of a saga; latencies are of whole sagas. Restate has its default \
@@ -49,20 +52,20 @@ pub(super) fn run(options: &Options) -> Result<(Vec<Row>, String)> {
     Ok((rows, note.to_owned()))
 }
 
-/// Returns a lane that counts the steps of sagas as operations.
-fn lane<'a>(
+/// Returns a measurement that counts the steps of sagas as operations.
+fn measurement<'a>(
     case: &str,
     subject: &'static str,
     load: Load,
     mut measure: impl FnMut(Load) -> Result<Figures> + 'a,
-) -> Lane<'a> {
+) -> Measurement<'a> {
     let ops = if load.work == Workload::Saga { STEPS.len() as f64 } else { 1.0 };
     let round = Box::new(move || {
         let calls = measure(load)?;
         let ops_per_s = calls.ops_per_s.map(|rate| rate * ops);
         Ok(Figures { ops_per_s, ns_per_op: calls.ns_per_op.map(|ns| ns / ops), ..calls })
     });
-    Lane { case: case.to_owned(), subject, settings: "", clients: Some(load.clients), round }
+    Measurement { case: case.to_owned(), subject, settings: "", clients: Some(load.clients), round }
 }
 
 fn in_process(load: Load) -> Result<Figures> {
@@ -77,7 +80,7 @@ fn over_http(runtime: &Runtime, load: Load) -> Result<Figures> {
     post(runtime, address, load)
 }
 
-fn restate_lane(runtime: &Runtime, load: Load) -> Lane<'_> {
+fn restate_measurement(runtime: &Runtime, load: Load) -> Measurement<'_> {
     let start = move || {
         let restate = runtime.block_on(Restate::start())?;
         // JavaScript is compiled while it runs.
@@ -89,7 +92,7 @@ fn restate_lane(runtime: &Runtime, load: Load) -> Lane<'_> {
         let restate = running.take().map_or_else(start, Ok)?;
         post(runtime, running.insert(restate).ingress, load)
     };
-    Lane { settings: restate::VERSION, ..lane(HTTP, "restate", load, measure) }
+    Measurement { settings: restate::VERSION, ..measurement(HTTP, "restate", load, measure) }
 }
 
 /// Runs HTTP clients, after a warm-up of a fifth of their time.

@@ -8,19 +8,22 @@ use tokio::runtime::Runtime;
 
 use super::service::{Sagas, begin_sleepers};
 use super::{TIMER_BUSY, TIMER_IDLE, size};
-use crate::harness::{Figures, Lane, Latency, Options, Row, take_turns};
+use crate::harness::{Figures, Latency, Measurement, Options, Row, take_turns};
 use crate::process_cluster::directory;
 
 pub(super) fn run(options: &Options) -> Result<(Vec<Row>, String)> {
     let (runtime, ms) = (&Runtime::new()?, size(options, [50, 1_000, 4_000]));
-    let lane = |case: &str, settings, per_second: u64| {
+    let measurement = |case: &str, settings, per_second: u64| {
         let round = Box::new(move || runtime.block_on(round(per_second * ms / 1_000, ms)));
-        Lane { case: case.to_owned(), subject: "catga", settings, clients: None, round }
+        Measurement { case: case.to_owned(), subject: "catga", settings, clients: None, round }
     };
-    let lanes = vec![lane(TIMER_IDLE, "100 due/s", 100), lane(TIMER_BUSY, "10,000 due/s", 10_000)];
+    let measurements = vec![
+        measurement(TIMER_IDLE, "100 due/s", 100),
+        measurement(TIMER_BUSY, "10,000 due/s", 10_000),
+    ];
     let note = "timer: from the time of `sleep_until` to the begin of the next step, on one node. That \
                 includes loading the saga and syncing the timer's result.";
-    Ok((take_turns(options, 3, lanes)?, note.to_owned()))
+    Ok((take_turns(options, 3, measurements)?, note.to_owned()))
 }
 
 /// Measures `count` timers that are due evenly within `ms`.

@@ -6,7 +6,7 @@ use std::{env, path::Path};
 
 use anyhow::{Context, Result, ensure};
 
-use super::lane;
+use super::measurement;
 use crate::harness::{Figures, Options, Row, folder, take_turns};
 
 const PACKAGE: &str = "order-cluster";
@@ -30,7 +30,7 @@ pub(super) fn cold(options: &Options) -> Result<Vec<Row>> {
         };
         Ok(Figures { seconds: Some(seconds), crates: Some(crates), ..Figures::default() })
     };
-    let mut rows = take_turns(options, 3, vec![lane("build", round)])?;
+    let mut rows = take_turns(options, 3, vec![measurement("build", round)])?;
     for row in &mut rows {
         row.rounds = 1;
     }

@@ -11,7 +11,7 @@ use catga::{Catga, Nats, OnServers};
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::runtime::{Builder, Runtime};
 
-use super::lane;
+use super::measurement;
 use crate::edge::connection::Connection;
 use crate::edge::{load, requests};
 use crate::harness::{Figures, Options, Row, take_turns};
@@ -48,7 +48,7 @@ pub(super) fn rows(options: &Options) -> Result<Vec<Row>> {
             let ms = Some(took.as_secs_f64() * 1e3);
             Ok(Figures { ms, events: Some(events), ..Figures::default() })
         };
-        rows.extend(take_turns(options, options.pick(3, 9), vec![lane(case, round)])?);
+        rows.extend(take_turns(options, options.pick(3, 9), vec![measurement(case, round)])?);
     }
     Ok(rows)
 }

@@ -9,7 +9,9 @@ use catga_sqlite::Sqlite;
 use tokio::runtime::Runtime;
 
 use super::lag;
-use crate::harness::{Bar, Figures, Lane, Latency, Options, Report, Row, folder, take_turns};
+use crate::harness::{
+    Figures, Goal, Latency, Measurement, Options, Report, Row, folder, take_turns,
+};
 use crate::journal::load::runtime;
 
 const SCHEMA: &str =
@@ -44,30 +46,34 @@ pub(super) fn run(options: &Options) -> Result<()> {
     };
     let stores = [("sqlite", open(&Sqlite)?), ("postgres", open(&Postgres::new(server.url()))?)];
     let (batches, ones) = options.pick((10, 500), (50, 5_000));
-    let mut lanes = Vec::new();
+    let mut measurements = Vec::new();
     for (case, events, batch) in [(FOLD, batches * BATCH, BATCH), (ONE, ones, 1)] {
         for (subject, store) in &stores {
             let runtime = &runtime;
             let round = move || fold(runtime, store, events, batch);
-            lanes.push(lane(case, subject, Box::new(round)));
+            measurements.push(measurement(case, subject, Box::new(round)));
         }
     }
     for (subject, store) in &stores {
         let runtime = &runtime;
-        lanes.push(lane(QUERY, subject, Box::new(move || query(runtime, store, ones))));
+        measurements.push(measurement(
+            QUERY,
+            subject,
+            Box::new(move || query(runtime, store, ones)),
+        ));
     }
     let time = Duration::from_secs(options.pick(1, 5));
     let in_sqlite = || runtime.block_on(lag::round(Sqlite, SKUS, time));
     let in_postgres = || runtime.block_on(lag::round(Postgres::new(server.url()), SKUS, time));
-    lanes.push(lane(LAG, "sqlite", Box::new(in_sqlite)));
-    lanes.push(lane(LAG, "postgres", Box::new(in_postgres)));
-    let rows = take_turns(options, 3, lanes)?;
-    let bars = rows.iter().filter_map(bar).collect();
+    measurements.push(measurement(LAG, "sqlite", Box::new(in_sqlite)));
+    measurements.push(measurement(LAG, "postgres", Box::new(in_postgres)));
+    let rows = take_turns(options, 3, measurements)?;
+    let goals = rows.iter().filter_map(goal).collect();
     let report = Report {
         bench: "tables",
         payload_bytes: None,
         rows,
-        bars,
+        goals,
         notes: vec![
             format!(
                 "Each event is an upsert of one of {SKUS} rows, in transactions of {BATCH} or of one."
@@ -83,22 +89,22 @@ pub(super) fn run(options: &Options) -> Result<()> {
     report.publish()
 }
 
-fn bar(row: &Row) -> Option<Bar> {
+fn goal(row: &Row) -> Option<Goal> {
     let Row { case, subject, figures, .. } = row;
     let rate_min = if *subject == "sqlite" { SQLITE_EVENTS_PER_S } else { POSTGRES_EVENTS_PER_S };
     match case.as_str() {
-        FOLD => Some(Bar::at_least(case, subject, "events/s", figures.ops_per_s?, rate_min)),
-        LAG => Some(Bar::at_most(case, subject, "p99 ms", figures.p99_us? / 1e3, LAG_MS_MAX)),
+        FOLD => Some(Goal::at_least(case, subject, "events/s", figures.ops_per_s?, rate_min)),
+        LAG => Some(Goal::at_most(case, subject, "p99 ms", figures.p99_us? / 1e3, LAG_MS_MAX)),
         _ => None,
     }
 }
 
-fn lane<'a>(
+fn measurement<'a>(
     case: &str,
     subject: &'static str,
     round: Box<dyn FnMut() -> Result<Figures> + 'a>,
-) -> Lane<'a> {
-    Lane { case: case.to_owned(), subject, settings: "", clients: None, round }
+) -> Measurement<'a> {
+    Measurement { case: case.to_owned(), subject, settings: "", clients: None, round }
 }
 
 fn fold(

@@ -1,4 +1,4 @@
-//! The lanes of the benchmark: clients of Catga nodes and of the other databases.
+//! The measurements of the benchmark: clients of Catga nodes and of the other databases.
 
 use std::cell::RefCell;
 use std::net::SocketAddr;
@@ -15,7 +15,7 @@ use super::{
     BY_TLS, CLIENTS, READ_HTTP, READ_LINEARIZABLE, READ_LOCAL, READERS, REMOTE, WITH_TELEMETRY,
     WRITE_FOLLOWER, WRITE_HTTP, WRITE_LEADER, WRITE_LEADER_TELEMETRY, WRITE_LEADER_TLS,
 };
-use crate::harness::{Figures, Lane, Options};
+use crate::harness::{Figures, Measurement, Options};
 use crate::process_cluster::{Load, NODES, ProcessCluster, Timing, Workload};
 
 /// Everything that runs during the measurement.
@@ -51,46 +51,47 @@ impl Deployment {
         return &[];
     }
 
-    /// Returns all lanes, grouped by number of clients.
-    pub(super) fn lanes(&self, options: &Options) -> Vec<Lane<'_>> {
-        let mut lanes = Vec::new();
+    /// Returns all measurements, grouped by number of clients.
+    pub(super) fn measurements(&self, options: &Options) -> Vec<Measurement<'_>> {
+        let mut measurements = Vec::new();
         for clients in CLIENTS {
             #[cfg(feature = "rivals")]
             if REMOTE.contains(&clients) {
-                let rivals = self.rivals.lanes(&self.runtime, clients, self.time);
-                lanes.extend(rivals.into_iter().map(|lane| self.without_nodes(lane)));
+                let rivals = self.rivals.measurements(&self.runtime, clients, self.time);
+                measurements
+                    .extend(rivals.into_iter().map(|measurement| self.without_nodes(measurement)));
             }
-            let mut lane = |case: &str, settings, round| {
+            let mut measurement = |case: &str, settings, round| {
                 let (case, clients) = (case.to_owned(), Some(clients));
-                lanes.push(Lane { case, subject: "catga", settings, clients, round });
+                measurements.push(Measurement { case, subject: "catga", settings, clients, round });
             };
             if clients == BY_TLS {
-                lane(WRITE_LEADER_TLS, "three nodes", self.by_tls(clients));
+                measurement(WRITE_LEADER_TLS, "three nodes", self.by_tls(clients));
             }
             if clients == WITH_TELEMETRY {
-                lane(WRITE_LEADER_TELEMETRY, "three nodes", self.with_telemetry(clients));
+                measurement(WRITE_LEADER_TELEMETRY, "three nodes", self.with_telemetry(clients));
             }
-            // The first lane of a round starts the nodes.
-            lane(WRITE_LEADER, "three nodes", self.with_new_nodes(clients));
-            lane(WRITE_FOLLOWER, "", self.in_process(Workload::Write, clients, 1));
+            // The first measurement of a round starts the nodes.
+            measurement(WRITE_LEADER, "three nodes", self.with_new_nodes(clients));
+            measurement(WRITE_FOLLOWER, "", self.in_process(Workload::Write, clients, 1));
             if REMOTE.contains(&clients) && clients != 16 {
-                lane(WRITE_HTTP, "", self.over_http(over_http::write, clients));
+                measurement(WRITE_HTTP, "", self.over_http(over_http::write, clients));
             }
             if READERS.contains(&clients) {
-                lane(READ_LOCAL, "", self.in_process(Workload::ReadLocal, clients, 0));
-                lane(
+                measurement(READ_LOCAL, "", self.in_process(Workload::ReadLocal, clients, 0));
+                measurement(
                     READ_LINEARIZABLE,
                     "",
                     self.in_process(Workload::ReadLinearizable, clients, 0),
                 );
-                lane(READ_HTTP, "", self.over_http(over_http::read, clients));
+                measurement(READ_HTTP, "", self.over_http(over_http::read, clients));
             }
         }
-        lanes.retain(|lane| options.wants(lane.subject));
-        lanes
+        measurements.retain(|measurement| options.wants(measurement.subject));
+        measurements
     }
 
-    /// Returns a lane with clients in the process of the node at this distance from the leader.
+    /// Returns a measurement with clients in the process of the node at this distance from the leader.
     fn in_process(
         &self,
         work: Workload,
@@ -115,19 +116,19 @@ impl Deployment {
         })
     }
 
-    /// Returns the lane of another database. The Catga nodes are stopped, because they may have
+    /// Returns the measurement of another database. The Catga nodes are stopped, because they may have
     /// background work.
     #[cfg(feature = "rivals")]
-    fn without_nodes<'a>(&'a self, lane: Lane<'a>) -> Lane<'a> {
-        let mut round = lane.round;
+    fn without_nodes<'a>(&'a self, measurement: Measurement<'a>) -> Measurement<'a> {
+        let mut round = measurement.round;
         let alone = move || {
             *self.nodes.borrow_mut() = None;
             round()
         };
-        Lane { round: Box::new(alone), ..lane }
+        Measurement { round: Box::new(alone), ..measurement }
     }
 
-    /// Returns a lane with clients at the leader of new nodes.
+    /// Returns a measurement with clients at the leader of new nodes.
     fn with_new_nodes(&self, clients: usize) -> Box<dyn FnMut() -> Result<Figures> + '_> {
         let mut round = self.in_process(Workload::Write, clients, 0);
         Box::new(move || {
@@ -136,7 +137,7 @@ impl Deployment {
         })
     }
 
-    /// Returns a lane with clients at the leader of separate nodes with TLS.
+    /// Returns a measurement with clients at the leader of separate nodes with TLS.
     fn by_tls(&self, clients: usize) -> Box<dyn FnMut() -> Result<Figures> + '_> {
         let load = Load { work: Workload::Write, clients, ms: self.time.as_millis() as u64 };
         Box::new(move || {
@@ -147,7 +148,7 @@ impl Deployment {
         })
     }
 
-    /// Returns a lane with clients at the leader of separate nodes that export traces.
+    /// Returns a measurement with clients at the leader of separate nodes that export traces.
     fn with_telemetry(&self, clients: usize) -> Box<dyn FnMut() -> Result<Figures> + '_> {
         let load = Load { work: Workload::Write, clients, ms: self.time.as_millis() as u64 };
         Box::new(move || {

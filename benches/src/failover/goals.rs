@@ -1,9 +1,9 @@
 use super::incident::Incident;
 use super::phase::{Phase, WRITERS};
-use crate::harness::Bar;
+use crate::harness::Goal;
 
 /// Limits for the results of a phase.
-pub(super) fn of(phase: &Phase) -> Vec<Bar> {
+pub(super) fn of(phase: &Phase) -> Vec<Goal> {
     let figures = &phase.row.figures;
     let mut limits = match phase.incident {
         Incident::Kill => {
@@ -22,9 +22,9 @@ pub(super) fn of(phase: &Phase) -> Vec<Bar> {
         limits.push(("requests failed", Some(phase.failed as f64), 0.0));
     }
     limits.push(("MB resident", figures.rss_mb, 200.0));
-    let bar = |(what, value, limit): (&str, Option<f64>, f64)| {
-        let bar = Bar::at_most(&phase.row.case, phase.row.subject, what, value?, limit);
-        Some(bar.clients(WRITERS))
+    let goal = |(what, value, limit): (&str, Option<f64>, f64)| {
+        let goal = Goal::at_most(&phase.row.case, phase.row.subject, what, value?, limit);
+        Some(goal.clients(WRITERS))
     };
-    limits.into_iter().filter_map(bar).collect()
+    limits.into_iter().filter_map(goal).collect()
 }

@@ -1,5 +1,5 @@
 use super::wrapped::{LAYERS, OUTSIDE};
-use crate::harness::{Bar, Row};
+use crate::harness::{Goal, Row};
 
 /// Published results of Catga .NET in nanoseconds; the limit is a fifth of them.
 const PUBLISHED: &[(&str, f64)] = &[
@@ -11,35 +11,35 @@ const PUBLISHED: &[(&str, f64)] = &[
 ];
 
 /// Requirements for local dispatch.
-pub(super) fn of(rows: &[Row]) -> Vec<Bar> {
+pub(super) fn of(rows: &[Row]) -> Vec<Goal> {
     let figures = |case: &str, subject: &str| {
         let row = rows.iter().find(|row| row.case == case && row.subject == subject)?;
         Some((row.figures.ns_per_op?, row.figures.allocs_per_op?))
     };
-    let mut bars = Vec::new();
+    let mut goals = Vec::new();
     for case in ["core/command", "core/query"] {
         if let (Some(catga), Some(direct)) = (figures(case, "catga"), figures(case, "direct")) {
             let (ns, allocs) = (catga.0 - direct.0, catga.1 - direct.1);
-            bars.push(Bar::at_most(case, "catga", "ns over direct", ns, 30.0));
-            bars.push(Bar::at_most(case, "catga", "allocs", allocs, 0.0));
+            goals.push(Goal::at_most(case, "catga", "ns over direct", ns, 30.0));
+            goals.push(Goal::at_most(case, "catga", "allocs", allocs, 0.0));
         }
     }
     for (case, published) in PUBLISHED {
         if let Some((ns, _)) = figures(case, "catga") {
-            bars.push(Bar::at_most(case, "catga", "ns", ns, published / 5.0));
+            goals.push(Goal::at_most(case, "catga", "ns", ns, published / 5.0));
         }
     }
     if let Some((ns, _)) = figures("business/event", "catga") {
-        bars.push(Bar::at_most("business/event", "catga", "ns", ns, 60.0));
+        goals.push(Goal::at_most("business/event", "catga", "ns", ns, 60.0));
     }
     if let (Some(with), Some(without)) =
         (figures(LAYERS, "catga"), figures("core/command", "catga"))
     {
-        bars.push(Bar::at_most(LAYERS, "catga", "ns over none", with.0 - without.0, 100.0));
-        bars.push(Bar::at_most(LAYERS, "catga", "allocs", with.1 - without.1, 0.0));
+        goals.push(Goal::at_most(LAYERS, "catga", "ns over none", with.0 - without.0, 100.0));
+        goals.push(Goal::at_most(LAYERS, "catga", "allocs", with.1 - without.1, 0.0));
     }
     if let Some((ns, _)) = figures(OUTSIDE, "catga") {
-        bars.push(Bar::at_most(OUTSIDE, "catga", "ns", ns, 1000.0));
+        goals.push(Goal::at_most(OUTSIDE, "catga", "ns", ns, 1000.0));
     }
-    bars
+    goals
 }

@@ -1,6 +1,6 @@
 /// A requirement for a result, and whether it is met.
 #[derive(Clone, Debug)]
-pub(crate) struct Bar {
+pub(crate) struct Goal {
     pub(crate) case: String,
     pub(crate) subject: &'static str,
     pub(crate) clients: Option<usize>,
@@ -9,7 +9,7 @@ pub(crate) struct Bar {
     reached: bool,
 }
 
-impl Bar {
+impl Goal {
     /// `value` must be at most `limit`.
     pub(crate) fn at_most(
         case: &str,

@@ -2,7 +2,7 @@ use super::{
     BY_TLS, CLIENTS, READ_LINEARIZABLE, READ_LOCAL, READERS, WITH_TELEMETRY, WRITE_FOLLOWER,
     WRITE_HTTP, WRITE_LEADER, WRITE_LEADER_TELEMETRY, WRITE_LEADER_TLS,
 };
-use crate::harness::{Bar, Figures, Report};
+use crate::harness::{Figures, Goal, Report};
 
 /// Required ratio to etcd, by number of clients.
 const OVER_ETCD: [(usize, f64); 4] = [(1, 2.0), (16, 5.0), (64, 8.0), (256, 10.0)];
@@ -32,43 +32,45 @@ impl Figure<'_> {
     }
 }
 
-pub(super) fn bars(report: &Report) -> Vec<Bar> {
+pub(super) fn goals(report: &Report) -> Vec<Goal> {
     let figure = Figure(report);
-    let mut bars = writes(&figure);
-    bars.extend(others(&figure));
-    bars
+    let mut goals = writes(&figure);
+    goals.extend(others(&figure));
+    goals
 }
 
 /// Requirements for writes at the leader and over HTTP.
-fn writes(figure: &Figure<'_>) -> Vec<Bar> {
+fn writes(figure: &Figure<'_>) -> Vec<Goal> {
     let times = |case, rival, what, clients, least| {
         let ours = figure.ops(case, "catga", clients)?;
         let theirs = figure.ops(WRITE_LEADER, rival, clients)?;
-        Some(Bar::at_least(case, "catga", what, ours / theirs, least).clients(clients))
+        Some(Goal::at_least(case, "catga", what, ours / theirs, least).clients(clients))
     };
-    let mut bars = Vec::new();
+    let mut goals = Vec::new();
     for (clients, least) in OVER_ETCD {
-        bars.extend(times(WRITE_LEADER, "etcd", "of etcd", clients, least));
+        goals.extend(times(WRITE_LEADER, "etcd", "of etcd", clients, least));
         if clients >= 16 {
-            bars.extend(times(WRITE_LEADER, "jetstream", "of JetStream", clients, 1.0));
+            goals.extend(times(WRITE_LEADER, "jetstream", "of JetStream", clients, 1.0));
         }
     }
     for (clients, least) in OVER_ETCD_BY_HTTP {
-        bars.extend(times(WRITE_HTTP, "etcd", "of etcd", clients, least));
+        goals.extend(times(WRITE_HTTP, "etcd", "of etcd", clients, least));
     }
-    bars
+    goals
 }
 
 /// Requirements for writes at a follower, and for reads.
-fn others(figure: &Figure<'_>) -> Vec<Bar> {
-    let mut bars = Vec::new();
-    let mut push = |clients, bar: Option<Bar>| bars.extend(bar.map(|bar| bar.clients(clients)));
+fn others(figure: &Figure<'_>) -> Vec<Goal> {
+    let mut goals = Vec::new();
+    let mut push =
+        |clients, goal: Option<Goal>| goals.extend(goal.map(|goal| goal.clients(clients)));
     let share = |case, clients| {
         Some(figure.ops(case, "catga", clients)? / figure.ops(WRITE_LEADER, "catga", clients)?)
     };
     let later = |case| Some(figure.p50(case, 1)? - figure.p50(WRITE_LEADER, 1)?);
-    let at_least = |case, what, value: f64, least| Bar::at_least(case, "catga", what, value, least);
-    let at_most = |case, what, value: f64, most| Bar::at_most(case, "catga", what, value, most);
+    let at_least =
+        |case, what, value: f64, least| Goal::at_least(case, "catga", what, value, least);
+    let at_most = |case, what, value: f64, most| Goal::at_most(case, "catga", what, value, most);
     push(1, later(WRITE_FOLLOWER).map(|more| at_most(WRITE_FOLLOWER, "µs more", more, 100.0)));
     for clients in CLIENTS.into_iter().filter(|clients| *clients >= 64) {
         let share = share(WRITE_FOLLOWER, clients);
@@ -93,5 +95,5 @@ fn others(figure: &Figure<'_>) -> Vec<Bar> {
     push(1, more.map(|more| at_most(READ_LINEARIZABLE, "µs more than a write", more, 0.0)));
     let times = share(READ_LINEARIZABLE, 64);
     push(64, times.map(|times| at_least(READ_LINEARIZABLE, "of the writes", times, 3.0)));
-    bars
+    goals
 }

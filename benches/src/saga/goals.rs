@@ -1,12 +1,12 @@
 //! The requirements for the results.
 
 use super::{CLIENTS, CLUSTER, DELETED, DRIVER, HTTP, IN_PROCESS, SLEEP, TIMER_BUSY, TIMER_IDLE};
-use crate::harness::{Bar, Figures, Report};
+use crate::harness::{Figures, Goal, Report};
 
 type Figure = fn(&Figures) -> Option<f64>;
 
-pub(super) fn bars(report: &Report) -> Vec<Bar> {
-    let mut bars = Vec::new();
+pub(super) fn goals(report: &Report) -> Vec<Goal> {
+    let mut goals = Vec::new();
     for clients in CLIENTS {
         let rate = |case, subject| report.row(case, subject, Some(clients))?.figures.ops_per_s;
         let of_plain = if clients == 1 { 0.8 } else { 0.6 };
@@ -15,8 +15,8 @@ pub(super) fn bars(report: &Report) -> Vec<Bar> {
         {
             if let Some((ours, theirs)) = rate(case, "catga").zip(rate(case, other)) {
                 let what = format!("× {other}");
-                bars.push(
-                    Bar::at_least(case, "catga", &what, ours / theirs, limit).clients(clients),
+                goals.push(
+                    Goal::at_least(case, "catga", &what, ours / theirs, limit).clients(clients),
                 );
             }
         }
@@ -32,17 +32,17 @@ pub(super) fn bars(report: &Report) -> Vec<Bar> {
         (TIMER_BUSY, "p99 µs", of(TIMER_BUSY, "catga", |it| it.p99_us), 50_000.0),
         (DRIVER, "ns a step", of(DRIVER, "catga", |it| it.ns_per_op), 1_000.0),
     ] {
-        bars.extend(value.map(|value| Bar::at_most(case, "catga", what, value, limit)));
+        goals.extend(value.map(|value| Goal::at_most(case, "catga", what, value, limit)));
     }
-    bars.extend(of_deleted(report));
-    bars
+    goals.extend(of_deleted(report));
+    goals
 }
 
 /// The same limits hold for each number of deleted pointers.
-fn of_deleted(report: &Report) -> Vec<Bar> {
+fn of_deleted(report: &Report) -> Vec<Goal> {
     let mut rows = report.rows.iter().filter(|row| row.case.starts_with(DELETED));
     let Some(none) = rows.next() else { return Vec::new() };
-    let mut bars = Vec::new();
+    let mut goals = Vec::new();
     for row in rows {
         let over_none = |figure: Figure| Some(figure(&row.figures)? - figure(&none.figures)?);
         for (what, value, limit) in [
@@ -51,8 +51,8 @@ fn of_deleted(report: &Report) -> Vec<Bar> {
             ("rss MB over none", over_none(|it| it.rss_mb), 20.0),
             ("index MB over none", over_none(|it| it.mb), 20.0),
         ] {
-            bars.extend(value.map(|value| Bar::at_most(&row.case, "catga", what, value, limit)));
+            goals.extend(value.map(|value| Goal::at_most(&row.case, "catga", what, value, limit)));
         }
     }
-    bars
+    goals
 }
