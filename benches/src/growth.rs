@@ -77,7 +77,7 @@ struct GrownJournal {
 impl GrownJournal {
     fn start(dir: &Path) -> Result<Self> {
         let runtime = runtime(2)?;
-        let node = runtime.block_on(start_on(dir)).context("the node does not start")?;
+        let node = runtime.block_on(start_on(dir)).context("cannot start the node")?;
         let (dir, sent) = (dir.to_owned(), [0; CLIENTS as usize]);
         Ok(Self { runtime, node: Some(node), dir, sent })
     }
@@ -153,7 +153,10 @@ impl GrownJournal {
             let stream: StreamName = stream_of(client, number * EVENTS_PER_STREAM);
             let slice = journal.stream(&stream).await?;
             let expected = if full == 0 { 1 } else { EVENTS_PER_STREAM };
-            anyhow::ensure!(slice.events.len() as u64 >= expected, "{stream:?} is not whole");
+            anyhow::ensure!(
+                slice.events.len() as u64 >= expected,
+                "events of {stream:?} are missing"
+            );
             Ok(())
         })
     }
@@ -193,7 +196,7 @@ impl GrownJournal {
             match self.runtime.block_on(start_on(&self.dir)) {
                 Ok(node) => break (node, start.elapsed()),
                 Err(error) if waited.elapsed() > Duration::from_secs(20) => {
-                    return Err(error).context("the node does not start again");
+                    return Err(error).context("cannot restart the node");
                 }
                 Err(_) => std::thread::sleep(Duration::from_millis(5)),
             }

@@ -37,11 +37,11 @@ impl OtherDatabases {
         let (etcd, nats) = (find("etcd", "etcd"), find("jetstream", "nats-server"));
         if let Some(program) = etcd {
             let started = runtime.block_on(Etcd::start(&program));
-            rivals.etcd = Some(started.context("etcd does not start")?);
+            rivals.etcd = Some(started.context("cannot start etcd")?);
         }
         if let Some(program) = nats {
             let started = runtime.block_on(JetStream::start(&program));
-            rivals.jetstream = Some(started.context("nats-server does not start")?);
+            rivals.jetstream = Some(started.context("cannot start nats-server")?);
         }
         Ok(rivals)
     }

@@ -95,7 +95,7 @@ impl Measurements<'_> {
             return Ok(());
         }
         let (runtime, time) = (self.runtime, self.time);
-        let store = runtime.block_on(start).with_context(|| format!("{subject} does not start"))?;
+        let store = runtime.block_on(start).with_context(|| format!("cannot start {subject}"))?;
         runtime.block_on(check_condition(&store)).with_context(|| format!("{subject} failed"))?;
         let store = Rc::new(store);
         for clients in CLIENTS {

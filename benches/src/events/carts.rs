@@ -107,7 +107,7 @@ impl Shop {
 
     async fn start_on(host: SkippingHost, dir: PathBuf, patience: Duration) -> Result<Self> {
         let builder = accounts::builder().service(|_| Carts).host(Arc::new(host.clone()));
-        let node = builder.data_dir(&dir).start().await.context("the node does not start")?;
+        let node = builder.data_dir(&dir).start().await.context("cannot start the node")?;
         Ok(Self { node, host, dir, patience })
     }
 
@@ -185,7 +185,7 @@ impl Shop {
         while !condition().await? {
             ensure!(
                 start.elapsed() < patience,
-                "waited {patience:?} in vain until {what}; the node has {:?}",
+                "timed out after {patience:?} waiting until {what}; the node has {:?}",
                 self.node.health()
             );
             sleep(POLL).await;

@@ -81,7 +81,7 @@ fn deposits(storage: Storage, subject: &str, clients: usize, time: Duration) -> 
             Storage::Disk => accounts::start_on(dir.path()).await,
         }
     };
-    let node = runtime.block_on(start).context("the node does not start")?;
+    let node = runtime.block_on(start).context("cannot start the node")?;
     let account = |client: usize| match subject {
         ONE_STREAM => 0,
         _ => client as u64,

@@ -78,7 +78,7 @@ pub(super) fn measure(options: &Options) -> Result<Results> {
     let commands = events / EVENTS_PER_COMMAND;
     let dir = fresh_dir()?;
     runtime(2)?.block_on(async {
-        let node = start(dir.path()).await.context("the node does not start")?;
+        let node = start(dir.path()).await.context("cannot start the node")?;
         for_each(&node, 0..commands, move |node, number| async move {
             let has_alarm = number % (commands / RARE_EVENTS) == 0;
             let report = node.send(Report { meter: number % STREAMS, has_alarm });
@@ -87,7 +87,7 @@ pub(super) fn measure(options: &Options) -> Result<Results> {
         .await?;
         node.shutdown().await;
         for case in cases {
-            let node = start(dir.path()).await.context("the node does not start again")?;
+            let node = start(dir.path()).await.context("cannot restart the node")?;
             let (question, expected) = match case {
                 CORRELATION => (
                     node.events().correlation(format!("report-{}", commands / 2)),

@@ -32,7 +32,7 @@ pub(super) fn measure(options: &Options) -> Result<Results> {
     let events = EVENTS;
     let dir = fresh_dir()?;
     let runtime = runtime(2)?;
-    let started = "the node does not start";
+    let started = "cannot start the node";
     runtime.block_on(async {
         let node = accounts::start_on(dir.path()).await.context(started)?;
         for_each(&node, 0..events, |node, _| async move { deposit(&node, 0).await }).await?;

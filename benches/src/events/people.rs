@@ -53,7 +53,7 @@ impl Customers {
 
 async fn start(dir: &Path, root_keys: &str) -> Result<Node> {
     let builder = Catga::builder().personal_data(RootKeys::parse(root_keys)?);
-    builder.service(|_| Customers).data_dir(dir).start().await.context("the node does not start")
+    builder.service(|_| Customers).data_dir(dir).start().await.context("cannot start the node")
 }
 
 pub(super) fn measure(options: &Options) -> Result<Results> {

@@ -34,7 +34,7 @@ pub(super) fn measure(options: &Options) -> Result<Results> {
     let mut check_ns = None;
     let nodes = [runtime.block_on(orders::start()), runtime.block_on(orders::start_on(dir.path()))];
     for ((subject, share), node) in ORDERS.into_iter().zip(nodes) {
-        let node = node.context("the node does not start")?;
+        let node = node.context("cannot start the node")?;
         let order = runtime.block_on(async { node.send(CreateOrder::sample(1)).await })?;
         let check_ns = match check_ns {
             Some(ns) => ns,

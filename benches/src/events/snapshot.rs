@@ -55,7 +55,7 @@ impl Wallets {
 
 async fn start(dir: &Path) -> Result<Node> {
     let builder = Catga::builder().service(|_| Wallets).data_dir(dir);
-    builder.start().await.context("the node does not start")
+    builder.start().await.context("cannot start the node")
 }
 
 async fn deposit(node: &Node) -> Result<u64> {

@@ -6,5 +6,5 @@ use anyhow::Result;
 pub(crate) fn busy() -> Result<String> {
     let load = fs::read_to_string("/proc/loadavg")?;
     let load: Vec<_> = load.split(' ').take(2).collect();
-    Ok(format!("Before it began, {} threads ran or waited on average.", load.join(" and ")))
+    Ok(format!("Before the benchmark, {} threads ran or waited on average.", load.join(" and ")))
 }

@@ -12,7 +12,7 @@ impl Latency {
     pub(crate) fn new() -> Self {
         // Longer latencies count as a minute.
         let histogram = Histogram::new_with_bounds(1, 60_000_000_000, 3);
-        Self(histogram.expect("the bounds are written here"))
+        Self(histogram.expect("the bounds are valid"))
     }
 
     pub(crate) fn record(&mut self, took: Duration) {

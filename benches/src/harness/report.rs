@@ -34,7 +34,7 @@ struct Written<'a> {
 impl Report {
     /// Prints the table and writes the file.
     pub(crate) fn publish(&self) -> Result<()> {
-        ensure!(!self.rows.is_empty(), "nothing is left by --only, --cases and --clients");
+        ensure!(!self.rows.is_empty(), "no case matches --only, --cases and --clients");
         let fsync_us = fsync::measure(&folder()?)?;
         let written = Written {
             bench: self.bench,

@@ -33,7 +33,7 @@ pub(crate) fn take_turns_by<'a>(
     mut measurements: Vec<Measurement<'a>>,
     together: impl Fn(&Measurement<'a>, &Measurement<'a>) -> bool,
 ) -> Result<Vec<Row>> {
-    assert!(rounds >= 3, "fewer rounds have no median to speak of");
+    assert!(rounds >= 3, "a median needs at least three rounds");
     measurements.retain(|measurement| {
         options.wants(measurement.subject)
             && options.wants_case(&measurement.case, measurement.clients)
@@ -79,7 +79,7 @@ fn row(measurement: &Measurement<'_>, mut measured: Vec<Figures>) -> Row {
 /// Shows a progress bar if standard error is a terminal.
 pub(crate) fn progress(steps: u64) -> ProgressBar {
     let progress_bar = ProgressBar::with_draw_target(Some(steps), ProgressDrawTarget::stderr());
-    let style = ProgressStyle::with_template("{bar:30} {pos}/{len} {msg}")
-        .expect("the template is written here");
+    let style =
+        ProgressStyle::with_template("{bar:30} {pos}/{len} {msg}").expect("the template is valid");
     progress_bar.with_style(style)
 }

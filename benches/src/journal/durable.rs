@@ -21,7 +21,7 @@ const SHARES: [(usize, f64); 4] = [(1, 0.7), (16, 0.55), (64, 0.45), (256, 0.32)
 /// Bytes per order in the log, and the measurements.
 pub(super) fn measurements(options: &Options) -> Result<(usize, Vec<Measurement<'static>>)> {
     let time = Duration::from_millis(options.pick(700, 3000));
-    let bytes = record_bytes().context("the bytes of an order cannot be told")?;
+    let bytes = record_bytes().context("cannot measure the size of an order in the log")?;
     let mut measurements = Vec::new();
     for clients in CLIENTS {
         let mut measurement = |subject, settings, round| {
@@ -43,7 +43,7 @@ fn fresh_dir() -> Result<TempDir> {
 fn ours(clients: usize, time: Duration) -> Result<Figures> {
     let dir = fresh_dir()?;
     let runtime = runtime(2)?;
-    let node = runtime.block_on(orders::start_on(dir.path())).context("the node does not start")?;
+    let node = runtime.block_on(orders::start_on(dir.path())).context("cannot start the node")?;
     let load = Load { runtime: &runtime, node: &node, clients, latency: SharedLatency::new() };
     load.run(time / 5, i64::MAX)?;
     load.latency.take();
@@ -77,7 +77,7 @@ fn record_bytes() -> Result<usize> {
     const ORDERS: i64 = 2000;
     let dir = fresh_dir()?;
     let runtime = runtime(2)?;
-    let node = runtime.block_on(orders::start_on(dir.path())).context("the node does not start")?;
+    let node = runtime.block_on(orders::start_on(dir.path())).context("cannot start the node")?;
     let before = written(&dir.path().join("log"))?;
     let load = Load { runtime: &runtime, node: &node, clients: 16, latency: SharedLatency::new() };
     load.run(Duration::from_secs(60), ORDERS)?;

@@ -38,7 +38,7 @@ fn round(workers: usize, clients: usize, time: Duration) -> Result<Figures> {
     let runtime = runtime(workers)?;
     let node = runtime.block_on(async {
         let node = orders::start().await;
-        node.context("the node does not start")
+        node.context("cannot start the node")
     })?;
     let load = Load { runtime: &runtime, node: &node, clients, latency: SharedLatency::new() };
     load.run(time / 5, OPS_MAX / 10)?;

@@ -106,7 +106,7 @@ pub(crate) fn run(args: &NodeArgs) -> Result<()> {
         1 => runtime.block_on(builder.data_dir(&*args.dir).start()),
         _ => runtime.block_on(builder.cluster(args.cluster()).start()),
     };
-    let node = node.context("the node does not start")?;
+    let node = node.context("cannot start the node")?;
     let serving = catga::serve(node.clone(), routes);
     runtime.spawn(async {
         let code = match serving.await {

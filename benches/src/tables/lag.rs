@@ -93,7 +93,7 @@ pub(super) async fn round(tables: impl TableBackend, skus: u64, time: Duration) 
     limits.visible_wait = limits.deadline;
     let builder = Catga::builder().limits(limits).tables(tables).service(|_| Shop);
     let builder = builder.service(|n| Reports { _sales: n.table() }).data_dir(dir.path());
-    let node = builder.start().await.context("the node does not start")?;
+    let node = builder.start().await.context("cannot start the node")?;
     let (sellers, mut samples) = (vec![Seller(node.clone(), skus); CLIENTS], JoinSet::new());
     // At a fixed rate, so that a long lag is sampled as often as a short one.
     let sample = async {

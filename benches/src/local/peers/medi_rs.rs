@@ -98,7 +98,7 @@ medi_rs::mediator! {
 /// Its workers require a static mediator.
 pub(in crate::local) fn start() -> Result<&'static Generated> {
     let mediator: &'static Generated = Box::leak(Box::new(Generated::builder().build()));
-    mediator.start().map_err(|error| anyhow!("medi-rs does not start: {error:?}"))?;
+    mediator.start().map_err(|error| anyhow!("cannot start medi-rs: {error:?}"))?;
     Ok(mediator)
 }
 
