@@ -3,13 +3,13 @@
 use std::str::FromStr;
 
 use catga_core::{Offset, Position, StreamName, Timestamp, TraceContext};
-use catga_fuzz::{Choices, Counting, allocated};
+use catga_fuzz::{Choices, CountingAllocator, allocated};
 
 const ITERATIONS: usize = 20_000;
 const BYTES: usize = 128;
 
 #[global_allocator]
-static ALLOCATOR: Counting = Counting;
+static ALLOCATOR: CountingAllocator = CountingAllocator;
 
 /// A damaged or an arbitrary text.
 fn changed(choices: &mut Choices<'_>, good: String) -> String {

@@ -4,7 +4,7 @@ mod support;
 
 use bytes::Bytes;
 use catga_engine::{Applied, Engine, Entry, Limits, MemoryState};
-use catga_fuzz::{Choices, Counting, allocated};
+use catga_fuzz::{Choices, CountingAllocator, allocated};
 use xxhash_rust::xxh3::xxh3_64;
 
 use support::{effect, event, keyed, opening, write};
@@ -13,7 +13,7 @@ const ITERATIONS: usize = 8_000;
 const BYTES: usize = 1024;
 
 #[global_allocator]
-static ALLOCATOR: Counting = Counting;
+static ALLOCATOR: CountingAllocator = CountingAllocator;
 
 fn applied() -> Engine<MemoryState> {
     let mut engine = Engine::new(MemoryState::new(), Limits::default());

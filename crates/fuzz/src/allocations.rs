@@ -5,7 +5,7 @@ use std::hint::black_box;
 /// The system allocator, which also counts the allocations of each thread. A test program that calls
 /// [`allocated`] has it as its `#[global_allocator]`.
 #[derive(Clone, Copy, Debug)]
-pub struct Counting;
+pub struct CountingAllocator;
 
 /// The allocations of a thread.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -23,14 +23,14 @@ thread_local! {
 /// Runs `run`, and returns its result and the allocations of this thread.
 ///
 /// # Panics
-/// If the program has another allocator than [`Counting`].
+/// If the program has another allocator than [`CountingAllocator`].
 pub fn allocated<T>(run: impl FnOnce() -> T) -> (T, Allocated) {
     ALLOCATED.set(Allocated::default());
     drop(black_box(Box::new([0_u8; 2])));
     assert_eq!(
         ALLOCATED.get().largest,
         2,
-        "the test program must have `Counting` as its allocator"
+        "the test program must have `CountingAllocator` as its allocator"
     );
     ALLOCATED.set(Allocated::default());
     let result = run();
@@ -47,7 +47,7 @@ fn count(bytes: usize) {
 
 // SAFETY: every call is passed on to the system allocator unchanged.
 #[allow(unsafe_code, reason = "`GlobalAlloc` is an unsafe trait")]
-unsafe impl GlobalAlloc for Counting {
+unsafe impl GlobalAlloc for CountingAllocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         count(layout.size());
         unsafe { System.alloc(layout) }
@@ -73,7 +73,7 @@ mod tests {
     use super::*;
 
     #[global_allocator]
-    static ALLOCATOR: Counting = Counting;
+    static ALLOCATOR: CountingAllocator = CountingAllocator;
 
     #[test]
     fn all_allocations_are_counted() {

@@ -16,7 +16,7 @@ mod segments;
 mod target;
 mod trials;
 
-pub use allocations::{Allocated, Counting, allocated};
+pub use allocations::{Allocated, CountingAllocator, allocated};
 #[doc(hidden)]
 pub use bolero;
 pub use choices::Choices;

@@ -8,7 +8,7 @@ mod portions;
 mod reassembler;
 mod upgrade;
 
-use catga_fuzz::Counting;
+use catga_fuzz::CountingAllocator;
 
 #[global_allocator]
-static ALLOCATOR: Counting = Counting;
+static ALLOCATOR: CountingAllocator = CountingAllocator;

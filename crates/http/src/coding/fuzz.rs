@@ -2,14 +2,14 @@ use std::io::Write;
 
 use axum::http::{HeaderMap, HeaderValue};
 use bytes::Bytes;
-use catga_fuzz::{Choices, Counting, allocated};
+use catga_fuzz::{Choices, CountingAllocator, allocated};
 use flate2::Compression;
 use flate2::write::{DeflateEncoder, GzEncoder, ZlibEncoder};
 
 use super::{CODINGS_MAX, CodingError, decode};
 
 #[global_allocator]
-static ALLOCATOR: Counting = Counting;
+static ALLOCATOR: CountingAllocator = CountingAllocator;
 
 /// The limit of a decompressed body.
 const LIMIT: usize = 4096;

@@ -7,7 +7,7 @@ use catga_core::{
     Position, SessionId, Timestamp, TraceContext,
 };
 use catga_engine::{Directive, Effect, InvalidEffect, Verdict};
-use catga_fuzz::{Choices, Counting, allocated};
+use catga_fuzz::{Choices, CountingAllocator, allocated};
 use catga_journal::{Committed, RecordedOutcome};
 
 use super::request::BATCH_REQUESTS_MAX;
@@ -23,7 +23,7 @@ use crate::commit::session::{KEPT_MAX, SessionAcks};
 use crate::forward::LeaderHead;
 
 #[global_allocator]
-static ALLOCATOR: Counting = Counting;
+static ALLOCATOR: CountingAllocator = CountingAllocator;
 
 const ITERATIONS: usize = 5_000;
 const BYTES: usize = 1024;

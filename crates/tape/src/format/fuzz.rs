@@ -1,7 +1,7 @@
 use bytes::Bytes;
 use catga_core::NodeName;
 use catga_engine::Limits;
-use catga_fuzz::{Choices, Counting, allocated};
+use catga_fuzz::{Choices, CountingAllocator, allocated};
 use catga_journal::LogIndex;
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -12,7 +12,7 @@ use crate::chain::{Chain, Cursor};
 use crate::{Address, InstanceId};
 
 #[global_allocator]
-static ALLOCATOR: Counting = Counting;
+static ALLOCATOR: CountingAllocator = CountingAllocator;
 
 fn point(choices: &mut Choices<'_>) -> Point {
     Point { place: choices.number() >> 1, hash: choices.number() }

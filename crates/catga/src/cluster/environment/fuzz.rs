@@ -1,12 +1,12 @@
 use std::collections::BTreeMap;
 
-use catga_fuzz::{Choices, Counting, allocated};
+use catga_fuzz::{Choices, CountingAllocator, allocated};
 
 use super::super::Cluster;
 use super::super::member_address::MemberAddress;
 
 #[global_allocator]
-static ALLOCATOR: Counting = Counting;
+static ALLOCATOR: CountingAllocator = CountingAllocator;
 
 const VARIABLES: [(&str, &str); 11] = [
     ("CLUSTER_MEMBERS", "http://node1:5001,http://node2:5001, http://[::1]:5003"),

@@ -1,7 +1,7 @@
 use std::path::Path;
 
 use bytes::Bytes;
-use catga_fuzz::{Choices, Counting, allocated, write_checksums};
+use catga_fuzz::{Choices, CountingAllocator, allocated, write_checksums};
 use catga_host::{Files, Open};
 use catga_testkit::disk::SimDisk;
 use tokio::runtime::Builder;
@@ -11,7 +11,7 @@ use super::{
 };
 
 #[global_allocator]
-static ALLOCATOR: Counting = Counting;
+static ALLOCATOR: CountingAllocator = CountingAllocator;
 
 const ITERATIONS: usize = 3_000;
 const BYTES: usize = 1024;
