@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use catga_host::Environment;
 use serde::de::DeserializeOwned;
 
-use crate::entry::{Key, SourceEntry};
+use crate::entry::{SettingKey, SourceEntry};
 use crate::reader::SettingReader;
 use crate::settings::SETTINGS;
 use crate::{ConfigError, ListedSetting, Loader, section};
@@ -29,7 +29,7 @@ use crate::{ConfigError, ListedSetting, Loader, section};
 pub struct Config {
     pub(crate) file: Option<PathBuf>,
     pub(crate) entries: Vec<SourceEntry>,
-    pub(crate) sections: Vec<Key>,
+    pub(crate) sections: Vec<SettingKey>,
     pub(crate) variables: Environment,
     pub(crate) listing: Vec<ListedSetting>,
     pub(crate) warnings: Vec<String>,
@@ -54,7 +54,7 @@ impl Config {
     /// # Errors
     /// When it was not declared, or with another type that its values do not fit.
     pub fn section<T: DeserializeOwned>(&self, path: &str) -> Result<T, ConfigError> {
-        let key = Key::parse(path);
+        let key = SettingKey::parse(path);
         if !self.sections.contains(&key) {
             let fault = format!(
                 "the section `{path}` is not declared; add `.section::<…>(\"{path}\")` to `Config::loader()`"

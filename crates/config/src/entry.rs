@@ -38,13 +38,13 @@ impl fmt::Display for Origin {
 /// The place of a setting in the tree. Names are compared without case, `_` and `-`, so that `Nats__TlsCa` is
 /// `nats.tls_ca`.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Key {
+pub(crate) struct SettingKey {
     /// The names as they are written.
     pub(crate) names: Vec<String>,
     folded: Vec<String>,
 }
 
-impl Key {
+impl SettingKey {
     pub(crate) fn parse(path: &str) -> Self {
         path.split('.').fold(Self::default(), |key, name| key.child(name))
     }
@@ -101,13 +101,13 @@ pub(crate) fn variant_name<'n>(name: &'n str, variants: &[&'n str]) -> &'n str {
     nearest.unwrap_or(name)
 }
 
-impl PartialEq for Key {
+impl PartialEq for SettingKey {
     fn eq(&self, other: &Self) -> bool {
         self.folded == other.folded
     }
 }
 
-impl fmt::Display for Key {
+impl fmt::Display for SettingKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.names.join("."))
     }
@@ -116,7 +116,7 @@ impl fmt::Display for Key {
 /// One value of one source. It has no `Debug`, since it may be a secret.
 #[derive(Clone)]
 pub(crate) struct SourceEntry {
-    pub(crate) key: Key,
+    pub(crate) key: SettingKey,
     pub(crate) value: Value,
     pub(crate) origin: Origin,
     /// True for a variable with a short name, such as `DRAIN_WAIT`.

@@ -8,7 +8,7 @@ use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
 use crate::Origin;
-use crate::entry::{Key, SourceEntry, Value};
+use crate::entry::{SettingKey, SourceEntry, Value};
 
 /// The most bytes of a file.
 const BYTES_MAX: usize = 64 << 10;
@@ -28,14 +28,14 @@ pub(crate) fn read(path: &Path) -> io::Result<String> {
 #[derive(Default)]
 pub(crate) struct FileContents {
     pub(crate) entries: Vec<SourceEntry>,
-    pub(crate) empty_tables: Vec<(Key, Origin)>,
+    pub(crate) empty_tables: Vec<(SettingKey, Origin)>,
 }
 
 /// Parses `text`, which is the file at `path`.
 pub(crate) fn parse(path: &Path, text: &str) -> Result<FileContents, String> {
     let mut parser = Parser { path, text, contents: FileContents::default() };
     match DeTable::parse(text) {
-        Ok(table) => parser.add_table(&Key::default(), table.get_ref()),
+        Ok(table) => parser.add_table(&SettingKey::default(), table.get_ref()),
         // The `Display` of the error quotes the line, which may have a secret.
         Err(error) => {
             let origin = parser.origin(error.span().unwrap_or_default().start);
@@ -53,13 +53,13 @@ struct Parser<'a> {
 
 impl Parser<'_> {
     /// The parser of TOML limits the depth.
-    fn add_table(&mut self, key: &Key, table: &DeTable<'_>) {
+    fn add_table(&mut self, key: &SettingKey, table: &DeTable<'_>) {
         for (name, value) in table {
             self.add(key.child(name.get_ref()), value);
         }
     }
 
-    fn add(&mut self, key: Key, spanned: &Spanned<DeValue<'_>>) {
+    fn add(&mut self, key: SettingKey, spanned: &Spanned<DeValue<'_>>) {
         let value = match spanned.get_ref() {
             DeValue::Table(table) if table.is_empty() => {
                 let origin = self.origin(spanned.span().start);

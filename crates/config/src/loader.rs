@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use catga_host::Environment;
 use serde::de::DeserializeOwned;
 
-use crate::entry::{Key, SourceEntry, Value};
+use crate::entry::{SettingKey, SourceEntry, Value};
 use crate::file::FileContents;
 use crate::reader::SettingReader;
 use crate::settings::SETTINGS;
@@ -25,7 +25,7 @@ const OF_CALLERS: [(&str, &str); 2] =
 #[must_use = "a loader reads nothing before `load`"]
 pub struct Loader {
     values: Vec<SourceEntry>,
-    sections: Vec<(Key, CheckSection)>,
+    sections: Vec<(SettingKey, CheckSection)>,
     file: Option<PathBuf>,
     text: Option<String>,
     /// None for those of the process.
@@ -33,12 +33,12 @@ pub struct Loader {
     allows_other_sections: bool,
 }
 
-type CheckSection = fn(&mut SettingReader<'_>, &Key);
+type CheckSection = fn(&mut SettingReader<'_>, &SettingKey);
 
 impl Loader {
     /// Sets the value of a setting, such as `limits.deadline`, as a variable would have it.
     pub fn set(mut self, path: &str, value: impl fmt::Display) -> Self {
-        let (key, value) = (Key::parse(path), Value::Text(value.to_string()));
+        let (key, value) = (SettingKey::parse(path), Value::Text(value.to_string()));
         self.values.retain(|entry| entry.key != key);
         self.values.push(SourceEntry { key, value, origin: Origin::Code, is_alias: false });
         self
@@ -47,7 +47,7 @@ impl Loader {
     /// Declares a section of the program, such as `shop` or `modules.payments`, whose settings are the fields of `T`.
     pub fn section<T: DeserializeOwned>(mut self, path: &str) -> Self {
         let check: CheckSection = |reader, key| drop(section::read::<T>(reader, key));
-        self.sections.push((Key::parse(path), check));
+        self.sections.push((SettingKey::parse(path), check));
         self
     }
 
@@ -85,7 +85,7 @@ impl Loader {
         let own: Vec<_> = self.sections.iter().map(|(key, _)| key.clone()).collect();
         let paths = SETTINGS.iter().filter(|setting| setting.path.contains('.'));
         let sections: Vec<_> =
-            paths.map(|it| Key::parse(it.path).root()).chain(own.clone()).collect();
+            paths.map(|it| SettingKey::parse(it.path).root()).chain(own.clone()).collect();
 
         // Without the file, its values would be reported as missing.
         let (file, FileContents { mut entries, empty_tables }) =
@@ -147,11 +147,11 @@ impl Loader {
 
 /// The errors for tables of callers that the file has and no source fills.
 fn empty_sections_of_callers(
-    empty_tables: &[(Key, Origin)],
+    empty_tables: &[(SettingKey, Origin)],
     entries: &[SourceEntry],
 ) -> Vec<String> {
     let fault = |(path, needed): (&str, &str)| {
-        let section = Key::parse(path);
+        let section = SettingKey::parse(path);
         let (_, origin) = empty_tables.iter().find(|(key, _)| key.is_in(&section))?;
         let is_set = entries.iter().any(|it| it.key.is_in(&section) && !it.is_blank_variable());
         (!is_set).then(|| {

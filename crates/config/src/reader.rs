@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::entry::{Key, SourceEntry, Value, trimmed};
+use crate::entry::{SettingKey, SourceEntry, Value, trimmed};
 use crate::kind::ValueKind;
 use crate::listed_setting::HIDDEN;
 use crate::settings::Setting;
@@ -11,9 +11,9 @@ use crate::{ListedSetting, Origin, file};
 pub(crate) struct SettingReader<'a> {
     pub(crate) entries: &'a [SourceEntry],
     /// The keys of all settings that were looked for.
-    pub(crate) known: Vec<Key>,
+    pub(crate) known: Vec<SettingKey>,
     /// The sections whose keys cannot be checked, since an error has ended their reading.
-    pub(crate) unread: Vec<Key>,
+    pub(crate) unread: Vec<SettingKey>,
     pub(crate) listing: Vec<ListedSetting>,
     pub(crate) faults: Vec<String>,
 }
@@ -33,7 +33,7 @@ impl<'a> SettingReader<'a> {
 
     /// The value of a setting of the framework, as its variable would have it, and its origin.
     pub(crate) fn setting(&mut self, setting: &Setting) -> Option<(String, Origin)> {
-        let (key, kind) = (Key::parse(setting.path), setting.kind);
+        let (key, kind) = (SettingKey::parse(setting.path), setting.kind);
         let rules = LookupRules {
             is_secret: kind.is_secret(),
             may_be_file: kind.is_secret(),
@@ -59,7 +59,7 @@ impl<'a> SettingReader<'a> {
     }
 
     /// Finds and lists the value of `key` in the source with the highest rank.
-    pub(crate) fn find(&mut self, key: &Key, rules: LookupRules) -> Option<FoundValue> {
+    pub(crate) fn find(&mut self, key: &SettingKey, rules: LookupRules) -> Option<FoundValue> {
         let file_key = rules.may_be_file.then(|| key.of_file());
         let is_file = |entry: &SourceEntry| Some(&entry.key) == file_key.as_ref();
         self.known.extend([key.clone()].into_iter().chain(file_key.clone()));
@@ -118,13 +118,13 @@ impl<'a> SettingReader<'a> {
     }
 
     /// Reports the values that no setting has read. With `sections`, those outside of them are only listed.
-    pub(crate) fn reject_unknown(&mut self, sections: Option<&[Key]>) {
+    pub(crate) fn reject_unknown(&mut self, sections: Option<&[SettingKey]>) {
         for entry in self.entries {
             let SourceEntry { key, origin, .. } = entry;
             if self.known.contains(key) || self.unread.iter().any(|section| key.is_in(section)) {
                 continue;
             }
-            let is_near = |section: &Key| section.root().distance(&key.root()) <= 1;
+            let is_near = |section: &SettingKey| section.root().distance(&key.root()) <= 1;
             if key.names.len() > 1 && sections.is_some_and(|all| !all.iter().any(is_near)) {
                 let (path, origin) = (key.to_string(), Some(origin.clone()));
                 let (value, overridden) = (Some(HIDDEN.to_owned()), Vec::new());
@@ -136,12 +136,12 @@ impl<'a> SettingReader<'a> {
         }
     }
 
-    fn hint(&self, key: &Key) -> String {
+    fn hint(&self, key: &SettingKey) -> String {
         if let Some(inner) = self.known.iter().find(|known| known.is_in(key)) {
             return format!("it is a section, with settings such as `{inner}`");
         }
         // The right name in the wrong section is nearer than most typing errors.
-        let distance = |known: &&Key| match key.distance(known) {
+        let distance = |known: &&SettingKey| match key.distance(known) {
             distance if key.has_last_name_of(known) => (distance.min(3), distance),
             distance => (distance, distance),
         };

@@ -8,18 +8,21 @@ use std::fmt;
 
 use serde::de::{self, DeserializeOwned};
 
-use crate::entry::{Key, SourceEntry, Value, trimmed};
+use crate::entry::{SettingKey, SourceEntry, Value, trimmed};
 use crate::reader::{FoundValue, LookupRules, SettingReader};
 
 /// Returns the section at `key`. It is only valid if `reader` has no faults afterwards.
-pub(crate) fn read<T: DeserializeOwned>(reader: &mut SettingReader<'_>, key: &Key) -> Option<T> {
+pub(crate) fn read<T: DeserializeOwned>(
+    reader: &mut SettingReader<'_>,
+    key: &SettingKey,
+) -> Option<T> {
     SettingDeserializer::new(reader, key.clone(), false).run(|place| T::deserialize(place)).ok()
 }
 
 /// A place in the tree, which is a value or a section.
 struct SettingDeserializer<'r, 'a> {
     reader: &'r mut SettingReader<'a>,
-    key: Key,
+    key: SettingKey,
     rules: LookupRules,
     /// Set once it was looked for, and for an item of a list.
     found: Option<FoundValue>,
@@ -34,7 +37,7 @@ enum Error {
 }
 
 impl<'r, 'a> SettingDeserializer<'r, 'a> {
-    fn new(reader: &'r mut SettingReader<'a>, key: Key, may_be_file: bool) -> Self {
+    fn new(reader: &'r mut SettingReader<'a>, key: SettingKey, may_be_file: bool) -> Self {
         let rules = LookupRules { is_secret: key.looks_secret(), may_be_file, keeps_blank: false };
         Self { reader, key, rules, found: None }
     }
@@ -63,7 +66,8 @@ impl<'r, 'a> SettingDeserializer<'r, 'a> {
             (Err(Error::Invalid(why)), Some(found)) => self.reader.invalid(found, why),
             (Err(Error::Invalid(why)), None) => {
                 let mut listed = self.reader.listing.iter();
-                let has_secret = listed.any(|it| it.is_hidden() && Key::parse(&it.path).is_in(key));
+                let has_secret =
+                    listed.any(|it| it.is_hidden() && SettingKey::parse(&it.path).is_in(key));
                 let why = if has_secret { "its type does not accept its values" } else { why };
                 self.reader.faults.push(format!("`{key}` is invalid: {why}"));
             }
@@ -88,7 +92,7 @@ impl<'r, 'a> SettingDeserializer<'r, 'a> {
     }
 
     /// The names in this section, as the file writes them if it has them.
-    fn children(&self) -> Vec<Key> {
+    fn children(&self) -> Vec<SettingKey> {
         let mut children = Vec::new();
         for entry in self.entries().filter(|entry| entry.key.is_in(&self.key)) {
             let child = entry.key.names.get(self.key.names.len()).map(|name| self.key.child(name));
@@ -99,7 +103,7 @@ impl<'r, 'a> SettingDeserializer<'r, 'a> {
 
     /// Reports the keys that the file has in this map and that count as one name. They would become one entry.
     fn reject_merged_keys(&mut self) {
-        let mut seen: Vec<(Key, &String)> = Vec::new();
+        let mut seen: Vec<(SettingKey, &String)> = Vec::new();
         let entries = self.reader.entries;
         for SourceEntry { key, origin, .. } in entries.iter().filter(|it| it.key.is_in(&self.key)) {
             let Some(name) = key.names.get(self.key.names.len()) else { continue };
@@ -121,7 +125,7 @@ impl<'r, 'a> SettingDeserializer<'r, 'a> {
 
     /// The section of the variant that the highest source has set; none if that source names a variant by a value.
     /// The settings of other variants in lower sources are overridden.
-    fn choose_variant(&mut self) -> Option<Key> {
+    fn choose_variant(&mut self) -> Option<SettingKey> {
         let depth = self.key.names.len();
         let is_inside = |entry: &&SourceEntry| entry.key == self.key || entry.key.is_in(&self.key);
         let entries: Vec<_> = self.entries().filter(is_inside).collect();

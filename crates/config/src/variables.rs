@@ -6,7 +6,7 @@ use std::ffi::OsString;
 use catga_host::{folded_name, visible_name};
 
 use crate::Origin;
-use crate::entry::{Key, SourceEntry, Value};
+use crate::entry::{SettingKey, SourceEntry, Value};
 use crate::settings::SETTINGS;
 
 pub(crate) type Variables = BTreeMap<String, OsString>;
@@ -17,7 +17,7 @@ const CONFIG: &str = "CATGA_CONFIG";
 /// The values of the variables that name a setting, or anything else in `catga` or in one of `sections`.
 pub(crate) fn entries(
     variables: &Variables,
-    sections: &[Key],
+    sections: &[SettingKey],
     faults: &mut Vec<String>,
 ) -> Vec<SourceEntry> {
     let mut entries = Vec::new();
@@ -70,21 +70,22 @@ pub(crate) fn misspellings_of_config(variables: &Variables) -> Vec<String> {
 }
 
 /// The setting of a short name, such as `PORT` or `ADMIN_TOKEN_FILE`.
-fn alias(name: &str) -> Option<Key> {
+fn alias(name: &str) -> Option<SettingKey> {
     let name = name.to_ascii_uppercase();
     let mut aliases = SETTINGS.iter().filter(|setting| !setting.variable.contains("__"));
     aliases.find_map(|setting| match name.strip_prefix(setting.variable)? {
-        "" => Some(Key::parse(setting.path)),
-        "_FILE" if setting.kind.is_secret() => Some(Key::parse(setting.path).of_file()),
+        "" => Some(SettingKey::parse(setting.path)),
+        "_FILE" if setting.kind.is_secret() => Some(SettingKey::parse(setting.path).of_file()),
         _ => None,
     })
 }
 
 /// Only `__` separates names, so `CATGA_PORT`, which Kubernetes sets for a service `catga`, is no setting.
-fn nested(name: &str, sections: &[Key]) -> Option<Key> {
+fn nested(name: &str, sections: &[SettingKey]) -> Option<SettingKey> {
     let name = name.to_lowercase();
     let path = name.strip_prefix("catga__");
-    let key = path.unwrap_or(&name).split("__").fold(Key::default(), |key, name| key.child(name));
+    let key =
+        path.unwrap_or(&name).split("__").fold(SettingKey::default(), |key, name| key.child(name));
     let is_in_section = key.names.len() > 1 && sections.iter().any(|it| key.is_in(&it.root()));
     (path.is_some() || is_in_section).then_some(key)
 }

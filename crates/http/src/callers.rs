@@ -64,7 +64,7 @@ trait Verifier: Send + Sync + 'static {
 }
 
 /// What an [`Authentication`] was made of.
-enum Options {
+enum CredentialOptions {
     ApiKeys(ApiKeys),
     #[cfg(feature = "tokens")]
     Tokens(Box<Tokens>),

@@ -42,7 +42,7 @@ pub(crate) struct EventRoute {
 }
 
 /// A request that is admitted.
-struct Reader {
+struct AdmittedRequest {
     route: Arc<EventRoute>,
     request: Parts,
     admitted: AdmittedClient,
@@ -51,7 +51,7 @@ struct Reader {
 }
 
 struct LiveReader {
-    reader: Reader,
+    reader: AdmittedRequest,
     events: LiveEvents,
     /// Ready when the query must admit the reader again.
     recheck: BoxFuture<'static, ()>,
@@ -136,7 +136,7 @@ impl EventRoute {
         }
         let is_stream = request.method == Method::GET && sse::is_accepted(&request.headers);
         let request = if is_stream { streams::detached(request) } else { request };
-        let reader = Reader { route: Arc::clone(self), request, admitted, context, trace };
+        let reader = AdmittedRequest { route: Arc::clone(self), request, admitted, context, trace };
         reader.check().await?;
         let events = self.node().events().stream_named(stream);
         let events = match after.filter(|_| !(is_reset && is_stream)) {
@@ -160,7 +160,7 @@ impl EventRoute {
     }
 }
 
-impl Reader {
+impl AdmittedRequest {
     async fn check(&self) -> Result<(), Problem> {
         let Self { route, request, admitted, context, trace } = self;
         match &route.check {

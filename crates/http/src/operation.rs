@@ -109,7 +109,7 @@ impl Operation {
         let is_path_valid = of_path.is_empty();
         faults.extend(of_path);
         let why = self.key_retention.and_then(|time| match self.answer_path {
-            Some(_) => Some("the key of a saga lasts for good; remove `remembered`".to_owned()),
+            Some(_) => Some("the key of a saga never expires; remove `remembered`".to_owned()),
             None => check_key_retention(time).err(),
         });
         faults.extend(why.map(|why| format!("{method} {path}: {why}")));

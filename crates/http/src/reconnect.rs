@@ -1,6 +1,6 @@
 //! Keeps a browser reconnecting to its stream while a node cannot serve it.
 //!
-//! An `EventSource` gives up for good at any status but 200 (HTML standard, section 9.2.3).
+//! An `EventSource` gives up permanently at any status but 200 (HTML standard, section 9.2.3).
 
 use axum::Router;
 use axum::body::{Body, to_bytes};

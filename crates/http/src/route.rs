@@ -86,7 +86,7 @@ impl<M: Query> Route<M> {
 
 impl<M: Command> Route<M> {
     /// Sets how long the `Idempotency-Key` of a request is remembered: a day by default, and 30 days at most. The route of a
-    /// saga is invalid with it, since a saga's key lasts for good.
+    /// saga is invalid with it, since a saga's key never expires.
     ///
     /// ```
     /// # use std::time::Duration;

@@ -6,13 +6,13 @@ use catga_core::{
 };
 
 use crate::past::PastEvents;
-use crate::value::{Read, Value};
+use crate::value::{DecodePayload, Value};
 
 /// An encoded event, and how its payload is decoded.
 #[derive(Clone, Debug)]
 pub(crate) struct EncodedEvent {
     pub(crate) event: NewEvent,
-    pub(crate) read: Read,
+    pub(crate) read: DecodePayload,
 }
 
 impl EncodedEvent {
@@ -35,9 +35,9 @@ impl EncodedEvent {
 /// The decoders of payloads, by event name.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct PayloadDecoders {
-    by_name: BTreeMap<String, Read>,
+    by_name: BTreeMap<String, DecodePayload>,
     /// The format of the message under test, which its events usually share.
-    pub(crate) fallback: Option<Read>,
+    pub(crate) fallback: Option<DecodePayload>,
 }
 
 impl PayloadDecoders {
@@ -62,7 +62,7 @@ impl PayloadDecoders {
 }
 
 /// The decoder for the message `M` and its answers.
-pub(crate) fn reader<M: Message>() -> Read {
+pub(crate) fn reader<M: Message>() -> DecodePayload {
     Value::read::<M::Format>
 }
 

@@ -23,7 +23,7 @@ pub(crate) enum Value {
 }
 
 /// Decodes a payload of one format.
-pub(crate) type Read = fn(&[u8]) -> Result<Value, DecodeError>;
+pub(crate) type DecodePayload = fn(&[u8]) -> Result<Value, DecodeError>;
 
 impl Value {
     /// Decodes a payload of the format `F`.

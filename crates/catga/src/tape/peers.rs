@@ -77,7 +77,7 @@ impl PeerCalls for TapePeers {
     }
 
     fn serve(&self, runtime: Arc<dyn PeerRequests>) {
-        self.peers.serve(Arc::new(Requests { runtime, former: Arc::clone(&self.former) }));
+        self.peers.serve(Arc::new(RequestAdapter { runtime, former: Arc::clone(&self.former) }));
     }
 
     fn members(&self) -> Vec<MemberStatus> {
@@ -148,12 +148,12 @@ impl PeerCalls for TapePeers {
 }
 
 /// Passes the requests of other nodes to the runtime.
-struct Requests {
+struct RequestAdapter {
     runtime: Arc<dyn PeerRequests>,
     former: Arc<Mutex<FormerMembers>>,
 }
 
-impl RequestHandler for Requests {
+impl RequestHandler for RequestAdapter {
     fn handle(&self, from: &NodeName, request: Bytes) -> BoxFuture<'static, Bytes> {
         let Some((&REMOVE, name)) = request.split_first() else {
             return self.runtime.handle(from, request);

@@ -2,19 +2,19 @@ use serde::de::{DeserializeSeed, MapAccess, SeqAccess};
 
 use super::map_key::MapKey;
 use super::{Error, SettingDeserializer};
-use crate::entry::Key;
+use crate::entry::SettingKey;
 use crate::reader::{FoundValue, SettingReader};
 
 /// A field of a struct, an entry of a map, or an item of a list.
 pub(super) struct Child {
-    pub(super) key: Key,
+    pub(super) key: SettingKey,
     pub(super) may_be_file: bool,
     /// The value of an item of a list of values.
     pub(super) found: Option<FoundValue>,
 }
 
 impl Child {
-    pub(super) fn at(key: Key) -> Self {
+    pub(super) fn at(key: SettingKey) -> Self {
         Self { key, may_be_file: false, found: None }
     }
 }

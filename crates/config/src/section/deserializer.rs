@@ -196,6 +196,6 @@ impl<'de> Deserializer<'de> for &mut SettingDeserializer<'_, '_> {
 }
 
 /// The number of an item in an array of tables.
-fn index(key: &crate::entry::Key) -> Option<usize> {
+fn index(key: &crate::entry::SettingKey) -> Option<usize> {
     key.names.last()?.parse().ok()
 }

@@ -14,7 +14,8 @@ use utoipa::openapi::security::{ApiKey, ApiKeyValue, SecurityScheme};
 
 use self::file::KeyTable;
 use super::{
-    Authentication, Found, Options, Principal, STALE_KEYS_MAX, Tenants, Throttle, Verifier, bearer,
+    Authentication, CredentialOptions, Found, Principal, STALE_KEYS_MAX, Tenants, Throttle,
+    Verifier, bearer,
 };
 use crate::access::AccessError;
 use crate::watched_files::WatchedFiles;
@@ -133,7 +134,7 @@ impl From<ApiKeys> for Authentication {
                 move |texts: &[String]| parse(&path, &texts[0]).map_err(|it| it.to_string());
             WatchedFiles::open(host, read, parse).map(KeyVerifier)
         };
-        Self { options: Some(Options::ApiKeys(keys)), ..Self::new(start).prefix(prefix) }
+        Self { options: Some(CredentialOptions::ApiKeys(keys)), ..Self::new(start).prefix(prefix) }
     }
 }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use catga_host::Host;
 
 use super::authenticator::ProgramVerifier;
-use super::{Authenticator, Options, Verifier};
+use super::{Authenticator, CredentialOptions, Verifier};
 
 /// Makes the verifier of a running server, or says what is wrong with its options.
 type Start = Box<dyn FnOnce(&Arc<dyn Host>) -> Result<Box<dyn Verifier>, String> + Send>;
@@ -25,7 +25,7 @@ pub struct Authentication {
     pub(super) start: Start,
     pub(super) prefix: String,
     /// Some if settings can change it.
-    pub(super) options: Option<Options>,
+    pub(super) options: Option<CredentialOptions>,
 }
 
 impl Authentication {

@@ -4,7 +4,7 @@ use std::error::Error;
 
 use catga_host::Environment;
 
-use super::{ApiKeys, Authentication, Options, check_given_prefixes};
+use super::{ApiKeys, Authentication, CredentialOptions, check_given_prefixes};
 use crate::settings::setting_origins::with_origins;
 
 /// The variables of the settings `http.tokens`.
@@ -60,7 +60,7 @@ fn missing_prefixes(callers: &[Authentication], variables: &Environment) -> Opti
     let without: Vec<_> = callers.iter().filter(|caller| caller.prefix.is_empty()).collect();
     let has = |are_keys: bool| {
         let mut options = without.iter().filter_map(|caller| caller.options.as_ref());
-        options.any(|options| matches!(options, Options::ApiKeys(_)) == are_keys)
+        options.any(|options| matches!(options, CredentialOptions::ApiKeys(_)) == are_keys)
     };
     // The callers that only the program has keep their ids.
     let settings = [
@@ -104,9 +104,9 @@ fn configure_tokens(
         return Err("`http.tokens` needs a program with the feature `tokens` of `catga`".into());
         #[cfg(feature = "tokens")]
         {
-            let of_kind = |options: &Options| match options {
-                Options::Tokens(tokens) => Some(super::Tokens::clone(tokens)),
-                Options::ApiKeys(_) => None,
+            let of_kind = |options: &CredentialOptions| match options {
+                CredentialOptions::Tokens(tokens) => Some(super::Tokens::clone(tokens)),
+                CredentialOptions::ApiKeys(_) => None,
             };
             let make = |own| Ok(super::Tokens::configured(own, variables)?.into());
             replace(callers, ("http.tokens", variables.text(of_tokens::PREFIX)?), of_kind, make)?;
@@ -121,10 +121,10 @@ fn configure_keys(
 ) -> Result<(), Box<dyn Error>> {
     let (file, prefix) = (variables.path(KEYS_FILE)?, variables.text(KEYS_PREFIX)?);
     if file.is_some() || variables.contains(KEYS_PREFIX) {
-        let of_kind = |options: &Options| match options {
-            Options::ApiKeys(keys) => Some(keys.clone()),
+        let of_kind = |options: &CredentialOptions| match options {
+            CredentialOptions::ApiKeys(keys) => Some(keys.clone()),
             #[cfg(feature = "tokens")]
-            Options::Tokens(_) => None,
+            CredentialOptions::Tokens(_) => None,
         };
         let make = |own: Option<ApiKeys>| {
             let keys = file.map(ApiKeys::in_file).transpose()?.or(own);
@@ -139,7 +139,7 @@ fn configure_keys(
 fn replace<T>(
     callers: &mut Vec<Authentication>,
     (section, prefix): (&str, Option<String>),
-    of_kind: impl Fn(&Options) -> Option<T>,
+    of_kind: impl Fn(&CredentialOptions) -> Option<T>,
     make: impl FnOnce(Option<T>) -> Result<Authentication, Box<dyn Error>>,
 ) -> Result<(), Box<dyn Error>> {
     let all = callers.iter().enumerate();

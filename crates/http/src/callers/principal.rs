@@ -19,7 +19,7 @@ const GRANTS_BYTES_MAX: usize = 16 << 10;
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Principal {
-    /// 1 to 255 bytes without blanks. It is recorded with events for good, so prefer an opaque id to a mail address.
+    /// 1 to 255 bytes without blanks. It is recorded with events permanently, so prefer an opaque id to a mail address.
     pub id: Arc<str>,
     /// The organization within which the id is unique: 1 to 255 bytes.
     pub tenant: Option<Arc<str>>,

@@ -22,7 +22,7 @@ use self::claims::ClaimRules;
 use self::jwt::Jwt;
 use self::key_source::{KeyLocation, KeySource};
 use self::key_store::KeyStore;
-use super::{Authentication, Found, Options, Tenants, Throttle, Verifier, bearer};
+use super::{Authentication, CredentialOptions, Found, Tenants, Throttle, Verifier, bearer};
 use crate::access::AccessError;
 
 /// Authenticates callers by the JSON Web Tokens (RFC 7519) of one issuer, sent as `Authorization: Bearer TOKEN`.
@@ -120,7 +120,10 @@ impl From<Tokens> for Authentication {
             let keys = KeyStore::start(host, &rules.issuer, source);
             Ok(TokenVerifier { host: Arc::clone(host), rules, keys })
         };
-        Self { options: Some(Options::Tokens(Box::new(tokens))), ..Self::new(start).prefix(prefix) }
+        Self {
+            options: Some(CredentialOptions::Tokens(Box::new(tokens))),
+            ..Self::new(start).prefix(prefix)
+        }
     }
 }
 

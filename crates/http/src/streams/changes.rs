@@ -12,7 +12,7 @@ const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
 /// Tells the live queries of a server when the journal, a projection or a table has moved.
 ///
 /// It does not track which views a query reads: a handler may read them through other services, tasks or the history,
-/// and a missed one would leave a client with an old reply for good.
+/// and a missed one would leave a client with an old reply forever.
 pub(crate) struct ChangeNotifier {
     node: Node,
     /// The sum of all offsets, which grows with each change.

@@ -4,7 +4,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use catga_core::{Format, RecordedEvent, StreamEvent, encoded, panic_message};
 
-use crate::value::{Read, Value};
+use crate::value::{DecodePayload, Value};
 
 /// A type of events, without its generic parameter.
 #[derive(Clone, Copy)]
@@ -21,7 +21,7 @@ pub(super) struct EventType {
     /// True if a past schema reads events of this name and version.
     pub(super) has_past: fn(&str, u32) -> bool,
     /// Decodes a payload without its type.
-    pub(super) decode: Read,
+    pub(super) decode: DecodePayload,
     /// The digest of a payload.
     pub(super) digest: fn(&[u8]) -> u64,
     /// Encodes a decoded payload in each form of the format.

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use catga_host::{Connection, Listener};
 
-use super::address::{Host, parts};
+use super::address::{AddressHost, parts};
 use super::listener::SimListener;
 use super::machine::MachineId;
 use super::sending::ended;
@@ -134,8 +134,8 @@ async fn look_up(
     address: &str,
 ) -> io::Result<Vec<SocketAddr>> {
     let (name, port) = match parts(address)? {
-        (Host::Ip(ip), port) => return Ok(vec![(ip, port).into()]),
-        (Host::Name(name), port) => (name, port),
+        (AddressHost::Ip(ip), port) => return Ok(vec![(ip, port).into()]),
+        (AddressHost::Name(name), port) => (name, port),
     };
     let service = network.with(|net| net.name_service);
     if !service.delay().is_zero() {

@@ -20,10 +20,10 @@ use crate::sse;
 /// The maximum number of live readers of a node.
 pub(super) const READERS_MAX: usize = 64;
 
-/// The time between two looks whether the node drains.
+/// The time between two checks whether the node drains.
 const LOOK: Duration = Duration::from_secs(1);
 
-/// The looks without an event after which a comment keeps the connection open. Proxies close a silent one after
+/// The checks without an event after which a comment keeps the connection open. Proxies close a silent one after
 /// a minute.
 const SILENT_LOOKS: u32 = 15;
 
@@ -44,26 +44,26 @@ pub(super) fn respond(
             last.map_err(|why| Rejection::Invalid(vec![Invalid::header("Last-Event-ID", why)]))?;
         events = events.after(last);
     }
-    // A client connects again after a response that fails in its middle, and would do so for good.
+    // A client connects again after a response that fails in its middle, and would do so forever.
     events.check_places()?;
-    let reader = Reader {
+    let reader = LiveHistory {
         events: events.live(),
         host: Arc::clone(state.node.host()),
         drain: state.history.drain.clone(),
         _permit: permit,
     };
-    let next = async |mut reader: Box<Reader>| Some((reader.next().await?, reader));
+    let next = async |mut reader: Box<LiveHistory>| Some((reader.next().await?, reader));
     Ok(sse::response(Body::from_stream(unfold(Box::new(reader), next))))
 }
 
-struct Reader {
+struct LiveHistory {
     events: LiveEvents,
     host: Arc<dyn Host>,
     drain: DrainState,
     _permit: OwnedSemaphorePermit,
 }
 
-impl Reader {
+impl LiveHistory {
     /// The next part of the response; none once the node drains. The client then continues at another node.
     async fn next(&mut self) -> Option<Result<String, Fault>> {
         for _ in 0..SILENT_LOOKS {
