@@ -49,7 +49,7 @@ pub(crate) async fn wait_until<T>(
         match ask().await {
             Ok(answer) => return Ok(answer),
             Err(error) => {
-                let output = servers.iter().map(ExternalServer::said).collect::<String>();
+                let output = servers.iter().map(ExternalServer::output).collect::<String>();
                 let in_time = start.elapsed() < Duration::from_secs(20);
                 ensure!(in_time, "timed out waiting until {what}: {error:#}\n{output}");
             }

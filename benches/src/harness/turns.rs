@@ -13,7 +13,7 @@ pub(crate) struct Measurement<'a> {
     pub(crate) round: Box<dyn FnMut() -> Result<Figures> + 'a>,
 }
 
-/// Measures all selected measurements.
+/// Runs all selected measurements.
 ///
 /// The subjects of a case alternate (A B A B …, at least three times), so that other load on the
 /// machine affects all of them. A row is the median round.

@@ -90,11 +90,12 @@ impl NodeProcess {
         let read = asked.and_then(|()| self.answers.read_line(&mut answer));
         ensure!(
             read.as_ref().is_ok_and(|read| *read > 0),
-            "{} has ended; it said:\n{}",
+            "{} has ended; its output:\n{}",
             self.name,
             fs::read_to_string(&self.log).unwrap_or_default()
         );
-        serde_json::from_str(&answer).with_context(|| format!("{} said {answer}", self.name))
+        serde_json::from_str(&answer)
+            .with_context(|| format!("cannot decode the answer of {}: {answer}", self.name))
     }
 
     /// Returns the leader that this node knows.
