@@ -10,8 +10,8 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail};
 use catga_check::{Action, History, JOURNAL_PREFIX, Operation, Outcome, Recorder};
 use catga_cli::client::Client as Connection;
+use catga_crash_test::compare_nodes;
 use catga_fleet::Servers;
-use catga_fleet::crash_test::compare_nodes;
 
 use crate::cluster::Cluster;
 use crate::requests::{request_for, retry_until_answered, send_recorded};

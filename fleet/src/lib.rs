@@ -2,9 +2,7 @@
 //!
 //! A [`Server`] is one process, and [`Servers`] are the members of a cluster. Each process logs to a file
 //! beside its data, and exits when its parent does. [`supervise`] keeps them running in a terminal.
-//! [`crash_test`] places orders while processes are killed, and checks that none is lost.
 
-pub mod crash_test;
 mod error;
 mod log;
 mod options;

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use catga::ENGINE_VERSION;
 use catga_cli::client::{Answer, Call, Client};
-use catga_fleet::crash_test::{compare_nodes, rolling_upgrade};
+use catga_crash_test::{compare_nodes, rolling_upgrade};
 use catga_fleet::{ServerOptions, Servers, free_port};
 use serde_json::{Value, json};
 use tokio::task::JoinSet;

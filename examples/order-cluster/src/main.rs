@@ -17,7 +17,7 @@ use catga::host::Severity;
 use catga::tools::doctor;
 use catga::{Catga, DataDir, Environment};
 use catga_cli::{Output, Program, parse_arguments, print_checks};
-use catga_fleet::{crash_test, finish};
+use catga_fleet::finish;
 use clap::CommandFactory;
 use order_cluster::CLUSTER;
 use order_cluster::service::{Orders, readers};
@@ -55,7 +55,7 @@ async fn run() -> Result<ExitCode, Box<dyn Error>> {
         Task::Doctor(task, output) => check_machine(*task, output).await,
         Task::RunNode(options) => node::serve(options).await,
         Task::RunAll(runner) => runner::run(runner).await,
-        Task::Demo(demo) => crash_test::demo(demo).await,
+        Task::Demo(demo) => catga_crash_test::demo(demo).await,
     }
 }
 

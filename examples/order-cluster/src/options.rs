@@ -3,7 +3,7 @@ use std::path::{Path, PathBuf};
 
 use catga::Environment;
 use catga_cli::{Output, directory_of};
-use catga_fleet::crash_test::Demo;
+use catga_crash_test::Demo;
 use clap::error::ErrorKind;
 use clap::{Args, CommandFactory, Parser, Subcommand};
 

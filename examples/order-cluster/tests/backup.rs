@@ -6,7 +6,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use catga_cli::client::{Call, Client};
-use catga_fleet::crash_test::compare_nodes;
+use catga_crash_test::compare_nodes;
 use catga_fleet::{Server, ServerOptions, Servers, Status};
 use operator::{PROGRAM, order, run, run_at, wait_until};
 use serde_json::Value;

@@ -12,7 +12,7 @@ mod harness;
 
 use std::time::Duration;
 
-use catga_fleet::crash_test::{KillTiming, Target};
+use catga_crash_test::{KillTiming, Target};
 use fastrand::Rng;
 
 use self::harness::CrashTest;

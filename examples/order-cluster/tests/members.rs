@@ -7,7 +7,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use catga_cli::client::{Call, Client};
-use catga_fleet::crash_test::compare_nodes;
+use catga_crash_test::compare_nodes;
 use catga_fleet::{Server, ServerOptions, Servers, Status, free_port};
 use operator::{PROGRAM, order, run, run_at, wait_until};
 

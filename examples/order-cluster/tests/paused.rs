@@ -4,7 +4,7 @@
 #[path = "paused/round.rs"]
 mod round;
 
-use catga_fleet::crash_test::compare_nodes;
+use catga_crash_test::compare_nodes;
 use catga_fleet::{ServerOptions, Servers};
 
 use self::round::{Outcomes, Round};

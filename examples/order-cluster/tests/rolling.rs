@@ -2,7 +2,7 @@
 
 #![allow(clippy::print_stdout, reason = "docs/benchmarks.md quotes the result")]
 
-use catga_fleet::crash_test::{compare_nodes, rolling_restart};
+use catga_crash_test::{compare_nodes, rolling_restart};
 use catga_fleet::{ServerOptions, Servers};
 
 #[tokio::test(flavor = "multi_thread")]

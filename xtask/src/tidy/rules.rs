@@ -97,8 +97,16 @@ pub(super) const RULES: &[Rule] = &[
     },
     Rule {
         of: &["examples/*"],
-        never: &[&["catga-*", "!catga-testkit", "!catga-cli", "!catga-fleet", "!catga-servers"]],
+        never: &[&[
+            "catga-*", "!catga-testkit", "!catga-cli", "!catga-fleet", "!catga-crash-test",
+            "!catga-servers",
+        ]],
         why: "services depend on `catga` only",
+    },
+    Rule {
+        of: &["catga-fleet"],
+        never: &[&["catga-crash-test", "order-cluster"]],
+        why: "it starts any program, and knows no service",
     },
     Rule {
         of: &["*", "!catga-cluster"],

@@ -1,7 +1,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use catga_fleet::crash_test::{KillTiming, Ledger, Plan, Report, Target, audit, run};
+use catga_crash_test::{KillTiming, Ledger, Plan, Report, Target, audit, run};
 use catga_fleet::{ServerOptions, Servers};
 use fastrand::Rng;
 use tempfile::TempDir;

@@ -6,7 +6,7 @@ use std::process::Command;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use catga_fleet::crash_test::{Kill, KillTiming, Ledger, Plan, Target, audit, compare_nodes, run};
+use catga_crash_test::{Kill, KillTiming, Ledger, Plan, Target, audit, compare_nodes, run};
 use catga_fleet::{ServerOptions, Servers};
 use tempfile::TempDir;
 

@@ -4,9 +4,9 @@ use std::sync::Arc;
 use tokio::sync::watch;
 use tokio::task::{JoinError, JoinSet};
 
-use super::counters::Counters;
-use super::ledger::{ClientRecord, Ledger};
-use super::order_client::{OrderClient, Phase};
+use crate::counters::Counters;
+use crate::ledger::{ClientRecord, Ledger};
+use crate::order_client::{OrderClient, Phase};
 use catga_cli::client::Client;
 
 /// Clients that place orders concurrently. Dropping it aborts them.

@@ -5,13 +5,13 @@ use std::sync::Arc;
 use hyper::StatusCode;
 use tokio::task::JoinSet;
 
-use super::anomalies::{Anomaly, Findings};
-use super::counters::Counters;
-use super::error::Error;
-use super::ledger::{AcknowledgedOrder, ClientRecord, Ledger};
-use super::order::{CustomerOrders, Order};
-use super::order_client::{describe, replay};
-use super::retry::send_until_answered;
+use crate::anomalies::{Anomaly, Findings};
+use crate::counters::Counters;
+use crate::error::Error;
+use crate::ledger::{AcknowledgedOrder, ClientRecord, Ledger};
+use crate::order::{CustomerOrders, Order};
+use crate::order_client::{describe, replay};
+use crate::retry::send_until_answered;
 use catga_cli::client::{Call, Client};
 
 /// How many orders of each client are replayed at each node.
@@ -145,9 +145,9 @@ mod tests {
     use bytes::Bytes;
     use catga::Uuid;
 
-    use super::super::ledger::Acknowledgement;
-    use super::super::order::OrderStatus;
     use super::*;
+    use crate::ledger::Acknowledgement;
+    use crate::order::OrderStatus;
 
     fn order(key: &str) -> Order {
         Order {

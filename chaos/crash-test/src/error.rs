@@ -1,6 +1,6 @@
 use std::time::Duration;
 
-use crate::ServerError;
+use catga_fleet::ServerError;
 
 /// Why a crash test could not run. Anomalies are no errors: they are in its report.
 #[derive(Debug, thiserror::Error)]

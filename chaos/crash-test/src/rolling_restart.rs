@@ -5,11 +5,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use catga_fleet::{Server, ServerError, Servers};
 use hyper::StatusCode;
 use tokio::task::JoinSet;
 
-use super::ledger::create;
-use crate::{Server, ServerError, Servers};
+use crate::ledger::create;
 use catga_cli::client::{Answer, Client, RequestError};
 
 /// The time under load before the first restart, between two restarts, and after the last.

@@ -5,11 +5,11 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
+use catga_fleet::{ServerOptions, Servers};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use tempfile::TempDir;
 
-use super::{Anomaly, KillTiming, Plan, Progress, Report, Target, run};
-use crate::{ServerOptions, Servers};
+use crate::{Anomaly, KillTiming, Plan, Progress, Report, Target, run};
 
 /// How many clients place orders concurrently.
 const CLIENTS: usize = 16;
@@ -30,7 +30,7 @@ pub struct Demo {
 /// Runs a crash test on processes of the current program, and prints its report.
 ///
 /// ```no_run
-/// use catga_fleet::crash_test::{Demo, demo};
+/// use catga_crash_test::{Demo, demo};
 ///
 /// let test = demo(Demo { is_standalone: false, dir: None, kills: 3, orders: 20_000 });
 /// ```

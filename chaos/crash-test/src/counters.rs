@@ -2,8 +2,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use super::anomalies::{Anomaly, Findings};
-use super::outages::Outages;
+use crate::anomalies::{Anomaly, Findings};
+use crate::outages::Outages;
 
 /// The counters of a crash test, which all of its clients share.
 #[derive(Debug, Default)]

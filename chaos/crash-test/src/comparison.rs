@@ -1,7 +1,8 @@
 use std::time::{Duration, Instant};
 
-use super::anomalies::{Anomaly, Findings};
-use crate::Servers;
+use catga_fleet::Servers;
+
+use crate::anomalies::{Anomaly, Findings};
 
 /// How long idle nodes may take until all have applied the same effects.
 const TIMEOUT: Duration = Duration::from_secs(30);

@@ -3,11 +3,11 @@ use std::sync::Arc;
 use hyper::StatusCode;
 use tokio::sync::watch;
 
-use super::anomalies::Anomaly;
-use super::counters::Counters;
-use super::ledger::{AcknowledgedOrder, Acknowledgement, ClientRecord, create};
-use super::order::{Order, OrderStatus};
-use super::retry::{Response, send_until_answered};
+use crate::anomalies::Anomaly;
+use crate::counters::Counters;
+use crate::ledger::{AcknowledgedOrder, Acknowledgement, ClientRecord, create};
+use crate::order::{Order, OrderStatus};
+use crate::retry::{Response, send_until_answered};
 use catga_cli::client::{Answer, Client};
 
 /// What the clients of a crash test do now.

@@ -1,8 +1,8 @@
 use std::fmt;
 use std::time::Duration;
 
-use super::anomalies::Findings;
-use super::counters::Counters;
+use crate::anomalies::Findings;
+use crate::counters::Counters;
 
 /// The results of a crash test.
 #[derive(Clone, Debug)]

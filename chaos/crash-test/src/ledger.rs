@@ -5,7 +5,7 @@ use bytes::Bytes;
 use catga::Uuid;
 use catga_cli::client::Call;
 
-use super::order::{NewOrder, Order};
+use crate::order::{NewOrder, Order};
 
 /// All acknowledged orders: one answer for each idempotency key.
 #[derive(Debug, Default)]

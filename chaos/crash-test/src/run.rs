@@ -2,13 +2,14 @@ use std::cell::Cell;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use super::audit::audit_with;
-use super::comparison::compare_nodes;
-use super::counters::Counters;
-use super::error::Error;
-use super::load::Load;
-use super::{Kill, KillTiming, Ledger, Plan, Report, Target};
-use crate::Servers;
+use catga_fleet::Servers;
+
+use crate::audit::audit_with;
+use crate::comparison::compare_nodes;
+use crate::counters::Counters;
+use crate::error::Error;
+use crate::load::Load;
+use crate::{Kill, KillTiming, Ledger, Plan, Report, Target};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
 /// How long clients may make no progress while the service runs.

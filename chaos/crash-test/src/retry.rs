@@ -1,7 +1,7 @@
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-use super::counters::Counters;
+use crate::counters::Counters;
 use catga_cli::client::{Answer, Call, Client, RequestError};
 
 /// How long a request is repeated before the crash test fails: many times the duration of a restart.
