@@ -1,9 +1,13 @@
-//! Runs the processes of a service, alone or as a cluster, for demonstrations and tests.
+//! Starts a program as a single node or a cluster, and supervises its processes.
+//!
+//! [`Launcher`] is the `main` of a program: its options, its variables, the commands for operators, and all nodes
+//! on one machine.
 //!
 //! A [`Server`] is one process, and [`Servers`] are the members of a cluster. Each process logs to a file
 //! beside its data, and exits when its parent does. [`supervise`] keeps them running in a terminal.
 
 mod error;
+mod launcher;
 mod log;
 mod options;
 mod parent;
@@ -15,6 +19,7 @@ mod terminal;
 pub use catga_cli::Status;
 
 pub use self::error::ServerError;
+pub use self::launcher::{Launcher, LocalCluster};
 pub use self::options::ServerOptions;
 pub use self::parent::end_with_parent;
 pub use self::server::{Server, free_port};

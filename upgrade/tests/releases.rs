@@ -98,11 +98,14 @@ async fn rolling_upgrade_fails_no_request() {
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
 
-    // The new release has the commands of an operator.
+    // Both releases have the commands of an operator: by one line, and by the launcher.
     let at = format!("http://{}", servers.all()[0].address());
-    let members = Command::new(NEW).args(["members", "--at", &at, "-o", "json"]).output();
-    let members: Value = serde_json::from_slice(&members.expect("it runs").stdout).expect("JSON");
-    assert_eq!(members.as_array().map(Vec::len), Some(3), "{members}");
+    for program in [OLD, NEW] {
+        let members = Command::new(program).args(["members", "--at", &at, "-o", "json"]).output();
+        let members: Value =
+            serde_json::from_slice(&members.expect("it runs").stdout).expect("JSON");
+        assert_eq!(members.as_array().map(Vec::len), Some(3), "{program}: {members}");
+    }
 
     // The new release reads old data and returns old answers to retries.
     let read = body(&send(&servers, Call::get(&*path)).await);
@@ -214,4 +217,23 @@ async fn sagas_of_both_releases_end_after_a_downgrade() {
     let findings = compare_nodes(&servers).await;
     assert!(findings.is_empty(), "{findings}");
     servers.stop().await.expect("they shut down");
+}
+
+#[test]
+fn the_launcher_speaks_of_the_program_that_uses_it() {
+    let dir = tempfile::tempdir().expect("a directory");
+    std::fs::write(dir.path().join("other.toml"), "cluster.id = 'other'").expect("written");
+    for (words, file, code, part) in [
+        (&["--help"][..], "/dev/null", 0, "CLUSTER_MEMBERS"),
+        (&["doctor", "--tls", "none"], "/dev/null", 1, "`shop-new certificates none`"),
+        (&["doctor"], "other.toml", 1, "always `catga`"),
+        (&["--demo"], "/dev/null", 2, "unexpected argument '--demo'"),
+    ] {
+        let mut command = Command::new(NEW);
+        command.args(words).current_dir(dir.path()).env_clear().env("CATGA_CONFIG", file);
+        let output = command.output().expect("it runs");
+        let text = String::from_utf8([output.stdout, output.stderr].concat()).expect("UTF-8");
+        assert!(output.status.code() == Some(code) && text.contains(part), "{words:?}: {text}");
+        assert!(!text.contains("orders") && !text.contains("order-cluster"), "{words:?}: {text}");
+    }
 }

@@ -2,9 +2,9 @@
 
 use std::env;
 
-use clap::Parser;
 use clap::builder::StyledStr;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
+use clap::{ArgMatches, Parser};
 
 /// The options that many commands have, each with a value as an example.
 const OF_COMMANDS: [(&str, &str); 3] =
@@ -23,6 +23,17 @@ const OF_COMMANDS: [(&str, &str); 3] =
 /// ```
 pub fn parse_arguments<P: Parser>() -> P {
     P::try_parse().unwrap_or_else(|error| with_tip(error).exit())
+}
+
+/// Does the same as [`parse_arguments`], for a command that is put together at run time.
+///
+/// ```no_run
+/// use clap::Subcommand;
+///
+/// let matches = catga_cli::parse_matches(catga_cli::Command::augment_subcommands(clap::Command::new("shop")));
+/// ```
+pub fn parse_matches(command: clap::Command) -> ArgMatches {
+    command.try_get_matches().unwrap_or_else(|error| with_tip(error).exit())
 }
 
 fn with_tip(mut error: clap::Error) -> clap::Error {

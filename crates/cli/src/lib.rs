@@ -49,7 +49,7 @@ mod sends;
 mod status;
 
 pub use admin_token::{TOKEN_FILE, operator_token};
-pub use arguments::parse_arguments;
+pub use arguments::{parse_arguments, parse_matches};
 pub use command::Command;
 pub use data_dir::directory_of;
 pub use doctor::print_checks;

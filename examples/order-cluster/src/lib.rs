@@ -1,10 +1,9 @@
 //! The order service: its [`messages`], the [`order`] that events fold to, the [`book`] that queries read,
-//! the handlers of the [`service`], and its [`routes`] on the web. With callers, it serves the messages of [`owned`].
+//! the handlers of the [`service`], and its [`routes`] on the web.
 
 pub mod book;
 pub mod messages;
 pub mod order;
-pub mod owned;
 pub mod routes;
 pub mod service;
 

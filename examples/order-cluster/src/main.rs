@@ -1,91 +1,75 @@
-//! Starts the order service: a cluster of three processes ([`runner`]), or one node ([`node`]).
+//! Starts the order service: a cluster of three processes, one node, or the crash test.
 
-#[cfg(test)]
-mod deployments;
-mod members;
-mod node;
-mod options;
 mod runner;
-mod settings;
 
-use std::error::Error;
-use std::num::NonZeroUsize;
 use std::process::ExitCode;
-use std::thread::available_parallelism;
+use std::time::Duration;
 
-use catga::host::Severity;
-use catga::tools::doctor;
-use catga::{Catga, DataDir, Environment};
-use catga_cli::{Output, Program, parse_arguments, print_checks};
-use catga_fleet::finish;
-use clap::CommandFactory;
+use catga::{Builder, Cluster, Limits};
+use catga_crash_test::{Demo, demo};
+use catga_fleet::Launcher;
 use order_cluster::CLUSTER;
-use order_cluster::service::{Orders, readers};
-use tokio::runtime::{Builder, Runtime};
+use order_cluster::routes::{routes, routes_of_callers};
+use order_cluster::service::{Orders, OwnOrders, readers};
 
-use crate::node::{NodeOptions, Storage};
-use crate::options::{Options, Task};
-use crate::runner::Runner;
+/// The order service.
+///
+/// By default it runs a cluster of three processes: acknowledged orders are on the disks of at least two
+/// of them, and any one may fail. With NODE_ID or PORT it runs one of these nodes, and with --nodes 1 a
+/// single node without a cluster. The API is documented at /swagger-ui.
+#[derive(clap::Args)]
+#[command(version)]
+struct Options {
+    /// Run a crash test: place orders, kill and restart the leader meanwhile, and count lost orders. The
+    /// data is kept if DATA_DIR is set or the test fails.
+    #[arg(long, conflicts_with_all = ["join", "memory", "tls"])]
+    demo: bool,
+    /// How often the demo kills the leader.
+    #[arg(
+        long, default_value_t = 3, requires = "demo",
+        value_parser = clap::value_parser!(u16).range(1..=1000)
+    )]
+    kills: u16,
+    /// The minimum number of orders that the demo places.
+    #[arg(
+        long, default_value_t = 20_000, requires = "demo",
+        value_parser = clap::value_parser!(u32).range(100..=80_000)
+    )]
+    orders: u32,
+}
 
 fn main() -> ExitCode {
-    match runtime() {
-        Ok(runtime) => runtime.block_on(async { finish(run().await) }),
-        Err(error) => finish(Err(error)),
+    let (launcher, options) = Launcher::parse_with::<Options>("order-cluster", CLUSTER);
+    if options.demo {
+        let (kills, orders) = (options.kills.into(), options.orders as usize);
+        return launcher.run_instead(async |nodes, dir| {
+            demo(Demo { is_standalone: nodes == 1, dir, kills, orders }).await
+        });
     }
+    launcher
+        .services(services)
+        .routes(routes)
+        .routes_of_callers(routes_of_callers)
+        .cluster(fast_elections)
+        .reading(readers())
+        .refusing("http.tokens.tenant_claim", "its customers have no tenants")
+        .welcome("The order service", runner::welcome)
+        .run()
 }
 
-/// Creates the same runtime as `#[tokio::main]`, which panics if TOKIO_WORKER_THREADS is blank.
-fn runtime() -> Result<Runtime, Box<dyn Error>> {
-    let expected = "it must be a number of threads, such as 4";
-    let variables = Environment::of_process();
-    let threads = variables.parse::<NonZeroUsize>("TOKIO_WORKER_THREADS", expected)?;
-    let threads = threads.or_else(|| available_parallelism().ok()).map_or(1, NonZeroUsize::get);
-    Ok(Builder::new_multi_thread().worker_threads(threads).enable_all().build()?)
+fn services(builder: Builder) -> Builder {
+    let mut limits = Limits::default();
+    // A node may have no supervisor that restarts it, so it waits for a majority without a time limit.
+    limits.start_wait = Duration::MAX;
+    builder
+        .limits(limits)
+        .service(|n| Orders { book: n.projection() })
+        // Also without callers: the leader handles the commands of members that have them.
+        .service(|n| OwnOrders { book: n.projection() })
 }
 
-async fn run() -> Result<ExitCode, Box<dyn Error>> {
-    match parse_arguments::<Options>().task()? {
-        Task::Operate(command) => {
-            let program = Program::new("order-cluster", CLUSTER).completing(Options::command());
-            let program = program
-                .reading(readers())
-                .rehearsing(|| Catga::builder().service(|n| Orders { book: n.projection() }));
-            Ok(command.run(&program).await)
-        }
-        Task::Doctor(task, output) => check_machine(*task, output).await,
-        Task::RunNode(options) => node::serve(options).await,
-        Task::RunAll(runner) => runner::run(runner).await,
-        Task::Demo(demo) => catga_crash_test::demo(demo).await,
-    }
-}
-
-/// Checks whether the nodes of `task` can run on this machine.
-async fn check_machine(task: Task, output: Output) -> Result<ExitCode, Box<dyn Error>> {
-    let (mut checks, dir, settings) = match task {
-        Task::RunNode(NodeOptions {
-            storage: Storage::Cluster(member, data), settings, ..
-        }) => {
-            let cluster = member.cluster(data.dir(), settings.variables())?;
-            (doctor(&cluster).await, data.path, settings)
-        }
-        Task::RunNode(NodeOptions { storage: Storage::Disk(data), settings, .. }) => {
-            (doctor(&data.dir()).await, data.path, settings)
-        }
-        // All nodes share this disk, and need no name resolution.
-        Task::RunAll(Runner { dir, members, tls, settings }) => {
-            let mut checks = doctor(&DataDir::new(&dir)).await;
-            for mut member in members.all() {
-                member.tls.clone_from(&tls);
-                let data = DataDir::new(dir.join(&member.name));
-                let cluster = member.cluster(data, settings.variables())?;
-                let mut own = doctor(&cluster).await;
-                own.retain(|check| check.severity == Severity::Error && !checks.contains(check));
-                checks.extend(own);
-            }
-            (checks, dir, settings)
-        }
-        _ => return Err("a node without storage has no requirements to check".into()),
-    };
-    checks.extend(settings.check_backups(&dir).await);
-    Ok(if print_checks(&checks, output)? { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+fn fast_elections(cluster: Cluster) -> Cluster {
+    cluster
+        .election_timeout(Duration::from_millis(150))
+        .heartbeat_interval(Duration::from_millis(50))
 }

@@ -88,3 +88,28 @@ pub struct CustomerOrders {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub next: Option<u64>,
 }
+
+/// Returns one order of a customer.
+#[derive(Query, Debug, Serialize, Deserialize, ToSchema)]
+#[query(name = "order.get-own", reply = Order, error = OrderError)]
+#[serde(rename_all = "camelCase")]
+pub struct GetOwnOrder {
+    /// Which order.
+    pub order_id: OrderId,
+    /// Whose order it must be.
+    pub customer_id: String,
+}
+
+/// Cancels an open order of a customer.
+#[derive(Command, Debug, Serialize, Deserialize, ToSchema)]
+#[command(name = "order.cancel-own", reply = Order, error = OrderError)]
+#[serde(rename_all = "camelCase")]
+pub struct CancelOwnOrder {
+    /// Which order.
+    pub order_id: OrderId,
+    /// Whose order it must be.
+    pub customer_id: String,
+    /// Why.
+    #[schema(example = "ordered twice")]
+    pub reason: String,
+}

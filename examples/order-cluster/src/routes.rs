@@ -2,8 +2,9 @@
 
 use catga::http::{Routes, get, post};
 
-use crate::messages::{CancelOrder, CreateOrder, GetOrder, GetOrderPage};
-use crate::owned::{CancelOwnOrder, GetOwnOrder};
+use crate::messages::{
+    CancelOrder, CancelOwnOrder, CreateOrder, GetOrder, GetOrderPage, GetOwnOrder,
+};
 
 /// Returns the routes of the service.
 pub fn routes() -> Routes {

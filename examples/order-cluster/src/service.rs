@@ -5,7 +5,8 @@ use catga::tools::EventReaders;
 
 use crate::book::OrderBook;
 use crate::messages::{
-    CancelOrder, CreateOrder, CustomerOrders, GetCustomerOrders, GetOrder, GetOrderPage, OrderError,
+    CancelOrder, CancelOwnOrder, CreateOrder, CustomerOrders, GetCustomerOrders, GetOrder,
+    GetOrderPage, GetOwnOrder, OrderError,
 };
 use crate::order::{Order, OrderCancelled, OrderCreated};
 
@@ -55,5 +56,39 @@ impl Orders {
     async fn page(&self, query: GetOrderPage) -> Answer<CustomerOrders, OrderError> {
         let GetOrderPage { customer_id, limit, before } = query;
         self.book.with(|book| book.of_customer(&customer_id, limit, before))
+    }
+}
+
+/// Reads and cancels orders for their customer, who is the caller.
+/// The order of another customer is not found.
+///
+/// ```
+/// use order_cluster::service::OwnOrders;
+///
+/// let builder = catga::Catga::builder().service(|n| OwnOrders { book: n.projection() });
+/// ```
+#[derive(Debug)]
+pub struct OwnOrders {
+    /// The read model for queries.
+    pub book: View<OrderBook>,
+}
+
+#[service]
+impl OwnOrders {
+    async fn get(&self, query: GetOwnOrder) -> Answer<Order, OrderError> {
+        self.book.with(|book| {
+            let order = book.order(&query.order_id)?;
+            let is_own = order.customer_id == query.customer_id;
+            is_own.then_some(order).ok_or(OrderError::NotFound(query.order_id))
+        })
+    }
+
+    async fn cancel(&self, cmd: CancelOwnOrder, tx: &mut Tx) -> Answer<Order, OrderError> {
+        let order = tx.load::<Order>(&cmd.order_id).await?;
+        let own = order.filter(|order| order.customer_id == cmd.customer_id);
+        let mut order = own.ok_or(OrderError::NotFound(cmd.order_id))?;
+        order.ensure_open()?;
+        order.emit(OrderCancelled { order_id: cmd.order_id, reason: cmd.reason });
+        Ok(order.into_state())
     }
 }

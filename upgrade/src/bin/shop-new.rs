@@ -1,15 +1,15 @@
 //! The new release of the shop: it supports the newest engine version, adds a channel to orders and
 //! notes, and has another schema of cancellations. Its sagas have another input and other steps. It reads all data of
-//! the old release.
+//! the old release, and is started by the launcher.
 
 use std::collections::BTreeMap;
-use std::error::Error;
+use std::process::ExitCode;
 use std::time::Duration;
 
-use catga::http::{Routes, Server, get, post};
+use catga::Past;
+use catga::http::{Routes, get, post};
 use catga::prelude::*;
-use catga::{InCluster, Past};
-use catga_upgrade::startup;
+use catga_fleet::Launcher;
 use utoipa::ToSchema;
 
 #[derive(
@@ -256,19 +256,23 @@ impl Shop {
     }
 }
 
-#[tokio::main]
-async fn main() -> Result<(), Box<dyn Error>> {
-    catga_cli::run_operator_command().await;
-    catga_fleet::end_with_parent()?;
-    let builder = Catga::builder().service(|n| Shop { book: n.projection() });
-    let node = builder.cluster(startup::cluster()?).start().await?;
-    let routes = Routes::new("Shop, new release")
+fn main() -> ExitCode {
+    let millis = Duration::from_millis;
+    Launcher::parse("shop-new", "catga")
+        .services(|builder| builder.service(|n| Shop { book: n.projection() }))
+        .routes(routes)
+        .cluster(move |cluster| {
+            cluster.election_timeout(millis(150)).heartbeat_interval(millis(50))
+        })
+        .run()
+}
+
+fn routes() -> Routes {
+    Routes::new("Shop, new release")
         .route("/orders", post::<CreateOrder>().created(|it| format!("/orders/{}", it.order_id)))
         .route("/loans", post::<LendOrder>())
         .route("/holds", post::<HoldOrder>())
         .route("/orders/{orderId}", get::<GetOrder>())
         .route("/orders/{orderId}/cancel", post::<CancelOrder>())
-        .route("/orders/{orderId}/notes", post::<NoteOrder>());
-    Server::new(node, routes).run().await?;
-    Ok(())
+        .route("/orders/{orderId}/notes", post::<NoteOrder>())
 }

@@ -4,10 +4,9 @@ use std::collections::BTreeMap;
 use std::error::Error;
 use std::time::Duration;
 
-use catga::InCluster;
 use catga::http::{Routes, Server, get, post};
 use catga::prelude::*;
-use catga_upgrade::startup;
+use catga::{Cluster, InCluster};
 use utoipa::ToSchema;
 
 #[derive(
@@ -173,11 +172,15 @@ impl Shop {
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {
+    catga_cli::run_operator_command().await;
     catga_fleet::end_with_parent()?;
     let builder = Catga::builder().service(|n| Shop { book: n.projection() });
     let engine_version = std::env::var_os("SHOP_SAGAS").map_or(1, |_| catga::ENGINE_VERSION);
-    let node =
-        builder.cluster(startup::cluster()?.engine_version_max(engine_version)).start().await?;
+    let cluster = Cluster::from_env()?
+        .election_timeout(Duration::from_millis(150))
+        .heartbeat_interval(Duration::from_millis(50))
+        .engine_version_max(engine_version);
+    let node = builder.cluster(cluster).start().await?;
     let routes = Routes::new("Shop, old release")
         .route("/orders", post::<CreateOrder>().created(|it| format!("/orders/{}", it.order_id)))
         .route("/loans", post::<LendOrder>())

@@ -1,4 +1,5 @@
-use std::error::Error;
+//! Runs one node in this process.
+
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -8,24 +9,24 @@ use catga::enrolment::Enrolment;
 use catga::host::{Host, Severity, StopSignals};
 use catga::prelude::*;
 use catga::{Backend, DataDir, Memory, NodeName, Parts};
-use catga_fleet::end_with_parent;
-use order_cluster::{owned::OwnOrders, service::Orders};
 
-use crate::members::Member;
-use crate::settings::Settings;
+use super::members::Member;
+use super::settings::Settings;
+use super::{Application, Outcome};
+use crate::end_with_parent;
 
 /// The options of a node.
-pub(crate) struct NodeOptions {
-    pub(crate) name: String,
-    pub(crate) storage: Storage,
+pub(super) struct NodeOptions {
+    pub(super) name: String,
+    pub(super) storage: Storage,
     /// Exits when standard input closes.
-    pub(crate) with_parent: bool,
-    pub(crate) settings: Box<Settings>,
+    pub(super) with_parent: bool,
+    pub(super) settings: Box<Settings>,
 }
 
-/// Where a node stores the orders.
-pub(crate) enum Storage {
-    /// In memory: all orders are lost when the process exits.
+/// Where a node stores its data.
+pub(super) enum Storage {
+    /// In memory: all data is lost when the process exits.
     Memory,
     /// On the disk of a single node.
     Disk(Data),
@@ -34,14 +35,14 @@ pub(crate) enum Storage {
 }
 
 /// A data directory.
-pub(crate) struct Data {
-    pub(crate) path: PathBuf,
+pub(super) struct Data {
+    pub(super) path: PathBuf,
     /// Trims the log early, so that other nodes need snapshots.
-    pub(crate) short_log: bool,
+    pub(super) short_log: bool,
 }
 
 impl Data {
-    pub(crate) fn dir(&self) -> DataDir {
+    pub(super) fn dir(&self) -> DataDir {
         let dir = DataDir::new(&self.path);
         match self.short_log {
             false => dir,
@@ -55,7 +56,7 @@ impl Data {
 }
 
 /// Runs a node until a signal stops it.
-pub(crate) async fn serve(options: NodeOptions) -> Result<ExitCode, Box<dyn Error>> {
+pub(super) async fn serve(application: &Application, options: NodeOptions) -> Outcome {
     let settings = &*options.settings;
     let variables = settings.variables();
     let _telemetry = catga::telemetry::start_from(variables)?;
@@ -63,26 +64,25 @@ pub(crate) async fn serve(options: NodeOptions) -> Result<ExitCode, Box<dyn Erro
         end_with_parent()?;
     }
     settings.make_backup_dir()?;
-    let builder = Catga::builder().name(options.name).limits(settings.limits.clone());
-    let builder = builder.config(&settings.config).service(|n| Orders { book: n.projection() });
-    // Also without callers: the leader handles the commands of members that have them.
-    let builder = builder.service(|n| OwnOrders { book: n.projection() });
+    let builder =
+        (application.services)(Catga::builder()).name(options.name).config(&settings.config);
     // A signal must stop the node also while it waits for its peers, which may take minutes.
     let builder = builder.signals(StopSignals::listen()?);
     // Join tokens are for certificates, so nodes without TLS have no use for them.
     let (builder, routes) = match &options.storage {
         Storage::Cluster(member, _) if member.has_tls(variables) => {
-            let (member, variables) = (member.clone(), variables.clone());
-            let builder = builder.service(move |n| member.enrolment(n, &variables));
-            (builder, Enrolment::routes(settings.routes()))
+            let (member, id, variables) =
+                (member.clone(), application.cluster_id, variables.clone());
+            let builder = builder.service(move |n| member.enrolment(n, id, &variables));
+            (builder, Enrolment::routes(settings.routes(application)))
         }
-        _ => (builder, settings.routes()),
+        _ => (builder, settings.routes(application)),
     };
     let started = match &options.storage {
         Storage::Memory => builder.backend(OnlyMemory).start().await,
         Storage::Disk(data) => builder.data_dir(data.dir()).start().await,
         Storage::Cluster(member, data) => {
-            builder.cluster(member.cluster(data.dir(), variables)?).start().await
+            builder.cluster(member.cluster(application, data.dir(), variables)?).start().await
         }
     };
     let node = match started {
@@ -100,7 +100,7 @@ pub(crate) async fn serve(options: NodeOptions) -> Result<ExitCode, Box<dyn Erro
     Ok(ExitCode::SUCCESS)
 }
 
-/// The backend of `--memory`. With [`Memory`] itself, `DATA_DIR` would move the orders to disk.
+/// The backend of `--memory`. With [`Memory`] itself, `DATA_DIR` would move the data to disk.
 #[derive(Debug)]
 struct OnlyMemory;
 
@@ -114,11 +114,11 @@ fn log_durability(node: &Node, storage: &Storage) {
     let survives = node.cluster().status().guarantees.survives;
     match storage {
         Storage::Memory => {
-            tracing::warn!(%survives, "nothing is stored: all orders are lost when the process exits");
+            tracing::warn!(%survives, "nothing is stored: all data is lost when the process exits");
         }
         Storage::Disk(data) | Storage::Cluster(_, data) => {
             let dir = std::path::absolute(&data.path).unwrap_or_else(|_| data.path.clone());
-            tracing::info!(data = %dir.display(), %survives, "acknowledged orders are stored on disk");
+            tracing::info!(data = %dir.display(), %survives, "acknowledged commands are stored on disk");
         }
     }
 }

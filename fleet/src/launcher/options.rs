@@ -1,19 +1,21 @@
+//! The arguments of a program, and the task that they and the variables describe.
+
 use std::error::Error;
 use std::path::{Path, PathBuf};
 
 use catga::Environment;
 use catga_cli::{Output, directory_of};
-use catga_crash_test::Demo;
 use clap::error::ErrorKind;
-use clap::{Args, CommandFactory, Parser, Subcommand};
+use clap::{Args, Subcommand};
 
-use crate::members::{Members, own_address};
-use crate::node::{Data, NodeOptions, Storage};
-use crate::runner::Runner;
-use crate::settings::Settings;
+use super::Application;
+use super::members::{Members, own_address};
+use super::node::{Data, NodeOptions, Storage};
+use super::runner::Runner;
+use super::settings::Settings;
 
 /// The environment variables, for `--help`.
-pub(crate) const VARIABLES: &str = include_str!("variables.txt").trim_ascii_end();
+pub(super) const VARIABLES: &str = include_str!("variables.txt").trim_ascii_end();
 
 /// The variables that only a cluster uses.
 const CLUSTER_VARIABLES: [&str; 7] = [
@@ -26,34 +28,20 @@ const CLUSTER_VARIABLES: [&str; 7] = [
     "CLUSTER_TLS_KEY",
 ];
 
-/// The order service.
+/// Runs the service as a cluster or as a single node.
 ///
-/// By default it runs a cluster of three processes: acknowledged orders are on the disks of at least two
+/// By default it runs a cluster of three processes: acknowledged commands are on the disks of at least two
 /// of them, and any one may fail. With NODE_ID or PORT it runs one of these nodes, and with --nodes 1 a
 /// single node without a cluster. The API is documented at /swagger-ui.
-#[derive(Parser)]
-#[command(version, after_help = VARIABLES, args_conflicts_with_subcommands = true)]
-pub(crate) struct Options {
+#[derive(Args)]
+#[command(after_help = VARIABLES, args_conflicts_with_subcommands = true)]
+// A group has the name of its struct, which the options of a program may have too.
+#[group(skip)]
+pub(super) struct Options {
     #[command(subcommand)]
     tool: Option<Tool>,
     #[command(flatten)]
     layout: Layout,
-    /// Run a crash test: place orders, kill and restart the leader meanwhile, and count lost orders. The
-    /// data is kept if DATA_DIR is set or the test fails.
-    #[arg(long, conflicts_with_all = ["join", "memory", "tls"])]
-    demo: bool,
-    /// How often the demo kills the leader.
-    #[arg(
-        long, default_value_t = 3, requires = "demo",
-        value_parser = clap::value_parser!(u16).range(1..=1000)
-    )]
-    kills: u16,
-    /// The minimum number of orders that the demo places.
-    #[arg(
-        long, default_value_t = 20_000, requires = "demo",
-        value_parser = clap::value_parser!(u32).range(100..=80_000)
-    )]
-    orders: u32,
     /// Exit when standard input closes, so that the node does not outlive its parent.
     #[arg(long, hide = true)]
     with_parent: bool,
@@ -65,6 +53,7 @@ pub(crate) struct Options {
 // The nodes of the cluster, and how this one runs. Not a doc comment: clap would use it as the help text of the
 // program.
 #[derive(Args)]
+#[group(skip)]
 struct Layout {
     /// The number of nodes; 1 runs without a cluster.
     #[arg(
@@ -79,7 +68,7 @@ struct Layout {
     /// it is promoted.
     #[arg(long)]
     join: bool,
-    /// Run a single node without storage: all orders are lost when it exits.
+    /// Run a single node without storage: all data is lost when it exits.
     #[arg(long)]
     memory: bool,
     /// Use TLS between the nodes, with the files that `certificates` created in this directory.
@@ -107,13 +96,12 @@ enum Tool {
 const DEFAULT_DIR: &str = "data";
 
 /// What the program does.
-pub(crate) enum Task {
+pub(super) enum Task {
     Operate(Box<catga_cli::Command>),
     /// Checks whether this machine can run the task.
     Doctor(Box<Self>, Output),
     RunNode(NodeOptions),
     RunAll(Runner),
-    Demo(Demo),
 }
 
 impl Options {
@@ -121,34 +109,24 @@ impl Options {
     ///
     /// # Errors
     /// When a setting is invalid, or the settings match no member.
-    pub(crate) fn task(self) -> Result<Task, Box<dyn Error>> {
+    pub(super) fn task(self, application: &Application) -> Result<Task, Box<dyn Error>> {
         match self.tool {
             Some(Tool::Operator(command)) => return Ok(Task::Operate(Box::new(command))),
             Some(Tool::Doctor { layout, output }) => {
-                let task = Self { tool: None, layout, ..self }.task()?;
+                let task = Self { tool: None, layout, ..self }.task(application)?;
                 return Ok(Task::Doctor(Box::new(task), output));
             }
             None => {}
         }
-        let count = self.layout.nodes.parse().expect("clap accepts only numbers");
+        let count = self.count();
         let is_standalone = count == 1;
-        let process = Environment::of_process();
-        self.check_conflicts(is_standalone, &process)?;
-        if self.demo {
-            // The demo reads no file, whose `node.data_dir` may have real orders.
-            let data_dir = process.path("DATA_DIR")?;
-            if let Some(dir) = data_dir.as_ref().filter(|_| !is_standalone) {
-                check_parent_dir(dir)?;
-            }
-            let (kills, orders) = (self.kills.into(), self.orders as usize);
-            return Ok(Task::Demo(Demo { is_standalone, dir: data_dir, kills, orders }));
-        }
+        self.check_conflicts(application, &Environment::of_process())?;
         let with_parent = self.with_parent;
         // The port of a member is in its address.
         let default_port = is_standalone.then_some(self.layout.port);
-        let settings = Box::new(Settings::read(with_parent, default_port)?);
+        let settings = Box::new(Settings::read(application, with_parent, default_port)?);
         let variables = settings.variables().clone();
-        self.check_conflicts(is_standalone, &variables)?;
+        self.check_conflicts(application, &variables)?;
         let node = variables.text("NODE_ID")?;
         let data_dir = variables.path("DATA_DIR")?;
         let dir = |node: &str| data_dir.clone().unwrap_or_else(|| default_dir(node));
@@ -204,11 +182,37 @@ impl Options {
         Ok(Task::RunNode(NodeOptions { name, storage, with_parent, settings }))
     }
 
+    /// Returns the number of nodes and `DATA_DIR`, without reading a file. Exits if options conflict.
+    ///
+    /// # Errors
+    /// When the environment conflicts with the options, or the directory cannot hold the nodes.
+    pub(super) fn nodes_and_dir(
+        &self,
+        application: &Application,
+    ) -> Result<(usize, Option<PathBuf>), Box<dyn Error>> {
+        let process = Environment::of_process();
+        self.check_conflicts(application, &process)?;
+        let dir = process.path("DATA_DIR")?;
+        if let Some(dir) = dir.as_ref().filter(|_| self.count() > 1) {
+            check_parent_dir(dir)?;
+        }
+        Ok((self.count().into(), dir))
+    }
+
+    fn count(&self) -> u16 {
+        self.layout.nodes.parse().expect("clap accepts only numbers")
+    }
+
     /// Exits if options conflict with each other.
     ///
     /// # Errors
     /// When the environment conflicts with the options, or the directory of `--tls` does not exist.
-    fn check_conflicts(&self, is_standalone: bool, variables: &Environment) -> Result<(), String> {
+    fn check_conflicts(
+        &self,
+        application: &Application,
+        variables: &Environment,
+    ) -> Result<(), String> {
+        let is_standalone = self.count() == 1;
         let conflicts = [
             (
                 is_standalone && self.layout.tls.is_some(),
@@ -221,7 +225,7 @@ impl Options {
             (!is_standalone && self.layout.memory, "--memory is for a single node: omit --nodes"),
         ];
         if let Some((_, why)) = conflicts.into_iter().find(|(is_conflict, _)| *is_conflict) {
-            Self::command().error(ErrorKind::ArgumentConflict, why).exit();
+            application.command.clone().error(ErrorKind::ArgumentConflict, why).exit();
         }
         let is_set = |name: &&str| is_standalone && variables.is_set(name);
         let set: Vec<_> = CLUSTER_VARIABLES.into_iter().filter(is_set).collect();
@@ -242,7 +246,8 @@ impl Options {
         match &self.layout.tls {
             Some(dir) if !dir.is_dir() => Err(format!(
                 "--tls: `{dir}` is not a directory: create certificates there with \
-                 `order-cluster certificates {dir}`, or set the directory that has them",
+                 `{name} certificates {dir}`, or set the directory that has them",
+                name = application.name(),
                 dir = dir.display()
             )),
             _ => Ok(()),
@@ -259,7 +264,7 @@ impl Options {
 fn check_parent_dir(dir: &Path) -> Result<(), String> {
     let is_of_node = |dir: &Path| dir.join("identity").is_file();
     let why = if is_of_node(dir) && !is_of_node(&dir.join("node1")) {
-        "has the data of one node, and a new cluster in it would have none of its orders: run that node \
+        "has the data of one node, and a new cluster in it would have none of its data: run that node \
          with --nodes 1, or with its NODE_ID if it has peers, or set DATA_DIR to another directory"
     } else if dir.is_symlink() && !dir.exists() {
         "is a symbolic link to a directory that does not exist: create or mount it"
@@ -279,16 +284,18 @@ mod tests {
 
     #[test]
     fn conflicting_options_are_rejected() {
-        Options::command().debug_assert();
-        assert!(Options::try_parse_from(["order-cluster", "--kills", "2"]).is_err());
-        assert!(Options::try_parse_from(["order-cluster", "--demo", "--kills", "2"]).is_ok());
-        assert!(Options::try_parse_from(["order-cluster", "--demo", "--memory"]).is_err());
-        assert!(Options::try_parse_from(["order-cluster", "--nodes", "2"]).is_err());
-        assert!(Options::try_parse_from(["order-cluster", "--nodes", "5"]).is_ok());
-        assert!(Options::try_parse_from(["order-cluster", "--port", "65534"]).is_err());
-        assert!(Options::try_parse_from(["order-cluster", "verify", "data/node1"]).is_ok());
-        assert!(Options::try_parse_from(["order-cluster", "doctor", "--nodes", "1"]).is_ok());
-        assert!(Options::try_parse_from(["order-cluster", "--demo", "dump"]).is_err());
+        let command = || Options::augment_args(clap::Command::new("shop"));
+        command().debug_assert();
+        for (line, is_valid) in [
+            ("shop --nodes 2", false),
+            ("shop --nodes 5", true),
+            ("shop --port 65534", false),
+            ("shop verify data/node1", true),
+            ("shop doctor --nodes 1", true),
+            ("shop --memory dump", false),
+        ] {
+            assert_eq!(command().try_get_matches_from(line.split(' ')).is_ok(), is_valid, "{line}");
+        }
     }
 
     #[test]

@@ -4,25 +4,17 @@ use std::error::Error;
 use std::ffi::OsString;
 use std::num::NonZeroUsize;
 use std::path::Path;
-use std::time::Duration;
 
 use catga::host::{MachineCheck, visible_name};
 use catga::http::{AdminToken, backups_from_variables, check_environment};
-use catga::{Backups, Config, Environment, Limits, Routes, VariableError};
+use catga::{Backups, Config, Environment, Routes, VariableError};
 use catga_cli::operator_token;
-use order_cluster::routes::{routes, routes_of_callers};
 
-/// The settings that the service cannot apply, and why.
-const UNSUPPORTED: [(&str, &str); 3] = [
-    ("cluster.id", "its cluster is always `order-cluster`"),
-    ("journal.in", "it keeps its journal on its own disks"),
-    ("http.tokens.tenant_claim", "its customers have no tenants"),
-];
+use super::Application;
 
 /// The settings of a node, or of all nodes on this machine.
-pub(crate) struct Settings {
-    pub(crate) config: Config,
-    pub(crate) limits: Limits,
+pub(super) struct Settings {
+    pub(super) config: Config,
     backups: Option<Backups>,
 }
 
@@ -32,7 +24,8 @@ impl Settings {
     ///
     /// # Errors
     /// When settings are invalid: their variables or lines are named.
-    pub(crate) fn read(
+    pub(super) fn read(
+        application: &Application,
         has_parent: bool,
         default_port: Option<u16>,
     ) -> Result<Self, Box<dyn Error>> {
@@ -43,8 +36,8 @@ impl Settings {
         }
         let config = loader.load()?;
         for setting in config.settings() {
-            let unsupported = UNSUPPORTED.iter().find(|(path, _)| *path == setting.path);
-            if let (Some((path, why)), Some(origin)) = (unsupported, &setting.origin) {
+            let refused = application.refused.iter().find(|(path, _)| *path == setting.path);
+            if let (Some((path, why)), Some(origin)) = (refused, &setting.origin) {
                 let advice = "remove the setting";
                 return Err(
                     format!("{origin}: the service has no `{path}`: {why}; {advice}").into()
@@ -52,24 +45,24 @@ impl Settings {
             }
         }
         let variables = config.variables();
-        routes().check_settings(variables)?;
+        (application.routes)().check_settings(variables)?;
         check_backup_dir(variables)?;
-        let (limits, backups) = (limits(variables)?, backups_from_variables(variables)?);
-        Ok(Self { config, limits, backups })
+        let backups = backups_from_variables(variables)?;
+        Ok(Self { config, backups })
     }
 
     /// The environment, with each setting under the name of its variable.
-    pub(crate) fn variables(&self) -> &Environment {
+    pub(super) fn variables(&self) -> &Environment {
         self.config.variables()
     }
 
     /// True if requests need a token or an API key.
-    pub(crate) fn has_callers(&self) -> bool {
+    pub(super) fn has_callers(&self) -> bool {
         self.has("http.tokens.issuer") || self.has("http.api_keys.file")
     }
 
     /// True if the nodes serve HTTPS.
-    pub(crate) fn has_https(&self) -> bool {
+    pub(super) fn has_https(&self) -> bool {
         self.has("http.tls_cert")
     }
 
@@ -77,17 +70,18 @@ impl Settings {
         Config::variable_of(path).is_some_and(|name| self.variables().is_set(name))
     }
 
-    pub(crate) fn routes(&self) -> Routes {
-        if self.has_callers() { routes_of_callers() } else { routes() }
+    pub(super) fn routes(&self, application: &Application) -> Routes {
+        let of_callers = application.routes_of_callers.as_ref().filter(|_| self.has_callers());
+        of_callers.unwrap_or(&application.routes)()
     }
 
     /// Checks BACKUP_DIR, if it is set.
-    pub(crate) async fn check_backups(&self, data_dir: &Path) -> Option<MachineCheck> {
+    pub(super) async fn check_backups(&self, data_dir: &Path) -> Option<MachineCheck> {
         Some(catga::tools::check_backups(self.backups.as_ref()?, data_dir).await)
     }
 
     /// Creates the directory for backups if it is missing.
-    pub(crate) fn make_backup_dir(&self) -> Result<(), String> {
+    pub(super) fn make_backup_dir(&self) -> Result<(), String> {
         let Some(dir) = self.backups.as_ref().map(Backups::dir) else { return Ok(()) };
         std::fs::create_dir_all(dir).map_err(|error| backup_dir_error(dir, &error.to_string()))
     }
@@ -110,8 +104,8 @@ fn own_variables(has_parent: bool) -> Vec<(String, OsString)> {
         !matches!(name.strip_suffix("_FILE"), Some(plain @ ("ADMIN_TOKEN" | "CLUSTER_SECRET")) if process.is_set(plain))
     });
     // As a variable, `KEYS_MAX` overrides `limits.keys` in the file.
-    if let Ok(Some(keys)) = process.parse::<u64>("KEYS_MAX", "") {
-        let keys = i32::try_from(keys).unwrap_or(i32::MAX);
+    if let Ok(Some(keys)) = keys_max(&process) {
+        let keys = i32::try_from(keys.get()).unwrap_or(i32::MAX);
         variables.insert(0, ("CATGA__LIMITS__KEYS".to_owned(), keys.to_string().into()));
     }
     variables
@@ -125,7 +119,7 @@ fn check_variables() -> Result<(), String> {
     });
     let variables = Environment::of_process();
     let faults = [
-        limits(&variables).err().map(|error| error.to_string()),
+        keys_max(&variables).err().map(|error| error.to_string()),
         token.err(),
         backups_from_variables(&variables).err().map(|error| error.to_string()),
         check_backup_dir(&variables).err(),
@@ -152,14 +146,7 @@ fn backup_dir_error(dir: &Path, why: &str) -> String {
     format!("`backup.dir` (BACKUP_DIR) is `{}`: {must}: {why}", dir.display())
 }
 
-/// Returns the default limits, with the number of keys from `KEYS_MAX`. A node waits for a majority without a
-/// time limit, because it may have no supervisor that restarts it.
-fn limits(variables: &Environment) -> Result<Limits, VariableError> {
-    let expected = "it must be a number of idempotency keys, such as 5000000";
-    let mut limits = Limits::default();
-    limits.start_wait = Duration::MAX;
-    if let Some(keys) = variables.parse::<NonZeroUsize>("KEYS_MAX", expected)? {
-        limits.keys = keys.get();
-    }
-    Ok(limits)
+/// Reads the maximum number of idempotency keys in memory.
+fn keys_max(variables: &Environment) -> Result<Option<NonZeroUsize>, VariableError> {
+    variables.parse("KEYS_MAX", "it must be a number of idempotency keys, such as 5000000")
 }

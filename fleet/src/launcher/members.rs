@@ -1,16 +1,18 @@
+//! Finds the member that a process runs, and its options.
+
 use std::error::Error;
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::time::Duration;
 
 use catga::enrolment::Enrolment;
 use catga::{Cluster, DataDir, Environment, Wiring};
 use catga_cli::certificates;
-use order_cluster::CLUSTER;
+
+use super::Application;
 
 /// The members of the cluster: `node1` and so on.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Members(Vec<Endpoint>);
+pub(super) struct Members(Vec<Endpoint>);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Endpoint {
@@ -20,14 +22,14 @@ struct Endpoint {
 
 /// A node with the members of its cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Member {
-    pub(crate) all: Members,
-    pub(crate) name: String,
-    pub(crate) port: u16,
+pub(super) struct Member {
+    pub(super) all: Members,
+    pub(super) name: String,
+    pub(super) port: u16,
     /// The address at which the other members reach the node.
     address: String,
     /// The directory of its certificate, which may hold the private key of the CA too.
-    pub(crate) tls: Option<PathBuf>,
+    pub(super) tls: Option<PathBuf>,
 }
 
 impl Endpoint {
@@ -40,7 +42,7 @@ impl Endpoint {
 
 impl Members {
     /// Returns `count` members on consecutive ports of this machine.
-    pub(crate) fn local(first_port: u16, count: u16) -> Self {
+    pub(super) fn local(first_port: u16, count: u16) -> Self {
         let endpoint = |port| Endpoint { url: format!("http://localhost:{port}"), port };
         Self((first_port..first_port + count).map(endpoint).collect())
     }
@@ -49,7 +51,7 @@ impl Members {
     ///
     /// # Errors
     /// When an address has no port.
-    pub(crate) fn parse(addresses: &[String]) -> Result<Self, String> {
+    pub(super) fn parse(addresses: &[String]) -> Result<Self, String> {
         let endpoint = |url: &String| {
             let port = url.trim_end_matches('/').rsplit_once(':');
             let port = port.and_then(|(_, port)| port.parse().ok()).ok_or_else(|| {
@@ -63,11 +65,11 @@ impl Members {
         Ok(Self(addresses.iter().map(endpoint).collect::<Result<_, String>>()?))
     }
 
-    pub(crate) fn first_port(&self) -> u16 {
+    pub(super) fn first_port(&self) -> u16 {
         self.0.first().map_or(0, |endpoint| endpoint.port)
     }
 
-    pub(crate) fn all(&self) -> Vec<Member> {
+    pub(super) fn all(&self) -> Vec<Member> {
         let member = |(number, endpoint): (usize, &Endpoint)| Member {
             all: self.clone(),
             name: format!("node{}", number + 1),
@@ -82,7 +84,7 @@ impl Members {
     ///
     /// # Errors
     /// When no member or several match, or the name and the port are those of different members.
-    pub(crate) fn find(&self, name: Option<&str>, port: Option<u16>) -> Result<Member, String> {
+    pub(super) fn find(&self, name: Option<&str>, port: Option<u16>) -> Result<Member, String> {
         let all = self.all();
         let named = name.map(|name| {
             let by_name = all.iter().find(|member| member.name == name);
@@ -123,13 +125,13 @@ impl Members {
     }
 
     /// True if all members are on this machine.
-    pub(crate) fn are_local(&self) -> bool {
+    pub(super) fn are_local(&self) -> bool {
         let is_local = |host: &str| ["localhost", "127.0.0.1", "[::1]"].contains(&host);
         self.0.iter().all(|endpoint| endpoint.host().is_some_and(is_local))
     }
 
-    /// Returns the index of the only member whose host is `name`, with or without its domain: `orders-0`
-    /// is at `http://orders-0.orders:5001`.
+    /// Returns the index of the only member whose host is `name`, with or without its domain: `shop-0`
+    /// is at `http://shop-0.shop:5001`.
     fn by_host(&self, name: &str) -> Option<usize> {
         let matches = |endpoint: &Endpoint| {
             let host = endpoint.host()?;
@@ -143,7 +145,7 @@ impl Members {
     }
 
     /// Returns a node that joins these members, and that they reach at `address`.
-    pub(crate) fn joining_node(&self, name: String, port: u16, address: String) -> Member {
+    pub(super) fn joining_node(&self, name: String, port: u16, address: String) -> Member {
         Member { all: self.clone(), name, port, address, tls: None }
     }
 }
@@ -158,8 +160,9 @@ fn listed(members: &[Member], what: impl Fn(&Member) -> String) -> String {
 impl Member {
     /// Returns the configuration of this member, with its data in `dir`. The `variables` can override it,
     /// and set the address to listen on, the secret of the cluster and the files for TLS.
-    pub(crate) fn cluster(
+    pub(super) fn cluster(
         &self,
+        application: &Application,
         dir: DataDir,
         variables: &Environment,
     ) -> Result<Cluster, catga::EnvironmentError> {
@@ -169,39 +172,42 @@ impl Member {
             );
         }
         let members = self.all.0.iter().map(|endpoint| endpoint.url.clone());
-        let cluster = Cluster::new(CLUSTER, members)
+        let cluster = Cluster::new(application.cluster_id, members)
             .name(&self.name)
             .address(&self.address)
             .listen_on_loopback(self.port)
-            .data_dir(dir)
-            .election_timeout(Duration::from_millis(150))
-            .heartbeat_interval(Duration::from_millis(50));
+            .data_dir(dir);
         let cluster = match &self.tls {
             Some(dir) => cluster.tls(certificates::of(dir, &self.name)),
             None => cluster,
         };
-        cluster.with_variables(variables)
+        (application.cluster)(cluster).with_variables(variables)
     }
 
     /// Returns true if the nodes use TLS.
-    pub(crate) fn has_tls(&self, variables: &Environment) -> bool {
+    pub(super) fn has_tls(&self, variables: &Environment) -> bool {
         self.tls.is_some() || variables.is_set("CLUSTER_TLS_CA")
     }
 
     /// Returns the service that signs certificates for new nodes. It needs the private key of the CA, in the
     /// directory of the certificates or by an environment variable.
-    pub(crate) fn enrolment(&self, wiring: &mut Wiring, variables: &Environment) -> Enrolment {
+    pub(super) fn enrolment(
+        &self,
+        wiring: &mut Wiring,
+        cluster_id: &'static str,
+        variables: &Environment,
+    ) -> Enrolment {
         let in_dir = |name| self.tls.as_ref().map(|dir| dir.join(name));
         let ca = variables.path("CLUSTER_TLS_CA").ok().flatten().or(in_dir(certificates::CA));
         let key = in_dir(certificates::CA_KEY).filter(|key| key.exists());
-        let enrolment = ca.into_iter().fold(Enrolment::new(wiring, CLUSTER), Enrolment::ca);
+        let enrolment = ca.into_iter().fold(Enrolment::new(wiring, cluster_id), Enrolment::ca);
         key.into_iter().fold(enrolment, Enrolment::ca_key).with_env()
     }
 }
 
 /// Returns the address at which the members reach a node that joins them: `CLUSTER_ADDRESS`, or the
 /// single address in `BIND`, or localhost if all members are on this machine.
-pub(crate) fn own_address(
+pub(super) fn own_address(
     variables: &Environment,
     port: u16,
     members_are_local: bool,

@@ -1,4 +1,4 @@
-//! Checks the guides for operators and the files in deploy against the program.
+//! Checks the guides for operators and the files in deploy against the launcher.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -6,8 +6,8 @@ use std::time::Duration;
 use catga::logging::FILTER;
 use catga::{Environment, Limits};
 
-use crate::members::Members;
-use crate::options::VARIABLES;
+use super::members::Members;
+use super::options::VARIABLES;
 
 const PAGE: &str = include_str!("../../../docs/deploying.md");
 const MANIFEST: &str = include_str!("../../../deploy/kubernetes.yaml");

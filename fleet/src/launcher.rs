@@ -1,0 +1,246 @@
+//! The `main` of a program: reads its options and settings, and runs what they ask for.
+
+#[cfg(test)]
+mod deployments;
+mod doctor;
+mod members;
+mod node;
+mod options;
+mod runner;
+mod settings;
+
+use std::error::Error;
+use std::fmt;
+use std::num::NonZeroUsize;
+use std::path::PathBuf;
+use std::pin::Pin;
+use std::process::ExitCode;
+use std::sync::Arc;
+use std::thread::available_parallelism;
+
+use catga::tools::EventReaders;
+use catga::{Builder, Catga, Cluster, Environment, Routes};
+use catga_cli::{Program, parse_matches};
+use clap::{ArgMatches, Args, FromArgMatches};
+
+use self::options::{Options, Task};
+pub use self::runner::LocalCluster;
+use crate::finish;
+
+type Outcome = Result<ExitCode, Box<dyn Error>>;
+
+/// Starts a program as its arguments and variables say: one node, all nodes of a cluster on this machine, `doctor`,
+/// or a command for operators. `--help` lists the options and the variables.
+///
+/// ```no_run
+/// use catga::Routes;
+/// use catga_fleet::Launcher;
+///
+/// fn main() -> std::process::ExitCode {
+///     Launcher::parse("shop", "shop")
+///         .services(|builder| builder) // with each service
+///         .routes(|| Routes::new("Shop")) // with each route
+///         .run()
+/// }
+/// ```
+#[must_use = "only `run` starts the program"]
+pub struct Launcher {
+    options: Options,
+    application: Application,
+}
+
+/// What a program has told the launcher about itself.
+struct Application {
+    /// Its name and all of its arguments.
+    command: clap::Command,
+    cluster_id: &'static str,
+    services: Arc<dyn Fn(Builder) -> Builder + Send + Sync>,
+    routes: Box<dyn Fn() -> Routes>,
+    routes_of_callers: Option<Box<dyn Fn() -> Routes>>,
+    cluster: Box<dyn Fn(Cluster) -> Cluster>,
+    readers: Option<EventReaders>,
+    /// The paths of the settings that are errors, each with the reason.
+    refused: Vec<(&'static str, String)>,
+    title: &'static str,
+    welcome: Box<dyn Fn(&LocalCluster) -> String>,
+}
+
+impl Launcher {
+    /// Parses the arguments of the program `name`, whose cluster has the id `cluster_id`. Exits after `--help`, and
+    /// if the arguments are invalid.
+    pub fn parse(name: &'static str, cluster_id: &'static str) -> Self {
+        Self::parse_command(name, cluster_id, |command| command).0
+    }
+
+    /// Does the same as [`parse`](Self::parse), and returns the program's own options too. Their doc comment is the
+    /// description in `--help`. They cannot be required, since the commands for operators do not take them. A
+    /// process that runs all nodes passes its arguments to each.
+    ///
+    /// ```no_run
+    /// /// The shop.
+    /// #[derive(clap::Args)]
+    /// #[command(version)]
+    /// struct Options {
+    ///     /// The address of the bank.
+    ///     #[arg(long, default_value = "http://localhost:6001")]
+    ///     bank: String,
+    /// }
+    ///
+    /// let (launcher, options) = catga_fleet::Launcher::parse_with::<Options>("shop", "shop");
+    /// ```
+    pub fn parse_with<O: Args>(name: &'static str, cluster_id: &'static str) -> (Self, O) {
+        let (launcher, matches) = Self::parse_command(name, cluster_id, O::augment_args);
+        (launcher, O::from_arg_matches(&matches).unwrap_or_else(|error| error.exit()))
+    }
+
+    fn parse_command(
+        name: &'static str,
+        cluster_id: &'static str,
+        add_own: fn(clap::Command) -> clap::Command,
+    ) -> (Self, ArgMatches) {
+        let command = add_own(Options::augment_args(clap::Command::new(name)));
+        let matches = parse_matches(command.clone());
+        let options = Options::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
+        let application = Application {
+            command,
+            cluster_id,
+            services: Arc::new(|builder| builder),
+            routes: Box::new(move || Routes::new(name)),
+            routes_of_callers: None,
+            cluster: Box::new(|cluster| cluster),
+            readers: None,
+            refused: vec![
+                ("cluster.id", format!("its cluster is always `{cluster_id}`")),
+                ("journal.in", "it keeps its journal on its own disks".to_owned()),
+            ],
+            title: name,
+            welcome: Box::new(|_| String::new()),
+        };
+        (Self { options, application }, matches)
+    }
+
+    /// Sets the function that adds the services, subscribers, schedules and limits, for a node and for
+    /// `sagas check`. Layers go into a [module](Builder::module). The launcher chooses the name and the backend.
+    pub fn services(mut self, add: impl Fn(Builder) -> Builder + Send + Sync + 'static) -> Self {
+        self.application.services = Arc::new(add);
+        self
+    }
+
+    /// Sets the routes that each node serves.
+    pub fn routes(mut self, routes: impl Fn() -> Routes + 'static) -> Self {
+        self.application.routes = Box::new(routes);
+        self
+    }
+
+    /// Sets the routes that replace [the others](Self::routes) if the settings have tokens or API keys.
+    pub fn routes_of_callers(mut self, routes: impl Fn() -> Routes + 'static) -> Self {
+        self.application.routes_of_callers = Some(Box::new(routes));
+        self
+    }
+
+    /// Sets the function that changes the options of a member, such as its timeouts. Settings override them.
+    pub fn cluster(mut self, change: impl Fn(Cluster) -> Cluster + 'static) -> Self {
+        self.application.cluster = Box::new(change);
+        self
+    }
+
+    /// Names the types with which the program reads its events, as [`Program::reading`] does.
+    pub fn reading(mut self, readers: EventReaders) -> Self {
+        self.application.readers = Some(readers);
+        self
+    }
+
+    /// Makes the setting at `path`, such as `http.tokens.tenant_claim`, an error that says `why`. `cluster.id` and
+    /// `journal.in` always are.
+    pub fn refusing(mut self, path: &'static str, why: &str) -> Self {
+        self.application.refused.push((path, why.to_owned()));
+        self
+    }
+
+    /// Adds to what is printed once all nodes on this machine are ready: a `title` in place of the program's name,
+    /// and a `text` below the list of the nodes, such as requests to try.
+    pub fn welcome(
+        mut self,
+        title: &'static str,
+        text: impl Fn(&LocalCluster) -> String + 'static,
+    ) -> Self {
+        self.application.title = title;
+        self.application.welcome = Box::new(text);
+        self
+    }
+
+    /// Runs what the arguments ask for, on a runtime of its own. Writes an error to standard error.
+    ///
+    /// # Panics
+    /// If it is called in a runtime of tokio.
+    pub fn run(self) -> ExitCode {
+        let Self { options, application } = self;
+        block_on(Box::pin(async move {
+            match options.task(&application)? {
+                Task::Operate(command) => Ok(command.run(&application.program()).await),
+                Task::Doctor(task, output) => doctor::run(&application, *task, output).await,
+                Task::RunNode(options) => Box::pin(node::serve(&application, options)).await,
+                Task::RunAll(runner) => runner::run(&application, runner).await,
+            }
+        }))
+    }
+
+    /// Checks the options, and runs `task` in place of the nodes, such as a test that starts processes of its own.
+    /// The task gets the number of `--nodes` and `DATA_DIR`. No file of settings is read, since its data directory
+    /// may have real data.
+    ///
+    /// ```no_run
+    /// catga_fleet::Launcher::parse("shop", "shop").run_instead(async |nodes, dir| {
+    ///     println!("{nodes} nodes in {dir:?}");
+    ///     Ok(std::process::ExitCode::SUCCESS)
+    /// });
+    /// ```
+    ///
+    /// # Panics
+    /// If it is called in a runtime of tokio.
+    pub fn run_instead(
+        self,
+        task: impl AsyncFnOnce(usize, Option<PathBuf>) -> Result<ExitCode, Box<dyn Error>>,
+    ) -> ExitCode {
+        block_on(Box::pin(async move {
+            let (nodes, dir) = self.options.nodes_and_dir(&self.application)?;
+            task(nodes, dir).await
+        }))
+    }
+}
+
+impl fmt::Debug for Launcher {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Launcher").field("name", &self.application.name()).finish_non_exhaustive()
+    }
+}
+
+impl Application {
+    fn name(&self) -> &str {
+        self.command.get_name()
+    }
+
+    /// Returns the program as the commands for operators know it.
+    fn program(&self) -> Program {
+        let services = Arc::clone(&self.services);
+        let program = Program::new(self.name(), self.cluster_id)
+            .completing(self.command.clone())
+            .rehearsing(move || services(Catga::builder()));
+        self.readers.clone().into_iter().fold(program, Program::reading)
+    }
+}
+
+/// Runs `main` on the same runtime as `#[tokio::main]`, which panics if TOKIO_WORKER_THREADS is blank.
+fn block_on(main: Pin<Box<dyn Future<Output = Outcome> + '_>>) -> ExitCode {
+    let run = || -> Outcome {
+        let expected = "it must be a number of threads, such as 4";
+        let variables = Environment::of_process();
+        let threads = variables.parse::<NonZeroUsize>("TOKIO_WORKER_THREADS", expected)?;
+        let threads = threads.or_else(|| available_parallelism().ok()).map_or(1, NonZeroUsize::get);
+        let mut builder = tokio::runtime::Builder::new_multi_thread();
+        let runtime = builder.worker_threads(threads).enable_all().build()?;
+        // The error is written first: dropping the runtime waits for its blocking tasks.
+        Ok(finish(runtime.block_on(main)))
+    };
+    run().unwrap_or_else(|error| finish(Err(error)))
+}

@@ -1,0 +1,102 @@
+//! Runs all nodes on this machine.
+
+use std::env;
+use std::fmt::Write as _;
+use std::path::{Path, PathBuf};
+
+use super::members::Members;
+use super::settings::Settings;
+use super::{Application, Outcome};
+use crate::{ServerOptions, Servers, StatusAccess, supervise};
+
+/// The nodes that run on this machine, for the [welcome](super::Launcher::welcome).
+///
+/// ```
+/// fn welcome(cluster: &catga_fleet::LocalCluster) -> String {
+///     format!("Try it: curl localhost:{}/books\n", cluster.ports[0])
+/// }
+/// ```
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct LocalCluster {
+    /// The port of each node, at `localhost`. There are at least three.
+    pub ports: Vec<u16>,
+    /// True if the nodes serve HTTPS.
+    pub has_https: bool,
+    /// True if requests need a token or an API key.
+    pub has_callers: bool,
+}
+
+/// Runs each node of a cluster in a process on this machine.
+pub(super) struct Runner {
+    pub(super) members: Members,
+    /// The parent of the nodes' data directories.
+    pub(super) dir: PathBuf,
+    /// The directory of the certificates, for TLS between the nodes.
+    pub(super) tls: Option<PathBuf>,
+    /// What each node reads again.
+    pub(super) settings: Box<Settings>,
+}
+
+/// Runs the nodes until a signal comes or the majority is lost, and shuts them down.
+pub(super) async fn run(application: &Application, runner: Runner) -> Outcome {
+    let count = runner.members.all().len();
+    // Each node gets the arguments of this process, with those of the program. `Server` adds `--with-parent`.
+    let arguments = || env::args_os().skip(1).filter(|argument| argument != "--with-parent");
+    let options = ServerOptions::cluster_of(count, env::current_exe()?, &runner.dir).into_iter();
+    let options = options.map(|options| options.verbose().arguments(arguments())).collect();
+    let dir = std::path::absolute(&runner.dir).unwrap_or_else(|_| runner.dir.clone());
+    let access = match (runner.settings.has_https(), runner.settings.has_callers()) {
+        (true, _) => StatusAccess::Closed,
+        (false, true) => StatusAccess::Operator(runner.settings.variables().clone()),
+        (false, false) => StatusAccess::Open,
+    };
+    let servers = Servers::new(options, runner.members.first_port());
+    let welcome = |servers: &Servers, leader| welcome(application, &runner, &dir, servers, leader);
+    supervise(servers, &dir, &access, welcome).await
+}
+
+fn welcome(
+    application: &Application,
+    runner: &Runner,
+    dir: &Path,
+    servers: &Servers,
+    leader: Option<usize>,
+) -> String {
+    let members = runner.members.all();
+    let cluster = LocalCluster {
+        ports: members.iter().map(|member| member.port).collect(),
+        has_https: runner.settings.has_https(),
+        has_callers: runner.settings.has_callers(),
+    };
+    let scheme = if cluster.has_https { "https" } else { "http" };
+    let (title, count) = (application.title, members.len());
+    let mut text = format!("{title} is running: {count} processes form one cluster.\n\n");
+    for (number, member) in members.iter().enumerate() {
+        let role = if Some(number) == leader { "   leader" } else { "" };
+        let state = match servers.all()[number].pid() {
+            Some(pid) => format!("process {pid}{role}"),
+            None => "has exited".to_owned(),
+        };
+        // Writing to a string cannot fail.
+        let _ = writeln!(text, "  {}  {scheme}://localhost:{}   {state}", member.name, member.port);
+    }
+    let own = (application.welcome)(&cluster);
+    let own = if own.is_empty() { own } else { format!("{}\n\n", own.trim_end()) };
+    let (first, dir) = (runner.members.first_port(), dir.display());
+    let _ = write!(
+        text,
+        "
+  the API        {scheme}://localhost:{first}/swagger-ui
+  data and logs  {dir}/node1, {dir}/node1.log and so on
+
+{own}Kill the leader with `kill -9` and its process id: the other nodes continue, and it is restarted.
+If a node exits on its own, its error is printed here, and the other nodes continue without it.
+Ctrl-C drains and stops all nodes.
+"
+    );
+    if cluster.has_callers {
+        text.push_str("The settings have callers: send a token or an API key with each request.\n");
+    }
+    text
+}
