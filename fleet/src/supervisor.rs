@@ -32,7 +32,7 @@ const FREE_PORTS: &str = "\nmove all nodes to free ports, for instance with --po
 /// use catga_fleet::{ServerOptions, Servers, StatusAccess, supervise};
 ///
 /// let dir = std::path::Path::new("data");
-/// let servers = Servers::new(ServerOptions::cluster("order-cluster", dir), 5001);
+/// let servers = Servers::new(ServerOptions::cluster("shop", dir), 5001);
 /// let run = supervise(servers, dir, &StatusAccess::Open, |_, _| "ready\n".to_owned());
 /// ```
 ///

@@ -1,15 +1,15 @@
 //! Tests backups and restores of a cluster by the command line.
 
-mod operator;
-
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use catga_cli::client::{Call, Client};
 use catga_crash_test::compare_nodes;
-use catga_fleet::{Server, ServerOptions, Servers, Status};
-use operator::{PROGRAM, order, run, run_at, wait_until};
+use catga_fleet::{Server, ServerOptions, Servers};
 use serde_json::Value;
+
+use crate::operator::{order, run, run_at, voters, wait_until};
+use crate::program::PROGRAM;
 
 fn back_up(server: &Server) -> Result<String, String> {
     run_at(server, &["backup"], &[])
@@ -95,7 +95,6 @@ async fn a_lost_cluster_is_restored_from_its_backup() {
         servers.server_mut(number).spawn().expect("the node starts");
         servers.server_mut(number).wait_until_ready().await.expect("the node joins");
     }
-    let voters = |status: &Status| status.members.iter().filter(|it| it.has_vote).count();
     for server in servers.all() {
         wait_until(server, "three vote", |status| voters(status) == 3).await;
         assert_eq!(orders(server).await, before);

@@ -2,30 +2,27 @@
 //! repaired.
 
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use catga_crash_test::{Kill, KillTiming, Ledger, Plan, Target, audit, compare_nodes, run};
-use catga_fleet::{ServerOptions, Servers};
+use catga_fleet::Servers;
 use tempfile::TempDir;
 
 use super::frames::{Frames, flip};
-
-const PROGRAM: &str = env!("CARGO_BIN_EXE_order-cluster");
+use crate::operator::{self, start_cluster};
 
 /// Starts three nodes, places orders, and shuts the nodes down.
 async fn stopped_cluster() -> (TempDir, Servers, Arc<Ledger>) {
     let dir = tempfile::tempdir().expect("a directory");
-    let mut servers = Servers::start(ServerOptions::cluster(PROGRAM, dir.path())).await;
-    let servers_started = servers.as_mut().expect("the nodes start");
+    let mut servers = start_cluster(dir.path()).await;
     let kills = vec![Kill { orders: 300, target: Target::Leader, timing: KillTiming::UnderLoad }];
     let plan = Plan { clients: 8, orders: 1_000, kills, seed: fastrand::u64(..) };
     println!("seed {}", plan.seed);
-    let (ledger, report) = run(servers_started, &plan, |_| {}).await.expect("the crash test runs");
+    let (ledger, report) = run(&mut servers, &plan, |_| {}).await.expect("the crash test runs");
     assert!(report.passed(), "{report}");
-    servers_started.stop().await.expect("the nodes stop");
-    (dir, servers.expect("the nodes start"), ledger)
+    servers.stop().await.expect("the nodes stop");
+    (dir, servers, ledger)
 }
 
 /// Returns the only file of a short history.
@@ -35,11 +32,8 @@ fn history_file(data: &Path) -> PathBuf {
     paths.find(|path| path.extension().is_some_and(|end| end == "history")).expect("a history")
 }
 
-/// Runs `verify`. Returns whether it succeeded, and its output.
-fn verify(data: &Path) -> (bool, String) {
-    let output = Command::new(PROGRAM).arg("verify").arg(data).output().expect("the program runs");
-    let text = [output.stdout, output.stderr].concat();
-    (output.status.success(), String::from_utf8_lossy(&text).into_owned())
+fn verify(data: &Path) -> Result<String, String> {
+    operator::run(&["verify", data.to_str().expect("UTF-8")], &[])
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -52,8 +46,8 @@ async fn corrupt_history_of_a_follower_is_repaired_and_never_served() {
     let within = |record: usize| records[record].at + 24 + records[record].len / 2;
     for at in [within(records.len() / 2), 30, within(records.len() / 5)] {
         flip(&path, at);
-        let (is_valid, output) = verify(&data);
-        assert!(!is_valid && output.contains(".history"), "{at}: {output}");
+        let output = verify(&data).expect_err("the history is corrupt");
+        assert!(output.contains(".history"), "{at}: {output}");
         servers.spawn().expect("the nodes start");
         servers.wait_until_ready().await.expect("the nodes are ready");
         let (follower, since) = (&servers.all()[1], Instant::now());
@@ -71,8 +65,7 @@ async fn corrupt_history_of_a_follower_is_repaired_and_never_served() {
         let findings = compare_nodes(&servers).await;
         assert!(findings.is_empty(), "{at}: {findings}");
         servers.stop().await.expect("the nodes stop");
-        let (is_valid, output) = verify(&data);
-        assert!(is_valid, "{at}: {output}");
+        verify(&data).unwrap_or_else(|output| panic!("{at}: {output}"));
     }
 }
 

@@ -6,6 +6,8 @@ use catga_fleet::{ServerOptions, Servers};
 use fastrand::Rng;
 use tempfile::TempDir;
 
+use crate::program::PROGRAM;
+
 /// A passed crash test, with the service still running.
 pub(crate) struct PassedTest {
     _dir: TempDir,
@@ -101,8 +103,6 @@ impl fmt::Display for PassedTest {
         write!(f, "seed {}: {}", self.seed, self.report)
     }
 }
-
-const PROGRAM: &str = env!("CARGO_BIN_EXE_order-cluster");
 
 /// The logs of all processes since they started last.
 fn logs(servers: &Servers) -> String {

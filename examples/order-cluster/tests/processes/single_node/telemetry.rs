@@ -3,8 +3,8 @@ use std::net::{Ipv4Addr, TcpListener};
 
 use serde_json::{Value, json};
 
-use super::client::post;
-use super::program::Program;
+use crate::http::post;
+use crate::program::Program;
 
 #[test]
 fn a_slow_order_is_logged_as_json_and_its_spans_are_sent_before_the_exit() {

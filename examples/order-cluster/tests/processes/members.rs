@@ -1,15 +1,15 @@
 //! Tests changes of the membership by the command line.
 
-mod operator;
-
 use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
 
 use catga_cli::client::{Call, Client};
 use catga_crash_test::compare_nodes;
-use catga_fleet::{Server, ServerOptions, Servers, Status, free_port};
-use operator::{PROGRAM, order, run, run_at, wait_until};
+use catga_fleet::{Server, ServerOptions, Servers, free_port};
+
+use crate::operator::{order, run, run_at, start_cluster, voters, wait_until};
+use crate::program::{PROGRAM, signal};
 
 /// Runs `members` against a node.
 fn members(server: &Server, words: &[&str]) -> Result<String, String> {
@@ -29,15 +29,10 @@ async fn wait_until_live(server: &Server) {
         .expect("the node responds while it waits for its peers");
 }
 
-fn voters(status: &Status) -> usize {
-    status.members.iter().filter(|member| member.has_vote).count()
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_that_lost_its_disk_is_replaced() {
     let dir = tempfile::tempdir().expect("a directory");
-    let mut servers =
-        Servers::start(ServerOptions::cluster(PROGRAM, dir.path())).await.expect("the node starts");
+    let mut servers = start_cluster(dir.path()).await;
     order(&servers.all()[0], "a-1").await;
     let (leader, _) = servers.leader().await.expect("a leader");
     let other = (leader + 1) % 3;
@@ -99,8 +94,7 @@ async fn a_node_that_lost_its_disk_is_replaced() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_cluster_grows_and_shrinks() {
     let dir = tempfile::tempdir().expect("a directory");
-    let servers =
-        Servers::start(ServerOptions::cluster(PROGRAM, dir.path())).await.expect("the node starts");
+    let servers = start_cluster(dir.path()).await;
     let first = &servers.all()[0];
     order(first, "a-1").await;
     let mut joined = Vec::new();
@@ -178,8 +172,7 @@ async fn a_node_joins_from_another_machine() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_admin_token_of_each_local_node_is_found() {
     let dir = tempfile::tempdir().expect("a directory");
-    let servers =
-        Servers::start(ServerOptions::cluster(PROGRAM, dir.path())).await.expect("the node starts");
+    let servers = start_cluster(dir.path()).await;
     let above = dir.path().to_str().expect("UTF-8");
     for server in servers.all() {
         let (at, name) = (format!("http://{}", server.address()), &*server.options().node);
@@ -191,8 +184,7 @@ async fn the_admin_token_of_each_local_node_is_found() {
 #[tokio::test(flavor = "multi_thread")]
 async fn errors_of_membership_changes_say_what_to_do() {
     let dir = tempfile::tempdir().expect("a directory");
-    let servers =
-        Servers::start(ServerOptions::cluster(PROGRAM, dir.path())).await.expect("the node starts");
+    let servers = start_cluster(dir.path()).await;
     let [one, two, _] = servers.all() else { panic!("three were started") };
 
     let why = members(one, &["remove", "node9"]).expect_err("no such member");
@@ -235,8 +227,7 @@ async fn a_signal_stops_a_node_that_waits_for_its_peers() {
     server.spawn().expect("the node starts");
     wait_until_live(&server).await;
     let pid = server.pid().expect("the program runs").to_string();
-    let sent = std::process::Command::new("kill").args(["-TERM", &pid]).status();
-    assert!(sent.expect("kill runs").success());
+    signal("-TERM", &pid);
     let (status, output) = server.wait_until_exited().await.expect("the node exits");
     assert!(status.success(), "{status}: {output}");
 }

@@ -1,13 +1,12 @@
 //! Tests a leader that is paused, like a suspended machine, and resumed after another node was elected. Its pending
 //! commands must have correct outcomes, and none of its answers may be stale.
 
-#[path = "paused/round.rs"]
 mod round;
 
 use catga_crash_test::compare_nodes;
-use catga_fleet::{ServerOptions, Servers};
 
 use self::round::{Outcomes, Round};
+use crate::operator::start_cluster;
 
 /// How often a leader is paused.
 const ROUNDS: usize = 6;
@@ -18,8 +17,7 @@ async fn a_resumed_leader_is_deposed_and_returns_no_stale_answers() {
     println!("seed {seed}");
     let mut rng = fastrand::Rng::with_seed(seed);
     let dir = tempfile::tempdir().expect("a directory");
-    let options = ServerOptions::cluster(env!("CARGO_BIN_EXE_order-cluster"), dir.path());
-    let mut servers = Servers::start(options).await.expect("the node starts");
+    let mut servers = start_cluster(dir.path()).await;
     let mut outcomes = Outcomes::default();
     for number in 0..ROUNDS {
         let round = Round::new(&mut servers, number, rng.fork()).await;

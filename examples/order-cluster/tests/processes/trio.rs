@@ -1,20 +1,12 @@
 //! Tests the order service with three nodes that one process runs.
 
-#[path = "process/client.rs"]
-mod http;
-#[path = "trio/runner.rs"]
-mod runner;
-#[path = "trio/settings.rs"]
 mod settings;
-#[path = "trio/start_errors.rs"]
 mod start_errors;
-#[path = "trio/stops.rs"]
 mod stops;
 
 use std::fs;
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, TcpListener, TcpStream};
-use std::process::Command;
 use std::time::Duration;
 
 use catga::{Catga, Cluster, InCluster};
@@ -23,8 +15,8 @@ use catga_fleet::{ServerOptions, Servers, free_port};
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
-use self::http::{get, post};
-use self::runner::{Runner, WAIT, program, run};
+use crate::http::{get, post};
+use crate::program::{PROGRAM, Program, WAIT, run, signal};
 
 fn order(port: u16, key: &str) -> Value {
     let new = json!({"productId": "PROD-001", "quantity": 2, "customerId": "ann"});
@@ -41,7 +33,7 @@ fn orders(port: u16) -> Value {
 #[test]
 fn three_nodes_form_a_cluster_and_restart_with_their_data() {
     let dir = tempfile::tempdir().expect("a directory");
-    let (mut runner, output) = Runner::start(&dir);
+    let (mut runner, output) = Program::start_all(&dir);
     let ports = [1, 2, 3].map(|number| runner.port_of(number));
     for line in ports.map(|port| format!("http://localhost:{port}")) {
         assert!(output.contains(&line), "{output}");
@@ -78,7 +70,7 @@ fn three_nodes_form_a_cluster_and_restart_with_their_data() {
     }
 
     // The cluster restarts on other ports.
-    let (mut runner, _) = Runner::start(&dir);
+    let (mut runner, _) = Program::start_all(&dir);
     assert_eq!(orders(runner.port_of(3)), json!(placed));
     order(runner.port_of(2), "a-new");
     runner.signal("-INT");
@@ -91,7 +83,7 @@ fn three_nodes_form_a_cluster_and_restart_with_their_data() {
 async fn nodes_that_shut_down_under_load_answer_all_accepted_requests() {
     let dir = tempfile::tempdir().expect("a directory");
     let first = free_port(3);
-    let options = ServerOptions::cluster(env!("CARGO_BIN_EXE_order-cluster"), dir.path());
+    let options = ServerOptions::cluster(PROGRAM, dir.path());
     let [one, two, three] = &mut *Servers::new(options, first).into_vec() else {
         panic!("a cluster has three nodes");
     };
@@ -134,7 +126,7 @@ async fn order_until_shutdown(port: u16) -> Vec<Answer> {
 #[test]
 fn a_node_that_exits_is_reported_and_the_others_continue() {
     let dir = tempfile::tempdir().expect("a directory");
-    let (mut runner, welcome) = Runner::start(&dir);
+    let (mut runner, welcome) = Program::start_all(&dir);
     order(runner.port_of(1), "a-1");
     fs::remove_dir_all(dir.path().join("node2")).expect("removed");
     // The node detects the missing directory when it writes.
@@ -165,7 +157,7 @@ fn a_node_that_exits_is_reported_and_the_others_continue() {
 #[test]
 fn removed_nodes_exit_and_the_last_one_is_drained() {
     let dir = tempfile::tempdir().expect("a directory");
-    let (mut runner, _) = Runner::start(&dir);
+    let (mut runner, _) = Program::start_all(&dir);
     order(runner.port_of(1), "a-1");
     let at = format!("http://localhost:{}", runner.port_of(1));
     let remove = |name| run(&["members", "--at", &at, "remove", name], &[], dir.path());
@@ -192,14 +184,13 @@ fn kill(welcome: &str, node: &str) {
     let line = welcome.lines().find(|line| line.trim_start().starts_with(node));
     let mut words = line.expect("the node is listed").split_whitespace();
     let pid = words.find(|word| *word == "process").and_then(|_| words.next());
-    let killed = Command::new("kill").args(["-9", pid.expect("a number")]).status();
-    assert!(killed.expect("the program runs").success());
+    signal("-9", pid.expect("a number"));
 }
 
 #[test]
 fn a_killed_node_is_restarted_and_the_others_go_on() {
     let dir = tempfile::tempdir().expect("a directory");
-    let (mut runner, welcome) = Runner::start(&dir);
+    let (mut runner, welcome) = Program::start_all(&dir);
     let first = order(runner.port_of(2), "a-1");
     let leads = welcome.lines().find(|line| line.ends_with("leader")).expect("a leader");
     let leader = leads.split_whitespace().next().expect("a name");
@@ -227,12 +218,12 @@ fn a_killed_node_is_restarted_and_the_others_go_on() {
 #[test]
 fn the_others_serve_while_a_node_cannot_start() {
     let dir = tempfile::tempdir().expect("a directory");
-    let (mut runner, _) = Runner::start(&dir);
+    let (mut runner, _) = Program::start_all(&dir);
     let first = order(runner.port_of(1), "a-1");
     runner.signal("-TERM");
     runner.wait();
     fs::remove_dir_all(dir.path().join("node1")).expect("removed");
-    let mut runner = Runner::spawn(&dir, runner.port);
+    let mut runner = Program::spawn_all(&dir, runner.port, &[], &[]);
     let output = runner.read_until("; the other nodes continue");
     assert!(output.contains("node1 ended") && output.contains("remove node1"), "{output}");
     assert_eq!(orders(runner.port_of(2)), json!([first]));
@@ -266,7 +257,7 @@ fn peers_use_tls_on_the_http_port() {
     assert_eq!(code, 1, "existing files are not overwritten: {output}");
     assert!(output.contains("ca.pem"), "{output}");
 
-    let mut runner = Runner::spawn_with(&dir, free_port(3), &["--tls", certificates]);
+    let mut runner = Program::spawn_all(&dir, free_port(3), &["--tls", certificates], &[]);
     runner.read_until("Ctrl-C drains");
     let ports = [1, 2, 3].map(|number| runner.port_of(number));
     let placed: Vec<_> = ports.iter().map(|port| order(*port, &format!("a-{port}"))).collect();
@@ -314,13 +305,13 @@ fn peers_use_tls_on_the_http_port() {
 #[test]
 fn nodes_exit_with_their_parent_process() {
     let dir = tempfile::tempdir().expect("a directory");
-    let (mut runner, _) = Runner::start(&dir);
+    let (mut runner, _) = Program::start_all(&dir);
     runner.signal("-KILL");
     runner.wait();
     runner.wait_until_nodes_exited();
     // A signal during startup stops the nodes too.
     let dir = tempfile::tempdir().expect("a directory");
-    let mut runner = Runner::spawn(&dir, free_port(3));
+    let mut runner = Program::spawn_all(&dir, free_port(3), &[], &[]);
     WAIT.blocking_until("a node is starting", || dir.path().join("node3.log").exists());
     runner.signal("-TERM");
     let (status, output) = runner.wait();

@@ -5,9 +5,6 @@
 //! 50,000 acknowledged orders. Afterwards every order is on every node exactly once. A debug build has
 //! all of the kills and an eighth of the orders.
 
-#![allow(clippy::print_stdout, reason = "the seed is needed to repeat a run")]
-
-#[path = "crashes/harness.rs"]
 mod harness;
 
 use std::time::Duration;

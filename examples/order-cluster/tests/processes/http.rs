@@ -1,3 +1,5 @@
+//! A blocking HTTP client, which needs no runtime.
+
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, TcpStream};
 use std::time::Duration;
@@ -10,7 +12,6 @@ pub(crate) struct Answer {
     pub(crate) status: u16,
     headers: Vec<(String, String)>,
     pub(crate) body: Value,
-    #[allow(dead_code, reason = "not each program of tests reads it")]
     pub(crate) text: String,
 }
 

@@ -1,36 +1,22 @@
-//! Runs the command line of an operator, and sends requests to the nodes.
+//! Starts nodes, runs the command line of an operator, and sends requests.
 
-use std::process::Command;
+use std::path::Path;
 use std::time::Duration;
 
 use catga_cli::client::{Answer, Call, Client};
-use catga_fleet::{Server, Status};
+use catga_fleet::{Server, ServerOptions, Servers, Status};
 use order_cluster::messages::CreateOrder;
 
-pub(crate) const PROGRAM: &str = env!("CARGO_BIN_EXE_order-cluster");
+use crate::program::{PROGRAM, command};
 
-/// Variables that the program must not inherit from the environment of the tests.
-const REMOVED_VARIABLES: [&str; 11] = [
-    "ADMIN_TOKEN",
-    "BACKUP_DIR",
-    "BACKUP_KEEP",
-    "BIND",
-    "CLUSTER_ADDRESS",
-    "CLUSTER_MEMBERS",
-    "CLUSTER_TLS_CA",
-    "DATA_DIR",
-    "JOIN_TOKEN",
-    "NODE_ID",
-    "PORT",
-];
+/// Starts three nodes with their data in `dir`, and waits until they are ready.
+pub(crate) async fn start_cluster(dir: &Path) -> Servers {
+    Servers::start(ServerOptions::cluster(PROGRAM, dir)).await.expect("the nodes start")
+}
 
 /// Runs the program. Returns its standard output, or all of its output if it fails.
 pub(crate) fn run(words: &[&str], variables: &[(&str, &str)]) -> Result<String, String> {
-    let mut command = Command::new(PROGRAM);
-    for name in REMOVED_VARIABLES {
-        command.env_remove(name);
-    }
-    let output = command.args(words).envs(variables.iter().copied()).output();
+    let output = command(PROGRAM, words, variables, None).output();
     let output = output.expect("the program runs");
     let text = |bytes| String::from_utf8(bytes).expect("UTF-8");
     match output.status.success() {
@@ -64,4 +50,8 @@ pub(crate) async fn wait_until(server: &Server, what: &str, condition: impl Fn(&
         }
     });
     waited.await.unwrap_or_else(|_| panic!("timed out waiting until {what}"));
+}
+
+pub(crate) fn voters(status: &Status) -> usize {
+    status.members.iter().filter(|member| member.has_vote).count()
 }

@@ -8,7 +8,7 @@ use catga_fleet::free_port;
 use serde_json::json;
 
 use crate::http::{get, post};
-use crate::runner::{Runner, WAIT};
+use crate::program::{Program, WAIT};
 
 #[test]
 fn all_nodes_read_the_file_and_their_leader_is_shown() {
@@ -20,7 +20,7 @@ fn all_nodes_read_the_file_and_their_leader_is_shown() {
         ("CATGA_CONFIG", file.to_str().expect("Unicode")),
         ("CATGA__NODE__DATA_DIR", dir.path().to_str().expect("Unicode")),
     ];
-    let mut runner = Runner::spawn_with_variables(&dir, free_port(3), &[], &variables);
+    let mut runner = Program::spawn_all(&dir, free_port(3), &[], &variables);
     let output = runner.read_until("The settings have callers");
     assert!(output.contains("   leader\n"), "{output}");
     let new = json!({"productId": "PROD-001", "quantity": 1});
@@ -40,7 +40,7 @@ fn a_starting_node_allows_the_origins_of_the_file() {
     fs::write(&file, "node.name = 'node1'\nhttp.cors_origins = ['https://shop.example']")
         .expect("written");
     let variables = [("CATGA_CONFIG", file.to_str().expect("Unicode"))];
-    let node = Runner::spawn_with_variables(&dir, free_port(3), &[], &variables);
+    let node = Program::spawn_all(&dir, free_port(3), &[], &variables);
     WAIT.blocking_until("it listens", || {
         TcpStream::connect((Ipv4Addr::LOCALHOST, node.port)).is_ok()
     });

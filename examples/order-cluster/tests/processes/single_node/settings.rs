@@ -6,11 +6,12 @@ use std::net::{Ipv4Addr, TcpListener};
 use serde_json::{Value, json};
 use tempfile::NamedTempFile;
 
-use super::client::{get, post};
-use super::program::{Program, WAIT};
+use crate::http::{get, post};
+use crate::program::{Program, WAIT, run_to_end};
 
 /// The public key of an issuer, and its tokens for two users.
-const ISSUER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/process/issuer.json");
+const ISSUER: &str =
+    concat!(env!("CARGO_MANIFEST_DIR"), "/tests/processes/single_node/issuer.json");
 
 const SINGLE: [&str; 2] = ["--nodes", "1"];
 
@@ -106,13 +107,14 @@ fn errors_of_the_file_name_their_line_before_data_is_opened() {
         ("http.rate.burst = 5", "needs either"),
         ("http.api_keys.file = ''", "is blank"),
         ("cluster.id = 'other'", "always `order-cluster`"),
+        ("http.tokens.tenant_claim = 'org'", "no tenants"),
     ] {
         let file = file_with(&format!("\n{line}"));
         let variables =
             [naming(&file), ("DATA_DIR", data.to_str().expect("Unicode")), ("PORT", "0")];
-        let (status, output) = Program::run_to_end(&SINGLE, &variables);
+        let (code, output) = run_to_end(&SINGLE, &variables);
         let place = format!("{}:2", file.path().display());
-        assert!(!status.success() && output.contains(&place) && output.contains(why), "{output}");
+        assert!(code == 1 && output.contains(&place) && output.contains(why), "{output}");
         assert!(!data.exists(), "{line}");
     }
 }

@@ -1,20 +1,17 @@
 //! Tests a single node of the order service over HTTP.
 
-mod process {
-    pub(crate) mod client;
-    mod doctor;
-    pub(crate) mod program;
-    mod settings;
-    mod telemetry;
-}
+mod doctor;
+mod settings;
+mod telemetry;
 
 use std::fs::File;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use process::client::{Answer, get, post};
-use process::program::{Program, WAIT};
 use serde_json::{Value, json};
+
+use crate::http::{Answer, get, post};
+use crate::program::{PROGRAM, Program, WAIT, run_to_end};
 
 fn order_of(answer: &Answer) -> Value {
     assert_eq!(answer.status, 201, "{answer:?}");
@@ -170,15 +167,23 @@ fn a_blocked_log_does_not_affect_requests() {
 fn errors_name_ports_in_use_and_invalid_options() {
     let program = Program::start();
     let port = program.port.to_string();
-    let (status, output) = Program::run_to_end(&[], &[("PORT", &port)]);
-    assert!(!status.success());
+    let (code, output) = run_to_end(&[], &[("PORT", &port)]);
+    assert_eq!(code, 1, "{output}");
     assert!(output.contains(&port) && output.contains("PORT"), "{output}");
-    let (status, output) = Program::run_to_end(&[], &[("PORT", "99999")]);
-    assert!(!status.success() && output.contains("99999"), "{output}");
+    let (code, output) = run_to_end(&[], &[("PORT", "99999")]);
+    assert!(code == 1 && output.contains("99999"), "{output}");
     for options in [&["--nodes", "4"][..], &["--node", "1"], &["--nodes"]] {
-        let (status, output) = Program::run_to_end(options, &[]);
-        assert_eq!(status.code(), Some(2), "{options:?}");
+        let (code, output) = run_to_end(options, &[]);
+        assert_eq!(code, 2, "{options:?}");
         assert!(output.contains("--nodes"), "{output}");
+    }
+}
+
+#[test]
+fn options_that_conflict_with_the_demo_are_rejected() {
+    for options in [&["--kills", "2"][..], &["--demo", "--memory"], &["--demo", "dump"]] {
+        let (code, output) = run_to_end(options, &[]);
+        assert_eq!(code, 2, "{options:?}: {output}");
     }
 }
 
@@ -192,9 +197,8 @@ fn a_server_does_not_run_open_if_a_variable_was_meant_to_close_it() {
         ("catga_http_api_keys_file", "x", "has no effect"),
         ("CATGA_CONFIG", "", "is blank"),
     ] {
-        let (status, output) =
-            Program::run_to_end(&["--nodes", "1"], &[("PORT", "0"), (name, value)]);
-        assert!(!status.success() && output.contains(name) && output.contains(why), "{output}");
+        let (code, output) = run_to_end(&["--nodes", "1"], &[("PORT", "0"), (name, value)]);
+        assert!(code == 1 && output.contains(name) && output.contains(why), "{output}");
     }
 }
 
@@ -206,9 +210,8 @@ fn invalid_variables_are_named_and_blank_ones_ignored() {
         ("BACKUP_DIR", "'/backups'"),
         ("ADMIN_TOKEN", " "),
     ] {
-        let (status, output) =
-            Program::run_to_end(&["--nodes", "1"], &[("PORT", "0"), (name, value)]);
-        assert!(!status.success() && output.contains(name), "{name}={value}: {output}");
+        let (code, output) = run_to_end(&["--nodes", "1"], &[("PORT", "0"), (name, value)]);
+        assert!(code == 1 && output.contains(name), "{name}={value}: {output}");
     }
     let blank = ["BACKUP_DIR", "BACKUP_KEEP", "BIND", "NODE_ID", "TOKIO_WORKER_THREADS"];
     let blank = blank.map(|name| (name, " "));
@@ -232,7 +235,7 @@ fn the_log_has_the_data_directory_and_the_durability() {
 fn doctor_checks_the_machine_without_changes() {
     let dir = tempfile::tempdir().expect("a directory");
     let doctor = |data: &Path| {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_order-cluster"));
+        let mut command = Command::new(PROGRAM);
         command.args(["doctor", "--nodes", "1"]).env("DATA_DIR", data);
         let output = command.output().expect("the program runs");
         (output.status.code(), String::from_utf8_lossy(&output.stdout).into_owned())
@@ -249,7 +252,7 @@ fn doctor_checks_the_machine_without_changes() {
 }
 
 fn demo(data: &Path) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_order-cluster"));
+    let mut command = Command::new(PROGRAM);
     command.args(["--nodes", "1", "--demo", "--kills", "2"]);
     command.env("DATA_DIR", data).env_remove("RUST_LOG").stdin(Stdio::null());
     command

@@ -7,10 +7,12 @@ use catga_fleet::{ServerOptions, Servers};
 use serde_json::json;
 use tokio::task::JoinSet;
 
+use crate::program::PROGRAM;
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_member_that_stops_under_load_logs_no_error() {
     let dir = tempfile::tempdir().expect("a directory");
-    let options = ServerOptions::cluster(env!("CARGO_BIN_EXE_order-cluster"), dir.path());
+    let options = ServerOptions::cluster(PROGRAM, dir.path());
     let options = options.into_iter().map(|options| options.variable("DRAIN_WAIT", "50ms"));
     let mut servers = Servers::start(options.collect()).await.expect("they start");
     let mut load = JoinSet::new();

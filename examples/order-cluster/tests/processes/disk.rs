@@ -1,14 +1,8 @@
 //! Tests the order service with a corrupt, shared, removed or full disk.
 
-#![allow(clippy::print_stdout, reason = "the seed is needed to repeat a run")]
-
-#[path = "disk/cluster.rs"]
 mod cluster;
-#[path = "disk/frames.rs"]
 mod frames;
-#[path = "disk/mount.rs"]
 mod mount;
-#[path = "disk/rig.rs"]
 mod rig;
 
 use std::fs;

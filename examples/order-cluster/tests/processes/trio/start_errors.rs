@@ -137,7 +137,7 @@ fn invalid_variables_are_reported_before_data_is_opened() {
 #[test]
 fn data_of_another_node_or_cluster_is_rejected() {
     let dir = tempfile::tempdir().expect("a directory");
-    let (mut runner, _) = Runner::start(&dir);
+    let (mut runner, _) = Program::start_all(&dir);
     order(runner.port_of(1), "a-1");
     runner.signal("-TERM");
     assert!(runner.wait().0.success());
@@ -159,10 +159,7 @@ fn data_of_another_node_or_cluster_is_rejected() {
     let output = error_of(&[], &[("NODE_ID", "node1")], &node);
     assert!(output.contains("`other`") && output.contains("`order-cluster`"), "{output}");
     // The runner names the node with the error.
-    let mut command = program(&["--port", &first], &[], other.path());
-    let ended = command.output().expect("the program runs");
-    let output = String::from_utf8_lossy(&ended.stderr);
-    assert_eq!(ended.status.code(), Some(1), "{output}");
+    let output = error_of(&[], &[], other.path());
     for part in ["node1 ended", "`other`", "a directory of its own"] {
         assert!(output.contains(part), "no {part}: {output}");
     }

@@ -7,10 +7,9 @@ use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::Command;
 
-use super::client::get;
-use super::program::Program;
+use crate::http::get;
+use crate::program::{PROGRAM, Program, run_to_end};
 
-const PROGRAM: &str = env!("CARGO_BIN_EXE_order-cluster");
 const SINGLE: [&str; 2] = ["--nodes", "1"];
 
 /// `doctor` for the data directory `data` in `dir`.
@@ -41,8 +40,8 @@ fn no_cluster_starts_in_the_data_of_a_single_node() {
     run_with("DATA_DIR", &data);
     expect(doctor(PROGRAM, dir.path()).args(SINGLE), 0, "0 errors");
     expect(&mut doctor(PROGRAM, dir.path()), 1, "--nodes 1");
-    let (status, log) = Program::run_to_end(&[], &[("DATA_DIR", &data.to_string_lossy())]);
-    assert!(!status.success() && log.contains("has the data of one node"), "{log}");
+    let (code, log) = run_to_end(&[], &[("DATA_DIR", &data.to_string_lossy())]);
+    assert!(code == 1 && log.contains("has the data of one node"), "{log}");
     assert!(!data.join("node1").exists());
 }
 
@@ -58,8 +57,8 @@ fn an_interrupted_copy_of_the_log_is_refused() {
     for len in [300, 0] {
         file.set_len(len).expect("cut");
         expect(Command::new(PROGRAM).arg("verify").arg(data), 1, "cut short");
-        let (status, log) = Program::run_to_end(&SINGLE, &[("DATA_DIR", &data.to_string_lossy())]);
-        assert!(!status.success() && log.contains(FIRST) && log.contains("cut short"), "{log}");
+        let (code, log) = run_to_end(&SINGLE, &[("DATA_DIR", &data.to_string_lossy())]);
+        assert!(code == 1 && log.contains(FIRST) && log.contains("cut short"), "{log}");
     }
 }
 
@@ -84,8 +83,8 @@ fn a_link_without_a_target_is_named() {
     symlink("unmounted", &data).expect("a link");
     expect(&mut doctor(PROGRAM, dir.path()), 1, "symbolic link");
     expect(doctor(PROGRAM, dir.path()).args(SINGLE), 1, "symbolic link to unmounted");
-    let (status, log) = Program::run_to_end(&SINGLE, &[("DATA_DIR", &data.to_string_lossy())]);
-    assert!(!status.success() && log.contains("symbolic link to unmounted"), "{log}");
+    let (code, log) = run_to_end(&SINGLE, &[("DATA_DIR", &data.to_string_lossy())]);
+    assert!(code == 1 && log.contains("symbolic link to unmounted"), "{log}");
 }
 
 #[test]

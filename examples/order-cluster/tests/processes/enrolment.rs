@@ -1,7 +1,5 @@
 //! Tests join tokens by the command line, with real processes.
 
-mod operator;
-
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
@@ -11,8 +9,10 @@ use catga::enrolment::{Base64, JoinRequest, JoinToken};
 use catga_cli::certificates::{CA, CA_KEY};
 use catga_cli::client::{Call, Client};
 use catga_fleet::{Server, ServerOptions, Servers, Status, free_port};
-use operator::{PROGRAM, order, run, run_at, wait_until};
 use order_cluster::CLUSTER;
+
+use crate::operator::{order, run, run_at, wait_until};
+use crate::program::PROGRAM;
 
 /// A cluster with TLS. All nodes but the third have the key of the CA.
 struct Cluster {

@@ -5,13 +5,12 @@ use std::time::{Duration, SystemTime};
 
 use catga_cli::client::{Answer, Call, Client, RequestError};
 use catga_fleet::{Server, ServerError, ServerOptions};
-use catga_testkit::Wait;
 use order_cluster::messages::CreateOrder;
 use order_cluster::order::Order;
-
 use tempfile::TempDir;
 
-use crate::frames::Frames;
+use super::frames::Frames;
+use crate::program::{PROGRAM, WAIT};
 
 /// A node with its own data directory, and the orders that it acknowledged.
 pub(crate) struct Rig {
@@ -25,7 +24,7 @@ pub(crate) struct Rig {
 }
 
 pub(crate) fn options(data: &Path) -> ServerOptions {
-    ServerOptions::new(env!("CARGO_BIN_EXE_order-cluster"), data)
+    ServerOptions::new(PROGRAM, data)
 }
 
 impl Rig {
@@ -106,8 +105,6 @@ pub(crate) fn startup_error<T: std::fmt::Debug>(started: Result<T, ServerError>)
         other => panic!("the start must fail, but returned {other:?}"),
     }
 }
-
-const WAIT: Wait = Wait::secs(30).every_ms(10);
 
 /// Returns the contents of all files below `dir`.
 pub(crate) fn files(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {

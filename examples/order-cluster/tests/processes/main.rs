@@ -1,0 +1,22 @@
+//! Tests the order service as processes.
+//!
+//! [`program`] starts it as a user does, with its output in pipes. `catga_fleet::Servers` run the nodes that tests
+//! kill and restart, and [`operator`] acts on those.
+
+#![allow(
+    clippy::print_stdout,
+    reason = "seeds repeat a run, and docs/benchmarks.md quotes a result"
+)]
+
+mod backup;
+mod crashes;
+mod disk;
+mod enrolment;
+mod http;
+mod members;
+mod operator;
+mod paused;
+mod program;
+mod rolling;
+mod single_node;
+mod trio;
