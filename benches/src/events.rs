@@ -12,6 +12,9 @@ pub(crate) mod keys;
 mod long_stream;
 mod people;
 mod read_back;
+// Not a dependency: the testkit enables the test clock of tokio, which all subjects would then run on.
+#[allow(unreachable_pub, reason = "the testkit exports it")]
+#[path = "../../crates/testkit/src/skipping_host.rs"]
 mod skipping_host;
 mod snapshot;
 

@@ -102,7 +102,7 @@ pub(super) fn run_within<T>(limit: Duration, case: impl Future<Output = Result<T
 
 impl Shop {
     pub(super) async fn start(dir: &Path, patience: Duration) -> Result<Self> {
-        Self::start_on(SkippingHost::current(), dir.to_owned(), patience).await
+        Self::start_on(SkippingHost::current().with_real_costs(), dir.to_owned(), patience).await
     }
 
     async fn start_on(host: SkippingHost, dir: PathBuf, patience: Duration) -> Result<Self> {

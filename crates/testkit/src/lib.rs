@@ -80,6 +80,8 @@
 //! [`run`](run()) gives a test a [`VirtualHost`]: a day passes at once, the wall clock can go backwards,
 //! the machine can crash. The same seed gives the same run, with the same [`Trace`].
 //!
+//! A test with real sockets puts the clocks of a [`SkippingHost`] forward instead.
+//!
 //! # Simulated disks
 //!
 //! The files of the machine are on a [`SimDisk`](disk::SimDisk). It loses unsynced changes in a
@@ -110,6 +112,7 @@ pub mod disk;
 pub mod network;
 mod process;
 mod run;
+mod skipping_host;
 mod tasks;
 mod trace;
 mod virtual_host;
@@ -123,6 +126,7 @@ pub use golden::Golden;
 pub use personal::encrypted;
 pub use run::run;
 pub use saga::{SagaEnd, SagaTest};
+pub use skipping_host::SkippingHost;
 pub use then::Then;
 pub use trace::Trace;
 pub use virtual_host::VirtualHost;

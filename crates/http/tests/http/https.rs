@@ -136,11 +136,11 @@ async fn one_port_serves_https_and_plain_probes_with_a_renewed_certificate() {
         stream.get_ref().1.peer_certificates().expect("it has one")[0].clone()
     };
     fs::write(dir.path().join("key.pem"), ca.issue("", &[]).1.serialize_pem()).expect("written");
-    served.host.advance(1);
+    served.skip_secs(1);
     assert_eq!(presented().await, first, "half of a renewal changes nothing");
     assert!(served.get("/health", &[]).await.text().contains("is not a usable key"));
     let (_, second) = ca.certify(dir.path());
-    served.host.advance(1);
+    served.skip_secs(1);
     assert_eq!(presented().await, second);
 }
 
@@ -199,7 +199,7 @@ async fn a_client_certificate_is_a_caller_while_its_ca_is_trusted() {
     };
     assert_eq!(status().await, 200);
     fs::write(&clients, other.0.pem()).expect("it is written");
-    served.host.advance(30);
+    served.skip_secs(30);
     assert_eq!(status().await, 401);
 }
 

@@ -169,7 +169,7 @@ async fn a_lasting_response_ends_with_its_credential_or_the_server() {
     };
     let (kept, revoked) = (open(&kept).await, open(&revoked).await);
     fs::write(&file, without_revoked).expect("it is written");
-    served.host.advance(60);
+    served.skip_secs(60);
     assert_eq!(complete(revoked).await.text(), "ended");
     served.serving.stop();
     assert_eq!(complete(kept).await.text(), "draining");

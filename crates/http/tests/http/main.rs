@@ -5,7 +5,6 @@ mod bodies;
 mod callers;
 mod calls;
 mod client;
-mod clock;
 mod configuration;
 mod fuzz;
 mod history;

@@ -57,7 +57,7 @@ async fn each_caller_has_its_own_buckets() {
     );
     let wait = limited.header("retry-after").and_then(|wait| wait.parse().ok()).expect("seconds");
     assert!((3000..=3600).contains(&wait), "{wait}");
-    served.host.advance(wait);
+    served.skip_secs(wait);
     assert_eq!(statuses(&served, 2, "GET /me", &user).await, [200, 429]);
 }
 
@@ -99,7 +99,7 @@ async fn after_too_many_wrong_credentials_only_remembered_ones_are_checked() {
     assert_eq!(send(1, &new, "192.0.2.1").await, [429], "its signature is not checked");
     assert_eq!(served.get("/me", &[("x-forwarded-for", "192.0.2.1")]).await.status, 200);
     assert_eq!(send(1, &new, "192.0.2.2").await, [200]);
-    served.host.advance(1800);
+    served.skip_secs(1800);
     assert_eq!(send(2, &wrong, "192.0.2.1").await, [401, 429]);
 }
 

@@ -187,7 +187,7 @@ async fn a_live_query_sends_each_new_reply_until_the_server_drains() {
     let mut live = EventSource::open(&served, &format!("/orders/{order}/live"), &[ANN]).await;
     assert_eq!(live.data().await["shipments"], 0);
     served.place(&[BOB], "milk").await;
-    served.host.advance(15);
+    served.skip_secs(15);
     assert_eq!(live.block().await.as_deref(), Some(":"), "another order is no change");
     for shipments in 1..=2 {
         served.ship(&order).await;
@@ -285,7 +285,7 @@ async fn the_streams_of_a_caller_are_limited_and_end_with_its_key() {
     EventSource::open(&served, &format!("/orders/{other}/live"), &[BOB]).await;
 
     fs::write(&file, "").expect("it is written");
-    served.host.advance(60);
+    served.skip_secs(60);
     for source in &mut sources {
         assert_eq!(
             (source.event().await.as_deref(), source.event().await),
@@ -323,7 +323,7 @@ async fn a_stream_ends_with_the_problem_once_its_query_is_denied() {
         sources.push(source);
     }
     IS_BANNED.store(true, Ordering::Relaxed);
-    served.host.advance(60);
+    served.skip_secs(60);
     // The events end by the clock, and the live query by the effect that follows.
     for source in sources.iter_mut().rev() {
         let event = source.event().await.expect("the problem");

@@ -3,18 +3,19 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::http::request::Parts;
 use catga::prelude::*;
 use catga::{Backend, Builder, Context, Layer};
 use catga_http::{AuthenticationError, Page, Paged, Principal, Routes, Server, get, post};
+use catga_testkit::SkippingHost;
 use serde_json::json;
 use tokio::net::TcpStream;
 use utoipa::ToSchema;
 
 use crate::admin::{TOKEN, token};
 use crate::client::{Headers, complete, request};
-use crate::clock::AdvancedHost;
 use crate::serving::{Serving, serve_routes};
 use crate::shop::TestResponse;
 
@@ -243,7 +244,7 @@ pub(crate) async fn by_header(request: &Parts) -> Result<Option<Principal>, Auth
 /// The service at a port, with an admin token.
 pub(crate) struct Served {
     pub(crate) node: Node,
-    pub(crate) host: Arc<AdvancedHost>,
+    pub(crate) host: Arc<SkippingHost>,
     pub(crate) address: SocketAddr,
     pub(crate) serving: Serving,
 }
@@ -258,11 +259,16 @@ impl Served {
         routes: Routes,
         with: impl FnOnce(Server) -> Server,
     ) -> Self {
-        let host = AdvancedHost::new();
+        let host = Arc::new(SkippingHost::current());
         let node = builder.host(host.clone()).start().await.expect("it starts");
         let with = |server: Server| with(server.admin(token()));
         let serving = serve_routes(node.clone(), Arc::default(), routes, with).await;
         Self { node, host, address: ([127, 0, 0, 1], serving.port).into(), serving }
+    }
+
+    /// Puts the clocks of the node forward.
+    pub(crate) fn skip_secs(&self, seconds: u64) {
+        self.host.skip(Duration::from_secs(seconds));
     }
 
     pub(crate) async fn connect(&self) -> TcpStream {

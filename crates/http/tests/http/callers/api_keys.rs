@@ -28,22 +28,22 @@ async fn a_change_of_the_file_takes_effect_within_a_second() {
 
     let until = Timestamp::from_millis(served.host.wall_ms() + 600_000);
     let trial = add(Principal::new("trial").with_tenant("acme").with_expiry(until));
-    served.host.advance(1);
+    served.skip_secs(1);
     assert_eq!(me(&trial).await.json(), "trial (acme) {}");
-    served.host.advance(600);
+    served.skip_secs(600);
     assert_eq!(me(&trial).await.problem(), (401, "the credential has expired".into()));
 
     fs::write(&file, format!("{first}[[key]\n")).expect("it is written");
-    served.host.advance(1);
+    served.skip_secs(1);
     assert_eq!(me(&billing).await.status, 200, "a typo locks no caller out");
     let health = served.health().await;
     assert!(!served.get("/health", &[]).await.text().contains("keys.toml"));
     assert!(health.contains("keys.toml: line 6"), "{health}");
-    served.host.advance(3601);
+    served.skip_secs(3601);
     assert_eq!(me(&billing).await.status, 503, "the file may have been meant to revoke it");
 
     fs::write(&file, "").expect("it is written");
-    served.host.advance(1);
+    served.skip_secs(1);
     assert_eq!(me(&billing).await.problem(), (401, "the API key is unknown or was revoked".into()));
 }
 

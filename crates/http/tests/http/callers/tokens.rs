@@ -36,7 +36,7 @@ async fn a_token_gives_its_caller_until_it_expires() {
         let got = served.get("/me", &[("authorization", &token)]).await;
         assert_eq!(got.json(), r#"7 (acme) {"a", "b"}"#);
     }
-    served.host.advance(280);
+    served.skip_secs(280);
     let got = served.get("/me", &[("authorization", &token)]).await;
     assert_eq!(got.problem(), (401, "the token expired 3 min ago: get a new one".into()));
     assert_eq!(got.header("www-authenticate"), Some("Bearer"));
@@ -49,7 +49,7 @@ async fn keys_rotate_and_unknown_ones_do_not_flood_the_issuer() {
     let [old, new, unknown] = [1, 2, 3].map(|key| bearer(&issuer.url, key, &json!({})));
     assert_eq!(status(&served, &old).await, 200);
     issuer.publish(Some(vec![1, 2]));
-    served.host.advance(10);
+    served.skip_secs(10);
     assert_eq!(status(&served, &new).await, 200, "the first request waits for the new key");
     let (began, reads) = (served.host.now(), issuer.reads());
     for _ in 0..20 {
@@ -60,7 +60,7 @@ async fn keys_rotate_and_unknown_ones_do_not_flood_the_issuer() {
 
     assert_eq!(status(&served, &old).await, 200);
     issuer.publish(Some(vec![2]));
-    served.host.advance(300);
+    served.skip_secs(300);
     wait_until_served("the old key is revoked", async || status(&served, &old).await == 401).await;
     assert_eq!(status(&served, &new).await, 200);
 }
@@ -80,15 +80,15 @@ async fn an_outage_of_the_issuer_is_503_and_known_keys_hold_for_an_hour() {
     );
 
     issuer.publish(Some(vec![1]));
-    served.host.advance(10);
+    served.skip_secs(10);
     assert_eq!(status(&served, &token).await, 200);
     assert!(health().await.contains("Healthy"));
 
     issuer.publish(None);
-    served.host.advance(3000);
+    served.skip_secs(3000);
     wait_until_served("a read has failed", async || health().await.contains("Degraded")).await;
     assert_eq!(status(&served, &token).await, 200);
-    served.host.advance(601);
+    served.skip_secs(601);
     assert_eq!(status(&served, &token).await, 503);
 }
 
@@ -158,7 +158,7 @@ async fn a_new_key_under_a_known_id_is_read_at_its_first_token() {
     let token = bearer("login", 2, &json!({}));
     assert_eq!(status(&served, &token).await, 401);
     fs::write(&file, json!(key_set(&[2])).to_string()).expect("it is written");
-    served.host.advance(10);
+    served.skip_secs(10);
     assert_eq!(status(&served, &token).await, 200);
 }
 
