@@ -8,7 +8,7 @@ use catga::{Tls, certificate_name};
 use catga_testkit::VirtualHost;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair, SanType};
 
-use crate::machines::{CLUSTER, name};
+use crate::cluster::{CLUSTER, name};
 
 const DIR: &str = "/tls";
 

@@ -1,17 +1,17 @@
-//! Sample services, simulated clusters and other fixtures of the integration tests.
+//! The harness, the sample service and other fixtures of the integration tests.
 
 mod answers;
 pub mod certificates;
+mod cluster;
 mod files;
-pub mod machines;
-pub mod orders;
-pub mod parcels;
-pub mod shared_cluster;
+mod shared_backend;
 pub mod shared_log;
+pub mod shop;
 pub mod simulated_peers;
-pub mod tallies;
 mod wait;
 
 pub use answers::fault;
+pub use cluster::{NAMES, TestCluster, endpoint, leader, name};
 pub use files::copy_dir;
+pub use shared_backend::SharedBackend;
 pub use wait::{ms, wait_until};

@@ -10,7 +10,7 @@ use catga::{MessagePack, NodeName, PeerCalls, PeerError};
 use catga_core::Format;
 use catga_fuzz::Choices;
 use catga_testkit::VirtualHost;
-use catga_tests::shared_cluster::{NAMES, SharedCluster};
+use catga_tests::{NAMES, TestCluster};
 use tokio::runtime::{Builder, Runtime};
 
 /// Adds to a tally.
@@ -42,7 +42,7 @@ impl Tallies {
 /// A cluster with the first node as leader, and the calls of its second node.
 struct Fixture {
     runtime: Runtime,
-    cluster: SharedCluster,
+    cluster: TestCluster,
     nodes: [Node; 3],
     runs: Arc<AtomicU64>,
     session: u64,
@@ -55,13 +55,12 @@ impl Fixture {
         let (runtime, runs) = (runtime.expect("a runtime"), Arc::new(AtomicU64::new(0)));
         let (cluster, nodes, session) = runtime.block_on(async {
             let host = VirtualHost::new(1);
-            let cluster = SharedCluster::new(&host);
-            let start = async |name, backend| {
-                let runs = Arc::clone(&runs);
-                let builder = Catga::builder().name(name).host(host.clone()).backend(backend);
-                builder.service(move |_| Tallies(runs)).start().await.expect("it starts")
+            let cluster = TestCluster::in_memory(&host);
+            let builder = |_| {
+                let tallies = Tallies(runs.clone());
+                Catga::builder().service(|_| tallies)
             };
-            let nodes = cluster.start(start).await;
+            let nodes = cluster.start_all(builder).await;
             let add = Add { tally: "a".to_owned(), amount: vec![1], why: None };
             let report = nodes[1].send(add).reported().await.report.expect("it is durable");
             (cluster, nodes, report.message_id.session.0)
@@ -76,7 +75,7 @@ impl Fixture {
     }
 
     fn ask(&self, to: usize, request: Bytes) -> Result<Bytes, PeerError> {
-        let line = self.cluster.peers.link(1);
+        let line = self.cluster.peers().link(1);
         let call = line.call(&NodeName::new(NAMES[to]), request, Duration::from_secs(3600));
         self.runtime.block_on(call)
     }

@@ -10,11 +10,10 @@ use catga::enrolment::{
     JoinRequest, JoinToken, NodeCertificate,
 };
 use catga::prelude::*;
-use catga::{Cluster, StartError};
 use catga_testkit::VirtualHost;
 use catga_tests::certificates::{CertificateAuthority, path, put, tls};
-use catga_tests::machines::{Machines, endpoint, name};
-use catga_tests::orders::{count, order};
+use catga_tests::shop::{count, order, shop};
+use catga_tests::{TestCluster, leader, name};
 use futures_util::future::{join, join_all};
 
 const HOUR: Duration = Duration::from_secs(3600);
@@ -23,12 +22,13 @@ const HOUR: Duration = Duration::from_secs(3600);
 const CLUSTER: &str = "test";
 
 /// Starts the node on machine `number`. All but the first have the key of the CA.
-async fn start(machines: &Machines, number: usize, cluster: Cluster) -> Result<Node, StartError> {
+async fn start(cluster: &TestCluster, number: usize) -> Node {
     let enrolment = move |n: &mut catga::Wiring| {
         let enrolment = Enrolment::new(n, CLUSTER).ca(path("ca.pem"));
         if number == 0 { enrolment } else { enrolment.ca_key(path("ca.key")) }
     };
-    machines.builder(number).service(enrolment).cluster(cluster.tls(tls())).start().await
+    let config = cluster.config(number).tls(tls());
+    cluster.start_with(number, shop().service(enrolment), config).await.expect("the node starts")
 }
 
 /// Starts a cluster on three of five machines.
@@ -36,20 +36,14 @@ async fn start_all(
     test: &VirtualHost,
     seed: u64,
     ca: &CertificateAuthority,
-) -> (Machines, Vec<Node>) {
-    let machines = Machines::new(test, seed, 5);
+) -> (TestCluster, Vec<Node>) {
+    let cluster = TestCluster::on_raft(test, seed, 5);
     for number in 0..3 {
-        ca.install(machines.host(number), number, &[ca]).await;
-        put(machines.host(number), "ca.key", &ca.key_pem()).await;
+        ca.install(cluster.host(number), number, &[ca]).await;
+        put(cluster.host(number), "ca.key", &ca.key_pem()).await;
     }
-    let start = |number| start(&machines, number, machines.cluster(number, 3));
-    let nodes = join_all((0..3).map(start)).await;
-    let nodes = nodes.into_iter().map(|node| node.expect("a node starts")).collect();
-    (machines, nodes)
-}
-
-fn leader(nodes: &[Node]) -> usize {
-    nodes.iter().position(|node| node.cluster().status().is_leader).expect("a leader")
+    let nodes = join_all((0..3).map(|number| start(&cluster, number))).await;
+    (cluster, nodes)
 }
 
 fn token_of(ca: &CertificateAuthority) -> JoinToken {
@@ -85,7 +79,7 @@ async fn issue(
 fn a_token_admits_one_node_until_it_expires() {
     catga_testkit::run(1, async |test| {
         let ca = CertificateAuthority::default();
-        let (machines, mut nodes) = start_all(&test, 1, &ca).await;
+        let (cluster, mut nodes) = start_all(&test, 1, &ca).await;
         let token = token_of(&ca);
         create(&nodes[0], &token, "node4").await;
         let asked = request(&token, "node4");
@@ -96,9 +90,9 @@ fn a_token_admits_one_node_until_it_expires() {
 
         let issued = issue(&nodes[1], asked.command()).await.expect("a certificate");
         let given = asked.accept_issued(&issued).expect("a valid answer");
-        install(machines.host(3), &given).await;
-        let cluster = machines.cluster(3, 3).address(endpoint(3));
-        nodes.push(start(&machines, 3, cluster).await.expect("the node joins"));
+        install(cluster.host(3), &given).await;
+
+        nodes.push(start(&cluster, 3).await);
         nodes[0].cluster().promote(name(3)).await.expect("the node is promoted");
         order(&nodes[3], "alice").await;
         assert_eq!(count(&nodes[0], "alice").await, 1);
@@ -110,7 +104,7 @@ fn a_token_admits_one_node_until_it_expires() {
             assert_eq!(rejected, Err(EnrolmentError::Used));
         }
         let leader = leader(&nodes);
-        machines.host(leader).power_cut().await;
+        cluster.power_cut(leader).await;
         let other_node = if leader == 2 { 1 } else { 2 };
         let again = issue(&nodes[other_node], asked.command()).await.expect("the same certificate");
         asked.accept_issued(&again).expect("a valid answer");
@@ -118,11 +112,11 @@ fn a_token_admits_one_node_until_it_expires() {
         assert_eq!(rejected, Err(EnrolmentError::Used));
 
         // Expiry is decided by the clock of the node that handles the request.
-        machines.host(other_node).step_wall(HOUR);
+        cluster.host(other_node).step_wall(HOUR);
         let late = issue(&nodes[other_node], asked.command()).await;
         assert!(matches!(late, Err(EnrolmentError::Expired(_))), "{late:?}");
         // A week after its expiry, the token is removed when another one is created.
-        machines.host(other_node).step_wall(HOUR * 24 * 7);
+        cluster.host(other_node).step_wall(HOUR * 24 * 7);
         create(&nodes[other_node], &token_of(&ca), "node5").await;
         let late = issue(&nodes[other_node], asked.command()).await;
         assert_eq!(late, Err(EnrolmentError::Unknown));
@@ -133,7 +127,7 @@ fn a_token_admits_one_node_until_it_expires() {
 fn rejected_requests_have_specific_errors_and_are_not_recorded() {
     catga_testkit::run(1, async |test| {
         let ca = CertificateAuthority::default();
-        let (_machines, nodes) = start_all(&test, 1, &ca).await;
+        let (_cluster, nodes) = start_all(&test, 1, &ca).await;
         let (node, token) = (&nodes[1], token_of(&ca));
         create(node, &token, "node4").await;
         let asked = request(&token, "node4");
@@ -182,7 +176,7 @@ fn rejected_requests_have_specific_errors_and_are_not_recorded() {
 fn a_token_is_rejected_if_its_node_became_a_member() {
     catga_testkit::run(1, async |test| {
         let ca = CertificateAuthority::default();
-        let (machines, nodes) = start_all(&test, 1, &ca).await;
+        let (cluster, nodes) = start_all(&test, 1, &ca).await;
         let tokens = [token_of(&ca), token_of(&ca)];
         for token in &tokens {
             create(&nodes[1], token, "node4").await;
@@ -190,9 +184,9 @@ fn a_token_is_rejected_if_its_node_became_a_member() {
         let asked = request(&tokens[0], "node4");
         let issued = issue(&nodes[1], asked.command()).await.expect("a certificate");
         let given = asked.accept_issued(&issued).expect("a valid answer");
-        install(machines.host(3), &given).await;
-        let cluster = machines.cluster(3, 3).address(endpoint(3));
-        let _joined = start(&machines, 3, cluster).await.expect("the node joins");
+        install(cluster.host(3), &given).await;
+
+        let _joined = start(&cluster, 3).await;
         let second = issue(&nodes[2], request(&tokens[1], "node4").command()).await;
         assert_eq!(second, Err(EnrolmentError::Member("node4".to_owned())));
     });
@@ -220,7 +214,7 @@ fn one_of_two_nodes_with_the_same_token_is_admitted_if_the_leader_fails() {
     for seed in 1..=8 {
         catga_testkit::run(seed, async |test| {
             let ca = CertificateAuthority::default();
-            let (machines, nodes) = start_all(&test, seed, &ca).await;
+            let (cluster, nodes) = start_all(&test, seed, &ca).await;
             let token = token_of(&ca);
             create(&nodes[1], &token, "node4").await;
             let (one, other) = (request(&token, "node4"), request(&token, "node4"));
@@ -230,7 +224,7 @@ fn one_of_two_nodes_with_the_same_token_is_admitted_if_the_leader_fails() {
             let power_cut = async {
                 // An answer takes about 14 ms.
                 tokio::time::sleep(Duration::from_millis(2 * (seed - 1))).await;
-                machines.host(leader).power_cut().await;
+                cluster.power_cut(leader).await;
             };
             let asking =
                 join(send_until_decided(&rest, 0, &one), send_until_decided(&rest, 1, &other));
@@ -249,7 +243,7 @@ fn after_a_lost_answer_the_same_key_succeeds_at_another_node() {
     for seed in 7..=14 {
         catga_testkit::run(seed, async |test| {
             let ca = CertificateAuthority::default();
-            let (machines, nodes) = start_all(&test, seed, &ca).await;
+            let (cluster, nodes) = start_all(&test, seed, &ca).await;
             let token = token_of(&ca);
             create(&nodes[1], &token, "node4").await;
             let (one, other) = (request(&token, "node4"), request(&token, "node4"));
@@ -260,7 +254,7 @@ fn after_a_lost_answer_the_same_key_succeeds_at_another_node() {
                 _ = asked => true,
                 () = tokio::time::sleep(Duration::from_millis(seed - 1)) => false,
             };
-            machines.host(2).power_cut().await;
+            cluster.power_cut(2).await;
             let known = nodes[1].ask(GetJoinToken { token: token.public_key() }).await;
             let is_recorded = known.expect("it is known").used_for.is_some();
             lost.update(|lost| lost + usize::from(is_recorded && !is_answered));

@@ -13,10 +13,10 @@ fn only_a_child_that_has_replied_is_compensated_by_its_parent() {
                 if number == 1 { reply } else { REFUSED }
             }
         });
-        let rig = Rig::start(&host, function).await;
-        assert_eq!(rig.answer().await, REFUSED);
-        rig.reach(SagaState::Ended).await;
-        assert_eq!(rig.notes().await, ["work", "work", "slow undo", "undo child 1"]);
+        let app = TestApp::start(&host, function).await;
+        assert_eq!(app.answer().await, REFUSED);
+        app.reach(SagaState::Ended).await;
+        assert_eq!(app.notes().await, ["work", "work", "slow undo", "undo child 1"]);
     });
 }
 
@@ -30,14 +30,14 @@ fn a_cancelled_parent_waits_for_its_cancelled_child() {
                 _ => saga.send(Flow { number: number + 1 }).await,
             }
         });
-        let rig = Rig::start(&host, function).await;
-        rig.begin().await;
+        let app = TestApp::start(&host, function).await;
+        app.begin().await;
         let open =
-            async || rig.node().sagas().list(None, "", 10).await.expect("listed").items.len();
+            async || app.node().sagas().list(None, "", 10).await.expect("listed").items.len();
         assert_eq!(open().await, 3);
-        rig.saga().cancel("called").await.expect("open");
-        rig.reach(SagaState::Ended).await;
-        assert_eq!(rig.partner.calls(), ["slow undo 2", "slow undo 1", "slow undo 0"]);
+        app.saga().cancel("called").await.expect("open");
+        app.reach(SagaState::Ended).await;
+        assert_eq!(app.partner.calls(), ["slow undo 2", "slow undo 1", "slow undo 0"]);
         assert_eq!(open().await, 0);
     });
 }
@@ -52,9 +52,9 @@ fn a_child_that_replies_after_its_timeout_is_compensated() {
             }
             _ => saga.send(note("slow")).await,
         });
-        let rig = Rig::start(&host, function).await;
-        assert_eq!(rig.answer().await, ok("without"));
-        rig.reach(SagaState::Ended).await;
-        assert_eq!(rig.notes().await, ["slow", "undo"]);
+        let app = TestApp::start(&host, function).await;
+        assert_eq!(app.answer().await, ok("without"));
+        app.reach(SagaState::Ended).await;
+        assert_eq!(app.notes().await, ["slow", "undo"]);
     });
 }

@@ -1,8 +1,8 @@
 use std::sync::Arc;
 
-use catga::NodeState;
 use catga_host::Host;
-use catga_tests::machines::Machines;
+use catga_tests::shop::shop;
+use catga_tests::{TestCluster, leader};
 
 use crate::fixture::*;
 
@@ -12,29 +12,19 @@ const FUNCTION: Function = function!(|saga, _, _| {
     saga.send(note("b")).await
 });
 
-async fn start(machines: &Machines, partner: &Arc<Partner>, engine_version: u32) -> Vec<Node> {
-    let start = async |number| {
+async fn start(cluster: &TestCluster, partner: &Arc<Partner>, engine_version: u32) -> [Node; 3] {
+    let builder = |_| {
         let office = Office { partner: partner.clone(), function: FUNCTION };
-        let cluster = machines.cluster(number, 3).engine_version_max(engine_version);
-        Box::pin(machines.builder(number).service(|_| office).cluster(cluster).start())
-            .await
-            .expect("it starts")
+        shop().service(|_| office)
     };
-    join_all((0..3).map(start)).await
-}
-
-fn leader(nodes: &[Node]) -> usize {
-    nodes
-        .iter()
-        .position(|node| node.cluster().status().state == NodeState::Leader)
-        .expect("a leader")
+    cluster.start_all_with(builder, |config| config.engine_version_max(engine_version)).await
 }
 
 #[test]
 fn a_follower_begins_and_cancels_sagas_and_the_next_leader_goes_on() {
     run(1, async |host| {
-        let (machines, partner) = (Machines::new(&host, 1, 3), Partner::new(&host));
-        let nodes = start(&machines, &partner, catga::ENGINE_VERSION).await;
+        let (cluster, partner) = (TestCluster::on_raft(&host, 1, 3), Partner::new(&host));
+        let nodes = start(&cluster, &partner, catga::ENGINE_VERSION).await;
         let leader = leader(&nodes);
         let follower = &nodes[(leader + 1) % 3];
         partner.set_transaction(|tx| {
@@ -45,7 +35,7 @@ fn a_follower_begins_and_cancels_sagas_and_the_next_leader_goes_on() {
         let faults = async {
             host.sleep(SECOND).await;
             follower.saga::<Flow>("cancelled").cancel("called").await.expect("open");
-            machines.host(leader).power_cut().await;
+            cluster.power_cut(leader).await;
         };
         let calls = ["k", "k", "cancelled"].map(|key| follower.send(Flow { number: 0 }).key(key));
         let (answers, ()) = join(join_all(calls), faults).await;
@@ -58,12 +48,12 @@ fn a_follower_begins_and_cancels_sagas_and_the_next_leader_goes_on() {
 #[test]
 fn nothing_is_recorded_that_a_member_of_a_former_release_would_not_run() {
     run(1, async |host| {
-        let (machines, partner) = (Machines::new(&host, 1, 3), Partner::new(&host));
+        let (cluster, partner) = (TestCluster::on_raft(&host, 1, 3), Partner::new(&host));
         partner.set_transaction(|tx| {
             tx.send(note("sent"));
             ok("")
         });
-        for node in &start(&machines, &partner, 3).await {
+        for node in &start(&cluster, &partner, 3).await {
             assert_eq!(code(&node.send(Transact {}).await), Some(FaultCode::UpgradePending));
             assert_eq!(code(&node.send(Flow { number: 0 }).await), Some(FaultCode::UpgradePending));
         }
@@ -73,8 +63,8 @@ fn nothing_is_recorded_that_a_member_of_a_former_release_would_not_run() {
 #[test]
 fn a_leader_whose_clock_is_years_ahead_fires_no_dates() {
     run(1, async |host| {
-        let (machines, partner) = (Machines::new(&host, 1, 3), Partner::new(&host));
-        let nodes = start(&machines, &partner, catga::ENGINE_VERSION).await;
+        let (cluster, partner) = (TestCluster::on_raft(&host, 1, 3), Partner::new(&host));
+        let nodes = start(&cluster, &partner, catga::ENGINE_VERSION).await;
         let leader = leader(&nodes);
         let now_ms = host.wall_ms();
         partner.set_transaction(move |tx| {
@@ -83,11 +73,11 @@ fn a_leader_whose_clock_is_years_ahead_fires_no_dates() {
             ok("")
         });
         nodes[leader].send(Transact {}).await.expect("sent");
-        machines.host(leader).step_wall(80_000 * HOUR);
+        cluster.host(leader).step_wall(80_000 * HOUR);
         host.sleep(7 * SECOND).await;
         let warnings = nodes[leader].health().degraded.concat();
         assert!(warnings.contains("the wall clock of the leader differs"), "{warnings}");
-        machines.host(leader).step_wall_back(80_000 * HOUR);
+        cluster.host(leader).step_wall_back(80_000 * HOUR);
         host.sleep(2 * SECOND).await;
         assert_eq!(notes(&nodes[leader]).await, ["soon"]);
         assert_eq!(nodes[leader].health().degraded, [""; 0]);

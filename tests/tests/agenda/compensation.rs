@@ -12,10 +12,10 @@ fn a_failure_compensates_in_reverse_whatever_may_have_had_an_effect() {
             let _ = saga.send(note("no c")).compensate(note("undo c")).await;
             saga.run("d", || partner.call("no d")).compensate(note("undo d")).await
         });
-        let rig = Rig::start(&host, function).await;
-        assert_eq!(rig.answer().await, REFUSED);
-        rig.pass(25 * HOUR).await;
-        assert_eq!(rig.notes().await, ["b", "undo d", "undo b", "undo a", "sorry"]);
+        let app = TestApp::start(&host, function).await;
+        assert_eq!(app.answer().await, REFUSED);
+        app.pass(25 * HOUR).await;
+        assert_eq!(app.notes().await, ["b", "undo d", "undo b", "undo a", "sorry"]);
     });
 }
 
@@ -28,12 +28,12 @@ fn a_reply_compensates_the_calls_without_success_now_and_a_day_later() {
             select(saga.send(tell("slow b")).compensate(tell("undo b")), saga.sleep(SECOND)).await;
             saga.run("c", || partner.call("c")).compensate(tell("undo c")).await
         });
-        let rig = Rig::start(&host, function).await;
-        assert_eq!(rig.answer().await, ok("c"));
-        rig.pass(23 * HOUR).await;
-        assert_eq!(rig.partner.calls(), ["slow a", "slow b", "c", "undo b", "undo a"]);
-        rig.pass(2 * HOUR).await;
-        assert_eq!(rig.partner.calls().len(), 7);
+        let app = TestApp::start(&host, function).await;
+        assert_eq!(app.answer().await, ok("c"));
+        app.pass(23 * HOUR).await;
+        assert_eq!(app.partner.calls(), ["slow a", "slow b", "c", "undo b", "undo a"]);
+        app.pass(2 * HOUR).await;
+        assert_eq!(app.partner.calls().len(), 7);
     });
 }
 
@@ -47,10 +47,10 @@ fn keep_covers_the_steps_that_have_succeeded() {
             saga.send(tell("c")).compensate(note("undo c")).await?;
             REFUSED
         });
-        let rig = Rig::start(&host, function).await;
-        assert_eq!(rig.answer().await, REFUSED);
-        rig.reach(SagaState::Ended).await;
-        assert_eq!(rig.notes().await, ["undo c", "undo b"]);
+        let app = TestApp::start(&host, function).await;
+        assert_eq!(app.answer().await, REFUSED);
+        app.reach(SagaState::Ended).await;
+        assert_eq!(app.notes().await, ["undo c", "undo b"]);
     });
 }
 
@@ -61,15 +61,15 @@ fn a_cancel_waits_for_the_running_call_and_is_too_late_after_the_answer() {
             saga.run("a", || partner.call("slow")).compensate(tell("undo")).await?;
             saga.send(tell("never")).await
         });
-        let rig = Rig::start(&host, function).await;
-        let cancel = async || rig.saga().cancel("called").await.map_err(|fault| fault.code());
+        let app = TestApp::start(&host, function).await;
+        let cancel = async || app.saga().cancel("called").await.map_err(|fault| fault.code());
         assert_eq!(cancel().await, Err(FaultCode::NotFound));
-        rig.begin().await;
+        app.begin().await;
         assert_eq!(cancel().await, Ok(()));
-        assert_eq!(code(&rig.answer().await), Some(FaultCode::SagaCancelled));
+        assert_eq!(code(&app.answer().await), Some(FaultCode::SagaCancelled));
         assert_eq!(host.now().as_secs(), 5);
-        rig.reach(SagaState::Ended).await;
-        assert_eq!(rig.partner.calls(), ["slow", "undo"]);
+        app.reach(SagaState::Ended).await;
+        assert_eq!(app.partner.calls(), ["slow", "undo"]);
         assert_eq!(cancel().await, Err(FaultCode::WrongState));
     });
 }
@@ -82,11 +82,11 @@ fn a_deadline_cancels_even_a_paused_saga() {
             saga.send(note("a")).compensate(note("undo")).await?;
             std::future::pending().await
         });
-        let rig = Rig::start(&host, function).await;
-        assert_eq!(code(&rig.answer().await), Some(FaultCode::SagaCancelled));
+        let app = TestApp::start(&host, function).await;
+        assert_eq!(code(&app.answer().await), Some(FaultCode::SagaCancelled));
         assert_eq!(host.now().as_secs(), 3600);
-        rig.reach(SagaState::Ended).await;
-        assert_eq!(rig.notes().await, ["a", "undo"]);
+        app.reach(SagaState::Ended).await;
+        assert_eq!(app.notes().await, ["a", "undo"]);
     });
 }
 
@@ -100,22 +100,22 @@ fn a_stuck_compensation_holds_up_the_others_until_an_operator_helps() {
             saga.compensate(note("no, replace it"));
             REFUSED
         });
-        let mut rig = Rig::start(&host, function).await;
-        rig.partner.fail_only(&["down"]);
-        assert_eq!(rig.answer().await, REFUSED);
-        rig.assert_blocked(SagaState::Stuck, "`note` was rejected: refused").await;
-        rig.restart().await;
-        rig.assert_warns("stuck sagas: 1").await;
-        assert!(rig.saga().replace_json("note", "{}").await.is_err());
-        rig.saga().replace(note("other")).await.expect("stuck");
-        rig.assert_blocked(SagaState::Stuck, "`tell` was rejected").await;
-        rig.saga().skip().await.expect("stuck");
-        rig.assert_blocked(SagaState::Stuck, "the partner is down").await;
-        assert_eq!(rig.notes().await, ["other"]);
-        rig.partner.fail_only(&[]);
-        rig.saga().retry().await.expect("stuck");
-        rig.reach(SagaState::Ended).await;
-        assert_eq!(rig.notes().await, ["other", "down", "last"]);
+        let mut app = TestApp::start(&host, function).await;
+        app.partner.fail_only(&["down"]);
+        assert_eq!(app.answer().await, REFUSED);
+        app.assert_blocked(SagaState::Stuck, "`note` was rejected: refused").await;
+        app.restart().await;
+        app.assert_warns("stuck sagas: 1").await;
+        assert!(app.saga().replace_json("note", "{}").await.is_err());
+        app.saga().replace(note("other")).await.expect("stuck");
+        app.assert_blocked(SagaState::Stuck, "`tell` was rejected").await;
+        app.saga().skip().await.expect("stuck");
+        app.assert_blocked(SagaState::Stuck, "the partner is down").await;
+        assert_eq!(app.notes().await, ["other"]);
+        app.partner.fail_only(&[]);
+        app.saga().retry().await.expect("stuck");
+        app.reach(SagaState::Ended).await;
+        assert_eq!(app.notes().await, ["other", "down", "last"]);
     });
 }
 
@@ -127,10 +127,10 @@ fn a_success_that_the_function_never_sees_is_compensated() {
             let _with_loser = select(charge, saga.sleep(SECOND)).await;
             saga.send(tell("slow too")).await
         });
-        let rig = Rig::start(&host, function).await;
-        assert_eq!(rig.answer().await, ok("slow too"));
-        rig.reach(SagaState::Ended).await;
-        assert_eq!(rig.notes().await, ["undo"]);
+        let app = TestApp::start(&host, function).await;
+        assert_eq!(app.answer().await, ok("slow too"));
+        app.reach(SagaState::Ended).await;
+        assert_eq!(app.notes().await, ["undo"]);
     });
 }
 
@@ -143,11 +143,11 @@ fn a_cancel_during_the_pivot_step_compensates_nothing() {
             saga.keep();
             saga.send(note("never")).await
         });
-        let rig = Rig::start(&host, function).await;
-        rig.begin().await;
-        rig.saga().cancel("called").await.expect("open");
-        rig.reach(SagaState::Ended).await;
-        assert_eq!(rig.notes().await, ["charge"]);
+        let app = TestApp::start(&host, function).await;
+        app.begin().await;
+        app.saga().cancel("called").await.expect("open");
+        app.reach(SagaState::Ended).await;
+        assert_eq!(app.notes().await, ["charge"]);
     });
 }
 
@@ -163,12 +163,12 @@ fn a_cancel_gives_the_function_the_result_of_a_step_that_it_has_held() {
             saga.keep();
             saga.send(note("never")).await
         });
-        let rig = Rig::start(&host, function).await;
-        rig.begin().await;
-        rig.pass(2 * SECOND).await;
-        assert_eq!(rig.partner.calls(), ["slow ship", "slow x"]);
-        rig.saga().cancel("called").await.expect("open");
-        rig.reach(SagaState::Ended).await;
-        assert_eq!(rig.notes().await, ["charge"]);
+        let app = TestApp::start(&host, function).await;
+        app.begin().await;
+        app.pass(2 * SECOND).await;
+        assert_eq!(app.partner.calls(), ["slow ship", "slow x"]);
+        app.saga().cancel("called").await.expect("open");
+        app.reach(SagaState::Ended).await;
+        assert_eq!(app.notes().await, ["charge"]);
     });
 }

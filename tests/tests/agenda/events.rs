@@ -11,18 +11,18 @@ fn events_count_from_the_begin_each_once_also_over_runs_and_restarts() {
             saga.send(note(&(one?.text + &two?.text))).compensate(note("undo")).await?;
             if number == 1 { ok("done") } else { saga.again(Flow { number: 1 }).await }
         });
-        let mut rig = Rig::start(&host, function).await;
-        rig.publish("in", "before").await;
-        rig.begin().await;
+        let mut app = TestApp::start(&host, function).await;
+        app.publish("in", "before").await;
+        app.begin().await;
         for text in ["a", "b", "c"] {
-            rig.publish("in", text).await;
+            app.publish("in", text).await;
         }
-        rig.pass(5 * MINUTE).await;
-        rig.restart().await;
-        rig.publish("other", "x").await;
-        rig.publish("in", "d").await;
-        assert_eq!(rig.answer().await, ok("done"));
-        assert_eq!(rig.notes().await, ["ab", "cd"]);
+        app.pass(5 * MINUTE).await;
+        app.restart().await;
+        app.publish("other", "x").await;
+        app.publish("in", "d").await;
+        assert_eq!(app.answer().await, ok("done"));
+        assert_eq!(app.notes().await, ["ab", "cd"]);
     });
 }
 
@@ -35,17 +35,17 @@ fn an_event_beats_a_timer_and_leaves_nothing_on_the_agenda() {
                 Either::Right(_) => REFUSED,
             }
         });
-        let rig = Rig::start(&host, function).await;
-        rig.begin().await;
-        rig.publish("in", "paid").await;
-        assert_eq!(rig.answer().await, ok("paid"));
+        let app = TestApp::start(&host, function).await;
+        app.begin().await;
+        app.publish("in", "paid").await;
+        assert_eq!(app.answer().await, ok("paid"));
         assert!(host.now() < 2 * SECOND);
-        assert_eq!(rig.node().send(Flow { number: 0 }).deadline(2 * HOUR).await, REFUSED);
-        rig.publish("in", "late").await;
-        rig.pass(11 * MINUTE).await;
-        let position = rig.node().position();
-        rig.pass(2 * HOUR).await;
-        assert_eq!(rig.node().position(), position);
+        assert_eq!(app.node().send(Flow { number: 0 }).deadline(2 * HOUR).await, REFUSED);
+        app.publish("in", "late").await;
+        app.pass(11 * MINUTE).await;
+        let position = app.node().position();
+        app.pass(2 * HOUR).await;
+        assert_eq!(app.node().position(), position);
     });
 }
 
@@ -54,14 +54,14 @@ fn a_saga_that_a_send_begins_gets_the_events_of_the_same_effect() {
     run(1, async |host| {
         let function =
             function!(|saga, _, _| saga.send(note(&saga.next::<Noted>("in").await?.text)).await);
-        let rig = Rig::start(&host, function).await;
-        let sent = rig.transact(|tx| {
+        let app = TestApp::start(&host, function).await;
+        let sent = app.transact(|tx| {
             tx.append(noted("in", "early"));
             tx.send(Flow { number: 0 });
         });
         sent.await.expect("sent");
-        rig.pass(SECOND).await;
-        assert_eq!(rig.notes().await, ["early"]);
+        app.pass(SECOND).await;
+        assert_eq!(app.notes().await, ["early"]);
     });
 }
 
@@ -74,11 +74,11 @@ fn the_loser_of_a_select_uses_up_no_event_and_gets_one_when_it_is_awaited() {
             saga.send(tell("slow reminder")).await?;
             Ok(saga.next::<Noted>("in").await?.text + &loser.await?.text)
         });
-        let rig = Rig::start(&host, function).await;
-        rig.begin().await;
-        rig.pass(MINUTE).await;
-        join(rig.publish("in", "a"), rig.publish("in", "b")).await;
-        assert_eq!(rig.answer().await, ok("ab"));
+        let app = TestApp::start(&host, function).await;
+        app.begin().await;
+        app.pass(MINUTE).await;
+        join(app.publish("in", "a"), app.publish("in", "b")).await;
+        assert_eq!(app.answer().await, ok("ab"));
     });
 }
 
@@ -89,20 +89,20 @@ fn an_event_beats_a_later_timeout_although_its_wake_up_is_held_up() {
             let paid = saga.next::<Noted>("in").within(4 * SECOND);
             Ok(join(paid, saga.send(tell("slow"))).await.0?.text)
         });
-        let rig = Rig::start_with(&host, function, |builder| {
+        let app = TestApp::start_with(&host, function, |builder| {
             let mut limits = catga::Limits::default();
             limits.sagas_running = 1;
             builder.limits(limits)
         })
         .await;
-        rig.begin().await;
-        rig.node()
+        app.begin().await;
+        app.node()
             .send(Flow { number: 1 })
             .deadline(SECOND)
             .await
             .expect_err("it waits for a worker");
-        rig.publish("in", "paid").await;
-        assert_eq!(rig.answer().await, ok("paid"));
+        app.publish("in", "paid").await;
+        assert_eq!(app.answer().await, ok("paid"));
     });
 }
 
@@ -134,19 +134,19 @@ fn a_renamed_event_is_not_delivered_again() {
             saga.next::<Noted>("in").await?;
             saga.again(Flow { number }).await
         });
-        let mut rig = Rig::start(&host, function).await;
-        rig.begin().await;
-        join_all(["a", "b", "c"].map(|text| rig.publish("in", text))).await;
-        rig.pass(SECOND).await;
+        let mut app = TestApp::start(&host, function).await;
+        app.begin().await;
+        join_all(["a", "b", "c"].map(|text| app.publish("in", text))).await;
+        app.pass(SECOND).await;
         let function = function!(|saga, _, _| {
             Ok(saga.next::<Renamed>("in").await?.text + &saga.next::<Renamed>("in").await?.text)
         });
-        rig.release(function).await;
-        rig.node()
+        app.release(function).await;
+        app.node()
             .publish(Renamed { book: "in".into(), text: "d".into() })
             .await
             .expect("published");
-        assert_eq!(rig.answer().await, ok("cd"));
+        assert_eq!(app.answer().await, ok("cd"));
     });
 }
 
@@ -161,12 +161,12 @@ fn a_timer_comes_before_the_events_that_were_recorded_after_its_time() {
             }
             Ok(bids)
         });
-        let rig = Rig::start(&host, function).await;
-        rig.begin().await;
+        let app = TestApp::start(&host, function).await;
+        app.begin().await;
         for bid in ["a", "b", "late"] {
-            rig.publish("in", bid).await;
-            rig.pass(40 * SECOND).await;
+            app.publish("in", bid).await;
+            app.pass(40 * SECOND).await;
         }
-        assert_eq!(rig.answer().await, ok("ab"));
+        assert_eq!(app.answer().await, ok("ab"));
     });
 }

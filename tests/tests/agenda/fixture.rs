@@ -10,7 +10,7 @@ pub(crate) use catga::{FaultCode, SagaState};
 use catga_host::{BoxFuture, Host};
 use catga_testkit::VirtualHost;
 pub(crate) use catga_testkit::run;
-use catga_tests::shared_cluster::SharedCluster;
+use catga_tests::{SharedBackend, TestCluster};
 pub(crate) use futures_util::future::{Either, join, join_all, select};
 
 pub(crate) const SECOND: Duration = Duration::from_secs(1);
@@ -48,7 +48,7 @@ pub(crate) struct Tell {
     text: String,
 }
 
-/// Runs the closure of [`Rig::transact`].
+/// Runs the closure of [`TestApp::transact`].
 #[derive(Command, Serialize, Deserialize)]
 #[command(name = "transact", reply = String, error = Refused)]
 pub(crate) struct Transact {}
@@ -169,18 +169,19 @@ impl Office {
     }
 }
 
-pub(crate) struct Rig {
+/// One node with the service [`Office`], which a test restarts with other releases.
+pub(crate) struct TestApp {
     pub(crate) host: Arc<VirtualHost>,
     pub(crate) partner: Arc<Partner>,
     pub(crate) function: Function,
     pub(crate) configure: fn(Builder) -> Builder,
     /// A directory on the simulated disk. By default the node has a log without timers, so that days pass quickly.
     pub(crate) dir: Option<&'static str>,
-    pub(crate) cluster: SharedCluster,
+    cluster: TestCluster,
     node: Option<Node>,
 }
 
-impl Rig {
+impl TestApp {
     pub(crate) async fn start(host: &Arc<VirtualHost>, function: Function) -> Self {
         Self::start_with(host, function, |builder| builder).await
     }
@@ -191,17 +192,17 @@ impl Rig {
         configure: fn(Builder) -> Builder,
     ) -> Self {
         host.set_build_id(1);
-        let mut rig = Self {
+        let mut app = Self {
             host: host.clone(),
             partner: Partner::new(host),
             function,
             configure,
             dir: None,
-            cluster: SharedCluster::new(host),
+            cluster: TestCluster::in_memory(host),
             node: None,
         };
-        rig.restart().await;
-        rig
+        app.restart().await;
+        app
     }
 
     /// Without [`configure`](Self::configure), failing steps and sends give up after ten minutes.
@@ -213,6 +214,10 @@ impl Rig {
         (self.configure)(builder.service(move |_| Office { partner, function }))
     }
 
+    pub(crate) fn backend(&self) -> SharedBackend {
+        self.cluster.backend(0).without_peers()
+    }
+
     pub(crate) fn node(&self) -> &Node {
         self.node.as_ref().expect("the node runs")
     }
@@ -220,9 +225,8 @@ impl Rig {
     pub(crate) async fn power_cut(&mut self) {
         if self.node.is_some() {
             self.host.power_cut().await;
-            self.cluster.log.crash(0);
+            self.cluster.kill(0).await;
             self.node = None;
-            self.host.power_on();
         }
     }
 
@@ -230,7 +234,7 @@ impl Rig {
         self.power_cut().await;
         let started = match self.dir {
             Some(dir) => self.builder().data_dir(dir).start().await,
-            None => self.builder().backend(self.cluster.alone()).start().await,
+            None => self.builder().backend(self.backend()).start().await,
         };
         self.node = Some(started.expect("the node starts"));
     }

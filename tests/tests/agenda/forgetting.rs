@@ -1,8 +1,9 @@
 use std::sync::atomic::Ordering;
 
-use catga::{At, Limits, NodeState, StateError};
+use catga::{At, Limits, StateError};
 use catga_host::Host;
-use catga_tests::machines::Machines;
+use catga_tests::shop::shop;
+use catga_tests::{TestCluster, leader};
 
 use crate::fixture::*;
 use crate::ledger::Op::*;
@@ -13,29 +14,29 @@ const DAY: Duration = Duration::from_hours(24);
 #[test]
 fn streams_are_forgotten_after_their_time_in_batches_and_only_with_ended() {
     run(1, async |host| {
-        let rig = rig(&host).await;
-        let node = rig.node();
+        let app = app(&host).await;
+        let node = app.node();
         change(node, 0, &[EndBook]).await.expect("ended");
         for purse in 0..600 {
             change(node, purse, &[Create, End]).await.expect("ended");
         }
         let before = node.position().offset.0;
-        rig.pass(29 * SECOND).await;
+        app.pass(29 * SECOND).await;
         assert_eq!(versions(node, 0).await, [1, 2]);
-        rig.pass(DAY).await;
+        app.pass(DAY).await;
         for purse in [0, 300, 599] {
             assert_eq!(versions(node, purse).await, [2]);
         }
         assert!(node.position().offset.0 - before <= 5, "256 streams an effect, and then none");
-        assert_eq!(rig.notes().await, ["a", "z"]);
+        assert_eq!(app.notes().await, ["a", "z"]);
     });
 }
 
 #[test]
 fn a_former_state_is_forgotten_with_its_events() {
     run(1, async |host| {
-        let rig = rig(&host).await;
-        let node = rig.node();
+        let app = app(&host).await;
+        let node = app.node();
         change(node, 1, &[Create, Fill(2), BeginAgain, Fill(1)]).await.expect("filled");
         change(node, 2, &[Create, Fill(2), End]).await.expect("ended");
         let at = async |purse: u32, at| match node.state::<Purse>(&purse).at(at).await {
@@ -46,7 +47,7 @@ fn a_former_state_is_forgotten_with_its_events() {
         let points = [At::Version(2), At::Version(4), At::Latest];
         assert_eq!(join_all(points.map(|point| at(1, point))).await, [Ok(1), Ok(2), Ok(3)]);
         assert_eq!(at(2, At::Latest).await, Ok(2));
-        rig.pass(2 * MINUTE).await;
+        app.pass(2 * MINUTE).await;
         assert_eq!(join_all(points.map(|point| at(1, point))).await, [Err(4), Ok(2), Ok(3)]);
         assert_eq!(join_all(points.map(|point| at(2, point))).await, [Err(4); 3]);
     });
@@ -55,12 +56,12 @@ fn a_former_state_is_forgotten_with_its_events() {
 #[test]
 fn a_view_has_a_checkpoint_before_its_events_are_forgotten() {
     run(1, async |host| {
-        let mut rig = rig_on_disk(&host).await;
-        change(rig.node(), 1, &[Create, Fill(3), End]).await.expect("ended");
-        rig.pass(40 * SECOND).await;
-        rig.restart().await;
-        assert_eq!(versions(rig.node(), 1).await, [5]);
-        assert_eq!(rig.node().ask(GetDeposits {}).await, Ok(3));
+        let mut app = app_on_disk(&host).await;
+        change(app.node(), 1, &[Create, Fill(3), End]).await.expect("ended");
+        app.pass(40 * SECOND).await;
+        app.restart().await;
+        assert_eq!(versions(app.node(), 1).await, [5]);
+        assert_eq!(app.node().ask(GetDeposits {}).await, Ok(3));
     });
 }
 
@@ -70,10 +71,9 @@ fn subscribers_and_their_dead_letters_hold_a_stream_and_health_names_them() {
         let auditors = Auditors::default();
         auditors.cluster_fails.store(true, Ordering::Relaxed);
         auditors.node_fails.store(true, Ordering::Relaxed);
-        let (service, cluster) =
-            (auditors.clone(), catga_tests::shared_cluster::SharedCluster::new(&host));
+        let (service, backend) = (auditors.clone(), TestCluster::in_memory(&host).backend(0));
         let builder = with_ledger(Catga::builder().host(host.clone())).service(|_| service);
-        let node = builder.backend(cluster.alone()).start().await.expect("it starts");
+        let node = builder.backend(backend.without_peers()).start().await.expect("it starts");
         for purse in [1, 2] {
             change(&node, purse, &[Create, Fill(1), End]).await.expect("ended");
         }
@@ -103,24 +103,19 @@ fn subscribers_and_their_dead_letters_hold_a_stream_and_health_names_them() {
 #[test]
 fn a_cluster_forgets_nothing_that_a_stopped_member_has_not_read() {
     run(1, async |host| {
-        let machines = Machines::new(&host, 1, 3);
-        let start = async |number| {
-            let builder = with_ledger(machines.builder(number));
-            Box::pin(builder.cluster(machines.cluster(number, 3)).start()).await.expect("it starts")
-        };
-        let mut nodes = join_all((0..3).map(start)).await;
-        let leads = |node: &Node| node.cluster().status().state == NodeState::Leader;
-        let leader = nodes.iter().position(leads).expect("a leader");
+        let cluster = TestCluster::on_raft(&host, 1, 3);
+        let mut nodes = cluster.start_all(|_| with_ledger(shop())).await;
+        let leader = leader(&nodes);
         let (stopped, follower) = ((leader + 1) % 3, (leader + 2) % 3);
         change(&nodes[follower], 0, &[Create, Fill(1)]).await.expect("filled");
-        machines.host(stopped).power_cut().await;
+        cluster.power_cut(stopped).await;
         change(&nodes[follower], 1, &[Create, Fill(2), End]).await.expect("ended");
         let published = nodes[follower].publish(Filled { purse: 1 }).await;
         assert_eq!(published.map_err(|fault| fault.code()), Err(FaultCode::StreamEnded));
         host.sleep(35 * SECOND).await;
         assert_eq!(versions(&nodes[leader], 1).await.len(), 4);
-        machines.host(stopped).power_on();
-        nodes[stopped] = start(stopped).await;
+        cluster.host(stopped).power_on();
+        nodes[stopped] = cluster.start(stopped, with_ledger(shop())).await;
         host.sleep(5 * SECOND).await;
         for node in &nodes {
             assert_eq!((versions(node, 1).await, node.ask(GetDeposits {}).await), (vec![4], Ok(3)));
@@ -151,12 +146,12 @@ fn a_table_holds_the_streams_that_end_after_it_has_stopped() {
                 Auditors::default()
             })
         };
-        let rig = Rig::start_with(&host, function!(|_, _, _| ok("")), with_table).await;
-        change(rig.node(), 0, &[Create, Fill(1), End]).await.expect("ended");
-        change(rig.node(), 1, &[Create, Fill(2), End]).await.expect("ended");
-        rig.pass(5 * MINUTE).await;
-        assert_eq!(versions(rig.node(), 0).await, [3]);
-        assert_eq!(versions(rig.node(), 1).await, [1, 2, 3, 4]);
+        let app = TestApp::start_with(&host, function!(|_, _, _| ok("")), with_table).await;
+        change(app.node(), 0, &[Create, Fill(1), End]).await.expect("ended");
+        change(app.node(), 1, &[Create, Fill(2), End]).await.expect("ended");
+        app.pass(5 * MINUTE).await;
+        assert_eq!(versions(app.node(), 0).await, [3]);
+        assert_eq!(versions(app.node(), 1).await, [1, 2, 3, 4]);
     });
 }
 
@@ -168,13 +163,13 @@ const COMPENSATED: Function = function!(|saga, _, _| {
 #[test]
 fn an_ended_saga_keeps_its_answer_and_its_key_when_its_steps_are_forgotten() {
     run(1, async |host| {
-        let rig = Rig::start(&host, COMPENSATED).await;
-        assert_eq!(rig.answer().await, REFUSED);
-        let whole = rig.reach(SagaState::Ended).await;
-        rig.pass(30 * DAY - HOUR).await;
-        assert_eq!(rig.saga().status().await, Ok(whole.clone()));
-        rig.pass(2 * HOUR).await;
-        let left = rig.saga().status().await.expect("it is found");
+        let app = TestApp::start(&host, COMPENSATED).await;
+        assert_eq!(app.answer().await, REFUSED);
+        let whole = app.reach(SagaState::Ended).await;
+        app.pass(30 * DAY - HOUR).await;
+        assert_eq!(app.saga().status().await, Ok(whole.clone()));
+        app.pass(2 * HOUR).await;
+        let left = app.saga().status().await.expect("it is found");
         assert!(left.forgotten && left.steps.is_empty() && left.input.is_null(), "{left:?}");
         assert_eq!(
             (&left.summary, &left.answer, left.ended),
@@ -184,10 +179,10 @@ fn an_ended_saga_keeps_its_answer_and_its_key_when_its_steps_are_forgotten() {
             left.input_of::<Flow>().err().map(|fault| fault.code()),
             Some(FaultCode::Forgotten)
         );
-        assert_eq!(rig.answer().await, REFUSED);
-        let other = rig.node().send(Flow { number: 1 }).key("k").await;
+        assert_eq!(app.answer().await, REFUSED);
+        let other = app.node().send(Flow { number: 1 }).key("k").await;
         assert_eq!(code(&other), Some(FaultCode::Unreadable));
-        assert_eq!(rig.notes().await, ["a", "undo a"]);
+        assert_eq!(app.notes().await, ["a", "undo a"]);
     });
 }
 
@@ -199,30 +194,30 @@ fn the_current_limit_says_how_long_ended_sagas_are_kept() {
         builder.limits(limits)
     }
     run(1, async |host| {
-        let mut rig = Rig::start(&host, COMPENSATED).await;
-        assert_eq!(rig.answer().await, REFUSED);
-        rig.reach(SagaState::Ended).await;
-        rig.configure = |builder| keeping(builder, Duration::MAX);
-        rig.restart().await;
-        rig.pass(40 * DAY).await;
-        assert!(!rig.saga().status().await.expect("it is found").forgotten);
-        rig.configure = |builder| keeping(builder, HOUR);
-        rig.restart().await;
-        rig.pass(2 * HOUR).await;
-        assert!(rig.saga().status().await.expect("it is found").forgotten);
+        let mut app = TestApp::start(&host, COMPENSATED).await;
+        assert_eq!(app.answer().await, REFUSED);
+        app.reach(SagaState::Ended).await;
+        app.configure = |builder| keeping(builder, Duration::MAX);
+        app.restart().await;
+        app.pass(40 * DAY).await;
+        assert!(!app.saga().status().await.expect("it is found").forgotten);
+        app.configure = |builder| keeping(builder, HOUR);
+        app.restart().await;
+        app.pass(2 * HOUR).await;
+        assert!(app.saga().status().await.expect("it is found").forgotten);
     });
 }
 
 #[test]
 fn an_idle_node_that_restarts_often_still_forgets() {
     run(1, async |host| {
-        let mut rig = rig_on_disk(&host).await;
-        change(rig.node(), 1, &[Create, End]).await.expect("ended");
+        let mut app = app_on_disk(&host).await;
+        change(app.node(), 1, &[Create, End]).await.expect("ended");
         for _ in 0..4 {
-            rig.pass(10 * SECOND).await;
-            rig.node().shutdown().await;
-            rig.restart().await;
+            app.pass(10 * SECOND).await;
+            app.node().shutdown().await;
+            app.restart().await;
         }
-        assert_eq!(versions(rig.node(), 1).await, [2]);
+        assert_eq!(versions(app.node(), 1).await, [2]);
     });
 }

@@ -27,20 +27,20 @@ const AWAITS_DEPOSIT: Function =
 #[test]
 fn a_paused_saga_holds_the_event_that_it_waits_for_and_health_names_it() {
     run(1, async |host| {
-        let mut rig = Rig::start_with(&host, AWAITS_DEPOSIT, with_ledger).await;
-        rig.begin().await;
-        rig.release(function!(|_, _, _| panic!("a bug"))).await;
-        change(rig.node(), 1, &[Create, Fill(1), End]).await.expect("ended");
-        change(rig.node(), 2, &[Create, Fill(1), End]).await.expect("ended");
-        rig.reach(SagaState::Paused).await;
-        rig.pass(7 * 24 * HOUR + HOUR).await;
-        assert_eq!(versions(rig.node(), 1).await, [1, 2, 3]);
-        assert_eq!(versions(rig.node(), 2).await, [3]);
-        rig.assert_warns("such as purse/1: saga ").await;
-        rig.release(AWAITS_DEPOSIT).await;
-        assert_eq!(rig.answer().await, ok("got"));
-        rig.pass(3 * MINUTE).await;
-        assert_eq!(versions(rig.node(), 1).await, [3]);
+        let mut app = TestApp::start_with(&host, AWAITS_DEPOSIT, with_ledger).await;
+        app.begin().await;
+        app.release(function!(|_, _, _| panic!("a bug"))).await;
+        change(app.node(), 1, &[Create, Fill(1), End]).await.expect("ended");
+        change(app.node(), 2, &[Create, Fill(1), End]).await.expect("ended");
+        app.reach(SagaState::Paused).await;
+        app.pass(7 * 24 * HOUR + HOUR).await;
+        assert_eq!(versions(app.node(), 1).await, [1, 2, 3]);
+        assert_eq!(versions(app.node(), 2).await, [3]);
+        app.assert_warns("such as purse/1: saga ").await;
+        app.release(AWAITS_DEPOSIT).await;
+        assert_eq!(app.answer().await, ok("got"));
+        app.pass(3 * MINUTE).await;
+        assert_eq!(versions(app.node(), 1).await, [3]);
     });
 }
 
@@ -51,13 +51,13 @@ fn a_wait_holds_no_events_that_the_saga_has_got_or_does_not_await() {
             saga.next::<Filled>(&1_u32).await?;
             reply_of(saga.next::<Filled>(&1_u32).await)
         });
-        let rig = Rig::start_with(&host, function, with_ledger).await;
-        rig.begin().await;
-        change(rig.node(), 1, &[Create, Fill(1), BeginAgain, BeginAgain]).await.expect("filled");
-        rig.pass(3 * MINUTE).await;
-        assert_eq!(versions(rig.node(), 1).await, [4]);
-        change(rig.node(), 1, &[Fill(1)]).await.expect("filled");
-        assert_eq!(rig.answer().await, ok("got"));
+        let app = TestApp::start_with(&host, function, with_ledger).await;
+        app.begin().await;
+        change(app.node(), 1, &[Create, Fill(1), BeginAgain, BeginAgain]).await.expect("filled");
+        app.pass(3 * MINUTE).await;
+        assert_eq!(versions(app.node(), 1).await, [4]);
+        change(app.node(), 1, &[Fill(1)]).await.expect("filled");
+        assert_eq!(app.answer().await, ok("got"));
     });
 }
 
@@ -69,13 +69,13 @@ fn a_wait_fails_when_its_stream_ends_and_a_replay_gets_the_same_fault() {
             saga.sleep(HOUR).await;
             reply
         });
-        let mut rig = Rig::start_with(&host, function, with_ledger).await;
-        rig.begin().await;
-        change(rig.node(), 1, &[Create, End]).await.expect("ended");
-        rig.pass(3 * MINUTE).await;
-        assert_eq!(versions(rig.node(), 1).await, [2]);
-        rig.restart().await;
-        assert_eq!(rig.answer().await, ok("stream-ended"));
+        let mut app = TestApp::start_with(&host, function, with_ledger).await;
+        app.begin().await;
+        change(app.node(), 1, &[Create, End]).await.expect("ended");
+        app.pass(3 * MINUTE).await;
+        assert_eq!(versions(app.node(), 1).await, [2]);
+        app.restart().await;
+        assert_eq!(app.answer().await, ok("stream-ended"));
     });
 }
 
@@ -88,10 +88,10 @@ fn the_last_event_comes_before_the_fault_of_another_wait() {
                 Either::Right((lost, _)) => reply_of(lost),
             }
         });
-        let rig = Rig::start_with(&host, function, with_ledger).await;
-        rig.begin().await;
-        change(rig.node(), 1, &[Create, End]).await.expect("ended");
-        assert_eq!(rig.answer().await, ok("got"));
+        let app = TestApp::start_with(&host, function, with_ledger).await;
+        app.begin().await;
+        change(app.node(), 1, &[Create, End]).await.expect("ended");
+        assert_eq!(app.answer().await, ok("got"));
     });
 }
 
@@ -104,13 +104,13 @@ fn a_timer_that_was_due_before_the_end_of_a_stream_comes_first() {
         }
     });
     run(1, async |host| {
-        let mut rig = Rig::start_with(&host, RACES, with_ledger).await;
-        rig.begin().await;
-        rig.release(function!(|_, _, _| panic!("a bug"))).await;
-        rig.pass(2 * HOUR).await;
-        change(rig.node(), 1, &[Create, End]).await.expect("ended");
-        rig.release(RACES).await;
-        assert_eq!(rig.answer().await, ok("timer"));
+        let mut app = TestApp::start_with(&host, RACES, with_ledger).await;
+        app.begin().await;
+        app.release(function!(|_, _, _| panic!("a bug"))).await;
+        app.pass(2 * HOUR).await;
+        change(app.node(), 1, &[Create, End]).await.expect("ended");
+        app.release(RACES).await;
+        assert_eq!(app.answer().await, ok("timer"));
     });
 }
 
@@ -121,10 +121,10 @@ fn a_late_wait_learns_that_its_event_may_be_forgotten() {
             saga.sleep(HOUR).await;
             reply_of(saga.next::<Filled>(&1_u32).await)
         });
-        let rig = Rig::start_with(&host, function, with_ledger).await;
-        rig.begin().await;
-        change(rig.node(), 1, &[Create, Fill(1), End]).await.expect("ended");
-        assert_eq!(rig.answer().await, ok("forgotten"));
+        let app = TestApp::start_with(&host, function, with_ledger).await;
+        app.begin().await;
+        change(app.node(), 1, &[Create, Fill(1), End]).await.expect("ended");
+        assert_eq!(app.answer().await, ok("forgotten"));
     });
 }
 
@@ -160,12 +160,12 @@ fn an_entry_below_the_first_one_of_its_queue_is_found() {
 
     run(1, async |host| {
         let configure = |builder: catga::Builder| with_ledger(builder).service(|_| Leases);
-        let rig = Rig::start_with(&host, AWAITS_DEPOSIT, configure).await;
-        rig.node().send(EndLease {}).await.expect("ended");
-        rig.pass(MINUTE).await;
-        change(rig.node(), 1, &[Create, End]).await.expect("ended");
-        rig.pass(MINUTE).await;
-        assert_eq!(versions(rig.node(), 1).await, [2]);
+        let app = TestApp::start_with(&host, AWAITS_DEPOSIT, configure).await;
+        app.node().send(EndLease {}).await.expect("ended");
+        app.pass(MINUTE).await;
+        change(app.node(), 1, &[Create, End]).await.expect("ended");
+        app.pass(MINUTE).await;
+        assert_eq!(versions(app.node(), 1).await, [2]);
     });
 }
 
@@ -241,13 +241,13 @@ fn a_table_holds_streams_until_its_rows_are_synced() {
             })
         };
         SYNC_FAILS.set(true);
-        let rig = Rig::start_with(&host, AWAITS_DEPOSIT, configure).await;
-        change(rig.node(), 1, &[Create, Fill(1), End]).await.expect("ended");
-        rig.pass(3 * MINUTE).await;
-        assert_eq!(versions(rig.node(), 1).await, [1, 2, 3]);
+        let app = TestApp::start_with(&host, AWAITS_DEPOSIT, configure).await;
+        change(app.node(), 1, &[Create, Fill(1), End]).await.expect("ended");
+        app.pass(3 * MINUTE).await;
+        assert_eq!(versions(app.node(), 1).await, [1, 2, 3]);
         SYNC_FAILS.set(false);
-        rig.pass(2 * MINUTE).await;
-        assert_eq!(versions(rig.node(), 1).await, [3]);
+        app.pass(2 * MINUTE).await;
+        assert_eq!(versions(app.node(), 1).await, [3]);
     });
 }
 
@@ -275,18 +275,18 @@ impl Unsavable {
 #[test]
 fn a_failing_checkpoint_is_not_forced_again_each_minute() {
     run(1, async |host| {
-        let mut rig = rig(&host).await;
-        rig.dir = Some("/data");
-        rig.configure = |builder| {
+        let mut app = app(&host).await;
+        app.dir = Some("/data");
+        app.configure = |builder| {
             with_ledger(builder).service(|n| {
                 let _: View<Unsavable> = n.projection();
                 Auditors::default()
             })
         };
-        rig.restart().await;
+        app.restart().await;
         FAILED_SAVES.set(0);
-        change(rig.node(), 1, &[Create, Fill(1), End]).await.expect("ended");
-        rig.pass(5 * MINUTE).await;
-        assert_eq!((FAILED_SAVES.get(), versions(rig.node(), 1).await), (2, vec![1, 2, 3]));
+        change(app.node(), 1, &[Create, Fill(1), End]).await.expect("ended");
+        app.pass(5 * MINUTE).await;
+        assert_eq!((FAILED_SAVES.get(), versions(app.node(), 1).await), (2, vec![1, 2, 3]));
     });
 }

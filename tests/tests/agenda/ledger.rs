@@ -134,15 +134,15 @@ pub(crate) fn with_ledger(builder: Builder) -> Builder {
 }
 
 /// A node without a disk, whose days pass quickly.
-pub(crate) async fn rig(host: &Arc<VirtualHost>) -> Rig {
-    Rig::start_with(host, function!(|_, _, _| ok("")), with_ledger).await
+pub(crate) async fn app(host: &Arc<VirtualHost>) -> TestApp {
+    TestApp::start_with(host, function!(|_, _, _| ok("")), with_ledger).await
 }
 
-pub(crate) async fn rig_on_disk(host: &Arc<VirtualHost>) -> Rig {
-    let mut rig = rig(host).await;
-    rig.dir = Some("/data");
-    rig.restart().await;
-    rig
+pub(crate) async fn app_on_disk(host: &Arc<VirtualHost>) -> TestApp {
+    let mut app = app(host).await;
+    app.dir = Some("/data");
+    app.restart().await;
+    app
 }
 
 /// Runs each change, and returns the reply or the fault of the last one.

@@ -15,13 +15,13 @@ fn nightly_power_cuts_delay_a_timer_of_two_weeks_by_a_minute_each_at_most() {
             saga.sleep(14 * DAY).await;
             saga.send(note("due")).await
         });
-        let mut rig = Rig::start(&host, function).await;
-        rig.begin().await;
+        let mut app = TestApp::start(&host, function).await;
+        app.begin().await;
         for _ in 0..14 {
-            rig.pass(DAY - MINUTE / 2).await;
-            rig.restart().await;
+            app.pass(DAY - MINUTE / 2).await;
+            app.restart().await;
         }
-        assert_eq!(rig.answer().await, ok("1"));
+        assert_eq!(app.answer().await, ok("1"));
         assert!((14 * DAY..14 * DAY + 14 * MINUTE).contains(&host.now()), "{:?}", host.now());
     });
 }
@@ -58,14 +58,14 @@ impl Counter {
 fn the_order_of_a_hash_map_is_no_other_input_of_a_saga_or_a_step() {
     run(1, async |host| {
         let function = function!(|_, _, _| ok(""));
-        let mut rig = Rig::start_with(&host, function, |it| it.service(|_| Counter)).await;
+        let mut app = TestApp::start_with(&host, function, |it| it.service(|_| Counter)).await;
         let count =
             || Count { lines: (1..=40).map(|line: u32| (line.to_string(), line)).collect() };
-        let first = rig.node().send(count()).key("k").deadline(SECOND).await;
+        let first = app.node().send(count()).key("k").deadline(SECOND).await;
         let fault = first.as_ref().err().and_then(|failure| failure.fault());
         assert_eq!(fault.map(Fault::code), Some(FaultCode::SagaRunning));
-        rig.restart().await;
-        let joined = rig.node().send(count()).key("k").deadline(2 * HOUR).await;
+        app.restart().await;
+        let joined = app.node().send(count()).key("k").deadline(2 * HOUR).await;
         assert_eq!(joined.expect("the saga replies"), 820);
     });
 }
@@ -78,9 +78,9 @@ fn a_past_date_and_no_time_are_due_at_once() {
             saga.sleep(Duration::ZERO).await;
             ok("")
         });
-        let rig = Rig::start(&host, function).await;
+        let app = TestApp::start(&host, function).await;
         let before = host.now();
-        assert_eq!(rig.answer().await, ok(""));
+        assert_eq!(app.answer().await, ok(""));
         assert!(host.now() < before + SECOND, "{:?}", host.now());
     });
 }
@@ -104,8 +104,8 @@ impl Intruder {
 #[test]
 fn a_program_records_no_event_in_the_streams_of_sagas() {
     run(1, async |host| {
-        let rig = Rig::start(&host, function!(|_, _, _| ok(""))).await;
-        let fault = rig.node().publish(Intruded { saga: "k".into() }).await.expect_err("reserved");
+        let app = TestApp::start(&host, function!(|_, _, _| ok(""))).await;
+        let fault = app.node().publish(Intruded { saga: "k".into() }).await.expect_err("reserved");
         assert!(fault.message().contains("is reserved for sagas"), "{fault}");
     });
 }

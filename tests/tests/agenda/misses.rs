@@ -16,13 +16,13 @@ fn misses(node: &Node) -> Vec<String> {
 #[test]
 fn a_live_reader_is_counted_only_if_it_has_missed_one_of_its_events() {
     run(1, async |host| {
-        let rig = rig(&host).await;
-        let node = rig.node();
+        let app = app(&host).await;
+        let node = app.node();
         change(node, 1, &[Create]).await.expect("created");
         let late = node.events().after(node.position());
         change(node, 1, &[Fill(2), End]).await.expect("ended");
         change(node, 2, &[Create]).await.expect("created");
-        rig.pass(3 * MINUTE).await;
+        app.pass(3 * MINUTE).await;
         let first = async |events: catga::Events| {
             events.live().next().await.expect("an event").expect("readable").meta.version
         };
@@ -44,11 +44,11 @@ fn a_saga_that_begins_to_wait_after_its_event_is_forgotten_is_counted() {
             saga.next::<Filled>(&1_u32).await?;
             ok("got")
         });
-        let rig = Rig::start_with(&host, function, with_ledger).await;
-        rig.begin().await;
-        change(rig.node(), 1, &[Create, Fill(1), BeginAgain]).await.expect("filled");
-        rig.pass(2 * HOUR).await;
-        let misses = misses(rig.node());
+        let app = TestApp::start_with(&host, function, with_ledger).await;
+        app.begin().await;
+        change(app.node(), 1, &[Create, Fill(1), BeginAgain]).await.expect("filled");
+        app.pass(2 * HOUR).await;
+        let misses = misses(app.node());
         assert!(matches!(&misses[..], [one] if one.starts_with(r#"{kind="saga""#)), "{misses:?}");
     });
 }
@@ -59,16 +59,16 @@ fn subscribers_that_a_release_has_left_out_are_counted_when_they_return() {
         with_ledger(builder).service(|_| Auditors::default())
     }
     run(1, async |host| {
-        let mut rig = rig_on_disk(&host).await;
+        let mut app = app_on_disk(&host).await;
         let mut restart = async |configure: fn(catga::Builder) -> catga::Builder, ops: &[Op]| {
-            rig.node().shutdown().await;
-            rig.configure = configure;
-            rig.restart().await;
+            app.node().shutdown().await;
+            app.configure = configure;
+            app.restart().await;
             if !ops.is_empty() {
-                change(rig.node(), 1, ops).await.expect("changed");
+                change(app.node(), 1, ops).await.expect("changed");
             }
-            rig.pass(3 * MINUTE).await;
-            misses(rig.node())
+            app.pass(3 * MINUTE).await;
+            misses(app.node())
         };
         assert_eq!(restart(with_auditors, &[Create, Fill(1)]).await, [""; 0]);
         assert_eq!(restart(with_ledger, &[Fill(1), End]).await, [""; 0]);

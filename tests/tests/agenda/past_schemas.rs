@@ -2,7 +2,7 @@
 
 use catga::{Builder, Outcome};
 use catga_host::Host;
-use catga_tests::shared_cluster::{NAMES, SharedCluster};
+use catga_tests::TestCluster;
 
 use crate::fixture::*;
 
@@ -198,16 +198,17 @@ mod third {
 fn inputs_steps_replies_compensations_and_sends_are_upcast() {
     run(1, async |host| {
         let function = function!(|_, _, _| REFUSED);
-        let mut rig = Rig::start_with(&host, function, |node| node.service(|_| old::Till)).await;
+        let mut app =
+            TestApp::start_with(&host, function, |node| node.service(|_| old::Till)).await;
         for euros in [1, 2, 3, 6] {
             let _ =
-                rig.node().send(old::Order { euros }).key(euros.to_string()).deadline(SECOND).await;
+                app.node().send(old::Order { euros }).key(euros.to_string()).deadline(SECOND).await;
         }
-        rig.transact(|tx| _ = tx.send(old::Pay { euros: 4 }).after(MINUTE)).await.expect("sent");
-        rig.configure = |node| node.service(|_| new::Till);
-        rig.release(function).await;
-        assert_eq!(rig.node().health().degraded, [""; 0]);
-        let status = rig.node().saga::<new::Order>("1").status().await.expect("it exists");
+        app.transact(|tx| _ = tx.send(old::Pay { euros: 4 }).after(MINUTE)).await.expect("sent");
+        app.configure = |node| node.service(|_| new::Till);
+        app.release(function).await;
+        assert_eq!(app.node().health().degraded, [""; 0]);
+        let status = app.node().saga::<new::Order>("1").status().await.expect("it exists");
         assert_eq!(status.input_of::<new::Order>().expect("upcast").cents, 100);
         assert_eq!(status.answer_of::<new::Order>(), Some(Ok(100)));
         // The saga 5 is new: its replies must not be upcast when it wakes.
@@ -218,15 +219,15 @@ fn inputs_steps_replies_compensations_and_sends_are_upcast() {
             (5, Ok(500)),
             (6, Ok(700)),
         ] {
-            let order = rig.node().send(new::Order { cents: euros * 100 });
+            let order = app.node().send(new::Order { cents: euros * 100 });
             assert_eq!(order.key(euros.to_string()).deadline(HOUR).await, answer);
         }
         let notes =
             ["1 euros", "2 euros", "3 euros", "7 euros", "400 cents", "3000 cents", "500 cents"];
-        let mut recorded = rig.notes().await;
+        let mut recorded = app.notes().await;
         recorded.sort_by_key(|text| notes.iter().position(|known| known == text));
         assert_eq!(recorded, notes);
-        let other = rig.node().send(new::Order { cents: 700 }).key("6").await;
+        let other = app.node().send(new::Order { cents: 700 }).key("6").await;
         assert_eq!(fault_of(other).0, FaultCode::PayloadMismatch);
     });
 }
@@ -246,23 +247,23 @@ fn a_reply_without_a_version_is_upcast_only_if_its_schema_is_certain() {
             Ok(cents.to_string())
         });
         let configure = |node: Builder| node.service(|_| unversioned::Till);
-        let mut rig = Rig::start_with(&host, function, configure).await;
-        rig.begin().await;
+        let mut app = TestApp::start_with(&host, function, configure).await;
+        app.begin().await;
         // The recorded 100 may be euros or cents.
-        rig.configure = |node| node.service(|_| new::Till);
-        rig.release(function!(|saga, _, _| {
+        app.configure = |node| node.service(|_| new::Till);
+        app.release(function!(|saga, _, _| {
             Ok(saga.send(new::Pay { cents: 100 }).await?.to_string())
         }))
         .await;
-        rig.pass(10 * MINUTE).await;
-        rig.assert_blocked(SagaState::Paused, "has no version").await;
-        rig.configure = |node| node.service(|_| third::Till);
-        rig.release(function!(|saga, _, _| {
+        app.pass(10 * MINUTE).await;
+        app.assert_blocked(SagaState::Paused, "has no version").await;
+        app.configure = |node| node.service(|_| third::Till);
+        app.release(function!(|saga, _, _| {
             Ok(saga.send(third::Pay { mills: 1000 }).await?.mills.to_string())
         }))
         .await;
-        assert_eq!(rig.answer().await, ok("1000"));
-        assert_eq!(rig.notes().await, ["paid"]);
+        assert_eq!(app.answer().await, ok("1000"));
+        assert_eq!(app.notes().await, ["paid"]);
     });
 }
 
@@ -274,32 +275,30 @@ fn a_renamed_step_is_found_by_its_upcast_compensation() {
             saga.sleep(MINUTE).await;
             ok("")
         });
-        let mut rig = Rig::start_with(&host, function, |node| node.service(|_| old::Till)).await;
-        rig.begin().await;
-        rig.configure = |node| node.service(|_| new::Till);
-        rig.release(function!(|saga, partner, _| {
+        let mut app =
+            TestApp::start_with(&host, function, |node| node.service(|_| old::Till)).await;
+        app.begin().await;
+        app.configure = |node| node.service(|_| new::Till);
+        app.release(function!(|saga, partner, _| {
             saga.run("reserve", || partner.call("book")).compensate(new::Pay { cents: 100 }).await
         }))
         .await;
-        rig.assert_blocked(SagaState::Paused, "has the compensation of the recorded step").await;
-        assert_eq!(rig.partner.calls(), ["book"]);
+        app.assert_blocked(SagaState::Paused, "has the compensation of the recorded step").await;
+        assert_eq!(app.partner.calls(), ["book"]);
     });
 }
 
 #[test]
 fn nodes_without_the_handler_join_a_saga_of_another_version_or_know_that_they_cannot() {
     run(1, async |host| {
-        let cluster = SharedCluster::new(&host);
-        cluster.peers.set_engine_version(catga::ENGINE_VERSION);
+        let cluster = TestCluster::in_memory(&host);
+        cluster.peers().set_engine_version(catga::ENGINE_VERSION);
         let office =
             Office { partner: Partner::new(&host), function: function!(|_, _, _| REFUSED) };
-        let node = |number: usize| {
-            Catga::builder().name(NAMES[number]).host(host.clone()).backend(cluster.backend(number))
-        };
-        let worker = node(0).service(|_| office).service(|_| new::Till).balanced();
-        let _worker = Box::pin(worker.start()).await.expect("it starts");
-        let older = Box::pin(node(1).remote::<old::Order>().start()).await.expect("it starts");
-        let newer = Box::pin(node(2).remote::<new::Order>().start()).await.expect("it starts");
+        let worker = Catga::builder().service(|_| office).service(|_| new::Till).balanced();
+        let _worker = cluster.start(0, worker).await;
+        let older = cluster.start(1, Catga::builder().remote::<old::Order>()).await;
+        let newer = cluster.start(2, Catga::builder().remote::<new::Order>()).await;
         host.sleep(2 * SECOND).await;
         let unreadable = (FaultCode::Unreadable, Outcome::Unknown);
         // The reply is in cents.
@@ -315,13 +314,14 @@ fn nodes_without_the_handler_join_a_saga_of_another_version_or_know_that_they_ca
 fn a_retry_of_a_forgotten_saga_in_a_new_shape_is_not_told_to_use_a_new_key() {
     run(1, async |host| {
         let function = function!(|_, _, _| REFUSED);
-        let mut rig = Rig::start_with(&host, function, |node| node.service(|_| old::Till)).await;
-        assert_eq!(rig.node().send(old::Order { euros: 1 }).key("1").await, Ok(1));
-        rig.pass(31 * 24 * HOUR).await;
-        rig.configure = |node| node.service(|_| new::Till);
-        rig.release(function).await;
-        let retry = rig.node().send(new::Order { cents: 100 }).key("1").await;
+        let mut app =
+            TestApp::start_with(&host, function, |node| node.service(|_| old::Till)).await;
+        assert_eq!(app.node().send(old::Order { euros: 1 }).key("1").await, Ok(1));
+        app.pass(31 * 24 * HOUR).await;
+        app.configure = |node| node.service(|_| new::Till);
+        app.release(function).await;
+        let retry = app.node().send(new::Order { cents: 100 }).key("1").await;
         assert_eq!(fault_of(retry), (FaultCode::Unreadable, Outcome::Unknown));
-        assert_eq!(rig.notes().await, ["1 euros"]);
+        assert_eq!(app.notes().await, ["1 euros"]);
     });
 }

@@ -17,25 +17,25 @@ const PANICS_BESIDE_A_COMMAND: Function = function!(|saga, partner, _| {
 #[test]
 fn a_command_beside_a_call_that_panics_runs_once() {
     run(1, async |host| {
-        let rig = Rig::start(&host, PANICS_BESIDE_A_COMMAND).await;
-        rig.begin().await;
-        rig.assert_blocked(SagaState::Paused, "oops").await;
-        rig.partner.call("mended").await.expect("called");
-        rig.saga().retry().await.expect("paused");
-        assert_eq!(rig.answer().await, ok("1"));
-        assert_eq!(rig.notes().await, ["slow"]);
+        let app = TestApp::start(&host, PANICS_BESIDE_A_COMMAND).await;
+        app.begin().await;
+        app.assert_blocked(SagaState::Paused, "oops").await;
+        app.partner.call("mended").await.expect("called");
+        app.saga().retry().await.expect("paused");
+        assert_eq!(app.answer().await, ok("1"));
+        assert_eq!(app.notes().await, ["slow"]);
     });
 }
 
 #[test]
 fn a_command_beside_a_call_that_panics_is_compensated() {
     run(1, async |host| {
-        let rig = Rig::start(&host, PANICS_BESIDE_A_COMMAND).await;
-        rig.begin().await;
-        rig.assert_blocked(SagaState::Paused, "oops").await;
-        rig.saga().cancel("called").await.expect("open");
-        rig.reach(SagaState::Ended).await;
-        assert_eq!(rig.notes().await, ["slow", "undo"]);
+        let app = TestApp::start(&host, PANICS_BESIDE_A_COMMAND).await;
+        app.begin().await;
+        app.assert_blocked(SagaState::Paused, "oops").await;
+        app.saga().cancel("called").await.expect("open");
+        app.reach(SagaState::Ended).await;
+        assert_eq!(app.notes().await, ["slow", "undo"]);
     });
 }
 
@@ -52,14 +52,14 @@ fn keep_and_compensate(saga: &Saga) {
 /// The function pauses after [`keep_and_compensate`]. A retry adds no step, and a cancel refunds nothing.
 fn assert_keeps(why: &str, function: Function) {
     run(1, async |host| {
-        let rig = Rig::start(&host, function).await;
-        rig.begin().await;
-        rig.assert_blocked(SagaState::Paused, why).await;
-        rig.saga().retry().await.expect("paused");
-        rig.assert_blocked(SagaState::Paused, why).await;
-        rig.saga().cancel("called").await.expect("open");
-        let steps = rig.reach(SagaState::Ended).await.steps;
-        assert_eq!(rig.notes().await, ["charge", "sorry"]);
+        let app = TestApp::start(&host, function).await;
+        app.begin().await;
+        app.assert_blocked(SagaState::Paused, why).await;
+        app.saga().retry().await.expect("paused");
+        app.assert_blocked(SagaState::Paused, why).await;
+        app.saga().cancel("called").await.expect("open");
+        let steps = app.reach(SagaState::Ended).await.steps;
+        assert_eq!(app.notes().await, ["charge", "sorry"]);
         assert_eq!(steps.len(), 4, "{steps:#?}");
     });
 }
@@ -111,7 +111,7 @@ fn a_deadline_stands_before_a_panic() {
             saga.deadline(MINUTE);
             panic!("oops")
         });
-        let rig = Rig::start(&host, function).await;
-        assert_eq!(code(&rig.answer().await), Some(FaultCode::SagaCancelled));
+        let app = TestApp::start(&host, function).await;
+        assert_eq!(code(&app.answer().await), Some(FaultCode::SagaCancelled));
     });
 }

@@ -57,27 +57,27 @@ fn random_functions_end_with_each_command_once_despite_crashes() {
     });
     for seed in 1..=seeds {
         run(seed, async |host| {
-            let mut rig = Rig::start(&host, function).await;
-            rig.partner.fail_only(&["down"]);
+            let mut app = TestApp::start(&host, function).await;
+            app.partner.fail_only(&["down"]);
             if seed % 2 == 0 {
-                rig.dir = Some("/data");
-                rig.restart().await;
+                app.dir = Some("/data");
+                app.restart().await;
             }
             let numbers: Vec<_> = (0..40).map(|_| host.random()).collect();
-            let call_all = async |rig: &Rig, deadline| {
+            let call_all = async |app: &TestApp, deadline| {
                 let call = |&number: &u64| {
-                    rig.node().send(Flow { number }).key(number.to_string()).deadline(deadline)
+                    app.node().send(Flow { number }).key(number.to_string()).deadline(deadline)
                 };
                 join_all(numbers.iter().map(call)).await
             };
             for _ in 0..8 {
-                call_all(&rig, Duration::from_millis(host.random() % 90)).await;
-                rig.restart().await;
+                call_all(&app, Duration::from_millis(host.random() % 90)).await;
+                app.restart().await;
             }
-            let answers = call_all(&rig, MINUTE).await;
-            assert_eq!(rig.node().sagas().list(None, "", 3).await.expect("listed").items, []);
+            let answers = call_all(&app, MINUTE).await;
+            assert_eq!(app.node().sagas().list(None, "", 3).await.expect("listed").items, []);
             assert_eq!(answers, vec![ok(""); 40]);
-            let mut notes = rig.notes().await;
+            let mut notes = app.notes().await;
             notes.sort();
             assert!(notes.len() > 40 && notes.is_sorted_by(|one, next| one < next), "{notes:?}");
         });

@@ -1,127 +1,127 @@
 use crate::fixture::*;
 
 /// Begins a saga that has done `a` and `b`, and sleeps.
-async fn asleep(host: &std::sync::Arc<catga_testkit::VirtualHost>) -> Rig {
+async fn asleep(host: &std::sync::Arc<catga_testkit::VirtualHost>) -> TestApp {
     let function = function!(|saga, partner, _| {
         saga.run("a", || partner.call("a")).compensate(note("undo a")).await?;
         saga.send(note("b")).await?;
         saga.sleep(10 * MINUTE).await;
         ok("old")
     });
-    let rig = Rig::start(host, function).await;
-    rig.begin().await;
-    rig
+    let app = TestApp::start(host, function).await;
+    app.begin().await;
+    app
 }
 
 #[test]
 fn steps_may_be_added_reordered_and_named_and_a_recorded_timer_stands() {
     run(1, async |host| {
-        let mut rig = asleep(&host).await;
+        let mut app = asleep(&host).await;
         let function = function!(|saga, partner, _| {
             saga.run("new", || partner.call("new")).await?;
             let b = saga.send(note("b")).named("b").await?;
             saga.sleep(1000 * HOUR).await;
             Ok(b + &saga.run("a", || partner.call("changed")).await?)
         });
-        rig.release(function).await;
-        assert_eq!(rig.node().health().degraded, [""; 0]);
-        assert_eq!(rig.answer().await, ok("1a"));
-        assert_eq!(rig.partner.calls(), ["a", "new"]);
+        app.release(function).await;
+        assert_eq!(app.node().health().degraded, [""; 0]);
+        assert_eq!(app.answer().await, ok("1a"));
+        assert_eq!(app.partner.calls(), ["a", "new"]);
     });
 }
 
 #[test]
 fn a_removed_step_is_still_compensated() {
     run(1, async |host| {
-        let mut rig = asleep(&host).await;
-        rig.release(function!(|_, _, _| REFUSED)).await;
-        rig.reach(SagaState::Ended).await;
-        assert_eq!(rig.notes().await, ["b", "undo a"]);
+        let mut app = asleep(&host).await;
+        app.release(function!(|_, _, _| REFUSED)).await;
+        app.reach(SagaState::Ended).await;
+        assert_eq!(app.notes().await, ["b", "undo a"]);
     });
 }
 
 #[test]
 fn a_changed_input_is_found_by_the_rehearsal_and_can_be_accepted() {
     run(1, async |host| {
-        let mut rig = asleep(&host).await;
+        let mut app = asleep(&host).await;
         let why = r#"`note` is recorded with {"text":"b"}, and the function asks for it with {"text":"B"}"#;
-        rig.power_cut().await;
-        rig.function = function!(|saga, _, _| saga.send(note("B")).await);
+        app.power_cut().await;
+        app.function = function!(|saga, _, _| saga.send(note("B")).await);
         let rehearsal =
-            Box::pin(rig.builder().backend(rig.cluster.alone()).rehearse()).await.expect("opened");
+            Box::pin(app.builder().backend(app.backend()).rehearse()).await.expect("opened");
         assert!(rehearsal.failed == 1 && rehearsal.findings[0].contains(why), "{rehearsal:?}");
-        rig.release(rig.function).await;
-        rig.assert_warns(why).await;
-        rig.assert_blocked(SagaState::Paused, why).await;
-        rig.saga().accept().await.expect("paused");
-        assert_eq!(rig.answer().await, ok("1"));
-        rig.pass(2 * MINUTE).await;
-        assert_eq!(rig.node().health().degraded, [""; 0]);
+        app.release(app.function).await;
+        app.assert_warns(why).await;
+        app.assert_blocked(SagaState::Paused, why).await;
+        app.saga().accept().await.expect("paused");
+        assert_eq!(app.answer().await, ok("1"));
+        app.pass(2 * MINUTE).await;
+        assert_eq!(app.node().health().degraded, [""; 0]);
     });
 }
 
 #[test]
 fn a_changed_input_runs_as_another_step_after_a_skip() {
     run(1, async |host| {
-        let mut rig = asleep(&host).await;
+        let mut app = asleep(&host).await;
         let function = function!(|saga, _, _| {
             saga.send(note("first")).await?;
             saga.send(note("b")).await
         });
-        rig.release(function).await;
-        rig.reach(SagaState::Paused).await;
-        rig.saga().skip().await.expect("paused");
-        assert_eq!(rig.answer().await, ok("1"));
-        assert_eq!(rig.notes().await, ["b", "first"]);
+        app.release(function).await;
+        app.reach(SagaState::Paused).await;
+        app.saga().skip().await.expect("paused");
+        assert_eq!(app.answer().await, ok("1"));
+        assert_eq!(app.notes().await, ["b", "first"]);
     });
 }
 
 #[test]
 fn a_result_of_another_type_pauses_and_a_cancel_needs_no_function() {
     run(1, async |host| {
-        let mut rig = asleep(&host).await;
+        let mut app = asleep(&host).await;
         let function =
             function!(|saga, _, _| saga.run("a", || async { Ok(7) }).await.map(|n| n.to_string()));
-        rig.release(function).await;
-        rig.assert_blocked(SagaState::Paused, "cannot decode the recorded result of `a`").await;
-        rig.saga().cancel("obsolete").await.expect("open");
-        rig.reach(SagaState::Ended).await;
-        assert_eq!(rig.notes().await, ["b", "undo a"]);
+        app.release(function).await;
+        app.assert_blocked(SagaState::Paused, "cannot decode the recorded result of `a`").await;
+        app.saga().cancel("obsolete").await.expect("open");
+        app.reach(SagaState::Ended).await;
+        assert_eq!(app.notes().await, ["b", "undo a"]);
     });
 }
 
 #[test]
 fn the_jobs_of_a_restored_backup_are_held_until_they_are_resumed() {
     run(1, async |host| {
-        let mut rig = asleep(&host).await;
-        rig.configure = |builder| builder.schedule("hourly", "@hourly", || tell("hourly"));
-        rig.dir = Some("/data");
-        rig.function = function!(|saga, _, _| {
+        let mut app = asleep(&host).await;
+        app.configure = |builder| builder.schedule("hourly", "@hourly", || tell("hourly"));
+        app.dir = Some("/data");
+        app.function = function!(|saga, _, _| {
             saga.send(note("b")).await?;
             saga.sleep(5 * SECOND).await;
             ok("old")
         });
-        rig.restart().await;
-        rig.begin().await;
-        rig.transact(|tx| _ = tx.send(note("sent")).after(5 * SECOND)).await.expect("sent");
-        rig.node().backup("/backups").await.expect("a backup");
-        rig.power_cut().await;
-        rig.dir = Some("/restored");
+        app.restart().await;
+        app.begin().await;
+        app.transact(|tx| _ = tx.send(note("sent")).after(5 * SECOND)).await.expect("sent");
+        app.node().backup("/backups").await.expect("a backup");
+        app.power_cut().await;
+        app.dir = Some("/restored");
         let (machine, latest) = (host.clone() as _, catga::tools::Which::Latest);
         catga::tools::restore_on(&machine, "/backups", latest, "/restored", "node1")
             .await
             .expect("restored");
         host.step_wall(HOUR);
-        rig.restart().await;
-        rig.pass(10 * SECOND).await;
-        rig.assert_blocked(SagaState::Waiting, "held after a restore").await;
-        rig.assert_warns("held until `resume`: 3").await;
-        assert_eq!([rig.partner.calls(), rig.notes().await], [["a"], ["b"]]);
-        rig.node().resume_restored().await.expect("resumed");
-        assert_eq!(rig.answer().await, ok("old"));
-        rig.pass(2 * SECOND).await;
-        assert_eq!([rig.partner.calls(), rig.notes().await], [["a", "hourly"], ["b", "sent"]]);
-        assert_eq!(rig.node().health().degraded, [""; 0]);
+        app.restart().await;
+        app.pass(10 * SECOND).await;
+        app.assert_blocked(SagaState::Waiting, "held after a restore").await;
+        app.assert_warns("held until `resume`: 3").await;
+        assert_eq!([app.partner.calls(), app.notes().await], [["a"], ["b"]]);
+        app.node().resume_restored().await.expect("resumed");
+        assert_eq!(app.answer().await, ok("old"));
+        app.pass(2 * SECOND).await;
+        assert_eq!([app.partner.calls(), app.notes().await], [["a", "hourly"], ["b", "sent"]]);
+        assert_eq!(app.node().health().degraded, [""; 0]);
     });
 }
 
@@ -136,26 +136,26 @@ fn keep_covers_a_step_that_a_release_adds_before_it() {
             saga.sleep(MINUTE).await;
             REFUSED
         });
-        let mut rig = Rig::start(&host, function).await;
-        rig.begin().await;
-        rig.partner.call("with the new step").await.expect("called");
-        rig.release(function).await;
-        rig.reach(SagaState::Ended).await;
-        assert_eq!(rig.notes().await, ["new"]);
+        let mut app = TestApp::start(&host, function).await;
+        app.begin().await;
+        app.partner.call("with the new step").await.expect("called");
+        app.release(function).await;
+        app.reach(SagaState::Ended).await;
+        assert_eq!(app.notes().await, ["new"]);
     });
 }
 
 #[test]
 fn a_renamed_step_pauses_until_it_is_accepted() {
     run(1, async |host| {
-        let mut rig = asleep(&host).await;
+        let mut app = asleep(&host).await;
         let function = function!(|saga, partner, _| {
             saga.run("renamed", || partner.call("never")).compensate(note("undo a")).await
         });
-        rig.release(function).await;
-        rig.assert_blocked(SagaState::Paused, "the compensation of the recorded step `a`").await;
-        rig.saga().accept().await.expect("paused");
-        assert_eq!(rig.answer().await, ok("a"));
+        app.release(function).await;
+        app.assert_blocked(SagaState::Paused, "the compensation of the recorded step `a`").await;
+        app.saga().accept().await.expect("paused");
+        assert_eq!(app.answer().await, ok("a"));
     });
 }
 
@@ -173,14 +173,14 @@ fn sagas_that_schedules_steps_and_parents_begin_have_the_same_ids_in_each_journa
         run(seed, async |host| {
             let hourly =
                 |node: catga::Builder| node.schedule("fee", "@hourly", || Flow { number: 0 });
-            let rig = Rig::start_with(&host, function, hourly).await;
-            join_all((0..seed).map(|_| rig.publish("other", "message ids"))).await;
-            rig.partner.set_transaction(|tx| {
+            let app = TestApp::start_with(&host, function, hourly).await;
+            join_all((0..seed).map(|_| app.publish("other", "message ids"))).await;
+            app.partner.set_transaction(|tx| {
                 tx.send(Flow { number: 1 });
                 ok("")
             });
-            rig.pass(150 * MINUTE).await;
-            std::collections::BTreeSet::from_iter(rig.partner.calls())
+            app.pass(150 * MINUTE).await;
+            std::collections::BTreeSet::from_iter(app.partner.calls())
         })
     });
     assert_eq!((first.len(), &first), (10, &second));
@@ -196,9 +196,9 @@ fn the_rehearsal_warns_of_a_renamed_step_and_of_a_renamed_id() {
         ok("")
     }
     run(1, async |host| {
-        let mut rig =
-            Rig::start(&host, function!(|saga, it, _| pay(saga, it, "a", "x").await)).await;
-        rig.begin().await;
+        let mut app =
+            TestApp::start(&host, function!(|saga, it, _| pay(saga, it, "a", "x").await)).await;
+        app.begin().await;
         let with_another_id = function!(|saga, it, _| {
             saga.id::<Uuid>("added");
             pay(saga, it, "a", "x").await
@@ -214,9 +214,9 @@ fn the_rehearsal_warns_of_a_renamed_step_and_of_a_renamed_id() {
                 Some("new name `y` and omits a name recorded at step `a`"),
             ),
         ] {
-            rig.power_cut().await;
-            rig.function = function;
-            let rehearsal = Box::pin(rig.builder().backend(rig.cluster.alone()).rehearse());
+            app.power_cut().await;
+            app.function = function;
+            let rehearsal = Box::pin(app.builder().backend(app.backend()).rehearse());
             let catga::Rehearsal { failed, warnings, .. } = rehearsal.await.expect("opened");
             assert_eq!((failed, warnings.len()), (0, expected.iter().len()), "{warnings:?}");
             assert!(expected.is_none_or(|text| warnings[0].contains(text)), "{warnings:?}");
@@ -227,34 +227,34 @@ fn the_rehearsal_warns_of_a_renamed_step_and_of_a_renamed_id() {
 #[test]
 fn a_release_that_does_not_match_the_recorded_steps_keeps_nothing() {
     run(1, async |host| {
-        let mut rig = asleep(&host).await;
+        let mut app = asleep(&host).await;
         let function = function!(|saga, partner, _| {
             saga.run("a", || partner.call("a")).compensate(note("undo a")).await?;
             saga.keep();
             saga.send(note("B")).await
         });
-        rig.release(function).await;
-        rig.reach(SagaState::Paused).await;
-        rig.saga().cancel("obsolete").await.expect("open");
-        rig.reach(SagaState::Ended).await;
-        assert_eq!(rig.notes().await, ["b", "undo a"]);
+        app.release(function).await;
+        app.reach(SagaState::Paused).await;
+        app.saga().cancel("obsolete").await.expect("open");
+        app.reach(SagaState::Ended).await;
+        assert_eq!(app.notes().await, ["b", "undo a"]);
     });
 }
 
 #[test]
 fn a_release_that_runs_a_new_step_before_it_does_not_match_keeps_nothing() {
     run(1, async |host| {
-        let mut rig = asleep(&host).await;
+        let mut app = asleep(&host).await;
         let function = function!(|saga, partner, _| {
             saga.run("new", || partner.call("new")).await?;
             saga.run("a", || partner.call("a")).compensate(note("undo a")).await?;
             saga.keep();
             saga.send(note("B")).await
         });
-        rig.release(function).await;
-        rig.reach(SagaState::Paused).await;
-        rig.saga().cancel("obsolete").await.expect("open");
-        rig.reach(SagaState::Ended).await;
-        assert_eq!(rig.notes().await, ["b", "undo a"]);
+        app.release(function).await;
+        app.reach(SagaState::Paused).await;
+        app.saga().cancel("obsolete").await.expect("open");
+        app.reach(SagaState::Ended).await;
+        assert_eq!(app.notes().await, ["b", "undo a"]);
     });
 }

@@ -9,12 +9,12 @@ struct Unhandled {}
 /// The function pauses with this reason, and the next release goes on.
 fn assert_pauses(why: &str, function: Function) {
     run(1, async |host| {
-        let mut rig = Rig::start(&host, function).await;
-        rig.begin().await;
-        rig.assert_blocked(SagaState::Paused, why).await;
-        assert!(!rig.partner.calls().contains(&"never".to_owned()));
-        rig.release(function!(|_, _, _| ok("mended"))).await;
-        assert_eq!(rig.answer().await, ok("mended"));
+        let mut app = TestApp::start(&host, function).await;
+        app.begin().await;
+        app.assert_blocked(SagaState::Paused, why).await;
+        assert!(!app.partner.calls().contains(&"never".to_owned()));
+        app.release(function!(|_, _, _| ok("mended"))).await;
+        assert_eq!(app.answer().await, ok("mended"));
     });
 }
 

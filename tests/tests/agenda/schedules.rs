@@ -12,13 +12,13 @@ fn hourly(builder: Builder, missed: Missed) -> Builder {
 /// The hours that run up to 05:30 if the node is down from 01:30 to 04:30.
 fn hours_around_an_outage(configure: fn(Builder) -> Builder) -> Vec<String> {
     run(1, async |host| {
-        let mut rig = Rig::start_with(&host, NO_SAGA, configure).await;
-        rig.pass(90 * MINUTE).await;
-        rig.power_cut().await;
-        rig.pass(3 * HOUR).await;
-        rig.restart().await;
-        rig.pass(HOUR).await;
-        rig.notes().await
+        let mut app = TestApp::start_with(&host, NO_SAGA, configure).await;
+        app.pass(90 * MINUTE).await;
+        app.power_cut().await;
+        app.pass(3 * HOUR).await;
+        app.restart().await;
+        app.pass(HOUR).await;
+        app.notes().await
     })
 }
 
@@ -35,16 +35,16 @@ fn missed_occurrences_run_as_the_schedule_says() {
 #[test]
 fn a_clock_that_is_set_back_repeats_nothing_and_a_wrong_year_blocks_nothing() {
     run(1, async |host| {
-        let rig = Rig::start_with(&host, NO_SAGA, |node| hourly(node, Missed::One)).await;
-        rig.pass(70 * MINUTE).await;
+        let app = TestApp::start_with(&host, NO_SAGA, |node| hourly(node, Missed::One)).await;
+        app.pass(70 * MINUTE).await;
         host.step_wall_back(20 * MINUTE);
-        rig.pass(20 * MINUTE).await;
-        assert_eq!(rig.notes().await, ["01"]);
+        app.pass(20 * MINUTE).await;
+        assert_eq!(app.notes().await, ["01"]);
         host.step_wall(80_000 * HOUR);
-        rig.pass(2 * MINUTE).await;
+        app.pass(2 * MINUTE).await;
         host.step_wall_back(80_000 * HOUR);
-        rig.pass(HOUR).await;
-        assert_eq!(rig.notes().await, ["01", "09", "02"]);
+        app.pass(HOUR).await;
+        assert_eq!(app.notes().await, ["01", "09", "02"]);
     });
 }
 
@@ -56,33 +56,33 @@ fn occurrences_never_overlap() {
             saga.sleep(150 * SECOND).await;
             saga.send(note("end")).await
         });
-        let rig = Rig::start_with(&host, function, |node| {
+        let app = TestApp::start_with(&host, function, |node| {
             node.schedule("flow", "* * * * *", || Flow { number: 0 })
         })
         .await;
-        rig.pass(5 * MINUTE).await;
-        assert_eq!(rig.notes().await, ["begin", "end", "begin"]);
+        app.pass(5 * MINUTE).await;
+        assert_eq!(app.notes().await, ["begin", "end", "begin"]);
     });
 }
 
 #[test]
 fn a_schedule_that_a_release_has_dropped_is_named_until_it_is_removed() {
     run(1, async |host| {
-        let mut rig = Rig::start_with(&host, NO_SAGA, |node| hourly(node, Missed::One)).await;
-        rig.pass(SECOND).await;
-        assert!(rig.node().remove_schedule("hourly").await.is_err());
-        rig.configure = |builder| builder;
-        rig.restart().await;
-        rig.assert_warns("such as hourly: 0 * * * * UTC").await;
-        rig.node().remove_schedule("hourly").await.expect("removed");
-        assert_eq!(rig.node().schedules().await, Ok(Vec::new()));
+        let mut app = TestApp::start_with(&host, NO_SAGA, |node| hourly(node, Missed::One)).await;
+        app.pass(SECOND).await;
+        assert!(app.node().remove_schedule("hourly").await.is_err());
+        app.configure = |builder| builder;
+        app.restart().await;
+        app.assert_warns("such as hourly: 0 * * * * UTC").await;
+        app.node().remove_schedule("hourly").await.expect("removed");
+        assert_eq!(app.node().schedules().await, Ok(Vec::new()));
     });
 }
 
 #[test]
 fn invalid_schedules_are_reported_at_the_start() {
     run(1, async |host| {
-        let builder = Rig::start(&host, NO_SAGA).await.builder();
+        let builder = TestApp::start(&host, NO_SAGA).await.builder();
         let builder = hourly(hourly(builder, Missed::One), Missed::One);
         let error = builder
             .schedule("never", "0 0 30 2 *", || note(""))
@@ -105,17 +105,17 @@ fn an_overdue_schedule_is_named_and_waits_also_after_its_command_has_changed() {
     run(1, async |host| {
         let function = function!(|saga, _, _| Ok(saga.next::<Noted>("in").await?.text));
         let former = |node: Builder| node.schedule("hourly", "0 * * * *", || Flow { number: 0 });
-        let mut rig = Rig::start_with(&host, function, former).await;
-        rig.pass(90 * MINUTE).await;
-        rig.configure = |node| hourly(node, Missed::One);
-        rig.restart().await;
-        rig.pass(HOUR).await;
-        rig.assert_warns("schedule hourly is due since 2026-01-01T02:00").await;
-        assert_eq!(rig.notes().await, [""; 0]);
-        rig.publish("in", "end").await;
-        rig.pass(SECOND).await;
-        assert_eq!(rig.notes().await, ["02"]);
-        assert_eq!(rig.node().health().degraded, [""; 0]);
+        let mut app = TestApp::start_with(&host, function, former).await;
+        app.pass(90 * MINUTE).await;
+        app.configure = |node| hourly(node, Missed::One);
+        app.restart().await;
+        app.pass(HOUR).await;
+        app.assert_warns("schedule hourly is due since 2026-01-01T02:00").await;
+        assert_eq!(app.notes().await, [""; 0]);
+        app.publish("in", "end").await;
+        app.pass(SECOND).await;
+        assert_eq!(app.notes().await, ["02"]);
+        assert_eq!(app.node().health().degraded, [""; 0]);
     });
 }
 
@@ -124,12 +124,12 @@ fn a_time_in_a_gap_that_ends_on_the_next_day_runs_at_its_end() {
     run(1, async |host| {
         // In Nuuk, this Saturday ends at 23:00.
         host.set_wall("2026-03-28T22:00Z".parse().expect("a time"));
-        let rig = Rig::start_with(&host, NO_SAGA, |node| {
+        let app = TestApp::start_with(&host, NO_SAGA, |node| {
             let cron = "30 23 * * SAT America/Nuuk";
             node.schedule_with(Schedule::new("weekly", cron, |at| note(&at.to_string()[5..16])))
         })
         .await;
-        rig.pass(5 * HOUR).await;
-        assert_eq!(rig.notes().await, ["03-29T01:00"]);
+        app.pass(5 * HOUR).await;
+        assert_eq!(app.notes().await, ["03-29T01:00"]);
     });
 }

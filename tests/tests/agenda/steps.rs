@@ -15,17 +15,17 @@ fn n_steps_take_one_effect_more_and_the_key_finds_the_answer_for_good() {
             saga.sleep(SECOND).await;
             saga.send(note("d")).await
         });
-        let mut rig = Rig::start(&host, function).await;
-        let before = rig.node().position().offset.0;
-        assert_eq!(rig.answer().await, ok("2"));
-        rig.pass(25 * HOUR).await;
-        assert_eq!(rig.node().position().offset.0 - before, 6);
-        rig.restart().await;
-        assert_eq!(rig.answer().await, ok("2"));
-        assert_eq!([rig.partner.calls(), rig.notes().await], [["a", "c"], ["b", "d"]]);
-        let other = rig.node().send(Flow { number: 1 }).key("k").await;
+        let mut app = TestApp::start(&host, function).await;
+        let before = app.node().position().offset.0;
+        assert_eq!(app.answer().await, ok("2"));
+        app.pass(25 * HOUR).await;
+        assert_eq!(app.node().position().offset.0 - before, 6);
+        app.restart().await;
+        assert_eq!(app.answer().await, ok("2"));
+        assert_eq!([app.partner.calls(), app.notes().await], [["a", "c"], ["b", "d"]]);
+        let other = app.node().send(Flow { number: 1 }).key("k").await;
         assert_eq!(code(&other), Some(FaultCode::PayloadMismatch));
-        let status = rig.reach(SagaState::Ended).await;
+        let status = app.reach(SagaState::Ended).await;
         let names: Vec<_> = status.steps.iter().map(|step| step.name.as_str()).collect();
         assert_eq!(names, ["a", "note", "tell", "sleep", "note"]);
     });
@@ -34,11 +34,11 @@ fn n_steps_take_one_effect_more_and_the_key_finds_the_answer_for_good() {
 #[test]
 fn calls_with_one_key_share_a_saga_and_other_callers_have_their_own() {
     run(1, async |host| {
-        let rig = Rig::start(&host, function!(|saga, _, _| saga.send(note("a")).await)).await;
-        assert_eq!(join(rig.answer(), rig.answer()).await, (ok("1"), ok("1")));
-        let send = || rig.node().send(Flow { number: 0 });
+        let app = TestApp::start(&host, function!(|saga, _, _| saga.send(note("a")).await)).await;
+        assert_eq!(join(app.answer(), app.answer()).await, (ok("1"), ok("1")));
+        let send = || app.node().send(Flow { number: 0 });
         assert_eq!(send().key("k").principal("a/nn").await, ok("2"));
-        let status = rig.saga().principal("a/nn").status().await.expect("it exists");
+        let status = app.saga().principal("a/nn").status().await.expect("it exists");
         assert_eq!(status.summary.principal.as_deref(), Some("a/nn"));
         let id = send().reported().await.report.expect("a report").message_id;
         assert_eq!(send().id(id).await, ok("3"));
@@ -53,11 +53,11 @@ fn a_crash_repeats_only_the_running_call_and_with_the_same_id() {
             let id = format!("slow {}", saga.id::<Uuid>("payment"));
             saga.run("b", || partner.call(&id)).await
         });
-        let mut rig = Rig::start(&host, function).await;
-        rig.begin().await;
-        rig.restart().await;
-        let id = rig.answer().await.expect("a reply");
-        assert_eq!(rig.partner.calls(), ["a", &id, &id]);
+        let mut app = TestApp::start(&host, function).await;
+        app.begin().await;
+        app.restart().await;
+        let id = app.answer().await.expect("a reply");
+        assert_eq!(app.partner.calls(), ["a", &id, &id]);
         assert_eq!(
             id, "slow eecefd9b-daea-89cc-9cc3-fae067be7c15",
             "ids are the same in every release"
@@ -72,13 +72,13 @@ fn a_shutdown_records_the_running_call_and_starts_no_other() {
             saga.run("a", || partner.call("slow")).await?;
             saga.run("b", || partner.call("b")).await
         });
-        let mut rig = Rig::start(&host, function).await;
-        rig.begin().await;
-        assert!(rig.node().shutdown().await);
-        assert_eq!(rig.partner.calls(), ["slow"]);
-        rig.restart().await;
-        assert_eq!(rig.answer().await, ok("b"));
-        assert_eq!(rig.partner.calls(), ["slow", "b"]);
+        let mut app = TestApp::start(&host, function).await;
+        app.begin().await;
+        assert!(app.node().shutdown().await);
+        assert_eq!(app.partner.calls(), ["slow"]);
+        app.restart().await;
+        assert_eq!(app.answer().await, ok("b"));
+        assert_eq!(app.partner.calls(), ["slow", "b"]);
     });
 }
 
@@ -89,11 +89,11 @@ fn at_most_256_calls_run_at_once_also_beside_a_command() {
             let calls = (0..300_u32).map(|line| saga.run(&line, || partner.call("slow")));
             join(saga.send(note("slow")), join_all(calls)).await.0
         });
-        let rig = Rig::start(&host, function).await;
-        rig.begin().await;
-        assert_eq!(rig.partner.calls().len(), 255);
-        assert_eq!(rig.answer().await, ok("1"));
-        assert_eq!(rig.partner.calls().len(), 300);
+        let app = TestApp::start(&host, function).await;
+        app.begin().await;
+        assert_eq!(app.partner.calls().len(), 255);
+        assert_eq!(app.answer().await, ok("1"));
+        assert_eq!(app.partner.calls().len(), 300);
         assert!(host.now() < 12 * SECOND);
     });
 }
@@ -101,11 +101,12 @@ fn at_most_256_calls_run_at_once_also_beside_a_command() {
 #[test]
 fn after_a_conflict_the_function_has_the_answer_that_counted() {
     run(1, async |host| {
-        let rig = Rig::start(&host, function!(|saga, _, _| saga.send(note("slow")).await)).await;
-        rig.begin().await;
-        rig.publish("notes", "first").await;
-        assert_eq!(rig.answer().await, ok("2"));
-        assert_eq!(rig.notes().await, ["first", "slow"]);
+        let app =
+            TestApp::start(&host, function!(|saga, _, _| saga.send(note("slow")).await)).await;
+        app.begin().await;
+        app.publish("notes", "first").await;
+        assert_eq!(app.answer().await, ok("2"));
+        assert_eq!(app.notes().await, ["first", "slow"]);
     });
 }
 
@@ -116,24 +117,24 @@ fn a_failing_step_is_retried_then_named_and_then_paused() {
             saga.send(note("a")).await?;
             saga.run("b", || partner.call("b")).await
         });
-        let rig = Rig::start(&host, function).await;
-        rig.partner.fail_only(&["a", "b"]);
-        rig.begin().await;
-        rig.pass(3 * MINUTE).await;
-        rig.assert_warns("a step that keeps failing: 1, such as flow/k").await;
+        let app = TestApp::start(&host, function).await;
+        app.partner.fail_only(&["a", "b"]);
+        app.begin().await;
+        app.pass(3 * MINUTE).await;
+        app.assert_warns("a step that keeps failing: 1, such as flow/k").await;
         assert!(!host.tasks().contains(&"saga"), "it waits in the journal");
-        rig.assert_blocked(SagaState::Paused, "step `note` has failed").await;
-        rig.assert_warns("paused sagas: 1").await;
+        app.assert_blocked(SagaState::Paused, "step `note` has failed").await;
+        app.assert_warns("paused sagas: 1").await;
         assert!(
-            rig.node().metrics_text().contains(r#"catga_sagas{command="flow",state="paused"} 1"#)
+            app.node().metrics_text().contains(r#"catga_sagas{command="flow",state="paused"} 1"#)
         );
-        rig.partner.fail_only(&["b"]);
-        rig.saga().retry().await.expect("it is paused");
-        rig.assert_blocked(SagaState::Paused, "step `b` has failed").await;
-        rig.saga().skip().await.expect("it is paused");
-        assert_eq!(code(&rig.answer().await), Some(FaultCode::SagaFailed));
-        rig.pass(2 * SECOND).await;
-        assert_eq!(rig.node().health().degraded, [""; 0]);
+        app.partner.fail_only(&["b"]);
+        app.saga().retry().await.expect("it is paused");
+        app.assert_blocked(SagaState::Paused, "step `b` has failed").await;
+        app.saga().skip().await.expect("it is paused");
+        assert_eq!(code(&app.answer().await), Some(FaultCode::SagaFailed));
+        app.pass(2 * SECOND).await;
+        assert_eq!(app.node().health().degraded, [""; 0]);
     });
 }
 
@@ -147,7 +148,7 @@ fn an_attempt_that_hangs_is_dropped_and_repeated() {
             };
             saga.run("a", call).await
         });
-        assert_eq!(Rig::start(&host, function).await.answer().await, ok("a"));
+        assert_eq!(TestApp::start(&host, function).await.answer().await, ok("a"));
         assert_eq!(host.now().as_secs(), 300);
     });
 }
@@ -159,12 +160,12 @@ fn a_timer_ignores_the_wall_clock_and_loses_less_than_a_minute_by_a_crash() {
             saga.sleep(HOUR).await;
             ok("")
         });
-        let mut rig = Rig::start(&host, function).await;
-        rig.begin().await;
+        let mut app = TestApp::start(&host, function).await;
+        app.begin().await;
         host.step_wall(1000 * HOUR);
-        rig.pass(30 * MINUTE + 20 * SECOND).await;
-        rig.restart().await;
-        assert_eq!(rig.answer().await, ok(""));
+        app.pass(30 * MINUTE + 20 * SECOND).await;
+        app.restart().await;
+        assert_eq!(app.answer().await, ok(""));
         assert!((HOUR..HOUR + MINUTE).contains(&host.now()), "{:?}", host.now());
     });
 }
@@ -176,10 +177,10 @@ fn a_date_follows_the_wall_clock() {
             saga.sleep_until(Timestamp::from_millis(saga.began().as_millis() + 7_200_000)).await;
             Ok(saga.now().to_string())
         });
-        let rig = Rig::start(&host, function).await;
-        rig.begin().await;
+        let app = TestApp::start(&host, function).await;
+        app.begin().await;
         host.step_wall(HOUR);
-        assert!(rig.answer().await.expect("a reply").starts_with("2026-01-01T02:00:00"));
+        assert!(app.answer().await.expect("a reply").starts_with("2026-01-01T02:00:00"));
         assert_eq!(host.now().as_secs(), 3600);
     });
 }
@@ -188,13 +189,13 @@ fn a_date_follows_the_wall_clock() {
 fn sagas_past_the_limit_wait_in_the_journal() {
     run(1, async |host| {
         let function = function!(|saga, _, _| saga.send(tell("slow")).await);
-        let rig = Rig::start_with(&host, function, |builder| {
+        let app = TestApp::start_with(&host, function, |builder| {
             let mut limits = Limits::default();
             limits.sagas_running = 2;
             builder.limits(limits)
         })
         .await;
-        let all = (0..6).map(|number| rig.node().send(Flow { number }).deadline(HOUR));
+        let all = (0..6).map(|number| app.node().send(Flow { number }).deadline(HOUR));
         assert_eq!(join_all(all).await, vec![ok("slow"); 6]);
         assert_eq!(host.now().as_secs(), 15);
     });
@@ -205,11 +206,11 @@ fn the_time_of_a_running_step_survives_a_crash() {
     run(1, async |host| {
         let function =
             function!(|saga, _, _| saga.run("a", std::future::pending).within(HOUR).await);
-        let mut rig = Rig::start(&host, function).await;
-        rig.begin().await;
-        rig.pass(55 * MINUTE).await;
-        rig.restart().await;
-        assert_eq!(code(&rig.answer().await), Some(FaultCode::SagaFailed));
+        let mut app = TestApp::start(&host, function).await;
+        app.begin().await;
+        app.pass(55 * MINUTE).await;
+        app.restart().await;
+        assert_eq!(code(&app.answer().await), Some(FaultCode::SagaFailed));
         assert!(host.now() < HOUR + MINUTE);
     });
 }
@@ -226,9 +227,9 @@ fn results_wait_in_the_journal_while_the_function_awaits_another_step() {
             }
             Ok(all)
         });
-        let rig = Rig::start(&host, function).await;
-        assert_eq!(rig.answer().await, ok("abslow"));
-        assert_eq!(rig.partner.calls(), ["a", "b", "slow"]);
+        let app = TestApp::start(&host, function).await;
+        assert_eq!(app.answer().await, ok("abslow"));
+        assert_eq!(app.partner.calls(), ["a", "b", "slow"]);
     });
 }
 
@@ -237,23 +238,24 @@ fn within_outlasts_the_retry_period() {
     run(1, async |host| {
         let function =
             function!(|saga, _, _| saga.send(tell("a")).within(HOUR).await.or(ok("later")));
-        let rig = Rig::start(&host, function).await;
-        rig.partner.fail_only(&["a"]);
-        assert_eq!(rig.answer().await, ok("later"));
+        let app = TestApp::start(&host, function).await;
+        app.partner.fail_only(&["a"]);
+        assert_eq!(app.answer().await, ok("later"));
     });
 }
 
 #[test]
 fn a_released_caller_does_not_wait_and_still_gets_a_recorded_answer() {
     run(1, async |host| {
-        let rig = Rig::start(&host, function!(|saga, _, _| saga.send(tell("slow")).await)).await;
+        let app =
+            TestApp::start(&host, function!(|saga, _, _| saga.send(tell("slow")).await)).await;
         let release = async {
-            rig.pass(SECOND).await;
-            rig.node().sagas().release_callers();
+            app.pass(SECOND).await;
+            app.node().sagas().release_callers();
         };
-        assert_eq!(code(&join(rig.answer(), release).await.0), Some(FaultCode::SagaRunning));
-        rig.reach(SagaState::Ended).await;
-        assert_eq!(rig.answer().await, ok("slow"));
+        assert_eq!(code(&join(app.answer(), release).await.0), Some(FaultCode::SagaRunning));
+        app.reach(SagaState::Ended).await;
+        assert_eq!(app.answer().await, ok("slow"));
     });
 }
 
@@ -266,9 +268,9 @@ fn the_worker_goes_on_with_the_function_that_a_caller_on_the_leader_has_started(
             saga.run("a", || partner.call("a")).await?;
             Ok(starts.to_string())
         });
-        let rig = Rig::start(&host, function).await;
+        let app = TestApp::start(&host, function).await;
         // Until the node owns the agenda.
-        rig.pass(SECOND).await;
-        assert_eq!(rig.answer().await, ok("1"));
+        app.pass(SECOND).await;
+        assert_eq!(app.answer().await, ok("1"));
     });
 }

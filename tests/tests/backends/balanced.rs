@@ -3,13 +3,13 @@
 use catga::prelude::*;
 use catga_host::{Host, timeout};
 use catga_testkit::run;
-use catga_tests::machines::{Machines, leader, name};
+use catga_tests::shop::{Add, Look, Runs, add, sum, worker};
 use catga_tests::simulated_peers::CallFailure;
+use catga_tests::{TestCluster, leader, name};
 use futures_util::future::{join, join_all};
 
 use crate::shared::Kind::{Former, Worker};
-use crate::shared::start;
-use crate::tallies::{Add, Look, Runs, SECOND, add, contend, sum, worker};
+use crate::shared::{SECOND, contend, start};
 
 #[test]
 fn the_called_node_runs_the_handler_once_for_an_id_or_a_key() {
@@ -42,15 +42,15 @@ fn concurrent_calls_with_one_key_at_all_nodes_get_one_answer() {
 fn a_handler_sees_what_was_committed_when_its_command_arrived() {
     run(1, async |host| {
         let (cluster, nodes, runs) = start(&host, [Worker; 3]).await;
-        cluster.log.set_lagging(1, true);
+        cluster.log().set_lagging(1, true);
         nodes[0].send(add("a")).await.expect("added");
         let catch_up = async {
             host.sleep(SECOND / 2).await;
-            cluster.log.set_lagging(1, false);
+            cluster.log().set_lagging(1, false);
         };
         assert_eq!(join(nodes[1].send(Look { work_ms: 0 }), catch_up).await.0, Ok(1));
 
-        cluster.log.set_lagging(1, true);
+        cluster.log().set_lagging(1, true);
         nodes[0].send(add("a")).await.expect("added");
         assert_eq!(nodes[1].send(Look { work_ms: 0 }).await, Ok(2));
         assert_eq!(
@@ -66,14 +66,14 @@ fn an_effect_that_began_from_the_head_of_a_deposed_leader_is_refused() {
     run(1, async |host| {
         let (cluster, nodes, _) = start(&host, [Worker; 3]).await;
         // The first two nodes miss an election and what the new leader commits.
-        cluster.log.elect(Some(0));
-        cluster.log.set_lagging(1, true);
+        cluster.log().elect(Some(0));
+        cluster.log().set_lagging(1, true);
         let faults = async {
             host.sleep(SECOND / 10).await;
-            cluster.log.elect(Some(2));
+            cluster.log().elect(Some(2));
             nodes[2].send(add("a")).await.expect("added");
-            cluster.log.elect(Some(0));
-            cluster.log.heal();
+            cluster.log().elect(Some(0));
+            cluster.heal();
         };
         let (seen, ()) = join(nodes[1].send(Look { work_ms: 500 }), faults).await;
         assert_eq!(seen, Ok(1), "the handler has run again in the new term");
@@ -84,13 +84,13 @@ fn an_effect_that_began_from_the_head_of_a_deposed_leader_is_refused() {
 fn a_handler_that_began_on_a_deposed_leader_runs_again_when_that_node_leads_again() {
     run(1, async |host| {
         let (cluster, nodes, _) = start(&host, [Worker; 3]).await;
-        cluster.log.isolate(0);
-        cluster.log.elect(Some(2));
+        cluster.isolate(0);
+        cluster.log().elect(Some(2));
         nodes[2].send(add("a")).await.expect("added");
         let lead_again = async {
             host.sleep(SECOND / 10).await;
-            cluster.log.heal();
-            cluster.log.elect(Some(0));
+            cluster.heal();
+            cluster.log().elect(Some(0));
         };
         let (seen, ()) = join(nodes[0].send(Look { work_ms: 500 }), lead_again).await;
         assert_eq!(seen, Ok(1), "the command came after the other was acknowledged");
@@ -101,11 +101,11 @@ fn a_handler_that_began_on_a_deposed_leader_runs_again_when_that_node_leads_agai
 fn a_follower_does_not_answer_before_the_leader_has_applied_the_effect() {
     run(1, async |host| {
         let (cluster, nodes, _) = start(&host, [Worker; 3]).await;
-        cluster.log.set_lagging(0, true);
+        cluster.log().set_lagging(0, true);
         let mut added = std::pin::pin!(nodes[1].send(add("a")));
         assert!(timeout(&*host, SECOND / 2, &mut added).await.is_err());
         assert!(nodes[1].position() > nodes[0].position());
-        cluster.log.set_lagging(0, false);
+        cluster.log().set_lagging(0, false);
         assert_eq!(added.await, Ok(0));
     });
 }
@@ -117,7 +117,7 @@ fn a_lost_request_or_verdict_only_delays_the_command() {
         run(1, async |host| {
             let (cluster, nodes, _) = start(&host, [Worker; 3]).await;
             // The first call asks for the head.
-            cluster.peers.lose([Delayed(0), failure]);
+            cluster.peers().lose([Delayed(0), failure]);
             assert_eq!(nodes[1].send(add("a")).await, Ok(0), "{failure:?}");
             assert_eq!(sum(&nodes[0]).await, 1, "{failure:?}");
         });
@@ -128,12 +128,12 @@ fn a_lost_request_or_verdict_only_delays_the_command() {
 fn balanced_nodes_work_beside_those_of_a_former_release() {
     run(1, async |host| {
         let (cluster, nodes, runs) = start(&host, [Former, Worker, Worker]).await;
-        let calls = ["a", "b", "c"].map(|tally| nodes[1].send(add(tally)));
+        let calls = ["a", "b", "c"].map(|shelf| nodes[1].send(add(shelf)));
         assert_eq!(join_all(calls).await, [Ok(0), Ok(0), Ok(0)]);
         host.sleep(SECOND).await;
         assert_eq!(runs.of("add"), ["node1"; 3]);
         assert_eq!(runs.of("audit"), ["node1"; 3], "a former leader owns all subscribers");
-        cluster.log.elect(Some(2));
+        cluster.log().elect(Some(2));
         assert_eq!(nodes[0].send(add("a")).await, Ok(1));
         assert_eq!(nodes[1].send(add("a")).await, Ok(2));
         assert_eq!(runs.of("add")[3..], ["node3", "node2"]);
@@ -143,19 +143,13 @@ fn balanced_nodes_work_beside_those_of_a_former_release() {
 #[test]
 fn no_client_of_a_hot_stream_fails_in_a_raft_cluster_whose_leader_loses_power() {
     run(1, async |host| {
-        let (machines, runs) = (Machines::new(&host, 1, 3), Runs::default());
-        let start = async |number| {
-            let builder =
-                worker(Catga::builder(), machines.host(number).clone(), &name(number), &runs);
-            let builder = builder.cluster(machines.cluster(number, 3)).balanced();
-            Box::pin(builder.start()).await.expect("it starts")
-        };
-        let nodes = join_all((0..3).map(start)).await;
+        let (cluster, runs) = (TestCluster::on_raft(&host, 1, 3), Runs::default());
+        let nodes = cluster.start_all(|number| worker(&name(number), &runs).balanced()).await;
         let leader = leader(&nodes);
         let followers = [&nodes[(leader + 1) % 3], &nodes[(leader + 2) % 3]];
         let power_cut = async {
-            machines.wait_until("some have run", || runs.of("add").len() > 200).await;
-            machines.host(leader).power_cut().await;
+            cluster.wait_until("some have run", || runs.of("add").len() > 200).await;
+            cluster.power_cut(leader).await;
         };
         join(contend(&followers, 6), power_cut).await;
         assert_eq!(sum(followers[0]).await, 64 * 6);

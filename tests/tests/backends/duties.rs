@@ -3,20 +3,20 @@
 use catga::prelude::*;
 use catga_host::Host;
 use catga_testkit::run;
-use catga_tests::shared_cluster::{NAMES, SharedCluster};
+use catga_tests::shop::{AddLater, AddTwice, Look, Runs, add, sum, worker};
+use catga_tests::{NAMES, TestCluster};
 use futures_util::future::join;
 
 use crate::shared::Kind::{Api, Worker};
-use crate::shared::{start, start_node};
-use crate::tallies::{AddLater, AddTwice, Runs, SECOND, add, sum, worker};
+use crate::shared::{SECOND, start, start_node};
 
 /// Starts the cluster with the engine version that has the agenda.
 async fn start_with_agenda(
     host: &std::sync::Arc<catga_testkit::VirtualHost>,
     kinds: [crate::shared::Kind; 3],
-) -> (SharedCluster, [Node; 3], Runs) {
+) -> (TestCluster, [Node; 3], Runs) {
     let started = start(host, kinds).await;
-    started.0.peers.set_engine_version(catga::ENGINE_VERSION);
+    started.0.peers().set_engine_version(catga::ENGINE_VERSION);
     host.sleep(2 * SECOND).await;
     started
 }
@@ -27,7 +27,7 @@ fn one_worker_owns_a_subscriber_and_another_takes_over() {
         let (cluster, nodes, runs) = start(&host, [Api, Worker, Worker]).await;
         nodes[0].send(add("a")).await.expect("added");
         host.sleep(5 * SECOND).await;
-        cluster.log.crash(1);
+        cluster.kill(1).await;
         nodes[0].send(add("a")).await.expect("added");
         host.sleep(5 * SECOND).await;
         assert_eq!(runs.of("audit"), ["node2", "node3"]);
@@ -42,7 +42,7 @@ fn a_send_and_a_saga_complete_although_their_owner_dies() {
         nodes[0].send(AddLater(5)).await.expect("sent");
         let crash = async {
             host.sleep(SECOND / 2).await;
-            cluster.log.crash(1);
+            cluster.kill(1).await;
         };
         assert_eq!(join(nodes[0].send(AddTwice), crash).await.0, Ok(1));
         assert_eq!(sum(&nodes[0]).await, 3);
@@ -59,7 +59,7 @@ fn a_node_without_handlers_is_healthy_when_it_starts_beside_open_jobs() {
         let (cluster, [first, _second, third], runs) = start_with_agenda(&host, [Worker; 3]).await;
         first.send(AddLater(60)).await.expect("sent");
         third.shutdown().await;
-        let node = Box::pin(start_node(&cluster, 2, Api, &runs)).await;
+        let node = start_node(&cluster, 2, Api, &runs).await;
         assert_eq!(node.health().degraded, [""; 0]);
     });
 }
@@ -69,10 +69,10 @@ fn a_delay_counts_from_the_time_of_the_leader() {
     run(1, async |host| {
         let (cluster, nodes, _) = start_with_agenda(&host, [Worker; 3]).await;
         // The follower applies the last entry a minute late, which sets its journal time back.
-        cluster.log.set_lagging(1, true);
-        nodes[0].send(crate::tallies::Look { work_ms: 0 }).await.expect("recorded");
+        cluster.log().set_lagging(1, true);
+        nodes[0].send(Look { work_ms: 0 }).await.expect("recorded");
         host.sleep(60 * SECOND).await;
-        cluster.log.set_lagging(1, false);
+        cluster.log().set_lagging(1, false);
         nodes[1].send(AddLater(30)).await.expect("sent");
         host.sleep(29 * SECOND).await;
         assert_eq!(sum(&nodes[0]).await, 0);
@@ -84,13 +84,13 @@ fn a_delay_counts_from_the_time_of_the_leader() {
 #[test]
 fn a_schedule_fires_once_on_one_of_the_workers() {
     run(1, async |host| {
-        let (cluster, runs) = (SharedCluster::new(&host), Runs::default());
-        cluster.peers.set_engine_version(catga::ENGINE_VERSION);
-        let mut nodes = vec![Box::pin(start_node(&cluster, 0, Api, &runs)).await];
+        let (cluster, runs) = (TestCluster::in_memory(&host), Runs::default());
+        cluster.peers().set_engine_version(catga::ENGINE_VERSION);
+        let mut nodes = vec![start_node(&cluster, 0, Api, &runs).await];
         for number in [1, 2] {
-            let builder = worker(Catga::builder(), host.clone(), NAMES[number], &runs).balanced();
+            let builder = worker(NAMES[number], &runs).balanced();
             let builder = builder.schedule("minutely", "* * * * *", || add("scheduled"));
-            nodes.push(builder.backend(cluster.backend(number)).start().await.expect("it starts"));
+            nodes.push(cluster.start(number, builder).await);
         }
         host.sleep(150 * SECOND).await;
         assert_eq!(runs.of("add"), ["node2", "node2"]);
@@ -113,10 +113,9 @@ impl Other {
 #[test]
 fn a_node_whose_sagas_no_single_owner_could_run_does_not_start() {
     run(1, async |host| {
-        let (cluster, runs) = (SharedCluster::new(&host), Runs::default());
-        let _worker = Box::pin(start_node(&cluster, 0, Worker, &runs)).await;
-        let builder = Catga::builder().name("node2").host(host.clone()).service(|_| Other);
-        let started = builder.backend(cluster.backend(1)).balanced().start().await;
+        let (cluster, runs) = (TestCluster::in_memory(&host), Runs::default());
+        let _worker = start_node(&cluster, 0, Worker, &runs).await;
+        let started = cluster.try_start(1, Catga::builder().service(|_| Other).balanced()).await;
         let error = started.expect_err("the sagas differ").to_string();
         assert!(error.contains("other.saga") && error.contains("node1 has other sagas"), "{error}");
     });

@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use catga::prelude::*;
 use catga::{Backend, Environment, Nats, Postgres, Servers, Tls, certificate_name};
+use catga_tests::shop::{Runs, add, worker};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair, SanType};
 use tempfile::TempDir;
 
-use crate::real_servers::{from_variables, host, run_program};
+use crate::real_servers::{from_variables, run_program};
 use crate::starts::{check_namesake, refusal};
-use crate::tallies::{Runs, add, worker};
 
 const APP: &str = "orders";
 const VARIABLES: [&str; 3] = ["CLUSTER_TLS_CA", "CLUSTER_TLS_CERT", "CLUSTER_TLS_KEY"];
@@ -73,7 +73,7 @@ async fn nodes_on_postgres_use_tls_by_their_option_or_by_its_variables() {
     let tls = certificates.tls("twin");
     check_namesake(|_| by_option(tls.clone())).await;
 
-    let builder = worker(Catga::builder(), host(), "renewed", &Runs::default());
+    let builder = worker("renewed", &Runs::default());
     let node = builder.servers(by_option(certificates.tls("renewed"))).start().await;
     let node = node.expect("it starts");
     let [_, _, key] = certificates.issue("renewed");

@@ -2,7 +2,6 @@
 
 mod former_release;
 mod shared;
-mod tallies;
 
 mod balanced;
 mod duties;

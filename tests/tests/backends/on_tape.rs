@@ -10,59 +10,40 @@ use catga::{Builder, DataDir, ENGINE_VERSION, FaultCode, MemberState, Membership
 use catga_host::{Host, Open};
 use catga_testkit::disk::Lost;
 use catga_testkit::{VirtualHost, run};
-use catga_tests::fault;
-use catga_tests::machines::{Machines, name};
-use catga_tests::tallies::Grown;
+use catga_tests::shop::{AddLater, AddTwice, Runs, StockAdded, add, api, sum, worker};
+use catga_tests::{TestCluster, fault};
 use futures_util::future::join;
 
-use crate::tallies::{AddLater, AddTwice, Runs, SECOND, add, api, contend, sum, worker};
+use crate::shared::Kind::{Api, Worker};
+use crate::shared::{SECOND, contend, start_node};
 
-struct Rig {
-    machines: Machines,
-    runs: Runs,
+fn three_machines(host: &Arc<VirtualHost>) -> (TestCluster, Runs) {
+    (TestCluster::on_server(host, 1, 3), Runs::default())
 }
 
-impl Rig {
-    fn new(host: &Arc<VirtualHost>) -> Self {
-        Self { machines: Machines::with_server(host, 1, 3), runs: Runs::default() }
-    }
-
-    fn host(&self, machine: usize) -> Arc<dyn Host> {
-        self.machines.host(machine).clone()
-    }
-
-    fn worker(&self, machine: usize, name: &str) -> Builder<Servers> {
-        let builder = worker(Catga::builder(), self.host(machine), name, &self.runs);
-        builder.servers(self.machines.connect(machine, name))
-    }
-
-    async fn start_worker(&self, machine: usize, data: impl Into<DataDir>) -> Node {
-        let builder = self.worker(machine, &name(machine)).data_dir(data);
-        Box::pin(builder.start()).await.expect("a worker starts")
-    }
-
-    async fn start_api(&self, machine: usize) -> Node {
-        let builder = api(Catga::builder(), self.host(machine), &name(machine)).data_dir("/data");
-        let builder = builder.servers(self.machines.connect(machine, &name(machine)));
-        Box::pin(builder.start()).await.expect("a node without handlers starts")
-    }
+/// Returns a builder of a worker without a data directory, which may have the name of another machine.
+fn worker_at(cluster: &TestCluster, machine: usize, name: &str, runs: &Runs) -> Builder<Servers> {
+    worker(name, runs).host(cluster.host(machine).clone()).servers(cluster.connect(machine, name))
 }
 
 #[test]
 fn commands_count_once_on_all_nodes_although_a_worker_and_the_leader_die() {
     run(1, async |host| {
-        let rig = Rig::new(&host);
-        let leader = rig.start_worker(0, "/data").await;
-        let (other, api) = (rig.start_worker(1, "/data").await, rig.start_api(2).await);
+        let (cluster, runs) = three_machines(&host);
+        let leader = start_node(&cluster, 0, Worker, &runs).await;
+        let other = start_node(&cluster, 1, Worker, &runs).await;
+        let api = cluster.assign(2, api(Catga::builder())).data_dir("/data");
+        let api =
+            Box::pin(api.servers(cluster.connect(2, "node3")).start()).await.expect("it starts");
         assert!(leader.cluster().status().is_leader);
         assert!(leader.data_dir().is_some() && api.data_dir().is_some(), "in either order");
         let kill = async {
-            rig.machines.wait_until("some have run", || rig.runs.of("add").len() > 100).await;
-            rig.machines.power_cycle(0).await;
+            cluster.wait_until("some have run", || runs.of("add").len() > 100).await;
+            cluster.power_cycle(0).await;
         };
         join(contend(&[&api, &other], 4), kill).await;
         drop(leader);
-        let restarted = rig.start_worker(0, "/data").await;
+        let restarted = start_node(&cluster, 0, Worker, &runs).await;
         assert_eq!(api.send(AddTwice).await, Ok(1));
         for node in [&restarted, &other, &api] {
             assert_eq!(sum(node).await, 64 * 4 + 2);
@@ -74,13 +55,14 @@ fn commands_count_once_on_all_nodes_although_a_worker_and_the_leader_die() {
 #[test]
 fn a_node_answers_the_retry_of_a_command_that_it_has_applied_although_it_cannot_go_on() {
     run(1, async |host| {
-        let rig = Rig::new(&host);
-        let _leader = rig.start_worker(0, "/data").await;
-        let nodes = [rig.start_worker(1, "/data").await, rig.start_api(2).await];
+        let (cluster, runs) = three_machines(&host);
+        let _leader = start_node(&cluster, 0, Worker, &runs).await;
+        let start = |number, kind| start_node(&cluster, number, kind, &runs);
+        let nodes = [start(1, Worker).await, start(2, Api).await];
         assert_eq!(nodes[0].send(add("a")).key("once").await, Ok(0));
         host.sleep(SECOND).await;
         for node in &nodes {
-            rig.machines.server().isolate(&node.name());
+            cluster.server().isolate(&node.name());
             let short = Duration::from_millis(1);
             assert_eq!(node.send(add("a")).key("once").deadline(short).await, Ok(0));
         }
@@ -95,21 +77,22 @@ fn a_node_answers_the_retry_of_a_command_that_it_has_applied_although_it_cannot_
 #[test]
 fn a_node_gives_up_its_duties_while_it_cannot_reach_the_store() {
     run(1, async |host| {
-        let rig = Rig::new(&host);
-        let leader = rig.start_api(0).await;
-        let workers = [rig.start_worker(1, "/data").await, rig.start_worker(2, "/data").await];
+        let (cluster, runs) = three_machines(&host);
+        let leader = start_node(&cluster, 0, Api, &runs).await;
+        let start = |number, kind| start_node(&cluster, number, kind, &runs);
+        let workers = [start(1, Worker).await, start(2, Worker).await];
         let add_later = async || {
             host.sleep(15 * SECOND).await;
             leader.send(AddLater(1)).await.expect("a worker with the store runs it");
             host.sleep(5 * SECOND).await;
         };
         add_later().await;
-        rig.machines.server().isolate_from_store(&workers[0].name());
+        cluster.server().isolate_from_store(&workers[0].name());
         add_later().await;
-        rig.machines.server().heal();
+        cluster.heal();
         add_later().await;
         for duty in ["add", "audit"] {
-            assert_eq!(rig.runs.of(duty), ["node2", "node3", "node2"], "{duty}");
+            assert_eq!(runs.of(duty), ["node2", "node3", "node2"], "{duty}");
         }
     });
 }
@@ -117,14 +100,14 @@ fn a_node_gives_up_its_duties_while_it_cannot_reach_the_store() {
 #[test]
 fn a_single_node_takes_up_its_duties_again_when_the_store_is_back() {
     run(1, async |host| {
-        let rig = Rig::new(&host);
-        let node = rig.start_worker(0, "/data").await;
+        let (cluster, runs) = three_machines(&host);
+        let node = start_node(&cluster, 0, Worker, &runs).await;
         node.send(AddLater(10)).await.expect("sent");
-        rig.machines.server().isolate_from_store(&node.name());
+        cluster.server().isolate_from_store(&node.name());
         host.sleep(20 * SECOND).await;
-        rig.machines.server().heal();
+        cluster.heal();
         host.sleep(20 * SECOND).await;
-        assert_eq!((sum(&node).await, rig.runs.of("audit").len()), (1, 1));
+        assert_eq!((sum(&node).await, runs.of("audit").len()), (1, 1));
     });
 }
 
@@ -135,26 +118,27 @@ fn a_node_does_not_start_with_a_cursor_behind_effects_that_a_power_failure_has_l
     #[service]
     impl Mailer {
         #[subscriber(name = "mail", each = "node", from = "start")]
-        async fn mail(&self, _event: &Grown) -> Result<(), String> {
+        async fn mail(&self, _event: &StockAdded) -> Result<(), String> {
             Ok(())
         }
     }
 
     run(1, async |host| {
-        let rig = Rig::new(&host);
-        let start = || rig.worker(0, "node1").service(|_| Mailer).data_dir("/data").start();
+        let (cluster, runs) = three_machines(&host);
+        let start =
+            || worker_at(&cluster, 0, "node1", &runs).service(|_| Mailer).data_dir("/data").start();
         let node = Box::pin(start()).await.expect("it starts");
         host.sleep(5 * SECOND).await;
-        let stored = rig.machines.server().edit(|records| records.len());
+        let stored = cluster.server().edit(|records| records.len());
         node.send(add("a")).await.expect("added");
         // The cursor is written and not synced. The kernel may store it, and nothing else.
         host.sleep(SECOND / 10).await;
-        let (files, path) = (rig.host(0).files(), Path::new("/data/subscribers/mail.cursor"));
+        let (files, path) = (cluster.host(0).files(), Path::new("/data/subscribers/mail.cursor"));
         files.open(path, Open::Write).expect("a cursor").sync().await.expect("synced");
-        rig.machines.host(0).disk().crash_losing(Lost::All);
-        rig.machines.power_cycle(0).await;
+        cluster.host(0).disk().crash_losing(Lost::All);
+        cluster.power_cycle(0).await;
         drop(node);
-        rig.machines.server().edit(|records| records.truncate(stored));
+        cluster.server().edit(|records| records.truncate(stored));
         let refused = Box::pin(start()).await.expect_err("it would skip the next event");
         assert!(refused.to_string().contains("has lost records"), "{refused}");
     });
@@ -163,9 +147,10 @@ fn a_node_does_not_start_with_a_cursor_behind_effects_that_a_power_failure_has_l
 #[test]
 fn a_call_may_have_the_longest_deadline() {
     run(1, async |host| {
-        let rig = Rig::new(&host);
-        let _leader = rig.start_worker(0, "/data").await;
-        let nodes = [rig.start_worker(1, "/data").await, rig.start_api(2).await];
+        let (cluster, runs) = three_machines(&host);
+        let _leader = start_node(&cluster, 0, Worker, &runs).await;
+        let start = |number, kind| start_node(&cluster, number, kind, &runs);
+        let nodes = [start(1, Worker).await, start(2, Api).await];
         for (before, node) in (0..).zip(&nodes) {
             assert_eq!(node.send(add("a")).deadline(Duration::MAX).await, Ok(before));
         }
@@ -175,9 +160,9 @@ fn a_call_may_have_the_longest_deadline() {
 #[test]
 fn a_node_without_a_data_directory_reads_the_whole_journal() {
     run(1, async |host| {
-        let rig = Rig::new(&host);
+        let (cluster, runs) = three_machines(&host);
         for before in 0..2 {
-            let node = rig.worker(0, "node1").start().await.expect("it starts");
+            let node = worker_at(&cluster, 0, "node1", &runs).start().await.expect("it starts");
             assert_eq!(node.data_dir(), None);
             assert_eq!(node.send(add("a")).await, Ok(before));
             node.shutdown().await;
@@ -188,15 +173,19 @@ fn a_node_without_a_data_directory_reads_the_whole_journal() {
 #[test]
 fn of_two_processes_with_one_name_only_one_runs() {
     run(1, async |host| {
-        let rig = Rig::new(&host);
-        let first = rig.worker(0, "node1").start().await.expect("it starts");
-        let refused = rig.worker(1, "node1").start().await.expect_err("the name is taken");
+        let (cluster, runs) = three_machines(&host);
+        let first = worker_at(&cluster, 0, "node1", &runs).start().await.expect("it starts");
+        let refused =
+            worker_at(&cluster, 1, "node1", &runs).start().await.expect_err("the name is taken");
         assert!(refused.to_string().contains("node1 runs already"), "{refused}");
         assert_eq!(first.send(add("a")).await, Ok(0));
 
-        rig.machines.host(0).pause();
-        let second = rig.worker(1, "node1").start().await.expect("the first does not answer");
-        rig.machines.host(0).resume();
+        cluster.host(0).pause();
+        let second = worker_at(&cluster, 1, "node1", &runs)
+            .start()
+            .await
+            .expect("the first does not answer");
+        cluster.host(0).resume();
         let failed = catga_host::timeout(&*host, 30 * SECOND, first.failed()).await;
         let failed = failed.expect("the first stops, also without commands");
         assert!(failed.message().contains("another process has started as node1"), "{failed}");
@@ -209,14 +198,16 @@ fn of_two_processes_with_one_name_only_one_runs() {
 #[test]
 fn a_newer_engine_version_waits_for_a_stopped_node_until_it_is_removed() {
     run(1, async |host| {
-        let rig = Rig::new(&host);
+        let (cluster, runs) = three_machines(&host);
         let former = ENGINE_VERSION - 1;
-        let older = rig.start_worker(0, DataDir::new("/data").engine_version_max(former)).await;
-        let newer = rig.start_worker(1, "/data").await;
+        let data = DataDir::new("/data").engine_version_max(former);
+        let older =
+            worker_at(&cluster, 0, "node1", &runs).data_dir(data).start().await.expect("it starts");
+        let newer = start_node(&cluster, 1, Worker, &runs).await;
         host.sleep(3 * SECOND).await;
         older.shutdown().await;
         // This one has never seen the stopped node.
-        let late = rig.start_worker(2, "/data").await;
+        let late = start_node(&cluster, 2, Worker, &runs).await;
         for leader in [&newer, &late] {
             late.cluster().lead(leader.name().as_str()).await.expect("it leads");
             host.sleep(15 * SECOND).await;
@@ -231,32 +222,35 @@ fn a_newer_engine_version_waits_for_a_stopped_node_until_it_is_removed() {
             let status = late.cluster().status();
             status.engine.active == ENGINE_VERSION && status.sessions.len() == 2
         };
-        rig.machines.wait_until("the version is active and the session closed", is_done).await;
+        cluster.wait_until("the version is active and the session closed", is_done).await;
     });
 }
 
 #[test]
 fn a_restore_ends_the_running_journal_and_new_nodes_get_the_state_of_the_backup() {
     run(1, async |host| {
-        let rig = Rig::new(&host);
-        let (first, second) = (rig.start_worker(0, "/data").await, rig.start_api(1).await);
+        let (cluster, runs) = three_machines(&host);
+        let first = start_node(&cluster, 0, Worker, &runs).await;
+        let second = start_node(&cluster, 1, Api, &runs).await;
         assert_eq!(second.send(add("a")).key("kept").await, Ok(0));
         first.backup("/backups").await.expect("a backup");
         assert_eq!(second.send(add("a")).await, Ok(1));
         first.shutdown().await;
 
-        let servers = rig.machines.connect(0, "operator");
-        restore_to_on(&rig.host(0), servers, "/backups", Which::Latest, "/restored", "node1")
+        let servers = cluster.connect(0, "operator");
+        let machine: Arc<dyn Host> = cluster.host(0).clone();
+        restore_to_on(&machine, servers, "/backups", Which::Latest, "/restored", "node1")
             .await
             .expect("restored");
         let failed = catga_host::timeout(&*host, 30 * SECOND, second.failed()).await;
         assert!(failed.expect("it stops").message().contains("a restore has ended"));
         second.shutdown().await;
-        let stale = rig.worker(0, "node1").data_dir("/data").start().await;
+        let stale = worker_at(&cluster, 0, "node1", &runs).data_dir("/data").start().await;
         assert!(stale.expect_err("another incarnation").to_string().contains("empty directory"));
 
-        let restored = rig.start_worker(0, "/restored").await;
-        let new = rig.start_worker(2, "/data").await;
+        let restored = worker_at(&cluster, 0, "node1", &runs).data_dir("/restored");
+        let restored = restored.start().await.expect("it starts");
+        let new = start_node(&cluster, 2, Worker, &runs).await;
         assert_eq!(new.send(add("a")).key("kept").await, Ok(0));
         assert_eq!(new.send(add("a")).await, Ok(1));
         assert_eq!(sum(&restored).await, 2);

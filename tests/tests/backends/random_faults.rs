@@ -7,11 +7,11 @@ use catga::Outcome;
 use catga::prelude::*;
 use catga_host::Host;
 use catga_tests::shared_log::UnknownAppend;
+use catga_tests::shop::{Look, add, sum};
 use futures_util::future::{join, join_all};
 
 use crate::shared::Kind::{self, Api, Former, Worker};
 use crate::shared::start;
-use crate::tallies::{Look, add, sum};
 
 #[test]
 fn each_command_counts_once_and_sees_all_that_was_acknowledged() {
@@ -29,7 +29,7 @@ fn each_command_counts_once_and_sees_all_that_was_acknowledged() {
 fn run_at_random(seed: u64, kinds: [Kind; 3]) -> (usize, Duration) {
     catga_testkit::run(seed, async |host| {
         let (cluster, nodes, _) = start(&host, kinds).await;
-        cluster.peers.lose_by_chance(200);
+        cluster.peers().lose_by_chance(200);
         let acknowledged = AtomicU64::new(0);
         let client = async |client: usize| {
             let (node, other) = (&nodes[client % 3], &nodes[(client + 1) % 3]);
@@ -69,28 +69,28 @@ fn run_at_random(seed: u64, kinds: [Kind; 3]) -> (usize, Duration) {
                 let node = (host.random() % 3) as usize;
                 let unknown = [UnknownAppend::Lost, UnknownAppend::Committed];
                 match host.random() % 5 {
-                    0 => cluster.log.elect(None),
+                    0 => cluster.log().elect(None),
                     // The leader of a former release has a Raft log, in which it applies first.
-                    1 if kinds[0] != Former || cluster.log.leader() != Some(node) => {
-                        cluster.log.set_lagging(node, true);
+                    1 if kinds[0] != Former || cluster.log().leader() != Some(node) => {
+                        cluster.log().set_lagging(node, true);
                     }
-                    2 => cluster.log.set_unknown_appends(node, unknown),
-                    _ => cluster.log.elect(Some(node)),
+                    2 => cluster.log().set_unknown_appends(node, unknown),
+                    _ => cluster.log().elect(Some(node)),
                 }
                 if host.random() % 3 == 0 {
-                    cluster.log.heal();
+                    cluster.heal();
                 }
             }
-            cluster.log.heal();
-            cluster.log.elect(Some(0));
+            cluster.heal();
+            cluster.log().elect(Some(0));
         };
         let mut seen = join(join_all((0..6).map(client)), faults).await.0.concat();
         seen.sort_unstable();
         assert_eq!(seen, (0..36).collect::<Vec<_>>(), "seed {seed}: no update is lost");
-        cluster.peers.lose_by_chance(0);
+        cluster.peers().lose_by_chance(0);
         for node in &nodes {
             assert_eq!(sum(node).await, 36, "seed {seed}: each counts once");
         }
-        (cluster.log.entries(), host.now())
+        (cluster.log().entries(), host.now())
     })
 }

@@ -1,19 +1,14 @@
 //! One program over each kind of server, and what a start says about wrong settings.
 
 use std::net::SocketAddr;
-use std::sync::Arc;
+
 use std::time::Duration;
 
 use catga::prelude::*;
 use catga::{Backend, Environment, Limits, Nats, Postgres, Redis, Servers};
-use catga_host::{Host, TokioHost};
+
 use catga_servers::Port;
-
-use crate::tallies::{Runs, add, api, sum, worker};
-
-pub(crate) fn host() -> Arc<dyn Host> {
-    Arc::new(TokioHost::current())
-}
+use catga_tests::shop::{Runs, add, api, sum, worker};
 
 pub(crate) fn from_variables(variables: &[(&str, &str)]) -> Result<Nats, String> {
     let variables = Environment::from_iter(variables.iter().copied());
@@ -23,10 +18,10 @@ pub(crate) fn from_variables(variables: &[(&str, &str)]) -> Result<Nats, String>
 /// Runs a node without handlers, which leads, and a worker that restarts. Returns the log and what it survives.
 pub(crate) async fn run_program(servers: impl Fn(usize) -> Servers) -> (&'static str, String) {
     let (dir, runs) = (tempfile::tempdir().expect("a directory"), Runs::default());
-    let builder = api(Catga::builder(), host(), "api").servers(servers(0));
+    let builder = api(Catga::builder().name("api")).servers(servers(0));
     let front = builder.data_dir(dir.path().join("api")).start().await.expect("it starts");
     for before in 0..2 {
-        let builder = worker(Catga::builder(), host(), "worker", &runs);
+        let builder = worker("worker", &runs);
         let builder = builder.data_dir(dir.path().join("worker")).servers(servers(1));
         let worker = builder.start().await.expect("it starts");
         let deadline = Duration::from_secs(60);

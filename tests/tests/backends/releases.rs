@@ -6,7 +6,7 @@ mod tills;
 
 use catga::{FaultCode, MembershipError};
 use catga_testkit::run;
-use catga_tests::machines::name;
+use catga_tests::name;
 use futures_util::future::join3;
 
 use self::fleet::{Fleet, LOGS, Log};
@@ -115,13 +115,13 @@ fn the_last_older_node_returns_to_newer_events_and_waits_for_its_upgrade() {
                     fleet.start_aside(0, 1).await
                 } else {
                     let older = fleet.take(0).await;
-                    fleet.cut_off(0);
+                    fleet.cluster.isolate(0);
                     fleet.wait_until_written(1, 2).await;
-                    fleet.heal();
+                    fleet.cluster.heal();
                     older
                 };
                 let is_outdated = || older.health().not_ready.concat().contains("newer release");
-                fleet.machines.wait_until("it has met the event", is_outdated).await;
+                fleet.cluster.wait_until("it has met the event", is_outdated).await;
                 fleet.pass(1).await;
                 let health = older.health();
                 assert!(!health.ready, "{health:?}");
@@ -148,11 +148,11 @@ fn a_newer_node_that_was_cut_off_still_holds_its_events_back() {
         run(5, async |host| {
             let fleet = Fleet::new(&host, log, WHOLE).start_all([0, 0, 1]).await;
             let newer = fleet.take(2).await;
-            fleet.cut_off(2);
+            fleet.cluster.isolate(2);
             fleet.pass(15).await;
-            fleet.heal();
+            fleet.cluster.heal();
             while newer.send(Pay(0)).await.is_err() {
-                fleet.machines.wait_until("it is back", || newer.health().ready).await;
+                fleet.cluster.wait_until("it is back", || newer.health().ready).await;
             }
             fleet.pass(1).await;
             assert_writes(&fleet, 0, 0).await;

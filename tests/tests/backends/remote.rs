@@ -4,15 +4,12 @@ use catga::prelude::*;
 use catga::{Call, FaultCode, Layer, Outcome, Settled};
 use catga_host::Host;
 use catga_testkit::run;
-use catga_tests::fault;
-use catga_tests::machines::{Machines, name};
-use catga_tests::shared_cluster::SharedCluster;
-use catga_tests::tallies::Sum;
-use futures_util::future::{join, join_all};
+use catga_tests::shop::{Add, Ping, Runs, Sum, add, api, sum, worker};
+use catga_tests::{TestCluster, fault, name};
+use futures_util::future::join;
 
 use crate::shared::Kind::{Api, Former, Worker};
-use crate::shared::{start, start_node};
-use crate::tallies::{Add, Ping, Runs, SECOND, add, api, contend, sum, worker};
+use crate::shared::{SECOND, contend, start, start_node};
 
 #[test]
 fn workers_take_turns_and_the_caller_reads_its_own_write() {
@@ -33,7 +30,7 @@ fn a_call_survives_a_worker_that_dies_or_hangs_in_its_handler() {
         let crash = async {
             host.sleep(SECOND / 10).await;
             assert_eq!(runs.of("add"), ["node3"]);
-            cluster.log.crash(2);
+            cluster.kill(2).await;
         };
         let slow = Add { work_ms: 6000, ..add("a") };
         assert_eq!(join(nodes[0].send(slow), crash).await.0, Ok(0));
@@ -45,18 +42,18 @@ fn a_call_survives_a_worker_that_dies_or_hangs_in_its_handler() {
 #[test]
 fn a_call_waits_for_a_worker_until_its_deadline() {
     run(1, async |host| {
-        let (cluster, runs) = (SharedCluster::new(&host), Runs::default());
-        let node = Box::pin(start_node(&cluster, 0, Api, &runs)).await;
+        let (cluster, runs) = (TestCluster::in_memory(&host), Runs::default());
+        let node = start_node(&cluster, 0, Api, &runs).await;
         let fault = fault(node.send(add("a")).await);
         assert!(
-            fault.message().contains("no running node has a handler for `tally.add`"),
+            fault.message().contains("no running node has a handler for `stock.add`"),
             "{fault}"
         );
         assert!(fault.outcome() == Outcome::NotExecuted && fault.is_retryable());
-        assert!(node.health().degraded[0].contains("has a handler for `tally.add`"));
+        assert!(node.health().degraded[0].contains("has a handler for `stock.add`"));
         let worker = async {
             host.sleep(3 * SECOND).await;
-            Box::pin(start_node(&cluster, 1, Worker, &runs)).await
+            start_node(&cluster, 1, Worker, &runs).await
         };
         let (answer, _worker) = join(node.send(add("a")), worker).await;
         assert_eq!((answer, node.health().degraded), (Ok(0), Vec::new()));
@@ -92,9 +89,9 @@ impl Layer for DenyAll {
 #[test]
 fn edge_layers_run_on_the_called_node() {
     run(1, async |host| {
-        let (cluster, runs) = (SharedCluster::new(&host), Runs::default());
-        let _worker = Box::pin(start_node(&cluster, 0, Worker, &runs)).await;
-        let builder = api(Catga::builder().edge(DenyAll), host.clone(), "node2");
+        let (cluster, runs) = (TestCluster::in_memory(&host), Runs::default());
+        let _worker = start_node(&cluster, 0, Worker, &runs).await;
+        let builder = cluster.assign(1, api(Catga::builder().edge(DenyAll)));
         let node = builder.backend(cluster.backend(1)).start().await.expect("it starts");
         assert_eq!(fault(node.send(add("a")).await).message(), "closed");
         assert_eq!(runs.of("add"), [""; 0]);
@@ -104,7 +101,7 @@ fn edge_layers_run_on_the_called_node() {
 #[test]
 fn a_node_without_peers_does_not_start_with_a_remote_command() {
     run(1, async |host| {
-        let error = api(Catga::builder(), host, "alone").start().await.expect_err("no peers");
+        let error = api(Catga::builder().host(host)).start().await.expect_err("no peers");
         assert!(error.to_string().contains("no peers that could handle it"), "{error}");
     });
 }
@@ -112,16 +109,12 @@ fn a_node_without_peers_does_not_start_with_a_remote_command() {
 #[test]
 fn no_client_of_a_hot_stream_fails_while_the_leader_lacks_the_handler() {
     run(1, async |host| {
-        let (machines, runs) = (Machines::new(&host, 1, 3), Runs::default());
-        let start = async |number| {
-            let (host, name) = (machines.host(number).clone(), name(number));
-            let builder = match number {
-                0 => api(Catga::builder(), host, &name),
-                _ => worker(Catga::builder(), host, &name, &runs).balanced(),
-            };
-            Box::pin(builder.cluster(machines.cluster(number, 3)).start()).await.expect("it starts")
+        let (cluster, runs) = (TestCluster::on_raft(&host, 1, 3), Runs::default());
+        let builder = |number| match number {
+            0 => api(Catga::builder()),
+            _ => worker(&name(number), &runs).balanced(),
         };
-        let nodes = join_all((0..3).map(start)).await;
+        let nodes = cluster.start_all(builder).await;
         nodes[0].cluster().lead(name(0)).await.expect("the first node leads");
         contend(&[&nodes[0], &nodes[1], &nodes[2]], 6).await;
         assert!(nodes[0].cluster().status().is_leader);

@@ -1,13 +1,16 @@
-//! Three nodes on a shared log, of which the first leads.
+//! Kinds of nodes with the stock service, and load for them.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use catga::prelude::*;
 use catga_testkit::VirtualHost;
-use catga_tests::shared_cluster::{NAMES, SharedCluster};
+use catga_tests::shop::{Runs, add, api, worker};
+use catga_tests::{NAMES, TestCluster};
 
 use crate::former_release::FormerRelease;
-use crate::tallies::{Runs, api, worker};
+
+pub(crate) const SECOND: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
@@ -20,31 +23,47 @@ pub(crate) enum Kind {
 }
 
 pub(crate) async fn start_node(
-    cluster: &SharedCluster,
+    cluster: &TestCluster,
     number: usize,
     kind: Kind,
     runs: &Runs,
 ) -> Node {
-    let (host, name, backend) = (cluster.host.clone(), NAMES[number], cluster.backend(number));
-    let builder = Catga::builder();
-    let started = match kind {
-        Kind::Worker => worker(builder, host, name, runs).backend(backend).balanced().start().await,
-        Kind::Api => api(builder, host, name).backend(backend).start().await,
+    let worker = || worker(NAMES[number], runs);
+    match kind {
+        Kind::Worker => cluster.start(number, worker().balanced()).await,
+        Kind::Api => cluster.start(number, api(Catga::builder())).await,
         Kind::Former => {
-            worker(builder, host, name, runs).backend(FormerRelease(backend)).start().await
+            let builder = cluster.assign(number, worker());
+            let builder = builder.backend(FormerRelease(cluster.backend(number)));
+            Box::pin(builder.start()).await.expect("a node starts")
         }
-    };
-    started.expect("a node starts")
+    }
 }
 
+/// Starts three nodes in memory, of which the first leads.
 pub(crate) async fn start(
     host: &Arc<VirtualHost>,
     kinds: [Kind; 3],
-) -> (SharedCluster, [Node; 3], Runs) {
-    let (cluster, runs) = (SharedCluster::new(host), Runs::default());
+) -> (TestCluster, [Node; 3], Runs) {
+    let (cluster, runs) = (TestCluster::in_memory(host), Runs::default());
     let mut nodes = Vec::new();
     for (number, kind) in kinds.into_iter().enumerate() {
-        nodes.push(Box::pin(start_node(&cluster, number, kind, &runs)).await);
+        nodes.push(start_node(&cluster, number, kind, &runs).await);
     }
     (cluster, nodes.try_into().expect("three nodes"), runs)
+}
+
+/// Lets 64 clients, spread over `nodes`, add `rounds` times each to one shelf. None may fail or see another's value.
+pub(crate) async fn contend(nodes: &[&Node], rounds: usize) {
+    let client = async |client: usize| {
+        let mut seen = Vec::new();
+        for _ in 0..rounds {
+            let added = nodes[client % nodes.len()].send(add("hot")).await;
+            seen.push(added.expect("no command on a hot stream fails"));
+        }
+        seen
+    };
+    let mut seen = futures_util::future::join_all((0..64).map(client)).await.concat();
+    seen.sort_unstable();
+    assert_eq!(seen, (0..64 * rounds as u64).collect::<Vec<_>>(), "no update is lost");
 }

@@ -6,19 +6,19 @@ use std::time::Duration;
 use catga::prelude::*;
 use catga::{Environment, Limits, Nats, Postgres, Redis, Servers};
 use catga_servers::Port;
+use catga_tests::shop::{Runs, add, sum, worker};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
-use crate::real_servers::{from_variables, host};
-use crate::tallies::{Runs, add, sum, worker};
+use crate::real_servers::from_variables;
 
 const MINUTE: Duration = Duration::from_secs(60);
 
 async fn start(name: &str, servers: impl Into<Servers>) -> Result<Node, String> {
     let mut limits = Limits::default();
     limits.start_wait = 10 * MINUTE;
-    let builder = worker(Catga::builder(), host(), name, &Runs::default()).limits(limits);
+    let builder = worker(name, &Runs::default()).limits(limits);
     let started = timeout(MINUTE, Box::pin(builder.servers(servers.into()).start())).await;
     started.expect("the start does not wait for a server").map_err(|error| error.to_string())
 }

@@ -8,7 +8,7 @@ use catga::bridges::{Inbox, MemoryBroker, Outbox, Source};
 use catga::host::Host;
 use catga::prelude::*;
 use catga_testkit::VirtualHost;
-use catga_tests::shared_cluster::SharedCluster;
+use catga_tests::TestCluster;
 use catga_tests::shared_log::UnknownAppend;
 
 use crate::ledger::*;
@@ -21,19 +21,17 @@ async fn start(
     broker: &MemoryBroker,
     source: &Source,
     is_balanced: bool,
-) -> (SharedCluster, [Node; 3]) {
-    let cluster = SharedCluster::new(host);
-    let nodes = cluster.start(async |name, backend| {
-        let builder = ledger().name(name).host(host.clone()).backend(backend);
-        let builder = if is_balanced { builder.balanced() } else { builder };
-        if is_balanced && name == "node1" {
-            return builder.start().await.expect("it starts");
+) -> (TestCluster, [Node; 3]) {
+    let cluster = TestCluster::in_memory(host);
+    let builder = |number| {
+        let builder = if is_balanced { ledger().balanced() } else { ledger() };
+        if is_balanced && number == 0 {
+            return builder;
         }
         let builder = builder.take(Inbox::new(IN, source.clone()).command::<Book>());
-        let builder = builder.publish(Outbox::new(OUT, broker.topic("events")).event::<Booked>());
-        builder.start().await.expect("it starts")
-    });
-    let nodes = nodes.await;
+        builder.publish(Outbox::new(OUT, broker.topic("events")).event::<Booked>())
+    };
+    let nodes = cluster.start_all(builder).await;
     (cluster, nodes)
 }
 
@@ -54,11 +52,11 @@ async fn count_under_faults(host: Arc<VirtualHost>, is_queue: bool, is_balanced:
         queue.push(message.clone());
         topic.push(message);
         match below(12) {
-            0 | 1 => cluster.log.elect(Some(below(3))),
-            2 => cluster.log.isolate(below(3)),
-            3 | 4 => cluster.log.heal(),
+            0 | 1 => cluster.log().elect(Some(below(3))),
+            2 => cluster.isolate(below(3)),
+            3 | 4 => cluster.heal(),
             5 => cluster
-                .log
+                .log()
                 .set_unknown_appends(below(3), [UnknownAppend::Committed, UnknownAppend::Lost]),
             6 => broker.stop(),
             _ => broker.resume(),
@@ -66,8 +64,8 @@ async fn count_under_faults(host: Arc<VirtualHost>, is_queue: bool, is_balanced:
         host.sleep(Duration::from_millis([0, 1, 300, 4000][below(4)])).await;
     }
     broker.resume();
-    cluster.log.heal();
-    cluster.log.elect(Some(0));
+    cluster.heal();
+    cluster.log().elect(Some(0));
     host.sleep(Duration::from_secs(120)).await;
     let expected = Vec::from_iter((1..=COUNT).filter(|number| number % 7 != 0));
     assert_eq!(numbers(&nodes[1]).await, expected, "each once, in order");
@@ -93,7 +91,7 @@ fn nothing_is_acknowledged_while_the_journal_is_unavailable() {
         let queue = broker.queue("commands");
         let (cluster, nodes) = start(&host, &broker, &queue.clone().into(), false).await;
         // The leader still believes that it leads.
-        cluster.log.isolate(0);
+        cluster.isolate(0);
         queue.push(message("1", &book("a", 1)));
         host.sleep(Duration::from_secs(3600)).await;
         assert_eq!(queue.messages().len(), 1);
@@ -102,7 +100,7 @@ fn nothing_is_acknowledged_while_the_journal_is_unavailable() {
             "{:?}",
             nodes[0].health()
         );
-        cluster.log.heal();
+        cluster.heal();
         wait_until(&nodes[0], "it is acknowledged", async || queue.messages().is_empty()).await;
         assert_eq!(numbers(&nodes[0]).await, [1]);
         assert_eq!(nodes[0].dead_letters(IN).await, Ok(Vec::new()));

@@ -3,11 +3,10 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use catga::NodeName;
 use catga::bridges::{Inbox, MemoryBroker, Outbox, Source};
 use catga::host::Host;
 use catga::prelude::*;
-use catga_tests::machines::{Machines, name};
+use catga_tests::{TestCluster, leader};
 use futures_util::future::join_all;
 
 use crate::ledger::*;
@@ -17,42 +16,37 @@ const PER_ROUND: u64 = 20;
 
 fn count_across_leaders(is_on_tape: bool, is_queue: bool) {
     catga_testkit::run(1, async |host| {
-        let machines = Machines::with_server(&host, 1, 3);
+        let cluster = match is_on_tape {
+            true => TestCluster::on_server(&host, 1, 3),
+            false => TestCluster::on_raft(&host, 1, 3),
+        };
         let broker = MemoryBroker::new();
         let (queue, topic) = (broker.queue("commands"), broker.topic("commands"));
         let source: Source = if is_queue { queue.clone().into() } else { topic.clone().into() };
-        let start = async |number: usize| {
-            let builder = ledger().name(name(number)).host(machines.host(number).clone());
-            let builder = builder.take(Inbox::new(IN, source.clone()).command::<Book>());
-            let builder =
-                builder.publish(Outbox::new(OUT, broker.topic("events")).event::<Booked>());
-            let started = if is_on_tape {
-                let builder = builder.servers(machines.connect(number, &name(number)));
-                Box::pin(builder.data_dir("/data").start()).await
-            } else {
-                Box::pin(builder.cluster(machines.cluster(number, 3)).start()).await
-            };
-            started.expect("it starts")
+        let start = |number| {
+            let builder = ledger().take(Inbox::new(IN, source.clone()).command::<Book>());
+            let outbox = Outbox::new(OUT, broker.topic("events")).event::<Booked>();
+            cluster.start(number, builder.publish(outbox))
         };
         let mut nodes = join_all((0..3).map(&start)).await;
         for round in 0..ROUNDS {
             let leads = |node: &Node| node.cluster().status().is_leader;
-            machines.wait_until("a node leads", || nodes.iter().any(leads)).await;
-            let leader = nodes.iter().position(leads).expect("a leader");
+            cluster.wait_until("a node leads", || nodes.iter().any(leads)).await;
+            let leader = leader(&nodes);
             let before = nodes[leader].position();
             for number in round * PER_ROUND + 1..=(round + 1) * PER_ROUND {
                 let message = message(&number.to_string(), &book("a", number));
                 queue.push(message.clone());
                 topic.push(message);
             }
-            machines.wait_until("some have counted", || nodes[leader].position() > before).await;
+            cluster.wait_until("some have counted", || nodes[leader].position() > before).await;
             let counted = nodes[leader].position().offset.0 - before.offset.0;
             assert!(counted < PER_ROUND, "the leader fails while it takes messages");
-            machines.server().disconnect(&NodeName::new(name(leader)));
-            machines.host(leader).power_cut().await;
+
+            cluster.power_cut(leader).await;
             drop(nodes.remove(leader));
-            machines.wait_until("another node leads", || nodes.iter().any(leads)).await;
-            machines.host(leader).power_on();
+            cluster.wait_until("another node leads", || nodes.iter().any(leads)).await;
+            cluster.host(leader).power_on();
             nodes.insert(leader, start(leader).await);
             host.sleep(Duration::from_secs(10)).await;
         }

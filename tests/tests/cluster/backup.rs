@@ -8,21 +8,23 @@ use std::sync::Arc;
 
 use catga::prelude::*;
 use catga::tools::{RestoreError, Restored, Which, restore_on};
-use catga::{BackupError, Backups, DataDir, Failure, FaultCode, Limits, NodeState, StartError};
+use catga::{BackupError, Backups, Failure, FaultCode, Limits, NodeState, StartError};
 use catga_host::{Host, Open};
-use catga_testkit::VirtualHost;
+
 use catga_testkit::disk::{Call, Fault};
-use catga_tests::machines::{Machines, endpoint, name};
-use catga_tests::orders::{CountOrders, CreateOrder, GetOrder, Orders, count, order};
-use catga_tests::parcels::{self, DeliveryProbe, GetParcelHistory};
-use catga_tests::{ms, wait_until};
+use catga_testkit::{VirtualHost, Wait};
+use catga_tests::shop::{
+    CountOrders, CreateOrder, DeliveryProbe, GetOrder, GetParcelHistory, Order, OrderItem, count,
+    order, parcels, shop,
+};
+use catga_tests::{TestCluster, ms, name, wait_until};
 use futures_util::future::join_all;
 
 const BACKUPS: &str = "/backups";
 const RESTORED: &str = "/restored";
 
-async fn restore(machines: &Machines, number: usize) -> Result<Restored, RestoreError> {
-    let host: Arc<dyn Host> = machines.host(number).clone();
+async fn restore(cluster: &TestCluster, number: usize) -> Result<Restored, RestoreError> {
+    let host: Arc<dyn Host> = cluster.host(number).clone();
     restore_on(&host, BACKUPS, Which::Latest, RESTORED, name(0)).await
 }
 
@@ -32,9 +34,7 @@ async fn start_restored(host: &Arc<VirtualHost>) -> Node {
 }
 
 async fn try_start_restored(host: &Arc<VirtualHost>) -> Result<Node, StartError> {
-    let builder = Catga::builder().name(name(0)).host(host.clone());
-    let service = builder.service(|n| Orders { book: n.projection() });
-    service.data_dir(DataDir::new(RESTORED)).start().await
+    shop().name(name(0)).host(host.clone()).data_dir(RESTORED).start().await
 }
 
 /// Creates orders through `node` under new keys until `running` is false. Adds acknowledged ones to
@@ -42,7 +42,7 @@ async fn try_start_restored(host: &Arc<VirtualHost>) -> Result<Node, StartError>
 async fn create_orders(
     node: &Node,
     client: usize,
-    placed: &RefCell<Vec<(String, catga_tests::orders::Order)>>,
+    placed: &RefCell<Vec<(String, Order)>>,
     running: &Cell<bool>,
 ) {
     for number in 0.. {
@@ -59,8 +59,8 @@ async fn create_orders(
 fn backup_under_load_contains_all_orders_acknowledged_before_it() {
     for seed in 1..=4 {
         catga_testkit::run(seed, async |test| {
-            let mut machines = Machines::new(&test, seed, 4);
-            let nodes = machines.start_all(3).await;
+            let mut cluster = TestCluster::on_raft(&test, seed, 4);
+            let nodes = cluster.start_all(|_| shop()).await;
             let leads = |node: &Node| node.cluster().status().is_leader;
             let follower = nodes.iter().position(|node| !leads(node)).expect("two follow");
             let (placed, running) = (RefCell::default(), Cell::new(true));
@@ -82,11 +82,11 @@ fn backup_under_load_contains_all_orders_acknowledged_before_it() {
             let old = nodes[0].position();
 
             // Lose all data except the backups.
-            let restored = restore(&machines, follower).await.expect("restored");
+            let restored = restore(&cluster, follower).await.expect("restored");
             assert_eq!(restored.backup, backup);
-            let host = machines.host(follower).clone();
+            let host = cluster.host(follower).clone();
             for number in (0..3).filter(|number| *number != follower) {
-                machines.wipe(number).await;
+                cluster.wipe(number).await;
             }
             drop(nodes);
             host.crash().await;
@@ -118,23 +118,24 @@ fn backup_under_load_contains_all_orders_acknowledged_before_it() {
 #[test]
 fn restored_node_grows_into_a_cluster() {
     catga_testkit::run(1, async |test| {
-        let machines = Machines::new(&test, 1, 5);
-        let old = machines.start_all(3).await;
+        let cluster = TestCluster::on_raft(&test, 1, 5);
+        let old = cluster.start_all(|_| shop()).await;
         for _ in 0..20 {
             order(&old[1], "alice").await;
         }
         old[0].backup(BACKUPS).await.expect("a backup");
-        restore(&machines, 0).await.expect("restored");
+        restore(&cluster, 0).await.expect("restored");
         for number in 0..3 {
-            machines.power_cycle(number).await;
+            cluster.power_cycle(number).await;
         }
-        let at = |number| machines.cluster(number, 3);
-        let first = machines.start(0, at(0).data_dir(RESTORED)).await.expect("it starts");
+        let at = |number| cluster.config(number);
+        let first =
+            cluster.start_with(0, shop(), at(0).data_dir(RESTORED)).await.expect("it starts");
         order(&first, "alice").await;
         assert_eq!(first.cluster().status().members.len(), 1);
 
         // Members of the original cluster cannot join, even with the same names.
-        let why = match machines.start(1, at(1)).await {
+        let why = match cluster.try_start(1, shop()).await {
             Ok(node) => node.failed().await.to_string(),
             Err(error) => error.to_string(),
         };
@@ -144,23 +145,23 @@ fn restored_node_grows_into_a_cluster() {
 
         let mut nodes = vec![first];
         for number in 1..3 {
-            let joined = machines.start(number, at(number).data_dir(RESTORED)).await;
+            let joined = cluster.start_with(number, shop(), at(number).data_dir(RESTORED)).await;
             nodes.push(joined.expect("it joins"));
         }
         let voters = |node: &Node| {
             let members = node.cluster().status().members;
             members.iter().filter(|member| member.has_vote).count()
         };
-        machines.wait_until("all vote", || nodes.iter().all(|node| voters(node) == 3)).await;
+        cluster.wait_until("all vote", || nodes.iter().all(|node| voters(node) == 3)).await;
         order(&nodes[2], "alice").await;
         for node in &nodes {
             assert_eq!(count(node, "alice").await, 22);
         }
         let hashes: Vec<_> = nodes.iter().map(Node::rolling_hash).collect();
         assert!(hashes.iter().all(|hash| *hash == hashes[0]), "{hashes:?}");
-        machines.host(0).power_cut().await;
+        cluster.power_cut(0).await;
         order(&nodes[1], "alice").await;
-        let fourth = machines.start(3, at(3).address(endpoint(3))).await.expect("it joins");
+        let fourth = cluster.start(3, shop()).await;
         assert_eq!(fourth.cluster().status().state, NodeState::Learner);
         assert_eq!(count(&fourth, "alice").await, 23);
 
@@ -169,46 +170,46 @@ fn restored_node_grows_into_a_cluster() {
         let life = |node: &Node| node.position().incarnation;
         assert_eq!(again.position.incarnation, life(&nodes[1]));
         assert_ne!(life(&nodes[1]), life(&old[1]));
-        restore(&machines, 3).await.expect("restored");
-        machines.host(3).crash().await;
-        assert_eq!(count(&start_restored(machines.host(3)).await, "alice").await, 23);
+        restore(&cluster, 3).await.expect("restored");
+        cluster.kill(3).await;
+        assert_eq!(count(&start_restored(cluster.host(3)).await, "alice").await, 23);
     });
 }
 
 #[test]
 fn backup_repairs_damaged_history_from_a_peer() {
     catga_testkit::run(1, async |test| {
-        let machines = Machines::new(&test, 1, 3);
-        let nodes = machines.start_all(3).await;
+        let cluster = TestCluster::on_raft(&test, 1, 3);
+        let nodes = cluster.start_all(|_| shop()).await;
         for _ in 0..20 {
             order(&nodes[1], "alice").await;
         }
         nodes[0].backup("/first").await.expect("a backup");
-        let disk = machines.host(0).disk();
+        let disk = cluster.host(0).disk();
         let is_history = |path: &&std::path::PathBuf| path.starts_with("/data/journal/history");
         let paths = disk.paths();
         disk.flip_bit(paths.iter().find(is_history).expect("a segment"), 300).expect("there");
         nodes[0].backup(BACKUPS).await.expect("a backup");
         assert_eq!(nodes[0].rolling_hash(), nodes[1].rolling_hash());
-        restore(&machines, 0).await.expect("restored");
+        restore(&cluster, 0).await.expect("restored");
         drop(nodes);
-        machines.host(0).crash().await;
-        assert_eq!(count(&start_restored(machines.host(0)).await, "alice").await, 20);
+        cluster.kill(0).await;
+        assert_eq!(count(&start_restored(cluster.host(0)).await, "alice").await, 20);
     });
 }
 
 #[test]
 fn retry_with_message_id_gets_its_first_answer_after_a_restore() {
     catga_testkit::run(1, async |test| {
-        let machines = Machines::new(&test, 1, 3);
-        let nodes = machines.start_all(3).await;
+        let cluster = TestCluster::on_raft(&test, 1, 3);
+        let nodes = cluster.start_all(|_| shop()).await;
         let sent = nodes[1].send(CreateOrder::for_customer("alice")).reported().await;
         let id = sent.report.expect("it is durable").message_id;
         nodes[0].backup(BACKUPS).await.expect("a backup");
-        restore(&machines, 0).await.expect("restored");
+        restore(&cluster, 0).await.expect("restored");
         drop(nodes);
-        machines.host(0).crash().await;
-        let node = start_restored(machines.host(0)).await;
+        cluster.kill(0).await;
+        let node = start_restored(cluster.host(0)).await;
         let again = node.send(CreateOrder::for_customer("alice")).id(id).await;
         assert_eq!(again, sent.answer);
         assert_eq!(count(&node, "alice").await, 1);
@@ -222,13 +223,12 @@ fn restore_keeps_cursors_and_dead_letters() {
         let start = async |dir: &str| {
             let mut limits = Limits::default();
             limits.delivery_attempts = 2;
-            let node = Catga::builder().limits(limits).host(host.clone()).data_dir(dir);
-            let node = parcels::builder(node, &probe, "node1", &["ship"]);
-            node.start().await.expect("it starts")
+            let builder = parcels(&probe, "node1", &["ship"]).limits(limits);
+            builder.data_dir(dir).start().await.expect("it starts")
         };
         let node = start("/data").await;
         let send = async |node: &Node, number: u64| {
-            let order = parcels::Order { parcel: format!("p-{number}"), number };
+            let order = OrderItem { parcel: format!("p-{number}"), number };
             node.send(order).await.expect("ordered");
         };
         probe.fail_only([2]);
@@ -237,7 +237,7 @@ fn restore_keeps_cursors_and_dead_letters() {
         }
         let settled =
             || node.subscribers()[0].dead_letters == 1 && probe.numbers("ship").len() >= 4;
-        probe.wait_until("one is dead", settled).await;
+        Wait::secs(600).until("one is dead", settled).await;
         tokio::time::sleep(ms(2000)).await;
         node.backup(BACKUPS).await.expect("a backup");
         send(&node, 4).await;
@@ -259,7 +259,7 @@ fn restore_keeps_cursors_and_dead_letters() {
         send(&node, 5).await;
         let all =
             || probe.numbers("ship").ends_with(&[2, 5]) || probe.numbers("ship").ends_with(&[5, 2]);
-        probe.wait_until("both came", all).await;
+        Wait::secs(600).until("both came", all).await;
         tokio::time::sleep(ms(2000)).await;
         let mut shipped = node.ask(GetParcelHistory).await.expect("a ledger").shipped;
         shipped.sort_unstable();

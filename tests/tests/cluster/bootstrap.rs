@@ -6,9 +6,8 @@ use catga::prelude::*;
 use catga::{Cluster, ClusterStatus, ENGINE_VERSION, MemberState, NodeState, StartError};
 use catga_host::{Host, Open};
 use catga_testkit::VirtualHost;
-use catga_tests::machines::{Machines, endpoint, leader, name};
-use catga_tests::ms;
-use catga_tests::orders::{CreateOrder, count, order};
+use catga_tests::shop::{CreateOrder, count, order, shop};
+use catga_tests::{TestCluster, endpoint, leader, ms, name};
 
 fn refusal(started: Result<Node, StartError>) -> String {
     started.expect_err("it does not start").to_string()
@@ -21,8 +20,8 @@ fn leaders(statuses: &[ClusterStatus]) -> usize {
 #[test]
 fn three_new_nodes_form_a_cluster() {
     catga_testkit::run(1, async |test| {
-        let machines = Machines::new(&test, 1, 3);
-        let nodes = machines.start_all(3).await;
+        let cluster = TestCluster::on_raft(&test, 1, 3);
+        let nodes = cluster.start_all(|_| shop()).await;
         for node in &nodes {
             order(node, "alice").await;
         }
@@ -51,19 +50,18 @@ fn three_new_nodes_form_a_cluster() {
 #[test]
 fn unrelated_files_do_not_prevent_bootstrap_and_join() {
     catga_testkit::run(1, async |test| {
-        let machines = Machines::new(&test, 1, 4);
+        let cluster = TestCluster::on_raft(&test, 1, 4);
         for number in 0..4 {
-            let files = machines.host(number).files();
+            let files = cluster.host(number).files();
             for other in ["/data/admin-token", "/data/log/.DS_Store", "/data/backups/lock"] {
                 let other = Path::new(other);
                 files.create_dir(other.parent().expect("one")).await.expect("made");
                 files.open(other, Open::Create).expect("a file");
             }
         }
-        let nodes = machines.start_all(3).await;
+        let nodes = cluster.start_all(|_| shop()).await;
         order(&nodes[0], "alice").await;
-        let cluster = machines.cluster(3, 3).address(endpoint(3));
-        let fourth = machines.start(3, cluster).await.expect("it joins");
+        let fourth = cluster.start(3, shop()).await;
         assert_eq!(count(&fourth, "alice").await, 1);
     });
 }
@@ -72,22 +70,22 @@ fn unrelated_files_do_not_prevent_bootstrap_and_join() {
 fn interrupted_bootstrap_continues_after_a_power_cut() {
     for seed in 1..=40 {
         catga_testkit::run(seed, async |test| {
-            let machines = Machines::new(&test, seed, 3);
+            let cluster = TestCluster::on_raft(&test, seed, 3);
             let mut rng = xorshift(seed);
             for _ in 0..4 {
-                let start = |number| machines.start(number, machines.cluster(number, 3));
+                let start = |number| cluster.try_start(number, shop());
                 let all = futures_util::future::join_all((0..3).map(start));
                 // Mostly before the bootstrap completes.
                 let _ = tokio::time::timeout(ms(rng() % 300), all).await;
                 for number in 0..3 {
                     if (rng() % 100) < 70 {
-                        machines.host(number).power_cut().await;
+                        cluster.power_cut(number).await;
                     } else {
-                        machines.host(number).crash().await;
+                        cluster.kill(number).await;
                     }
                 }
             }
-            let nodes = machines.start_all(3).await;
+            let nodes = cluster.start_all(|_| shop()).await;
             order(&nodes[0], "alice").await;
             for node in &nodes {
                 assert_eq!(count(node, "alice").await, 1);
@@ -111,20 +109,18 @@ fn xorshift(seed: u64) -> impl FnMut() -> u64 {
 #[test]
 fn cluster_restarts_without_one_of_its_members() {
     catga_testkit::run(1, async |test| {
-        let machines = Machines::new(&test, 1, 3);
-        let nodes = machines.start_all(3).await;
+        let cluster = TestCluster::on_raft(&test, 1, 3);
+        let nodes = cluster.start_all(|_| shop()).await;
         order(&nodes[1], "alice").await;
         drop(nodes);
         for number in 0..3 {
-            machines.host(number).power_cut().await;
+            cluster.power_cut(number).await;
         }
         // The missing node is the one that created the cluster.
-        let start = |number| machines.start(number, machines.cluster(number, 3));
-        let (two, three) = tokio::join!(start(1), start(2));
-        let (two, three) = (two.expect("it starts"), three.expect("it starts"));
+        let (two, three) = tokio::join!(cluster.start(1, shop()), cluster.start(2, shop()));
         order(&two, "alice").await;
         assert_eq!(count(&three, "alice").await, 2);
-        let one = start(0).await.expect("it comes back");
+        let one = cluster.start(0, shop()).await;
         assert_eq!(count(&one, "alice").await, 2);
     });
 }
@@ -132,18 +128,17 @@ fn cluster_restarts_without_one_of_its_members() {
 #[test]
 fn single_process_grows_into_a_cluster() {
     catga_testkit::run(1, async |test| {
-        let machines = Machines::new(&test, 1, 3);
-        let alone = machines.start_alone(0).await.expect("a process of its own");
+        let cluster = TestCluster::on_raft(&test, 1, 3);
+        let alone = cluster.start_alone(0, shop()).await.expect("a process of its own");
         order(&alone, "alice").await;
         alone.shutdown().await;
         drop(alone);
-        machines.host(0).crash().await;
-        let first = machines.start(0, machines.cluster(0, 3)).await.expect("it starts as a node");
+        cluster.kill(0).await;
+        let first = cluster.start(0, shop()).await;
         order(&first, "alice").await;
         let mut nodes = vec![first];
         for number in 1..3 {
-            let node = machines.start(number, machines.cluster(number, 3)).await;
-            nodes.push(node.expect("it joins"));
+            nodes.push(cluster.start(number, shop()).await);
         }
         for node in &nodes {
             assert_eq!(count(node, "alice").await, 2);
@@ -154,12 +149,12 @@ fn single_process_grows_into_a_cluster() {
         }
         // The cluster works without the first node.
         drop(nodes.remove(0));
-        machines.host(0).power_cut().await;
+        cluster.power_cut(0).await;
         order(&nodes[0], "alice").await;
         assert_eq!(count(&nodes[1], "alice").await, 3);
         // The first node must not start as a single process: its data would diverge.
-        machines.host(0).power_on();
-        let why = refusal(machines.start_alone(0).await);
+        cluster.host(0).power_on();
+        let why = refusal(cluster.start_alone(0, shop()).await);
         assert!(why.contains("cluster"), "{why}");
     });
 }
@@ -167,17 +162,16 @@ fn single_process_grows_into_a_cluster() {
 #[test]
 fn cluster_restarts_after_all_addresses_changed() {
     catga_testkit::run(1, async |test| {
-        let machines = Machines::new(&test, 1, 3);
-        let nodes = machines.start_all(3).await;
+        let cluster = TestCluster::on_raft(&test, 1, 3);
+        let nodes = cluster.start_all(|_| shop()).await;
         order(&nodes[0], "alice").await;
         drop(nodes);
         for number in 0..3 {
-            machines.host(number).power_cut().await;
+            cluster.power_cut(number).await;
         }
         let moved = |number: usize| format!("http://{}:{}", name(number), 6001 + number);
         let start = |number| {
-            let cluster = Cluster::new("test", (0..3).map(moved)).name(name(number));
-            machines.start(number, cluster.data_dir("/data").trust_network())
+            cluster.start_with(number, shop(), cluster.config_at(number, (0..3).map(moved)))
         };
         let started = futures_util::future::join_all((0..3).map(start)).await;
         let nodes: Vec<_> = started.into_iter().map(|node| node.expect("it starts")).collect();
@@ -188,7 +182,7 @@ fn cluster_restarts_after_all_addresses_changed() {
             let members = node.cluster().status().members;
             members.into_iter().map(|member| member.endpoint).eq((0..3).map(|it| Some(moved(it))))
         };
-        machines.wait_until("all know where all are", || nodes.iter().all(is_known)).await;
+        cluster.wait_until("all know where all are", || nodes.iter().all(is_known)).await;
         for node in &nodes {
             assert_eq!(count(node, "alice").await, 4);
         }
@@ -198,11 +192,10 @@ fn cluster_restarts_after_all_addresses_changed() {
 #[test]
 fn node_outside_the_member_list_joins_as_a_learner() {
     catga_testkit::run(1, async |test| {
-        let machines = Machines::new(&test, 1, 4);
-        let nodes = machines.start_all(3).await;
+        let cluster = TestCluster::on_raft(&test, 1, 4);
+        let nodes = cluster.start_all(|_| shop()).await;
         order(&nodes[0], "alice").await;
-        let cluster = machines.cluster(3, 3).address(endpoint(3));
-        let fourth = machines.start(3, cluster).await.expect("it joins");
+        let fourth = cluster.start(3, shop()).await;
         assert_eq!(count(&fourth, "alice").await, 1);
         assert_eq!(fourth.cluster().status().state, NodeState::Learner);
         order(&fourth, "alice").await;
@@ -213,18 +206,16 @@ fn node_outside_the_member_list_joins_as_a_learner() {
 #[test]
 fn voter_without_its_data_cannot_rejoin() {
     catga_testkit::run(1, async |test| {
-        let mut machines = Machines::new(&test, 1, 4);
-        let nodes = machines.start_all(3).await;
+        let mut cluster = TestCluster::on_raft(&test, 1, 4);
+        let nodes = cluster.start_all(|_| shop()).await;
         order(&nodes[0], "alice").await;
         drop(nodes);
-        machines.wipe(2).await;
+        cluster.wipe(2).await;
         for number in 0..2 {
-            machines.host(number).power_cut().await;
+            cluster.power_cut(number).await;
         }
-        let start = |number| machines.start(number, machines.cluster(number, 3));
-        let (one, two) = tokio::join!(start(0), start(1));
-        let (one, _two) = (one.expect("a quorum starts"), two.expect("a quorum starts"));
-        let why = refusal(start(2).await);
+        let (one, _two) = tokio::join!(cluster.start(0, shop()), cluster.start(1, shop()));
+        let why = refusal(cluster.try_start(2, shop()).await);
         assert!(why.contains("node3") && why.contains("may not vote again"), "{why}");
         assert_eq!(count(&one, "alice").await, 1);
     });
@@ -233,17 +224,19 @@ fn voter_without_its_data_cannot_rejoin() {
 #[test]
 fn start_waits_while_the_disk_of_the_leader_is_full() {
     catga_testkit::run(1, async |test| {
-        let machines = Machines::new(&test, 1, 3);
+        let cluster = TestCluster::on_raft(&test, 1, 3);
         // A full disk matters only when a new segment is created.
         let data = || catga::DataDir::new("/data").segment_bytes(4096);
-        let start = |number| machines.start(number, machines.cluster(number, 3).data_dir(data()));
-        let mut nodes = machines.start_all_with(3, |cluster| cluster.data_dir(data())).await;
+        let start =
+            |number| cluster.start_with(number, shop(), cluster.config(number).data_dir(data()));
+        let mut nodes =
+            Vec::from(cluster.start_all_with(|_| shop(), |config| config.data_dir(data())).await);
         order(&nodes[0], "alice").await;
         let leader = leader(&nodes);
         let other = (leader + 1) % 3;
         drop(nodes.remove(other));
-        machines.host(other).crash().await;
-        let disk = machines.host(leader).disk();
+        cluster.kill(other).await;
+        let disk = cluster.host(leader).disk();
         disk.set_capacity(disk.used_bytes());
         // Use up the reserved space of the log.
         let leads = |node: &Node| node.cluster().status().is_leader;
@@ -253,7 +246,7 @@ fn start_waits_while_the_disk_of_the_leader_is_full() {
             placed += 1;
         }
         let room = async {
-            machines.host(other).advance(ms(2_000)).await;
+            cluster.host(other).advance(ms(2_000)).await;
             disk.set_capacity(u64::MAX >> 16);
         };
         let (started, ()) = tokio::join!(start(other), room);
@@ -265,11 +258,12 @@ fn start_waits_while_the_disk_of_the_leader_is_full() {
 /// Starts two of three nodes with conflicting configurations, and returns their errors.
 async fn disagreeing(
     test: &VirtualHost,
-    change: impl Fn(usize, &Machines) -> Cluster,
+    change: impl Fn(usize, &TestCluster) -> Cluster,
 ) -> [String; 2] {
-    let machines = Machines::new(test, 1, 3);
-    let start =
-        |number| machines.start(number, change(number, &machines).bootstrap_timeout(ms(20_000)));
+    let cluster = TestCluster::on_raft(test, 1, 3);
+    let start = |number| {
+        cluster.start_with(number, shop(), change(number, &cluster).bootstrap_timeout(ms(20_000)))
+    };
     let (one, two) = tokio::join!(start(0), start(1));
     [refusal(one), refusal(two)]
 }
@@ -278,26 +272,21 @@ async fn disagreeing(
 fn conflicting_configurations_have_helpful_errors() {
     catga_testkit::run(1, async |test| {
         let members = |number: usize| (0..3 - number).map(endpoint);
-        let said = disagreeing(&test, |number, _| {
-            Cluster::new("test", members(number))
-                .name(name(number))
-                .data_dir("/data")
-                .trust_network()
-        });
+        let said = disagreeing(&test, |number, cluster| cluster.config_at(number, members(number)));
         for said in said.await {
             assert!(said.contains("give every node the same"), "{said}");
         }
-        let said = disagreeing(&test, |number, machines| {
-            let cluster = machines.cluster(number, 3);
-            if number == 0 { cluster.secret("a secret of 16 bytes") } else { cluster }
+        let said = disagreeing(&test, |number, cluster| {
+            let config = cluster.config(number);
+            if number == 0 { config.secret("a secret of 16 bytes") } else { config }
         });
         for said in said.await {
             assert!(said.contains("secret"), "{said}");
         }
-        let said = disagreeing(&test, |number, machines| {
-            let cluster = machines.cluster(number, 3);
+        let said = disagreeing(&test, |number, cluster| {
+            let config = cluster.config(number);
             let secret = if number == 0 { "a secret of 16 bytes" } else { "another of 16 bytes" };
-            cluster.secret(secret)
+            config.secret(secret)
         });
         for said in said.await {
             assert!(said.contains("secret"), "{said}");
@@ -311,14 +300,14 @@ fn conflicting_configurations_have_helpful_errors() {
         for said in said.await {
             assert!(said.contains("not of this cluster"), "{said}");
         }
-        let said = disagreeing(&test, |number, machines| {
-            machines.cluster(number, 3).name("twin").address(endpoint(number))
+        let said = disagreeing(&test, |number, cluster| {
+            cluster.config(number).name("twin").address(endpoint(number))
         });
         for said in said.await {
             assert!(said.contains("twin"), "{said}");
         }
         // The third node never starts.
-        let said = disagreeing(&test, |number, machines| machines.cluster(number, 3));
+        let said = disagreeing(&test, |number, cluster| cluster.config(number));
         for said in said.await {
             assert!(said.contains("node3:5001: it cannot be reached"), "{said}");
         }
@@ -328,13 +317,13 @@ fn conflicting_configurations_have_helpful_errors() {
 #[test]
 fn all_invalid_options_are_reported_together() {
     catga_testkit::run(1, async |test| {
-        let machines = Machines::new(&test, 1, 1);
-        let cluster = Cluster::new(" ", ["http://node1", "node9:5001", "node9:5001"])
+        let cluster = TestCluster::on_raft(&test, 1, 1);
+        let config = Cluster::new(" ", ["http://node1", "node9:5001", "node9:5001"])
             .data_dir("/data")
             .secret("short")
             .heartbeat_interval(ms(400))
             .engine_version_max(ENGINE_VERSION + 1);
-        let why = refusal(machines.start(0, cluster).await);
+        let why = refusal(cluster.start_with(0, shop(), config).await);
         for wrong in [
             "cluster id",
             "http://node1",
@@ -346,10 +335,10 @@ fn all_invalid_options_are_reported_together() {
             assert!(why.contains(wrong), "{wrong}: {why}");
         }
         let open = Cluster::new("c", [endpoint(0)]).name(name(0)).data_dir("/data");
-        let why = refusal(machines.start(0, open).await);
+        let why = refusal(cluster.start_with(0, shop(), open).await);
         assert!(why.contains("CLUSTER_SECRET"), "{why}");
         let other_members = Cluster::new("c", [endpoint(1), endpoint(2)]).data_dir("/data");
-        let why = refusal(machines.start(0, other_members.trust_network()).await);
+        let why = refusal(cluster.start_with(0, shop(), other_members.trust_network()).await);
         assert!(why.contains("none of them is this node's"), "{why}");
     });
 }
@@ -359,13 +348,13 @@ fn all_invalid_options_are_reported_together() {
 fn node_starts_after_two_interrupted_first_starts() {
     for seed in 0..150 {
         catga_testkit::run(seed, async |test| {
-            let machines = Machines::new(&test, seed, 1);
+            let cluster = TestCluster::on_raft(&test, seed, 1);
             for _ in 0..2 {
-                let start = Box::pin(machines.start_alone(0));
+                let start = Box::pin(cluster.start_alone(0, shop()));
                 drop(tokio::time::timeout(ms(test.random() % 30), start).await);
-                machines.host(0).power_cut().await;
+                cluster.power_cut(0).await;
             }
-            if let Err(error) = machines.start_alone(0).await {
+            if let Err(error) = cluster.start_alone(0, shop()).await {
                 panic!("seed {seed}: {error}");
             }
         });
@@ -376,16 +365,17 @@ fn node_starts_after_two_interrupted_first_starts() {
 #[test]
 fn node_named_by_its_place_does_not_start_beside_the_data_of_another_node() {
     catga_testkit::run(1, async |test| {
-        let machines = Machines::new(&test, 1, 1);
-        let cluster = |port: u16| {
+        let cluster = TestCluster::on_raft(&test, 1, 1);
+        let config = |port: u16| {
             Cluster::new("test", ["http://node1:5001", "http://node1:5002"].map(String::from))
                 .address(format!("http://node1:{port}"))
                 .trust_network()
         };
-        let files = machines.host(0).files();
+        let files = cluster.host(0).files();
         files.create_dir(Path::new("data/node1")).await.expect("created");
         files.open(Path::new("data/node1/identity"), Open::Create).expect("created");
-        let moved = machines.start(0, cluster(5002)).await.expect_err("its data is elsewhere");
+        let moved =
+            cluster.start_with(0, shop(), config(5002)).await.expect_err("its data is elsewhere");
         assert!(moved.to_string().contains("set NODE_ID"), "{moved}");
     });
 }

@@ -6,18 +6,18 @@ use std::time::Duration;
 use catga::prelude::*;
 use catga::{ClusterStatus, ReadLevel};
 use catga_testkit::VirtualHost;
+use catga_tests::TestCluster;
 use catga_tests::certificates::{CertificateAuthority, tls};
-use catga_tests::machines::Machines;
-use catga_tests::orders::{CountOrders, CreateOrder};
+use catga_tests::shop::{CountOrders, CreateOrder, shop};
 
 /// Starts three nodes with certificates of `ca`.
-async fn start(test: &VirtualHost, ca: &CertificateAuthority) -> (Machines, Vec<Node>) {
-    let machines = Machines::new(test, 1, 3);
+async fn start(test: &VirtualHost, ca: &CertificateAuthority) -> (TestCluster, [Node; 3]) {
+    let cluster = TestCluster::on_raft(test, 1, 3);
     for number in 0..3 {
-        ca.install(machines.host(number), number, &[ca]).await;
+        ca.install(cluster.host(number), number, &[ca]).await;
     }
-    let nodes = machines.start_all_with(3, |cluster| cluster.tls(tls())).await;
-    (machines, nodes)
+    let nodes = cluster.start_all_with(|_| shop(), |config| config.tls(tls())).await;
+    (cluster, nodes)
 }
 
 fn statuses(nodes: &[Node]) -> Vec<ClusterStatus> {
@@ -28,7 +28,7 @@ fn statuses(nodes: &[Node]) -> Vec<ClusterStatus> {
 fn rotation_of_cas_and_certificates_fails_no_command() {
     catga_testkit::run(1, async |test| {
         let (old, new) = (CertificateAuthority::default(), CertificateAuthority::default());
-        let (machines, nodes) = start(&test, &old).await;
+        let (cluster, nodes) = start(&test, &old).await;
         let before = statuses(&nodes);
         let placed = Cell::new(0);
         let ordering = nodes.iter().map(async |node| {
@@ -44,7 +44,7 @@ fn rotation_of_cas_and_certificates_fails_no_command() {
             {
                 // One node after the other, as operators do.
                 for number in 0..3 {
-                    ca.install(machines.host(number), number, trusted).await;
+                    ca.install(cluster.host(number), number, trusted).await;
                     tokio::time::sleep(Duration::from_millis(2500)).await;
                 }
             }
@@ -73,11 +73,11 @@ fn rotation_of_cas_and_certificates_fails_no_command() {
 fn invalid_certificate_is_rejected_and_reported() {
     catga_testkit::run(1, async |test| {
         let (ours, theirs) = (CertificateAuthority::default(), CertificateAuthority::default());
-        let (machines, nodes) = start(&test, &ours).await;
+        let (cluster, nodes) = start(&test, &ours).await;
         let node = &nodes[0];
         assert_eq!(node.cluster().reload_certificate().await, Ok(false), "nothing is new");
         // Its peers would reject this certificate.
-        theirs.install(machines.host(0), 0, &[&ours]).await;
+        theirs.install(cluster.host(0), 0, &[&ours]).await;
         let refused = node.cluster().reload_certificate().await.expect_err("it does not fit");
         assert!(refused.message().contains("none of the CAs"), "{refused:?}");
         let status = node.cluster().status().certificate.expect("there is TLS");
@@ -85,7 +85,7 @@ fn invalid_certificate_is_rejected_and_reported() {
         assert!(node.health().degraded[0].contains("none of the CAs"), "{:?}", node.health());
         assert!(node.metrics_text().contains("catga_certificate_refused 1"));
         node.send(CreateOrder::for_customer("bob")).await.expect("the old one goes on");
-        ours.install(machines.host(0), 0, &[&ours]).await;
+        ours.install(cluster.host(0), 0, &[&ours]).await;
         assert_eq!(node.cluster().reload_certificate().await, Ok(true));
         assert!(node.health().degraded.is_empty(), "{:?}", node.health());
         let metrics = node.metrics_text();

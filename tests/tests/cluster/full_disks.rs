@@ -5,25 +5,25 @@ use std::time::Duration;
 use catga::prelude::*;
 use catga::{DataDir, FaultCode, Outcome};
 use catga_testkit::disk::{Call, Fault};
-use catga_tests::machines::{Machines, name};
-use catga_tests::orders::{CreateOrder, count, order};
+use catga_tests::shop::{CreateOrder, count, order, shop};
+use catga_tests::{TestCluster, leader, name};
 use futures_util::FutureExt;
 
 const DATA: &str = "/data";
 
 /// Starts three nodes with small log segments.
-async fn started(machines: &Machines) -> Vec<Node> {
+async fn started(cluster: &TestCluster) -> [Node; 3] {
     let small = || DataDir::new(DATA).segment_bytes(8192).checkpoint_bytes(16 << 10);
-    machines.start_all_with(3, |cluster| cluster.data_dir(small())).await
+    cluster.start_all_with(|_| shop(), |config| config.data_dir(small())).await
 }
 
-fn fill(machines: &Machines, number: usize) {
-    let disk = machines.host(number).disk();
+fn fill(cluster: &TestCluster, number: usize) {
+    let disk = cluster.host(number).disk();
     disk.set_capacity(disk.used_bytes());
 }
 
-fn free(machines: &Machines, number: usize) {
-    machines.host(number).disk().set_capacity(1 << 30);
+fn free(cluster: &TestCluster, number: usize) {
+    cluster.host(number).disk().set_capacity(1 << 30);
 }
 
 fn expect_running(nodes: &[Node]) {
@@ -34,16 +34,16 @@ fn expect_running(nodes: &[Node]) {
 }
 
 fn roles(nodes: &[Node]) -> (usize, [usize; 2]) {
-    let leader = catga_tests::machines::leader(nodes);
+    let leader = leader(nodes);
     (leader, [(leader + 1) % 3, (leader + 2) % 3])
 }
 
 #[test]
 fn low_disk_space_is_reported_before_the_disk_is_full() {
     catga_testkit::run(1, async |test| {
-        let machines = Machines::new(&test, 1, 3);
-        let node = started(&machines).await.swap_remove(0);
-        let disk = machines.host(0).disk();
+        let cluster = TestCluster::on_raft(&test, 1, 3);
+        let node = started(&cluster).await.into_iter().next().expect("there are three");
+        let disk = cluster.host(0).disk();
         let warning = || node.health().degraded.into_iter().find(|why| why.contains("disk space"));
         assert_eq!(warning(), None);
 
@@ -52,7 +52,7 @@ fn low_disk_space_is_reported_before_the_disk_is_full() {
         assert!(node.metrics_text().contains("catga_disk_free_bytes 209715200\n"));
         assert!(node.health().ready);
 
-        free(&machines, 0);
+        free(&cluster, 0);
         assert_eq!(warning(), None);
     });
 }
@@ -60,8 +60,8 @@ fn low_disk_space_is_reported_before_the_disk_is_full() {
 #[test]
 fn slow_syncs_are_counted_by_their_duration() {
     catga_testkit::run(1, async |test| {
-        let machines = Machines::new(&test, 1, 3);
-        let nodes = started(&machines).await;
+        let cluster = TestCluster::on_raft(&test, 1, 3);
+        let nodes = started(&cluster).await;
         let (leader, [slow, _]) = roles(&nodes);
         let has_none = |node: usize, at_least: &str| {
             let line = format!("catga_disk_slow_syncs_total{{at_least=\"{at_least}\"}} 0\n");
@@ -69,7 +69,7 @@ fn slow_syncs_are_counted_by_their_duration() {
         };
         assert!(has_none(slow, "100ms"));
         let time = Duration::from_millis(150);
-        machines.host(slow).disk().set_sync_time(time..=time);
+        cluster.host(slow).disk().set_sync_time(time..=time);
         order(&nodes[leader], "alice").await;
         test.advance(3 * time).await;
         assert!(!has_none(slow, "10ms") && !has_none(slow, "100ms") && has_none(slow, "1s"));
@@ -81,10 +81,10 @@ fn slow_syncs_are_counted_by_their_duration() {
 fn follower_with_a_full_disk_catches_up_later() {
     for seed in 1..=3 {
         catga_testkit::run(seed, async |test| {
-            let machines = Machines::new(&test, seed, 3);
-            let nodes = started(&machines).await;
+            let cluster = TestCluster::on_raft(&test, seed, 3);
+            let nodes = started(&cluster).await;
             let (leader, [full, _]) = roles(&nodes);
-            fill(&machines, full);
+            fill(&cluster, full);
             for _ in 0..200 {
                 order(&nodes[leader], "alice").await;
             }
@@ -94,10 +94,10 @@ fn follower_with_a_full_disk_catches_up_later() {
             let led = nodes[leader].cluster().lead(name(full)).await;
             let why = led.expect_err("it would not keep the leadership").to_string();
             assert!(why.contains("is full") && nodes[leader].cluster().status().is_leader, "{why}");
-            free(&machines, full);
+            free(&cluster, full);
             assert_eq!(count(&nodes[full], "alice").await, 200);
             // It is needed for a quorum now.
-            machines.host((full + 1) % 3).power_cut().await;
+            cluster.power_cut((full + 1) % 3).await;
             order(&nodes[full], "alice").await;
             assert_eq!(count(&nodes[full], "alice").await, 201);
         });
@@ -108,11 +108,11 @@ fn follower_with_a_full_disk_catches_up_later() {
 fn full_disks_of_a_majority_reject_commands() {
     for seed in 1..=3 {
         catga_testkit::run(seed, async |test| {
-            let machines = Machines::new(&test, seed, 3);
-            let nodes = started(&machines).await;
+            let cluster = TestCluster::on_raft(&test, seed, 3);
+            let nodes = started(&cluster).await;
             let (leader, followers) = roles(&nodes);
             order(&nodes[leader], "alice").await;
-            followers.into_iter().for_each(|full| fill(&machines, full));
+            followers.into_iter().for_each(|full| fill(&cluster, full));
             let (mut placed, mut unknown) = (1, 0);
             let refused = loop {
                 match nodes[leader].send(CreateOrder::for_customer("alice")).await {
@@ -132,14 +132,14 @@ fn full_disks_of_a_majority_reject_commands() {
             expect_running(&nodes);
             let health = nodes[leader].health();
             assert!(health.ready && health.degraded[0].contains("a majority"), "{health:?}");
-            free(&machines, followers[0]);
-            machines
+            free(&cluster, followers[0]);
+            cluster
                 .wait_until("commands are taken", || nodes[leader].health().degraded.is_empty())
                 .await;
             for _ in 0..20 {
                 order(&nodes[leader], "alice").await;
             }
-            free(&machines, followers[1]);
+            free(&cluster, followers[1]);
             expect_running(&nodes);
             let all = count(&nodes[leader], "alice").await;
             assert!((placed + 20..=placed + 20 + unknown).contains(&all), "{all} orders");
@@ -154,15 +154,15 @@ fn full_disks_of_a_majority_reject_commands() {
 fn leader_with_a_full_disk_transfers_leadership() {
     for seed in 1..=3 {
         catga_testkit::run(seed, async |test| {
-            let machines = Machines::new(&test, seed, 3);
-            let nodes = started(&machines).await;
+            let cluster = TestCluster::on_raft(&test, seed, 3);
+            let nodes = started(&cluster).await;
             let (leader, [other, _]) = roles(&nodes);
-            fill(&machines, leader);
+            fill(&cluster, leader);
             let mut placed = 0;
             while nodes[other].send(CreateOrder::for_customer("alice")).await.is_ok() {
                 placed += 1;
             }
-            machines
+            cluster
                 .wait_until("another leads", || !nodes[leader].cluster().status().is_leader)
                 .await;
             for node in &nodes {
@@ -170,7 +170,7 @@ fn leader_with_a_full_disk_transfers_leadership() {
             }
             expect_running(&nodes);
             assert_eq!(count(&nodes[other], "alice").await, placed + 3);
-            free(&machines, leader);
+            free(&cluster, leader);
             assert_eq!(count(&nodes[leader], "alice").await, placed + 3);
         });
     }
@@ -179,18 +179,18 @@ fn leader_with_a_full_disk_transfers_leadership() {
 #[test]
 fn leadership_is_stable_if_all_disks_are_full() {
     catga_testkit::run(1, async |test| {
-        let machines = Machines::new(&test, 1, 3);
-        let nodes = started(&machines).await;
-        (0..3).for_each(|number| fill(&machines, number));
+        let cluster = TestCluster::on_raft(&test, 1, 3);
+        let nodes = started(&cluster).await;
+        (0..3).for_each(|number| fill(&cluster, number));
         while nodes[0].send(CreateOrder::for_customer("alice")).await.is_ok() {}
         tokio::time::sleep(Duration::from_secs(10)).await;
         let term = nodes[0].cluster().status().term;
         tokio::time::sleep(Duration::from_secs(60)).await;
         assert_eq!(nodes[0].cluster().status().term, term);
         expect_running(&nodes);
-        (0..3).for_each(|number| free(&machines, number));
+        (0..3).for_each(|number| free(&cluster, number));
         let has_room = || nodes.iter().all(|node| node.health().degraded.is_empty());
-        machines.wait_until("there is room", has_room).await;
+        cluster.wait_until("there is room", has_room).await;
         order(&nodes[1], "alice").await;
     });
 }
@@ -198,15 +198,15 @@ fn leadership_is_stable_if_all_disks_are_full() {
 #[test]
 fn node_with_a_full_disk_shuts_down() {
     catga_testkit::run(1, async |test| {
-        let machines = Machines::new(&test, 1, 3);
-        let mut nodes = started(&machines).await;
+        let cluster = TestCluster::on_raft(&test, 1, 3);
+        let nodes = started(&cluster).await;
         let (leader, [full, _]) = roles(&nodes);
-        fill(&machines, full);
+        fill(&cluster, full);
         for _ in 0..100 {
             order(&nodes[leader], "alice").await;
         }
-        let node = nodes.remove(full);
-        let ended = tokio::time::timeout(Duration::from_secs(20), node.shutdown()).await;
+
+        let ended = tokio::time::timeout(Duration::from_secs(20), nodes[full].shutdown()).await;
         ended.expect("it does not wait for room");
     });
 }
@@ -214,21 +214,21 @@ fn node_with_a_full_disk_shuts_down() {
 #[test]
 fn node_starts_read_only_on_a_full_disk() {
     catga_testkit::run(1, async |test| {
-        let machines = Machines::new(&test, 1, 1);
-        let node = machines.start_alone(0).await.expect("it starts");
+        let cluster = TestCluster::on_raft(&test, 1, 1);
+        let node = cluster.start_alone(0, shop()).await.expect("it starts");
         order(&node, "alice").await;
-        machines.host(0).power_cut().await;
+        cluster.power_cut(0).await;
         // Another process uses the space of the next segment.
-        let disk = machines.host(0).disk();
+        let disk = cluster.host(0).disk();
         disk.set_capacity(disk.used_bytes() - (1 << 20));
-        let node = machines.start_alone(0).await.expect("it starts to be read");
+        let node = cluster.start_alone(0, shop()).await.expect("it starts to be read");
         assert_eq!(count(&node, "alice").await, 1);
         let refused = node.send(CreateOrder::for_customer("alice")).await.expect_err("no room");
         let refused = refused.fault().expect("a fault").clone();
         assert_eq!(refused.code(), FaultCode::StorageFull, "{refused}");
         assert_eq!(refused.outcome(), Outcome::NotExecuted);
-        free(&machines, 0);
-        machines.wait_until("it has room", || node.health().degraded.is_empty()).await;
+        free(&cluster, 0);
+        cluster.wait_until("it has room", || node.health().degraded.is_empty()).await;
         tokio::time::sleep(Duration::from_secs(2)).await;
         order(&node, "alice").await;
         assert_eq!(count(&node, "alice").await, 2);
@@ -240,13 +240,13 @@ fn node_starts_read_only_on_a_full_disk() {
 fn node_survives_too_many_open_files() {
     for code in [24, 23] {
         catga_testkit::run(1, async |test| {
-            let machines = Machines::new(&test, 1, 3);
-            let nodes = started(&machines).await;
+            let cluster = TestCluster::on_raft(&test, 1, 3);
+            let nodes = started(&cluster).await;
             for _ in 0..50 {
                 order(&nodes[0], "alice").await;
             }
             for number in 0..3 {
-                let disk = machines.host(number).disk();
+                let disk = cluster.host(number).disk();
                 disk.fail(Fault::of(Call::Open).every().os_error(code));
                 disk.fail(Fault::of(Call::SyncDir).every().os_error(code));
             }
@@ -259,9 +259,9 @@ fn node_survives_too_many_open_files() {
                 node.health().degraded.iter().any(|why| why.contains("too many files are open"))
             };
             assert!(nodes.iter().any(says_so), "{:?}", nodes[0].health());
-            (0..3).for_each(|number| machines.host(number).disk().heal());
+            (0..3).for_each(|number| cluster.host(number).disk().heal());
             let are_well = || nodes.iter().all(|node| node.health().degraded.is_empty());
-            machines.wait_until("the logs go on", are_well).await;
+            cluster.wait_until("the logs go on", are_well).await;
             for node in &nodes {
                 order(node, "alice").await;
             }

@@ -9,13 +9,12 @@ use catga::ReadLevel;
 use catga::prelude::*;
 use catga_host::Host;
 use catga_testkit::disk::{Call, Fault};
-use catga_tests::machines::{Machines, name};
-use catga_tests::orders::{CountOrders, CreateOrder, OrderCreated, OrderId};
-use futures_util::future::join_all;
+use catga_tests::shop::{CountOrders, CreateOrder, OrderCreated, OrderId, shop};
+use catga_tests::{TestCluster, name};
 
 /// Creates thirty orders and shuts all nodes down.
-async fn with_thirty_orders(machines: &Machines) {
-    let nodes = machines.start_all(3).await;
+async fn with_thirty_orders(cluster: &TestCluster) {
+    let nodes = cluster.start_all(|_| shop()).await;
     for number in 0..30 {
         let placed = nodes[number % 3].send(CreateOrder::for_customer("alice")).await;
         placed.expect("an order is placed");
@@ -31,16 +30,16 @@ async fn with_thirty_orders(machines: &Machines) {
 fn view_waits_for_the_repair_of_the_history() {
     for read in 1..=8 {
         catga_testkit::run(read, async |test| {
-            let machines = Machines::new(&test, 1, 3);
-            with_thirty_orders(&machines).await;
-            let (disk, files) = (machines.host(1).disk(), machines.host(1).files());
+            let cluster = TestCluster::on_raft(&test, 1, 3);
+            with_thirty_orders(&cluster).await;
+            let (disk, files) = (cluster.host(1).disk(), cluster.host(1).files());
             let views = disk.paths().into_iter().filter(|path| path.starts_with("/data/views"));
             let removed = views.map(|path| files.remove(&path).expect("it is there")).count();
             assert!(removed > 0, "{:?}", disk.paths());
             let cut_short =
                 Fault::of(Call::Read).nth(read).error(std::io::ErrorKind::UnexpectedEof);
             disk.fail(cut_short.on(|path| path.extension().is_some_and(|end| end == "history")));
-            let nodes = machines.start_all(3).await;
+            let nodes = cluster.start_all(|_| shop()).await;
             let count = CountOrders { customer: "alice".to_owned() };
             let counted = nodes[1].ask(count).level(ReadLevel::Linearizable);
             let counted = counted.deadline(Duration::from_secs(20)).await;
@@ -77,22 +76,20 @@ impl Mailers {
 fn subscribers_continue_after_the_repair_of_the_history() {
     for (read, damaged) in (2..=5).flat_map(|read| (0..3).map(move |number| (read, number))) {
         catga_testkit::run(read, async |test| {
-            let machines = Machines::new(&test, 1, 3);
-            with_thirty_orders(&machines).await;
+            let cluster = TestCluster::on_raft(&test, 1, 3);
+            with_thirty_orders(&cluster).await;
             let cut_short =
                 Fault::of(Call::Read).nth(read).error(std::io::ErrorKind::UnexpectedEof);
             let history = |path: &Path| path.extension().is_some_and(|end| end == "history");
-            machines.host(damaged).disk().fail(cut_short.on(history));
+            cluster.host(damaged).disk().fail(cut_short.on(history));
             let delivered = Delivered::default();
-            let start = |number| {
+            let builder = |number| {
                 let mailers = Mailers { node: name(number), delivered: delivered.clone() };
-                let builder = machines.builder(number).service(|_| mailers);
-                builder.cluster(machines.cluster(number, 3)).start()
+                shop().service(|_| mailers)
             };
-            let nodes: Vec<_> = join_all((0..3).map(start)).await;
-            assert!(nodes.iter().all(Result::is_ok), "{nodes:?}");
+            let _nodes = cluster.start_all(builder).await;
             let all = || delivered.lock().expect("not poisoned").len() == 4 * 30;
-            machines.wait_until("all are delivered on all nodes", all).await;
+            cluster.wait_until("all are delivered on all nodes", all).await;
         });
     }
 }

@@ -6,17 +6,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use catga::prelude::*;
-use catga::{Cluster, MembershipError, NodeState, Outcome};
+use catga::{MembershipError, NodeState, Outcome};
 use catga_host::Host;
-use catga_tests::machines::{Machines, endpoint, leader, name};
-use catga_tests::ms;
-use catga_tests::orders::{CreateOrder, count, order};
+use catga_tests::shop::{CreateOrder, count, order, shop};
+use catga_tests::{TestCluster, endpoint, leader, ms, name};
 use futures_util::future::join_all;
-
-/// Returns the configuration of a node that joins the first three.
-fn later(machines: &Machines, number: usize) -> Cluster {
-    machines.cluster(number, 3).address(endpoint(number))
-}
 
 fn voters(node: &Node) -> Vec<String> {
     let members = node.cluster().status().members;
@@ -27,38 +21,36 @@ fn voters(node: &Node) -> Vec<String> {
 #[test]
 fn cluster_grows_to_five_and_shrinks_to_three_other_nodes() {
     catga_testkit::run(1, async |test| {
-        let machines = Machines::new(&test, 1, 5);
-        let mut nodes = machines.start_all(3).await;
+        let cluster = TestCluster::on_raft(&test, 1, 5);
+        let mut nodes = Vec::from(cluster.start_all(|_| shop()).await);
         order(&nodes[0], "alice").await;
         for number in 3..5 {
-            let node = machines.start(number, later(&machines, number)).await.expect("it joins");
+            let node = cluster.start(number, shop()).await;
             assert_eq!(node.cluster().status().state, NodeState::Learner);
             // A follower accepts the request as well.
             let asked = (leader(&nodes) + 1) % nodes.len();
             nodes[asked].cluster().promote(name(number)).await.expect("it gets a vote");
             nodes.push(node);
         }
-        machines
+        cluster
             .wait_until("all know five voters", || nodes.iter().all(|it| voters(it).len() == 5))
             .await;
         let gone = [leader(&nodes), (leader(&nodes) + 1) % 5];
         for number in gone {
-            machines.host(number).power_cut().await;
+            cluster.power_cut(number).await;
         }
         let rest = (0..5).find(|number| !gone.contains(number)).expect("three are left");
         order(&nodes[rest], "alice").await;
         for number in gone {
-            machines.host(number).power_on();
-            let cluster =
-                if number < 3 { machines.cluster(number, 3) } else { later(&machines, number) };
-            nodes[number] = machines.start(number, cluster).await.expect("it comes back");
+            cluster.host(number).power_on();
+            nodes[number] = cluster.start(number, shop()).await;
         }
         // Remove the first two, one of which may lead.
         for number in 0..2 {
             nodes[4].cluster().remove(name(number)).await.expect("it is taken out");
         }
         let left = ["node3", "node4", "node5"];
-        machines
+        cluster
             .wait_until("three are left", || nodes[2..].iter().all(|it| voters(it) == left))
             .await;
         order(&nodes[2], "alice").await;
@@ -69,7 +61,7 @@ fn cluster_grows_to_five_and_shrinks_to_three_other_nodes() {
             let why = node.failed().await.to_string();
             assert!(why.contains("was removed from the cluster"), "{why}");
         }
-        machines.host(4).power_cut().await;
+        cluster.power_cut(4).await;
         order(&nodes[2], "alice").await;
         assert_eq!(count(&nodes[3], "alice").await, 4);
     });
@@ -77,16 +69,16 @@ fn cluster_grows_to_five_and_shrinks_to_three_other_nodes() {
 
 /// Starts three nodes and isolates the leader from the other members, but not from new nodes. It
 /// does not know that it was deposed.
-async fn first_deposed_unseen(machines: &Machines) -> Vec<Node> {
-    let nodes = machines.start_all(3).await;
+async fn first_deposed_unseen(cluster: &TestCluster) -> Vec<Node> {
+    let nodes = Vec::from(cluster.start_all(|_| shop()).await);
     nodes[0].cluster().lead("node1").await.expect("it leads");
     order(&nodes[0], "alice").await;
     for other in ["node2", "node3"] {
-        machines.network.cut("node1", other);
-        machines.network.cut(other, "node1");
+        cluster.network().cut("node1", other);
+        cluster.network().cut(other, "node1");
     }
     let leads = |node: &Node| node.cluster().status().is_leader;
-    machines.wait_until("another leads", || nodes[1..].iter().any(leads)).await;
+    cluster.wait_until("another leads", || nodes[1..].iter().any(leads)).await;
     assert!(leads(&nodes[0]));
     nodes
 }
@@ -94,12 +86,12 @@ async fn first_deposed_unseen(machines: &Machines) -> Vec<Node> {
 #[test]
 fn isolated_former_leader_does_not_deny_memberships() {
     catga_testkit::run(1, async |test| {
-        let machines = Machines::new(&test, 1, 4);
-        let mut nodes = first_deposed_unseen(&machines).await;
-        machines.network.cut("node1", "node4");
-        nodes.push(machines.start(3, later(&machines, 3)).await.expect("it joins"));
+        let cluster = TestCluster::on_raft(&test, 1, 4);
+        let mut nodes = first_deposed_unseen(&cluster).await;
+        cluster.network().cut("node1", "node4");
+        nodes.push(cluster.start(3, shop()).await);
         order(&nodes[3], "alice").await;
-        machines.network.heal("node1", "node4");
+        cluster.network().heal("node1", "node4");
         // It asks all nodes for its membership, including the former leader, which does not know
         // it.
         let ended = tokio::time::timeout(ms(30_000), nodes[3].failed()).await;
@@ -108,7 +100,7 @@ fn isolated_former_leader_does_not_deny_memberships() {
         let removed = nodes[0].cluster().remove("node4").await;
         let Err(MembershipError::Unfinished(fault)) = removed else { panic!("{removed:?}") };
         assert_eq!(fault.outcome(), Outcome::Unknown, "{fault}");
-        machines.network.heal_all();
+        cluster.heal();
         nodes[3].cluster().remove("node4").await.expect("it is taken out");
     });
 }
@@ -116,10 +108,10 @@ fn isolated_former_leader_does_not_deny_memberships() {
 #[test]
 fn join_through_an_isolated_former_leader_completes() {
     catga_testkit::run(1, async |test| {
-        let machines = Machines::new(&test, 1, 4);
-        let nodes = first_deposed_unseen(&machines).await;
+        let cluster = TestCluster::on_raft(&test, 1, 4);
+        let nodes = first_deposed_unseen(&cluster).await;
         // It contacts the former leader first.
-        let last = machines.start(3, later(&machines, 3)).await.expect("it joins");
+        let last = cluster.start(3, shop()).await;
         order(&last, "alice").await;
         assert_eq!(count(&nodes[1], "alice").await, 2);
     });
@@ -128,19 +120,20 @@ fn join_through_an_isolated_former_leader_completes() {
 #[test]
 fn join_times_out_when_no_peer_answers() {
     catga_testkit::run(1, async |test| {
-        let machines = Machines::new(&test, 1, 4);
-        let nodes = machines.start_all(3).await;
-        let start = || machines.start(3, later(&machines, 3).bootstrap_timeout(ms(2_000)));
+        let cluster = TestCluster::on_raft(&test, 1, 4);
+        let nodes = cluster.start_all(|_| shop()).await;
+        let start =
+            || cluster.start_with(3, shop(), cluster.config(3).bootstrap_timeout(ms(2_000)));
         let cut = async |pairs: &[(usize, usize)], said: &str| {
             for (one, other) in pairs {
-                machines.network.cut(&name(*one), &name(*other));
-                machines.network.cut(&name(*other), &name(*one));
+                cluster.network().cut(&name(*one), &name(*other));
+                cluster.network().cut(&name(*other), &name(*one));
             }
             let began = tokio::time::Instant::now();
             let why = start().await.map(drop).expect_err("no node accepts it").to_string();
             assert!((ms(2_000)..ms(8_000)).contains(&began.elapsed()), "{:?}", began.elapsed());
             assert!(why.contains("2s") && why.contains(said), "{why}");
-            machines.network.heal_all();
+            cluster.heal();
         };
         cut(&[(3, 0), (3, 1), (3, 2)], "node1:5001: it cannot be reached").await;
         cut(&[(0, 1), (1, 2), (2, 0)], "a quorum of its voters must be running").await;
@@ -154,13 +147,14 @@ fn join_times_out_when_no_peer_answers() {
 #[test]
 fn unreachable_node_is_not_promoted() {
     catga_testkit::run(1, async |test| {
-        let machines = Machines::new(&test, 1, 2);
-        let first = machines.start(0, machines.cluster(0, 1)).await.expect("it starts");
-        let elsewhere = machines.cluster(1, 1).address("http://elsewhere:5001");
+        let cluster = TestCluster::on_raft(&test, 1, 2).with_members(1);
+        let first = cluster.start(0, shop()).await;
+        let elsewhere = cluster.config(1).address("http://elsewhere:5001");
         // It joins, but the log never arrives. As long as a leader answers, the join does not time
         // out.
         let elsewhere = elsewhere.bootstrap_timeout(ms(1_000));
-        let second = tokio::time::timeout(ms(20_000), machines.start(1, elsewhere)).await;
+        let second =
+            tokio::time::timeout(ms(20_000), cluster.start_with(1, shop(), elsewhere)).await;
         assert!(second.is_err(), "{second:?}");
         let promoted = first.cluster().promote("node2").await;
         assert!(matches!(promoted, Err(MembershipError::Unfinished(_))), "{promoted:?}");
@@ -172,15 +166,16 @@ fn unreachable_node_is_not_promoted() {
 #[test]
 fn node_with_the_address_of_a_member_cannot_join() {
     catga_testkit::run(1, async |test| {
-        let machines = Machines::new(&test, 1, 4);
-        let nodes = machines.start_all(3).await;
-        let stranger = machines.cluster(3, 3).address(endpoint(1));
+        let cluster = TestCluster::on_raft(&test, 1, 4);
+        let nodes = cluster.start_all(|_| shop()).await;
+        let stranger = cluster.config(3).address(endpoint(1));
         let stranger = stranger.listen(([0, 0, 0, 0], 5001).into());
-        let why = machines.start(3, stranger).await.map(drop).expect_err("it is node2's");
+        let why =
+            cluster.start_with(3, shop(), stranger).await.map(drop).expect_err("it is node2's");
         let why = why.to_string();
         assert!(why.contains("node2:5001, which belongs to member node2"), "{why}");
         assert_eq!(voters(&nodes[0]), ["node1", "node2", "node3"]);
-        let node = machines.start(3, later(&machines, 3)).await.expect("it joins");
+        let node = cluster.start(3, shop()).await;
         order(&node, "alice").await;
     });
 }
@@ -189,26 +184,25 @@ fn node_with_the_address_of_a_member_cannot_join() {
 fn node_that_lost_its_disk_can_be_replaced() {
     for lost in 0..3 {
         catga_testkit::run(1, async |test| {
-            let mut machines = Machines::new(&test, 1, 3);
-            let mut nodes = machines.start_all(3).await;
+            let mut cluster = TestCluster::on_raft(&test, 1, 3);
+            let mut nodes = cluster.start_all(|_| shop()).await;
             order(&nodes[lost], "alice").await;
-            machines.wipe(lost).await;
+            cluster.wipe(lost).await;
             let other = (lost + 1) % 3;
             order(&nodes[other], "alice").await;
             // Without its data it cannot rejoin as a voter.
-            let refused = machines.start(lost, machines.cluster(lost, 3)).await;
+            let refused = cluster.try_start(lost, shop()).await;
             let why = refused.expect_err("it is not").to_string();
             assert!(why.contains("may not vote again"), "{why}");
             nodes[other].cluster().remove(name(lost)).await.expect("it is taken out");
             order(&nodes[other], "alice").await;
-            machines.wipe(lost).await;
-            let started = machines.start(lost, machines.cluster(lost, 3)).await;
-            nodes[lost] = started.expect("it joins as a new node");
+            cluster.wipe(lost).await;
+            nodes[lost] = cluster.start(lost, shop()).await;
             assert_eq!(count(&nodes[lost], "alice").await, 3);
             let all = ["node1", "node2", "node3"];
-            machines.wait_until("it votes", || nodes.iter().all(|node| voters(node) == all)).await;
+            cluster.wait_until("it votes", || nodes.iter().all(|node| voters(node) == all)).await;
             // The replaced node counts for the quorum.
-            machines.host(other).power_cut().await;
+            cluster.power_cut(other).await;
             order(&nodes[lost], "alice").await;
             assert_eq!(count(&nodes[(lost + 2) % 3], "alice").await, 4);
         });
@@ -218,14 +212,14 @@ fn node_that_lost_its_disk_can_be_replaced() {
 #[test]
 fn leadership_can_be_transferred() {
     catga_testkit::run(1, async |test| {
-        let machines = Machines::new(&test, 1, 4);
-        let nodes = machines.start_all(3).await;
+        let cluster = TestCluster::on_raft(&test, 1, 4);
+        let nodes = cluster.start_all(|_| shop()).await;
         for number in [0, 1, 2, 2, 0] {
             nodes[1].cluster().lead(name(number)).await.expect("it leads");
             assert_eq!(leader(&nodes), number);
             order(&nodes[2], "alice").await;
         }
-        let fourth = machines.start(3, later(&machines, 3)).await.expect("it joins");
+        let fourth = cluster.start(3, shop()).await;
         let why = fourth.cluster().lead("node4").await.expect_err("it has no vote").to_string();
         assert!(why.contains("node4 is not a voter"), "{why}");
         fourth.cluster().remove("node4").await.expect("a learner goes as well");
@@ -237,15 +231,15 @@ fn leadership_can_be_transferred() {
 #[test]
 fn harmful_membership_changes_are_rejected() {
     catga_testkit::run(1, async |test| {
-        let machines = Machines::new(&test, 1, 3);
-        let nodes = machines.start_all(3).await;
+        let cluster = TestCluster::on_raft(&test, 1, 3);
+        let nodes = cluster.start_all(|_| shop()).await;
         let refused = nodes[0].cluster().remove("node9").await.expect_err("there is none");
         assert!(
             matches!(&refused, MembershipError::NoSuchMember { members, .. } if members.len() == 3)
         );
         assert!(refused.to_string().contains("node1, node2, node3"), "{refused}");
-        machines.host(2).power_cut().await;
-        machines
+        cluster.power_cut(2).await;
+        cluster
             .wait_until("it is missed", || {
                 let members = nodes[0].cluster().status().members;
                 members.iter().any(|member| member.state == catga::MemberState::Unreachable)
@@ -268,20 +262,19 @@ fn harmful_membership_changes_are_rejected() {
 fn membership_changes_under_faults_lose_no_orders() {
     for seed in 1..=8 {
         catga_testkit::run(seed, async |test| {
-            let mut machines = Machines::new(&test, seed, 4);
-            let mut nodes = machines.start_all(3).await;
+            let mut cluster = TestCluster::on_raft(&test, seed, 4);
+            let mut nodes = cluster.start_all(|_| shop()).await;
             let (mut placed, mut rng) = (0, fastrand::Rng::with_seed(seed));
             for _ in 0..6 {
                 let out = rng.usize(..3);
                 let by = (out + 1 + rng.usize(..2)) % 3;
                 // Its power is cut during the removal or before.
                 let remove = async {
-                    let cluster = nodes[by].cluster();
-                    cluster.remove(name(out)).await.expect("it is taken out");
+                    nodes[by].cluster().remove(name(out)).await.expect("it is taken out");
                 };
                 let fail = async {
                     tokio::time::sleep(ms(rng.u64(..60))).await;
-                    machines.host(out).power_cut().await;
+                    cluster.power_cut(out).await;
                 };
                 let write = async {
                     for _ in 0..5 {
@@ -290,10 +283,9 @@ fn membership_changes_under_faults_lose_no_orders() {
                 };
                 tokio::join!(remove, fail, write);
                 placed += 5;
-                machines.wipe(out).await;
-                let back = machines.start(out, machines.cluster(out, 3)).await;
-                nodes[out] = back.expect("it joins as a new node");
-                machines.wait_until("it votes", || voters(&nodes[out]).len() == 3).await;
+                cluster.wipe(out).await;
+                nodes[out] = cluster.start(out, shop()).await;
+                cluster.wait_until("it votes", || voters(&nodes[out]).len() == 3).await;
                 let counts = join_all(nodes.iter().map(|node| count(node, "alice"))).await;
                 assert_eq!(counts, [placed; 3], "seed {seed}");
             }
@@ -307,14 +299,15 @@ fn membership_changes_under_faults_lose_no_orders() {
 fn cluster_keeps_its_leader_after_all_members_have_moved() {
     for seed in 1..=2 {
         catga_testkit::run(seed, async |test| {
-            let machines = Machines::new(&test, seed, 3);
-            order(&machines.start_all(3).await[0], "alice").await;
+            let cluster = TestCluster::on_raft(&test, seed, 3);
+            order(&cluster.start_all(|_| shop()).await[0], "alice").await;
             for number in 0..3 {
-                machines.host(number).crash().await;
-                machines.host(number).power_on();
+                cluster.kill(number).await;
+                cluster.host(number).power_on();
             }
             let moved = || (0..3).map(|number| endpoint(number).replace(":5001", ":6001"));
-            let start = |number| machines.start(number, machines.cluster_at(number, moved()));
+            let start =
+                |number| cluster.start_with(number, shop(), cluster.config_at(number, moved()));
             let nodes = join_all((0..3).map(start)).await;
             for _ in 0..30 {
                 for node in &nodes {

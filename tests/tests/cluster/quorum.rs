@@ -6,9 +6,9 @@ use catga::prelude::*;
 use catga::{FaultCode, Limits, NodeState, Outcome, ReadLevel};
 use catga_host::Host;
 use catga_testkit::VirtualHost;
-use catga_tests::fault;
-use catga_tests::machines::{Machines, leader, name};
-use catga_tests::orders::{CountOrders, CreateOrder, order};
+use catga_tests::shop::{CountOrders, CreateOrder, order, shop};
+use catga_tests::{TestCluster, fault, leader, name};
+use futures_util::future::join_all;
 
 /// Time limit for a node to report the outage of its quorum.
 const NOTICED: Duration = Duration::from_secs(8);
@@ -21,23 +21,20 @@ enum Outage {
     CutOff,
 }
 
-async fn lose(machines: &Machines, number: usize, outage: Outage) {
+async fn lose(cluster: &TestCluster, number: usize, outage: Outage) {
     match outage {
-        Outage::Killed => machines.host(number).crash().await,
-        Outage::Paused => machines.host(number).pause(),
-        Outage::CutOff => machines.network.isolate(&name(number)),
+        Outage::Killed => cluster.kill(number).await,
+        Outage::Paused => cluster.host(number).pause(),
+        Outage::CutOff => cluster.isolate(number),
     }
 }
 
 /// Restores a node. Returns it if it had to be restarted.
-async fn find(machines: &Machines, members: usize, number: usize, outage: Outage) -> Option<Node> {
+async fn find(cluster: &TestCluster, number: usize, outage: Outage) -> Option<Node> {
     match outage {
-        Outage::Killed => {
-            let started = machines.start(number, machines.cluster(number, members)).await;
-            return Some(started.expect("it starts"));
-        }
-        Outage::Paused => machines.host(number).resume(),
-        Outage::CutOff => machines.network.heal_all(),
+        Outage::Killed => return Some(cluster.start(number, shop()).await),
+        Outage::Paused => cluster.host(number).resume(),
+        Outage::CutOff => cluster.heal(),
     }
     None
 }
@@ -78,8 +75,8 @@ fn node_without_quorum_is_not_ready() {
     for (seed, outage) in (1..).zip([Outage::Killed, Outage::Paused, Outage::CutOff]) {
         for leader_stays in [true, false] {
             catga_testkit::run(seed, async |test| {
-                let machines = Machines::new(&test, seed, 3);
-                let mut nodes = machines.start_all(3).await;
+                let cluster = TestCluster::on_raft(&test, seed, 3);
+                let mut nodes = cluster.start_all(|_| shop()).await;
                 order(&nodes[0], "ann").await;
                 let mut numbers = leader_first(&nodes);
                 if !leader_stays {
@@ -88,14 +85,14 @@ fn node_without_quorum_is_not_ready() {
                 let [left, lost @ ..] = &numbers[..] else { unreachable!("there are three") };
                 test.advance(Duration::from_secs(1)).await;
                 for number in lost {
-                    lose(&machines, *number, outage).await;
+                    lose(&cluster, *number, outage).await;
                 }
                 test.advance(NOTICED).await;
                 expect_no_quorum(&test, &nodes[*left], &name(lost[0])).await;
-                if let Some(node) = find(&machines, 3, lost[0], outage).await {
+                if let Some(node) = find(&cluster, lost[0], outage).await {
                     nodes[lost[0]] = node;
                 }
-                machines.wait_until("it is ready", || nodes[*left].health().ready).await;
+                cluster.wait_until("it is ready", || nodes[*left].health().ready).await;
                 assert_ne!(nodes[*left].cluster().status().state, NodeState::NoQuorum);
                 order(&nodes[*left], "ann").await;
             });
@@ -107,12 +104,12 @@ fn node_without_quorum_is_not_ready() {
 fn loss_of_quorum_right_after_the_start_is_detected() {
     for seed in 41..49 {
         catga_testkit::run(seed, async |test| {
-            let machines = Machines::new(&test, seed, 3);
-            let nodes = machines.start_all(3).await;
+            let cluster = TestCluster::on_raft(&test, seed, 3);
+            let nodes = cluster.start_all(|_| shop()).await;
             let numbers = leader_first(&nodes);
             let left = seed as usize % 2;
             for number in [1 - left, 2] {
-                machines.host(numbers[number]).crash().await;
+                cluster.kill(numbers[number]).await;
             }
             test.advance(NOTICED).await;
             let health = nodes[numbers[left]].health();
@@ -124,13 +121,13 @@ fn loss_of_quorum_right_after_the_start_is_detected() {
 #[test]
 fn follower_of_a_leader_without_quorum_is_not_ready() {
     catga_testkit::run(11, async |test| {
-        let machines = Machines::new(&test, 11, 5);
-        let nodes = machines.start_all(5).await;
+        let cluster = TestCluster::on_raft(&test, 11, 5).with_members(5);
+        let nodes = join_all((0..5).map(|number| cluster.start(number, shop()))).await;
         order(&nodes[0], "ann").await;
         let numbers = leader_first(&nodes);
         test.advance(Duration::from_secs(1)).await;
         for number in &numbers[2..] {
-            machines.host(*number).crash().await;
+            cluster.kill(*number).await;
         }
         test.advance(NOTICED).await;
         for left in &numbers[..2] {
@@ -143,11 +140,11 @@ fn follower_of_a_leader_without_quorum_is_not_ready() {
 fn nodes_stay_ready_during_an_election() {
     for (seed, outage) in (21..).zip([Outage::Killed, Outage::Paused, Outage::CutOff]) {
         catga_testkit::run(seed, async |test| {
-            let machines = Machines::new(&test, seed, 3);
-            let nodes = machines.start_all(3).await;
+            let cluster = TestCluster::on_raft(&test, seed, 3);
+            let nodes = cluster.start_all(|_| shop()).await;
             let numbers = leader_first(&nodes);
             test.advance(Duration::from_secs(1)).await;
-            lose(&machines, numbers[0], outage).await;
+            lose(&cluster, numbers[0], outage).await;
             let probes = async {
                 for _ in 0..2000 {
                     for left in &numbers[1..] {
@@ -172,15 +169,15 @@ fn nodes_stay_ready_during_an_election() {
 #[test]
 fn command_waits_during_a_short_loss_of_quorum() {
     catga_testkit::run(31, async |test| {
-        let machines = Machines::new(&test, 31, 3);
-        let nodes = machines.start_all(3).await;
+        let cluster = TestCluster::on_raft(&test, 31, 3);
+        let nodes = cluster.start_all(|_| shop()).await;
         let numbers = leader_first(&nodes);
         for number in &numbers[1..] {
-            machines.network.isolate(&name(*number));
+            cluster.isolate(*number);
         }
         let heal = async {
             test.advance(Duration::from_secs(3)).await;
-            machines.network.heal_all();
+            cluster.heal();
         };
         tokio::join!(order(&nodes[numbers[0]], "ann"), order(&nodes[numbers[1]], "ann"), heal);
     });
@@ -189,11 +186,11 @@ fn command_waits_during_a_short_loss_of_quorum() {
 #[test]
 fn membership_change_without_quorum_fails_soon() {
     catga_testkit::run(51, async |test| {
-        let machines = Machines::new(&test, 51, 3);
-        let nodes = machines.start_all(3).await;
+        let cluster = TestCluster::on_raft(&test, 51, 3);
+        let nodes = cluster.start_all(|_| shop()).await;
         let [left, lost @ ..] = &leader_first(&nodes)[..] else { unreachable!("there are three") };
         for number in lost {
-            machines.host(*number).crash().await;
+            cluster.kill(*number).await;
         }
         let asked = test.now();
         let removed = nodes[*left].cluster().remove(name(lost[0])).await;
@@ -207,18 +204,15 @@ fn membership_change_without_quorum_fails_soon() {
 #[test]
 fn restarted_member_waits_for_a_majority() {
     catga_testkit::run(61, async |test| {
-        let machines = Machines::new(&test, 61, 3);
-        let nodes = machines.start_all(3).await;
+        let cluster = TestCluster::on_raft(&test, 61, 3);
+        let nodes = cluster.start_all(|_| shop()).await;
         order(&nodes[0], "ann").await;
         for number in 0..3 {
-            machines.host(number).crash().await;
+            cluster.kill(number).await;
         }
         let mut limits = Limits::default();
         limits.start_wait = Duration::MAX;
-        let start = |number| {
-            let builder = machines.builder(number).limits(limits.clone());
-            builder.cluster(machines.cluster(number, 3)).start()
-        };
+        let start = |number| cluster.try_start(number, shop().limits(limits.clone()));
         let late = async {
             test.advance(Duration::from_secs(600)).await;
             start(1).await

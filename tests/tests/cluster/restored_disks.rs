@@ -4,34 +4,34 @@ use std::path::PathBuf;
 
 use catga::Node;
 use catga_host::{Host, Open};
-use catga_tests::machines::{Machines, name};
-use catga_tests::orders::{count, order};
+use catga_tests::shop::{count, order, shop};
+use catga_tests::{TestCluster, name};
 use futures_util::FutureExt;
 
 type Copy = Vec<(PathBuf, Vec<u8>)>;
 
-async fn start(machines: &Machines, number: usize) -> Node {
+async fn start(cluster: &TestCluster, number: usize) -> Node {
     let data = catga::DataDir::new("/data").segment_bytes(64 << 10);
-    let started = machines.start(number, machines.cluster(number, 3).data_dir(data)).await;
+    let started = cluster.start_with(number, shop(), cluster.config(number).data_dir(data)).await;
     started.expect("the node starts")
 }
 
 /// Starts three nodes that have one order, of which the first leads, and copies the disk of the third.
-async fn cluster_and_copy(machines: &Machines) -> ([Node; 3], Copy) {
+async fn cluster_and_copy(cluster: &TestCluster) -> ([Node; 3], Copy) {
     let (first, second, third) =
-        tokio::join!(start(machines, 0), start(machines, 1), start(machines, 2));
+        tokio::join!(start(cluster, 0), start(cluster, 1), start(cluster, 2));
     first.cluster().lead(name(0)).await.expect("it leads");
     order(&first, "ann").await;
     third.shutdown().await;
-    let disk = machines.host(2).disk();
+    let disk = cluster.host(2).disk();
     let file = |path: PathBuf| Some((path.clone(), disk.contents(path).ok()?));
     let copy = disk.paths().into_iter().filter_map(file).collect();
-    ([first, second, start(machines, 2).await], copy)
+    ([first, second, start(cluster, 2).await], copy)
 }
 
-async fn restore_third(machines: &mut Machines, copy: &Copy) {
-    machines.wipe(2).await;
-    let files = machines.host(2).files();
+async fn restore_third(cluster: &mut TestCluster, copy: &Copy) {
+    cluster.wipe(2).await;
+    let files = cluster.host(2).files();
     for (path, bytes) in copy {
         files.create_dir(path.parent().expect("a directory")).await.expect("created");
         files.open(path, Open::Create).and_then(|file| file.write_at(bytes, 0)).expect("written");
@@ -41,16 +41,16 @@ async fn restore_third(machines: &mut Machines, copy: &Copy) {
 #[test]
 fn leader_replicates_lost_entries_again() {
     catga_testkit::run(1, async |test| {
-        let mut machines = Machines::new(&test, 1, 3);
-        let ([leader, second, third], copy) = Box::pin(cluster_and_copy(&machines)).await;
+        let mut cluster = TestCluster::on_raft(&test, 1, 3);
+        let ([leader, second, third], copy) = Box::pin(cluster_and_copy(&cluster)).await;
         second.shutdown().await;
         for _ in 0..3 {
             order(&leader, "ann").await;
         }
         third.shutdown().await;
-        restore_third(&mut machines, &copy).await;
+        restore_third(&mut cluster, &copy).await;
 
-        let third = start(&machines, 2).await;
+        let third = start(&cluster, 2).await;
         order(&leader, "ann").await;
         assert_eq!(count(&third, "ann").await, 5);
         assert!(leader.failed().now_or_never().is_none());
@@ -60,30 +60,28 @@ fn leader_replicates_lost_entries_again() {
 #[test]
 fn node_stops_if_the_cluster_has_lost_what_it_applied() {
     catga_testkit::run(1, async |test| {
-        let mut machines = Machines::new(&test, 1, 3);
-        let ([first, second, third], copy) = Box::pin(cluster_and_copy(&machines)).await;
+        let mut cluster = TestCluster::on_raft(&test, 1, 3);
+        let ([first, second, third], copy) = Box::pin(cluster_and_copy(&cluster)).await;
         second.shutdown().await;
         for _ in 0..3 {
             order(&first, "ann").await;
         }
         third.shutdown().await;
         first.shutdown().await;
-        restore_third(&mut machines, &copy).await;
-        let (second, _third) = tokio::join!(start(&machines, 1), start(&machines, 2));
+        restore_third(&mut cluster, &copy).await;
+        let (second, _third) = tokio::join!(start(&cluster, 1), start(&cluster, 2));
         order(&second, "ann").await;
 
         for _ in 0..2 {
-            let why = match machines.start(0, machines.cluster(0, 3)).await {
+            let why = match cluster.try_start(0, shop()).await {
                 Ok(node) => {
-                    machines
-                        .wait_until("it stops", || node.failed().now_or_never().is_some())
-                        .await;
+                    cluster.wait_until("it stops", || node.failed().now_or_never().is_some()).await;
                     node.failed().await.to_string()
                 }
                 Err(error) => error.to_string(),
             };
             assert!(why.contains("the cluster has lost committed entries"), "{why}");
-            machines.host(0).crash().await;
+            cluster.kill(0).await;
         }
     });
 }

@@ -14,7 +14,7 @@ use catga_journal::{
     AppendError, AppendRejection, Applier, Delivered, Guarantees, Leadership, Log, LogIndex,
     LogSnapshot, PendingSnapshot, Survives,
 };
-use catga_tests::shared_cluster::NAMES;
+use catga_tests::NAMES;
 use catga_tests::shared_log::{SharedLog, SharedLogNode, UnknownAppend};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -4,16 +4,16 @@ use std::time::Duration;
 
 use catga::prelude::*;
 use catga::{Cluster, DataDir, ENGINE_VERSION, OnDisk};
-use catga_tests::machines::{Machines, endpoint, name};
-use catga_tests::orders::{count, order};
+use catga_tests::shop::{count, order, shop};
+use catga_tests::{TestCluster, name};
 
 /// Returns the configuration of machine `number` with an old build.
-fn older(machines: &Machines, number: usize) -> Cluster {
-    machines.cluster(number, 3).engine_version_max(1)
+fn older(cluster: &TestCluster, number: usize) -> Cluster {
+    cluster.config(number).engine_version_max(1)
 }
 
-async fn started(machines: &Machines) -> Vec<Node> {
-    machines.start_all_with(3, |cluster| cluster.engine_version_max(1)).await
+async fn started(cluster: &TestCluster) -> [Node; 3] {
+    cluster.start_all_with(|_| shop(), |config| config.engine_version_max(1)).await
 }
 
 fn active(node: &Node) -> u32 {
@@ -27,13 +27,6 @@ fn announced(node: &Node, of: &str) -> u32 {
     member.engine_version
 }
 
-/// Restarts a node with another build.
-async fn replace(machines: &Machines, nodes: &mut [Node], number: usize, cluster: Cluster) {
-    nodes[number].shutdown().await;
-    machines.power_cycle(number).await;
-    nodes[number] = machines.start(number, cluster).await.expect("it starts");
-}
-
 /// Longer than the interval at which the leader checks the engine version.
 async fn a_while() {
     tokio::time::sleep(Duration::from_secs(5)).await;
@@ -43,19 +36,18 @@ async fn a_while() {
 fn engine_version_is_activated_once_all_members_support_it() {
     for seed in 1..=3 {
         catga_testkit::run(seed, async |test| {
-            let machines = Machines::new(&test, seed, 4);
-            let mut nodes = started(&machines).await;
+            let cluster = TestCluster::on_raft(&test, seed, 4);
+            let mut nodes = started(&cluster).await;
             for replaced in 0..3 {
                 for node in &nodes {
                     order(node, "alice").await;
                 }
                 a_while().await;
                 assert!(nodes.iter().all(|node| active(node) == 1), "{replaced} are replaced");
-                let cluster = machines.cluster(replaced, 3);
-                replace(&machines, &mut nodes, replaced, cluster).await;
+                cluster.restart(&mut nodes, replaced, shop(), cluster.config(replaced)).await;
             }
             let raised = || nodes.iter().all(|node| active(node) == ENGINE_VERSION);
-            machines.wait_until("all use the newest engine version", raised).await;
+            cluster.wait_until("all use the newest engine version", raised).await;
             for (placed, node) in (10..).zip(&nodes) {
                 order(node, "alice").await;
                 assert_eq!(count(node, "alice").await, placed);
@@ -67,25 +59,22 @@ fn engine_version_is_activated_once_all_members_support_it() {
 #[test]
 fn downgrade_is_possible_before_the_activation() {
     catga_testkit::run(1, async |test| {
-        let machines = Machines::new(&test, 1, 3);
-        let mut nodes = started(&machines).await;
+        let cluster = TestCluster::on_raft(&test, 1, 3);
+        let mut nodes = started(&cluster).await;
         for number in [0, 1] {
-            let cluster = machines.cluster(number, 3);
-            replace(&machines, &mut nodes, number, cluster).await;
+            cluster.restart(&mut nodes, number, shop(), cluster.config(number)).await;
         }
-        machines
+        cluster
             .wait_until("it is known", || {
                 nodes.iter().all(|node| announced(node, "node1") == ENGINE_VERSION)
             })
             .await;
         order(&nodes[0], "alice").await;
-        let cluster = older(&machines, 0);
-        replace(&machines, &mut nodes, 0, cluster).await;
-        machines
+        cluster.restart(&mut nodes, 0, shop(), older(&cluster, 0)).await;
+        cluster
             .wait_until("it is known", || nodes.iter().all(|node| announced(node, "node1") == 1))
             .await;
-        let cluster = machines.cluster(2, 3);
-        replace(&machines, &mut nodes, 2, cluster).await;
+        cluster.restart(&mut nodes, 2, shop(), cluster.config(2)).await;
         a_while().await;
         for node in &nodes {
             assert_eq!(active(node), 1, "one of them knows no other rules");
@@ -98,28 +87,28 @@ fn downgrade_is_possible_before_the_activation() {
 #[test]
 fn old_build_cannot_start_after_the_activation() {
     catga_testkit::run(1, async |test| {
-        let mut machines = Machines::new(&test, 1, 4);
-        let nodes = machines.start_all(3).await;
+        let mut cluster = TestCluster::on_raft(&test, 1, 4);
+        let nodes = cluster.start_all(|_| shop()).await;
         let raised = || nodes.iter().all(|node| active(node) == ENGINE_VERSION);
-        machines.wait_until("all use the newest engine version", raised).await;
+        cluster.wait_until("all use the newest engine version", raised).await;
         order(&nodes[0], "alice").await;
         // A new node with the old build cannot join.
-        let cluster = older(&machines, 3).address(endpoint(3));
-        let why = machines.start(3, cluster).await.expect_err("it is too old").to_string();
+        let config = older(&cluster, 3);
+        let why =
+            cluster.start_with(3, shop(), config).await.expect_err("it is too old").to_string();
         assert!(why.contains("node4 supports 1 at most"), "{why}");
-        machines.wipe(3).await;
-        let cluster = machines.cluster(3, 3).address(endpoint(3));
-        machines.start(3, cluster).await.expect("a newer one does");
+        cluster.wipe(3).await;
+        cluster.start(3, shop()).await;
         // A member cannot restart with the old build.
         nodes[2].shutdown().await;
-        machines.power_cycle(2).await;
-        let why = match machines.start(2, older(&machines, 2)).await {
+        cluster.power_cycle(2).await;
+        let why = match cluster.start_with(2, shop(), older(&cluster, 2)).await {
             Ok(node) => node.failed().await.to_string(),
             Err(error) => error.to_string(),
         };
         assert!(why.contains("supports 1 at most"), "{why}");
-        machines.power_cycle(2).await;
-        let node = machines.start(2, machines.cluster(2, 3)).await.expect("the newer build does");
+        cluster.power_cycle(2).await;
+        let node = cluster.start(2, shop()).await;
         assert_eq!(count(&node, "alice").await, 1);
     });
 }
@@ -127,24 +116,20 @@ fn old_build_cannot_start_after_the_activation() {
 #[test]
 fn removed_member_does_not_prevent_the_activation() {
     catga_testkit::run(1, async |test| {
-        let machines = Machines::new(&test, 1, 3);
-        let mut nodes = started(&machines).await;
-        machines.host(2).power_cut().await;
+        let cluster = TestCluster::on_raft(&test, 1, 3);
+        let mut nodes = started(&cluster).await;
+        cluster.power_cut(2).await;
         for number in [0, 1] {
             nodes[number].shutdown().await;
-            machines.power_cycle(number).await;
+            cluster.power_cycle(number).await;
         }
         // Start both together, because one is no quorum.
-        let start = |number| machines.start(number, machines.cluster(number, 3));
-        let [first, second] = [start(0), start(1)];
-        let (first, second) = tokio::join!(first, second);
-        nodes[0] = first.expect("it starts");
-        nodes[1] = second.expect("it starts");
+        (nodes[0], nodes[1]) = tokio::join!(cluster.start(0, shop()), cluster.start(1, shop()));
         a_while().await;
         assert_eq!(active(&nodes[0]), 1, "the one that is gone knows no other");
         nodes[0].cluster().remove("node3").await.expect("it is taken out");
         let raised = || nodes[..2].iter().all(|node| active(node) == ENGINE_VERSION);
-        machines.wait_until("both use the newest engine version", raised).await;
+        cluster.wait_until("both use the newest engine version", raised).await;
         order(&nodes[1], "alice").await;
     });
 }
@@ -152,14 +137,14 @@ fn removed_member_does_not_prevent_the_activation() {
 #[test]
 fn node_without_peers_activates_the_version_a_day_after_its_upgrade() {
     catga_testkit::run(1, async |test| {
-        let machines = Machines::new(&test, 1, 1);
-        let host = machines.host(0);
+        let cluster = TestCluster::on_raft(&test, 1, 1);
+        let host = cluster.host(0);
         // Starts the node `hours` after it was last stopped.
         let start = async |data: DataDir, hours: u64| {
             host.power_cut().await;
             host.power_on();
             host.step_wall(Duration::from_secs(hours * 3600));
-            let node = machines.builder(0).data_dir(data).start().await.expect("it starts");
+            let node = shop().host(host.clone()).data_dir(data).start().await.expect("it starts");
             a_while().await;
             node
         };
@@ -182,8 +167,8 @@ fn node_without_peers_activates_the_version_a_day_after_its_upgrade() {
 #[test]
 fn session_of_a_removed_node_is_closed() {
     catga_testkit::run(1, async |test| {
-        let machines = Machines::new(&test, 1, 3);
-        let nodes = machines.start_all(3).await;
+        let cluster = TestCluster::on_raft(&test, 1, 3);
+        let nodes = cluster.start_all(|_| shop()).await;
         order(&nodes[2], "alice").await;
         nodes[0].cluster().remove(name(2)).await.expect("it is taken out");
         let sessions = |node: &Node| {
@@ -192,7 +177,7 @@ fn session_of_a_removed_node_is_closed() {
         };
         assert_eq!(sessions(&nodes[0]), ["node1", "node2", "node3"]);
         let closed = || nodes[..2].iter().all(|node| sessions(node) == ["node1", "node2"]);
-        machines.wait_until("its session is closed", closed).await;
+        cluster.wait_until("its session is closed", closed).await;
         order(&nodes[1], "alice").await;
         assert_eq!(count(&nodes[0], "alice").await, 2);
     });

@@ -2,71 +2,62 @@
 
 use std::time::Duration;
 
+use catga::Limits;
 use catga::prelude::*;
-use catga::{DataDir, Limits};
 use catga_host::Host;
-use catga_tests::parcels::{DeliveryProbe, GetParcelHistory, Order, builder};
+use catga_testkit::Wait;
 use catga_tests::shared_log::UnknownAppend;
+use catga_tests::shop::{DeliveryProbe, GetParcelHistory, OrderItem, parcels};
 
-use crate::fixture::Fixture;
+use crate::fixture::ParcelShop;
 
 #[test]
 fn effect_with_unknown_outcome_counts_once() {
     catga_testkit::run(3, async |host| {
-        let fixture = Fixture::start(&host, &["ship"]).await;
+        let shop = ParcelShop::start(&host, &["ship"]).await;
         for (number, doubt) in (1..).zip([UnknownAppend::Committed, UnknownAppend::Lost]) {
-            fixture.probe.block("node1", number);
-            fixture.order(0, "a", number).await;
-            let delivered = || fixture.probe.numbers("ship").contains(&number);
-            fixture.probe.wait_until("it is delivered", delivered).await;
-            fixture.cluster.log.set_unknown_appends(0, [doubt]);
-            fixture.probe.release();
+            shop.probe.block("node1", number);
+            shop.order(0, "a", number).await;
+            let delivered = || shop.probe.numbers("ship").contains(&number);
+            shop.cluster.wait_until("it is delivered", delivered).await;
+            shop.cluster.log().set_unknown_appends(0, [doubt]);
+            shop.probe.release();
             let all: Vec<_> = (1..=number).collect();
-            assert_eq!(fixture.shipped_in_the_end(&host, all.len()).await, all);
+            assert_eq!(shop.shipped_in_the_end(&host, all.len()).await, all);
         }
-        assert_eq!(fixture.probe.numbers("ship"), [1, 2, 2], "what was lost came again");
+        assert_eq!(shop.probe.numbers("ship"), [1, 2, 2], "what was lost came again");
     });
 }
 
 #[test]
 fn cursor_updates_are_batched() {
     catga_testkit::run(4, async |host| {
-        let fixture = Fixture::start(&host, &["notify"]).await;
-        let before = fixture.nodes[0].position().offset.0;
+        let shop = ParcelShop::start(&host, &["notify"]).await;
+        let before = shop.nodes[0].position().offset.0;
         for number in 0..300 {
-            fixture.order(0, "a", number).await;
+            shop.order(0, "a", number).await;
         }
         let all: Vec<_> = (0..300).collect();
-        fixture
-            .probe
-            .wait_until("all are delivered", || fixture.probe.numbers("notify") == all)
-            .await;
+        shop.cluster.wait_until("all are delivered", || shop.probe.numbers("notify") == all).await;
         host.sleep(Duration::from_secs(5)).await;
-        let effects = fixture.nodes[0].position().offset.0 - before - 300;
+        let effects = shop.nodes[0].position().offset.0 - before - 300;
         assert!((1..=300 / 64 + 1).contains(&effects), "{effects} for 300 events");
 
-        let fixture = Fixture::start(&host, &["ship"]).await;
-        let before = fixture.nodes[0].position().offset.0;
+        let shop = ParcelShop::start(&host, &["ship"]).await;
+        let before = shop.nodes[0].position().offset.0;
         for number in 0..50 {
-            fixture.order(0, "a", number).await;
+            shop.order(0, "a", number).await;
         }
-        fixture.shipped_in_the_end(&host, 50).await;
-        assert_eq!(
-            fixture.nodes[0].position().offset.0 - before,
-            100,
-            "the cursor moves with each"
-        );
+        shop.shipped_in_the_end(&host, 50).await;
+        assert_eq!(shop.nodes[0].position().offset.0 - before, 100, "the cursor moves with each");
         // An empty transaction costs no effect of its own.
-        fixture.probe.set_silent(true);
+        shop.probe.set_silent(true);
         for number in 50..100 {
-            fixture.order(0, "a", number).await;
+            shop.order(0, "a", number).await;
         }
-        fixture
-            .probe
-            .wait_until("all are seen", || fixture.probe.numbers("ship").len() == 100)
-            .await;
+        shop.cluster.wait_until("all are seen", || shop.probe.numbers("ship").len() == 100).await;
         host.sleep(Duration::from_secs(5)).await;
-        let effects = fixture.nodes[0].position().offset.0 - before - 150;
+        let effects = shop.nodes[0].position().offset.0 - before - 150;
         assert!((1..=2).contains(&effects), "{effects} for 50 events");
     });
 }
@@ -74,32 +65,26 @@ fn cursor_updates_are_batched() {
 #[test]
 fn only_the_last_batch_is_repeated_after_a_failover() {
     catga_testkit::run(5, async |host| {
-        let fixture = Fixture::start(&host, &["notify"]).await;
+        let shop = ParcelShop::start(&host, &["notify"]).await;
         for number in 1..=3 {
-            fixture.order(0, "a", number).await;
+            shop.order(0, "a", number).await;
         }
-        fixture.probe.wait_until("all came", || fixture.probe.numbers("notify").len() == 3).await;
-        fixture.cluster.log.elect(Some(1));
-        fixture
-            .probe
-            .wait_until("all come again", || fixture.probe.numbers("notify").len() == 6)
-            .await;
-        assert_eq!(fixture.probe.numbers("notify"), [1, 2, 3, 1, 2, 3], "in order");
+        shop.cluster.wait_until("all came", || shop.probe.numbers("notify").len() == 3).await;
+        shop.cluster.log().elect(Some(1));
+        shop.cluster.wait_until("all come again", || shop.probe.numbers("notify").len() == 6).await;
+        assert_eq!(shop.probe.numbers("notify"), [1, 2, 3, 1, 2, 3], "in order");
         // The cursor is recorded meanwhile.
         host.sleep(Duration::from_secs(2)).await;
-        fixture.cluster.log.elect(Some(0));
-        fixture.order(2, "a", 4).await;
-        fixture.probe.wait_until("it came", || fixture.probe.numbers("notify").len() == 7).await;
+        shop.cluster.log().elect(Some(0));
+        shop.order(2, "a", 4).await;
+        shop.cluster.wait_until("it came", || shop.probe.numbers("notify").len() == 7).await;
         // The owner shuts down before it has recorded the cursor.
-        assert!(fixture.nodes[0].shutdown().await);
-        fixture.order(2, "a", 5).await;
-        fixture.probe.wait_until("it came", || fixture.probe.numbers("notify").contains(&5)).await;
+        assert!(shop.nodes[0].shutdown().await);
+        shop.order(2, "a", 5).await;
+        shop.cluster.wait_until("it came", || shop.probe.numbers("notify").contains(&5)).await;
         host.sleep(Duration::from_secs(5)).await;
-        assert_eq!(fixture.probe.numbers("notify"), [1, 2, 3, 1, 2, 3, 4, 5]);
-        assert_eq!(
-            fixture.probe.nodes("notify").into_iter().collect::<Vec<_>>(),
-            ["node1", "node2"]
-        );
+        assert_eq!(shop.probe.numbers("notify"), [1, 2, 3, 1, 2, 3, 4, 5]);
+        assert_eq!(shop.probe.nodes("notify").into_iter().collect::<Vec<_>>(), ["node1", "node2"]);
     });
 }
 
@@ -110,18 +95,17 @@ fn cursor_and_parked_events_survive_a_restart() {
         let start = async || {
             let mut limits = Limits::default();
             limits.delivery_attempts = 2;
-            let node = Catga::builder().limits(limits).data_dir(DataDir::new("/data/node1"));
-            let node = builder(node, &probe, "node1", &["ship", "notify"]);
-            node.start().await.expect("a node on disk starts")
+            let builder = parcels(&probe, "node1", &["ship", "notify"]).limits(limits);
+            builder.data_dir("/data/node1").start().await.expect("a node on disk starts")
         };
         let node = start().await;
         probe.fail_only([1]);
         for number in 1..=4 {
             let parcel = if number < 3 { "a" } else { "b" };
-            node.send(Order { parcel: parcel.to_owned(), number }).await.expect("ordered");
+            node.send(OrderItem { parcel: parcel.to_owned(), number }).await.expect("ordered");
         }
-        probe.wait_until("all came", || probe.numbers("notify").ends_with(&[2, 3, 4])).await;
-        probe.wait_until("all came", || probe.numbers("ship").ends_with(&[3, 4])).await;
+        Wait::secs(600).until("all came", || probe.numbers("notify").ends_with(&[2, 3, 4])).await;
+        Wait::secs(600).until("all came", || probe.numbers("ship").ends_with(&[3, 4])).await;
         node.shutdown().await;
         let node = start().await;
         probe.fail_only([]);
@@ -129,7 +113,7 @@ fn cursor_and_parked_events_survive_a_restart() {
         assert_eq!((letters.len(), letters[0].attempts, letters[0].parked), (1, 2, 1));
         let letter = &letters[0];
         node.retry_dead_letter("ship", letter.position, letter.index).await.expect("asked for");
-        probe.wait_until("all came", || probe.numbers("ship").ends_with(&[1, 2])).await;
+        Wait::secs(600).until("all came", || probe.numbers("ship").ends_with(&[1, 2])).await;
         host.sleep(Duration::from_secs(5)).await;
         assert_eq!(probe.numbers("ship"), [1, 1, 3, 4, 1, 2]);
         assert_eq!(probe.numbers("notify"), [1, 1, 2, 3, 4]);

@@ -1,4 +1,4 @@
-//! Three nodes with cluster subscribers on a shared log.
+//! Three nodes with cluster subscribers and a journal in memory.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,16 +7,16 @@ use catga::prelude::*;
 use catga::{DeadLetter, Limits, ReadLevel, SubscriberStatus};
 use catga_host::Host;
 use catga_testkit::VirtualHost;
-use catga_tests::parcels::{DeliveryProbe, GetParcelHistory, Order, builder};
-use catga_tests::shared_cluster::SharedCluster;
+use catga_tests::shop::{DeliveryProbe, GetParcelHistory, OrderItem, parcels};
+use catga_tests::{NAMES, TestCluster};
 
-pub(crate) struct Fixture {
-    pub(crate) cluster: SharedCluster,
+pub(crate) struct ParcelShop {
+    pub(crate) cluster: TestCluster,
     pub(crate) probe: Arc<DeliveryProbe>,
     pub(crate) nodes: [Node; 3],
 }
 
-impl Fixture {
+impl ParcelShop {
     pub(crate) async fn start(host: &Arc<VirtualHost>, subscribers: &[&str]) -> Self {
         let mut limits = Limits::default();
         limits.delivery_attempts = 3;
@@ -28,17 +28,14 @@ impl Fixture {
         limits: Limits,
         subscribers: &[&str],
     ) -> Self {
-        let (cluster, probe) = (SharedCluster::new(host), DeliveryProbe::new(host));
-        let nodes = cluster.start(async |name, backend| {
-            let node = Catga::builder().limits(limits.clone()).backend(backend);
-            builder(node, &probe, name, subscribers).start().await.expect("a node starts")
-        });
-        let nodes = nodes.await;
+        let (cluster, probe) = (TestCluster::in_memory(host), DeliveryProbe::new(host));
+        let builder = |it| parcels(&probe, NAMES[it], subscribers).limits(limits.clone());
+        let nodes = cluster.start_all(builder).await;
         Self { cluster, probe, nodes }
     }
 
     pub(crate) async fn order(&self, node: usize, parcel: &str, number: u64) {
-        let order = Order { parcel: parcel.to_owned(), number };
+        let order = OrderItem { parcel: parcel.to_owned(), number };
         self.nodes[node].send(order).await.expect("ordered");
     }
 
@@ -67,7 +64,7 @@ impl Fixture {
         let what = format!("{letters} dead letters with {parked} behind them");
         let status = || self.owner(subscriber);
         let held = || status().is_some_and(|it| (it.dead_letters, it.parked) == (letters, parked));
-        self.probe.wait_until(&what, held).await;
+        self.cluster.wait_until(&what, held).await;
     }
 
     /// Returns the status of the subscriber at its owner.

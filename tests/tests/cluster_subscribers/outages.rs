@@ -4,83 +4,83 @@ use std::time::Duration;
 
 use catga_host::Host;
 
-use crate::fixture::Fixture;
+use crate::fixture::ParcelShop;
 
 const PARCELS: [&str; 8] = ["a", "b", "c", "d", "e", "f", "g", "h"];
 
-async fn order_all(fixture: &Fixture) {
+async fn order_all(shop: &ParcelShop) {
     for (parcel, number) in PARCELS.into_iter().zip(1..) {
-        fixture.order(0, parcel, number).await;
+        shop.order(0, parcel, number).await;
     }
 }
 
 #[test]
 fn outage_makes_three_dead_letters_that_are_delivered_when_it_is_over() {
     catga_testkit::run(21, async |host| {
-        let fixture = Fixture::start(&host, &["ship"]).await;
-        fixture.probe.fail_only([1, 2, 3, 4, 5, 6, 7, 8]);
-        order_all(&fixture).await;
-        fixture.wait_until_held("ship", 3, 0).await;
+        let shop = ParcelShop::start(&host, &["ship"]).await;
+        shop.probe.fail_only([1, 2, 3, 4, 5, 6, 7, 8]);
+        order_all(&shop).await;
+        shop.wait_until_held("ship", 3, 0).await;
         host.sleep(Duration::from_secs(240)).await;
-        let letters = fixture.letters("ship").await;
+        let letters = shop.letters("ship").await;
         assert_eq!(letters.len(), 3, "{letters:?}");
         assert!(letters.iter().all(|letter| letter.cause() == "# cannot be handled"));
-        fixture.probe.fail_only([]);
-        let shipped = fixture.shipped_in_the_end(&host, 8).await;
+        shop.probe.fail_only([]);
+        let shipped = shop.shipped_in_the_end(&host, 8).await;
         assert_eq!(shipped, [1, 2, 3, 4, 5, 6, 7, 8]);
-        assert_eq!(fixture.letters("ship").await, []);
+        assert_eq!(shop.letters("ship").await, []);
     });
 }
 
 #[test]
 fn dead_letters_of_a_long_outage_are_delivered_after_a_failover() {
     catga_testkit::run(24, async |host| {
-        let fixture = Fixture::start(&host, &["ship"]).await;
-        fixture.probe.fail_only([1, 2, 3, 4, 5, 6, 7, 8]);
-        order_all(&fixture).await;
+        let shop = ParcelShop::start(&host, &["ship"]).await;
+        shop.probe.fail_only([1, 2, 3, 4, 5, 6, 7, 8]);
+        order_all(&shop).await;
         host.sleep(Duration::from_secs(800)).await;
-        fixture.cluster.log.elect(Some(1));
+        shop.cluster.log().elect(Some(1));
         host.sleep(Duration::from_secs(800)).await;
-        let count = fixture.letters("ship").await.len();
+        let count = shop.letters("ship").await.len();
         assert!((4..8).contains(&count), "one more every five minutes: {count}");
-        fixture.probe.fail_only([]);
-        let mut shipped = fixture.shipped_in_the_end(&host, 8).await;
+        shop.probe.fail_only([]);
+        let mut shipped = shop.shipped_in_the_end(&host, 8).await;
         shipped.sort_unstable();
         assert_eq!(shipped, [1, 2, 3, 4, 5, 6, 7, 8]);
-        assert_eq!(fixture.letters("ship").await, []);
+        assert_eq!(shop.letters("ship").await, []);
     });
 }
 
 #[test]
 fn events_that_fail_in_a_row_do_not_hold_up_the_others_for_ever() {
     catga_testkit::run(22, async |host| {
-        let fixture = Fixture::start(&host, &["ship"]).await;
-        fixture.probe.fail_only([1, 2, 3, 4]);
-        order_all(&fixture).await;
-        assert_eq!(fixture.shipped_in_the_end(&host, 4).await, [5, 6, 7, 8]);
-        assert_eq!(fixture.letters("ship").await.len(), 4);
+        let shop = ParcelShop::start(&host, &["ship"]).await;
+        shop.probe.fail_only([1, 2, 3, 4]);
+        order_all(&shop).await;
+        assert_eq!(shop.shipped_in_the_end(&host, 4).await, [5, 6, 7, 8]);
+        assert_eq!(shop.letters("ship").await.len(), 4);
         // A delivered event ends the row.
-        fixture.probe.fail_only([9]);
-        fixture.order(0, "x", 9).await;
-        fixture.order(0, "y", 10).await;
-        assert_eq!(fixture.shipped_in_the_end(&host, 5).await, [5, 6, 7, 8, 10]);
-        assert_eq!(fixture.letters("ship").await.len(), 5);
+        shop.probe.fail_only([9]);
+        shop.order(0, "x", 9).await;
+        shop.order(0, "y", 10).await;
+        assert_eq!(shop.shipped_in_the_end(&host, 5).await, [5, 6, 7, 8, 10]);
+        assert_eq!(shop.letters("ship").await.len(), 5);
     });
 }
 
 #[test]
 fn dead_letter_that_an_operator_discards_ends_the_wait_for_it() {
     catga_testkit::run(23, async |host| {
-        let fixture = Fixture::start(&host, &["ship"]).await;
-        fixture.probe.fail_only([1, 2, 3]);
-        order_all(&fixture).await;
-        fixture.wait_until_held("ship", 3, 0).await;
-        for letter in fixture.letters("ship").await {
+        let shop = ParcelShop::start(&host, &["ship"]).await;
+        shop.probe.fail_only([1, 2, 3]);
+        order_all(&shop).await;
+        shop.wait_until_held("ship", 3, 0).await;
+        for letter in shop.letters("ship").await {
             let (position, index) = (letter.position, letter.index);
-            let discarded = fixture.nodes[1].discard_dead_letter("ship", position, index).await;
+            let discarded = shop.nodes[1].discard_dead_letter("ship", position, index).await;
             discarded.expect("it is there");
         }
-        assert_eq!(fixture.shipped_in_the_end(&host, 5).await, [4, 5, 6, 7, 8]);
-        assert_eq!(fixture.letters("ship").await, []);
+        assert_eq!(shop.shipped_in_the_end(&host, 5).await, [4, 5, 6, 7, 8]);
+        assert_eq!(shop.letters("ship").await, []);
     });
 }

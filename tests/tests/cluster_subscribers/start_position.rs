@@ -5,37 +5,35 @@ use std::time::Duration;
 use catga::prelude::*;
 use catga::{Each, StartFault, Subscriber, SubscriberError};
 use catga_host::Host;
-use catga_tests::parcels::{DeliveryProbe, Order, builder};
-use catga_tests::shared_cluster::SharedCluster;
+use catga_tests::shop::{DeliveryProbe, OrderItem, parcels};
+use catga_tests::{NAMES, TestCluster};
 
 #[test]
 fn start_position_survives_a_failover() {
     catga_testkit::run(7, async |host| {
-        let (cluster, probe) = (SharedCluster::new(&host), DeliveryProbe::new(&host));
-        let start = async |node: usize, name, subscribers: &[&str]| {
-            let node = Catga::builder().backend(cluster.backend(node));
-            builder(node, &probe, name, subscribers).start().await.expect("a node starts")
-        };
-        let order = |number| Order { parcel: "a".to_owned(), number };
-        let before = start(0, "node1", &[]).await;
+        let (cluster, probe) = (TestCluster::in_memory(&host), DeliveryProbe::new(&host));
+        let start =
+            |it, subscribers: &[&str]| cluster.start(it, parcels(&probe, NAMES[it], subscribers));
+        let order = |number| OrderItem { parcel: "a".to_owned(), number };
+        let before = start(0, &[]).await;
         before.send(order(1)).await.expect("ordered");
         before.shutdown().await;
-        cluster.log.elect(Some(0));
-        let first = start(0, "node1", &["notify", "late"]).await;
+        cluster.log().elect(Some(0));
+        let first = start(0, &["notify", "late"]).await;
         // Two sessions, an order, and the cursors of two subscribers.
         assert_eq!(first.position().offset.0, 5, "the cursors are recorded at the start");
         first.send(order(2)).await.expect("ordered");
         // The first owner dies before it moves a cursor.
-        cluster.log.elect(None);
+        cluster.log().elect(None);
         drop(first);
         let elect = async {
             host.sleep(Duration::from_secs(1)).await;
-            cluster.log.elect(Some(1));
+            cluster.log().elect(Some(1));
         };
-        let (second, ()) = tokio::join!(start(1, "node2", &["notify", "late"]), elect);
+        let (second, ()) = tokio::join!(start(1, &["notify", "late"]), elect);
         second.send(order(3)).await.expect("ordered");
-        probe.wait_until("all came", || probe.numbers("late").ends_with(&[2, 3])).await;
-        probe.wait_until("all came", || probe.numbers("notify").ends_with(&[1, 2, 3])).await;
+        cluster.wait_until("all came", || probe.numbers("late").ends_with(&[2, 3])).await;
+        cluster.wait_until("all came", || probe.numbers("notify").ends_with(&[1, 2, 3])).await;
         assert!(!probe.numbers("late").contains(&1));
     });
 }
@@ -44,19 +42,17 @@ fn start_position_survives_a_failover() {
 #[test]
 fn subscriber_from_now_starts_when_its_first_owner_started() {
     catga_testkit::run(14, async |host| {
-        let (cluster, probe) = (SharedCluster::new(&host), DeliveryProbe::new(&host));
-        let start = async |node: usize, name, subscribers: &[&str]| {
-            let node = Catga::builder().backend(cluster.backend(node));
-            builder(node, &probe, name, subscribers).start().await.expect("a node starts")
-        };
-        let order = |number| Order { parcel: "a".to_owned(), number };
-        let older = start(0, "node1", &[]).await;
+        let (cluster, probe) = (TestCluster::in_memory(&host), DeliveryProbe::new(&host));
+        let start =
+            |it, subscribers: &[&str]| cluster.start(it, parcels(&probe, NAMES[it], subscribers));
+        let order = |number| OrderItem { parcel: "a".to_owned(), number };
+        let older = start(0, &[]).await;
         older.send(order(1)).await.expect("ordered");
-        let newer = start(1, "node2", &["late"]).await;
+        let newer = start(1, &["late"]).await;
         newer.send(order(2)).await.expect("ordered");
-        cluster.log.elect(Some(1));
+        cluster.log().elect(Some(1));
         newer.send(order(3)).await.expect("ordered");
-        probe.wait_until("all came", || probe.numbers("late") == [2, 3]).await;
+        cluster.wait_until("all came", || probe.numbers("late") == [2, 3]).await;
     });
 }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use catga::prelude::*;
 use catga::{Context, NodeHandle};
 use catga_testkit::VirtualHost;
-use catga_tests::shared_cluster::SharedCluster;
+use catga_tests::TestCluster;
 
 /// Replies with the current call.
 #[derive(Query, Serialize, Deserialize)]
@@ -108,11 +108,8 @@ impl Parcels {
 }
 
 async fn start(host: &Arc<VirtualHost>) -> [Node; 3] {
-    let start = async |name, backend| {
-        let builder = Catga::builder().name(name).host(host.clone()).backend(backend);
-        builder.service(|n| Parcels(n.node_handle())).start().await.expect("it starts")
-    };
-    SharedCluster::new(host).start(start).await
+    let builder = |_| Catga::builder().service(|n| Parcels(n.node_handle()));
+    TestCluster::in_memory(host).start_all(builder).await
 }
 
 fn ann<C: CallOptions>(call: C) -> C {

@@ -1,7 +1,6 @@
 //! Commands to any node of a cluster are forwarded to the leader and executed once.
 
 mod fixture;
-mod tallies;
 
 mod answers;
 mod batches;

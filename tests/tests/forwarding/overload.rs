@@ -8,8 +8,7 @@ use catga::{FaultCode, Limits, Outcome};
 use catga_core::CallSite;
 use catga_host::Host;
 use catga_testkit::VirtualHost;
-use catga_tests::fault;
-use catga_tests::shared_cluster::SharedCluster;
+use catga_tests::{NAMES, TestCluster, fault};
 use futures_util::future::join_all;
 use tokio::sync::Semaphore;
 
@@ -69,9 +68,10 @@ struct Failed {
     fault: Fault,
 }
 
-struct Rig {
+/// Offers load to nodes.
+struct LoadTest {
     host: Arc<VirtualHost>,
-    cluster: SharedCluster,
+    cluster: TestCluster,
     nodes: [Node; 3],
 }
 
@@ -80,17 +80,16 @@ fn small(_name: &str, limits: &mut Limits) {
     (limits.free_backlog, limits.deadline) = (100, 2 * SECOND);
 }
 
-impl Rig {
+impl LoadTest {
     async fn start(host: Arc<VirtualHost>, limits: impl Fn(&str, &mut Limits)) -> Self {
-        let cluster = SharedCluster::new(&host);
-        let nodes = cluster.start(async |name, backend| {
+        let cluster = TestCluster::in_memory(&host);
+        let builder = |number| {
             let mut own = Limits::default();
-            limits(name, &mut own);
+            limits(NAMES[number], &mut own);
             let workers = Workers { host: host.clone(), free: Semaphore::new(10) };
-            let builder = Catga::builder().name(name).host(host.clone()).limits(own);
-            builder.backend(backend).service(|_| workers).start().await.expect("it starts")
-        });
-        let nodes = nodes.await;
+            Catga::builder().limits(own).service(|_| workers)
+        };
+        let nodes = cluster.start_all(builder).await;
         Self { host, cluster, nodes }
     }
 
@@ -147,9 +146,9 @@ impl Rig {
 #[test]
 fn overloaded_node_keeps_its_pace_and_rejects_the_rest_at_once() {
     catga_testkit::run(1, async |host| {
-        let rig = Rig::start(host, small).await;
+        let test = LoadTest::start(host, small).await;
         // Longer than the time after which the node decides again.
-        rig.overload(0, 17, rig.retry(0)).await;
+        test.overload(0, 17, test.retry(0)).await;
     });
 }
 
@@ -162,23 +161,25 @@ fn overloaded_follower_passes_retries() {
                 limits.free_backlog = 0;
             }
         };
-        let rig = Rig::start(host, limits).await;
-        rig.overload(1, 9, rig.retry(1)).await;
+        let test = LoadTest::start(host, limits).await;
+        test.overload(1, 9, test.retry(1)).await;
     });
 }
 
 #[test]
 fn overloaded_node_rejects_only_new_sagas() {
     catga_testkit::run(6, async |host| {
-        // A single node, since the shared cluster runs an engine version without sagas.
+        // A single node, since the cluster in memory runs an engine version without sagas.
         let mut limits = Limits::default();
         small("", &mut limits);
         let workers = Workers { host: host.clone(), free: Semaphore::new(10) };
         let builder = Catga::builder().host(host.clone()).limits(limits);
         let node = builder.service(|_| workers).start().await.expect("it starts");
-        let (cluster, nodes) = (SharedCluster::new(&host), std::array::from_fn(|_| node.clone()));
-        let rig = Rig { host, cluster, nodes };
-        let call = |key, seconds| rig.nodes[0].send(Plan { seconds }).key(key).deadline(SECOND / 2);
+        let (cluster, nodes) =
+            (TestCluster::in_memory(&host), std::array::from_fn(|_| node.clone()));
+        let test = LoadTest { host, cluster, nodes };
+        let call =
+            |key, seconds| test.nodes[0].send(Plan { seconds }).key(key).deadline(SECOND / 2);
         assert_eq!(call("finished", 0).deadline(10 * SECOND).await, Ok(()));
         assert_eq!(fault(call("running", 100).await).code(), FaultCode::SagaRunning);
         let probe = async {
@@ -186,7 +187,7 @@ fn overloaded_node_rejects_only_new_sagas() {
             assert_eq!(call("finished", 0).await, Ok(()));
             assert_eq!(fault(call("running", 100).await).code(), FaultCode::SagaRunning);
         };
-        rig.overload(0, 9, probe).await;
+        test.overload(0, 9, probe).await;
     });
 }
 
@@ -198,23 +199,23 @@ fn leader_rejects_forwarded_commands_of_callers_that_would_get_no_permit() {
             "node1" => (limits.in_flight, limits.free_backlog) = (100, 100),
             _ => limits.free_backlog = 0,
         };
-        let rig = Rig::start(host, limits).await;
-        let send = async || rig.nodes[1].send(Work::Wait(1)).deadline(SECOND).await;
+        let test = LoadTest::start(host, limits).await;
+        let send = async || test.nodes[1].send(Work::Wait(1)).deadline(SECOND).await;
         let probe = async {
             assert_eq!(fault(send().await).code(), FaultCode::Overloaded);
             assert_eq!(CallSite::Attempt.scope(send()).await, (Ok(()), None));
         };
-        rig.overload(1, 9, probe).await;
+        test.overload(1, 9, probe).await;
     });
 }
 
 #[test]
 fn fast_command_passes_slow_ones_that_share_no_bottleneck() {
     catga_testkit::run(3, async |host| {
-        let rig = Rig::start(host, |_, _| {}).await;
-        let (failed, ()) = tokio::join!(rig.offer(0, Work::Wait(2000), 550, 5), async {
-            rig.host.sleep(Duration::from_millis(4525)).await;
-            assert_eq!(rig.nodes[0].send(Work::Wait(1)).deadline(SECOND).await, Ok(()));
+        let test = LoadTest::start(host, |_, _| {}).await;
+        let (failed, ()) = tokio::join!(test.offer(0, Work::Wait(2000), 550, 5), async {
+            test.host.sleep(Duration::from_millis(4525)).await;
+            assert_eq!(test.nodes[0].send(Work::Wait(1)).deadline(SECOND).await, Ok(()));
         });
         assert_eq!(failed.first(), None);
     });
@@ -223,18 +224,18 @@ fn fast_command_passes_slow_ones_that_share_no_bottleneck() {
 #[test]
 fn slow_commands_that_end_in_time_are_not_rejected() {
     catga_testkit::run(7, async |host| {
-        let rig = Rig::start(host, |_, _| {}).await;
-        assert_eq!(rig.offer(0, Work::Wait(6000), 250, 10).await.first(), None);
+        let test = LoadTest::start(host, |_, _| {}).await;
+        assert_eq!(test.offer(0, Work::Wait(6000), 250, 10).await.first(), None);
     });
 }
 
 #[test]
 fn rejections_of_slow_commands_end_after_an_outage() {
     catga_testkit::run(8, async |host| {
-        let rig = Rig::start(host, small).await;
-        let (failed, _) = tokio::join!(rig.offer(0, Work::Wait(1200), 120, 20), async {
-            rig.host.sleep(2 * SECOND).await;
-            rig.offer(0, Work::Wait(5000), 120, 1).await
+        let test = LoadTest::start(host, small).await;
+        let (failed, _) = tokio::join!(test.offer(0, Work::Wait(1200), 120, 20), async {
+            test.host.sleep(2 * SECOND).await;
+            test.offer(0, Work::Wait(5000), 120, 1).await
         });
         let last = failed.last().expect("the late commands are evidence");
         assert!(last.sent < 16 * SECOND, "{last:?}");
@@ -244,12 +245,12 @@ fn rejections_of_slow_commands_end_after_an_outage() {
 #[test]
 fn commands_wait_for_an_election_whatever_the_backlog() {
     catga_testkit::run(4, async |host| {
-        let rig = Rig::start(host, small).await;
-        rig.overload(0, 8, async {}).await;
-        rig.cluster.log.elect(None);
-        let (failed, ()) = tokio::join!(rig.offer(0, Work::Wait(1), 400, 1), async {
-            rig.host.sleep(SECOND + TICK).await;
-            rig.cluster.log.elect(Some(0));
+        let test = LoadTest::start(host, small).await;
+        test.overload(0, 8, async {}).await;
+        test.cluster.log().elect(None);
+        let (failed, ()) = tokio::join!(test.offer(0, Work::Wait(1), 400, 1), async {
+            test.host.sleep(SECOND + TICK).await;
+            test.cluster.log().elect(Some(0));
         });
         assert_eq!(failed.first(), None);
     });

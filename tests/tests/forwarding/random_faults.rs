@@ -6,10 +6,9 @@ use catga::prelude::*;
 use catga::{Failure, Outcome, ReadLevel};
 use catga_host::Host;
 use catga_tests::shared_log::UnknownAppend;
-use catga_tests::tallies::Sum;
+use catga_tests::shop::{Sum, put};
 
 use crate::fixture::start;
-use crate::tallies::add;
 
 /// Clients at all nodes, lost calls, unknown appends and changing leaders: each command counts
 /// once, and all answers to it agree.
@@ -23,10 +22,10 @@ fn each_command_counts_once_under_random_faults() {
     }
 }
 
-fn run_at_random(seed: u64) -> (usize, u64, Duration) {
+fn run_at_random(seed: u64) -> (usize, usize, Duration) {
     catga_testkit::run(seed, async |host| {
         let (cluster, nodes, runs) = start(&host).await;
-        cluster.peers.lose_by_chance(300);
+        cluster.peers().lose_by_chance(300);
         let clients = (0..9).map(|client| {
             let (node, other) = (&nodes[client % 3], &nodes[(client + 1) % 3]);
             let host = &host;
@@ -34,7 +33,7 @@ fn run_at_random(seed: u64) -> (usize, u64, Duration) {
                 let mut sum = 0;
                 for round in 0..8 {
                     let amount = 1 << (round % 4);
-                    let command = || add(&format!("t{}", client % 2), amount);
+                    let command = || put(&format!("t{}", client % 2), amount);
                     let key = format!("{client}-{round}");
                     let first = match round % 2 {
                         0 => node.send(command()).reported().await,
@@ -69,28 +68,28 @@ fn run_at_random(seed: u64) -> (usize, u64, Duration) {
                 host.sleep(Duration::from_millis(host.random() % 40)).await;
                 let node = (host.random() % 3) as usize;
                 match host.random() % 5 {
-                    0 => cluster.log.elect(None),
-                    1 => cluster.log.set_lagging((node + 1) % 3, true),
+                    0 => cluster.log().elect(None),
+                    1 => cluster.log().set_lagging((node + 1) % 3, true),
                     2 => cluster
-                        .log
+                        .log()
                         .set_unknown_appends(node, [UnknownAppend::Lost, UnknownAppend::Committed]),
-                    _ => cluster.log.elect(Some(node)),
+                    _ => cluster.log().elect(Some(node)),
                 }
                 if host.random() % 3 == 0 {
-                    cluster.log.heal();
+                    cluster.heal();
                 }
             }
-            cluster.log.heal();
-            cluster.log.elect(Some(1));
+            cluster.heal();
+            cluster.log().elect(Some(1));
         };
         let (sums, ()) = tokio::join!(futures_util::future::join_all(clients), nemesis);
         let total: u64 = sums.iter().sum();
-        cluster.peers.lose_by_chance(0);
+        cluster.peers().lose_by_chance(0);
         for node in &nodes {
             let sum = node.ask(Sum).level(ReadLevel::Linearizable).await;
             assert_eq!(sum, Ok(total), "seed {seed}: each counts once");
         }
         assert_eq!(nodes[0].rolling_hash(), nodes[2].rolling_hash(), "seed {seed}");
-        (cluster.log.entries(), runs.get(), host.now())
+        (cluster.log().entries(), runs.count(), host.now())
     })
 }

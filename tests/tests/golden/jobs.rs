@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use catga::prelude::*;
 use catga::{Builder, FaultCode, SagaState};
-use catga_tests::orders::*;
+use catga_tests::shop::*;
 use futures_util::future::select;
 
 const DECADES: Duration = Duration::from_hours(50 * 365 * 24);

@@ -16,7 +16,7 @@ use catga::prelude::*;
 use catga::tools;
 use catga::{DataDir, OnDisk, TraceContext};
 use catga_tests::copy_dir;
-use catga_tests::orders::*;
+use catga_tests::shop::*;
 
 use self::tape::Tape;
 
@@ -45,7 +45,7 @@ async fn start(dir: &Path, tape: Option<&Tape>, is_writing: bool) -> Node {
         .checkpoint_bytes(1024)
         .checkpoint_interval(Duration::ZERO)
         .log_kept_bytes(0);
-    let builder = Catga::builder().name("golden").service(|n| Orders { book: n.projection() });
+    let builder = shop().name("golden");
     let builder = retention::add(jobs::add(builder, is_writing)).data_dir(data);
     let started = match tape {
         Some(tape) => Box::pin(builder.servers(tape.servers("golden")).start()).await,

@@ -19,28 +19,15 @@ use catga_core::StreamSlice;
 use catga_engine::{Effect, IdempotencyKey, Lookup, RecordHead, RememberedKeys};
 use catga_host::TokioHost;
 use catga_journal::conformance::{JournalHarness, journal_4_pages_in_both_directions_agree};
+use catga_tests::shop::StockAdded;
 use catga_tests::wait_until;
 
 use self::persistent_journal::PersistentJournal;
 
-/// Records this many visits.
+/// Records this many events.
 #[derive(Command, Serialize, Deserialize)]
 #[command(name = "visits.record")]
 struct Record(u64);
-
-#[derive(Event, Serialize, Deserialize)]
-#[event(name = "visits.visited", stream = Visits, key = id)]
-struct Visited {
-    id: Uuid,
-}
-
-#[derive(Clone, Default)]
-struct Visits;
-
-#[aggregate(name = "visits")]
-impl Visits {
-    fn visited(&mut self, _event: &Visited) {}
-}
 
 /// Counts all folded events, and those since the process started.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -62,7 +49,7 @@ struct First(Count);
 
 #[projection(name = "visits", version = 1)]
 impl First {
-    fn visited(&mut self, _event: &Visited) {
+    fn added(&mut self, _event: &StockAdded) {
         self.0.up();
     }
 }
@@ -72,7 +59,7 @@ struct Second(Count);
 
 #[projection(name = "visits", version = 2)]
 impl Second {
-    fn visited(&mut self, _event: &Visited) {
+    fn added(&mut self, _event: &StockAdded) {
         self.0.up();
     }
 }
@@ -82,7 +69,7 @@ struct Unsaved(Count);
 
 #[projection(name = "visits", version = 1, checkpoint = false)]
 impl Unsaved {
-    fn visited(&mut self, _event: &Visited) {
+    fn added(&mut self, _event: &StockAdded) {
         self.0.up();
     }
 }
@@ -92,7 +79,7 @@ struct Fragile(Count);
 
 #[projection(name = "visits", version = 1)]
 impl Fragile {
-    fn visited(&mut self, _event: &Visited) {
+    fn added(&mut self, _event: &StockAdded) {
         self.0.up();
         assert!(self.0.all < 3, "three is too many");
     }
@@ -106,7 +93,7 @@ struct VisitService<P: Projection> {
 impl<P: Projection> VisitService<P> {
     async fn record(&self, cmd: Record, tx: &mut Tx) -> Answer<()> {
         for _ in 0..cmd.0 {
-            tx.create(Visited { id: tx.new_id() })?;
+            tx.create(StockAdded::on_new_shelf(tx))?;
         }
         Ok(())
     }

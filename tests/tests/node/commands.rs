@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use catga::prelude::*;
 use catga::{FaultCode, Outcome};
-use catga_tests::orders::*;
+use catga_tests::shop::*;
 
 #[tokio::test]
 async fn effect_is_visible_when_the_command_is_answered() {

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use catga::prelude::*;
 use catga::{FaultCode, SubscriberState};
-use catga_tests::orders::*;
+use catga_tests::shop::*;
 use tokio::time::{Instant, sleep};
 
 #[derive(Command, Serialize, Deserialize)]
@@ -34,7 +34,7 @@ impl Broken {
 async fn start_broken() -> (Node, Arc<AtomicU32>) {
     let runs = Arc::new(AtomicU32::new(0));
     let broken = Broken(runs.clone());
-    let builder = Catga::builder().service(|n| Orders { book: n.projection() }).service(|_| broken);
+    let builder = shop().service(|_| broken);
     (builder.start().await.expect("starts"), runs)
 }
 

@@ -12,18 +12,12 @@ use catga_host::Host;
 use catga_journal::segment::{FileKind, read_whole, write_whole};
 use catga_testkit::VirtualHost;
 use catga_testkit::disk::{Call, Fault as DiskFault};
-use catga_tests::orders::*;
+use catga_tests::shop::*;
 
 const DATA: &str = "/data/node1";
 
 async fn start_as(host: &Arc<VirtualHost>, name: &str, dir: DataDir) -> Result<Node, StartError> {
-    Catga::builder()
-        .name(name)
-        .host(host.clone())
-        .service(|n| Orders { book: n.projection() })
-        .data_dir(dir)
-        .start()
-        .await
+    shop().name(name).host(host.clone()).data_dir(dir).start().await
 }
 
 async fn start(host: &Arc<VirtualHost>) -> Result<Node, StartError> {

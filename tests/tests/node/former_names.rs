@@ -5,6 +5,7 @@ use catga::journal::failpoints::Failpoint;
 use catga::journal::segment::FileKind;
 use catga::prelude::*;
 use catga_testkit::given;
+use catga_tests::shop::StockAdded;
 
 #[derive(Command, Serialize, Deserialize)]
 #[command(name = "note.write", error = Blank)]
@@ -18,18 +19,8 @@ struct Write {
 #[refusal(code = "note.blank")]
 struct Blank;
 
-#[derive(Event, Serialize, Deserialize)]
-#[event(name = "note.written", stream = Note, key = title)]
-struct Written {
-    title: String,
-}
-
-#[derive(Clone, Default)]
-struct Note;
-
-#[aggregate(name = "note")]
-impl Note {
-    fn written(&mut self, _event: &Written) {}
+fn added(shelf: &str) -> StockAdded {
+    StockAdded { shelf: shelf.to_owned(), amount: 1 }
 }
 
 struct Notes;
@@ -39,8 +30,8 @@ impl Notes {
     async fn write(&self, cmd: Write, tx: &mut Tx) -> Answer<(), Blank> {
         match cmd {
             Write { title, .. } if title.is_empty() => return Err(Blank.into()),
-            Write { title, is_new: true } => tx.emit(Written { title }),
-            Write { title, is_new: false } => tx.append_any(Written { title }),
+            Write { title, is_new: true } => tx.emit(added(&title)),
+            Write { title, is_new: false } => tx.append_any(added(&title)),
         }
         Ok(())
     }
@@ -48,7 +39,7 @@ impl Notes {
 
 #[test]
 fn emit_begins_a_stream_and_append_any_takes_any_version() {
-    let written = || [Written { title: "a".into() }];
+    let written = || [added("a")];
     let write = |is_new| given().when(&Notes, Write { title: "a".into(), is_new });
     write(true).then_events(written()).then_conflicts_with(written());
     write(false).then_events(written()).then_counts_despite(written());

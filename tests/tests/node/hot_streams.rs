@@ -6,8 +6,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use catga::prelude::*;
-use catga::{DataDir, EventMeta, NodeHandle, OnDisk};
-use catga_tests::machines::Machines;
+use catga::{Builder, EventMeta, NodeHandle};
+use catga_tests::TestCluster;
 use futures_util::future::join_all;
 use tokio::sync::Notify;
 
@@ -164,19 +164,18 @@ impl Bank {
     }
 }
 
-/// Starts a node on a simulated disk, whose syncs take 1 to 2 ms.
-async fn start(machines: &Machines, gate: Gate) -> Node {
-    let builder = Catga::builder().host(machines.host(0).clone());
-    let builder = builder.service(|n| Bank { node: n.node_handle(), gate });
-    builder.data_dir(DataDir::new("/data")).start().await.expect("it starts")
+fn bank(gate: &Gate) -> Builder {
+    let gate = gate.clone();
+    Catga::builder().service(|n| Bank { node: n.node_handle(), gate })
 }
 
+/// Runs `test` with a node on a simulated disk, whose syncs take 1 to 2 ms.
 fn on_simulated_disk(test: impl AsyncFn(Node, Gate)) {
     for seed in 1..=3 {
         catga_testkit::run(seed, async |host| {
-            let machines = Machines::new(&host, seed, 1);
+            let cluster = TestCluster::on_raft(&host, seed, 1);
             let gate = Gate::default();
-            let node = start(&machines, gate.clone()).await;
+            let node = cluster.start_alone(0, bank(&gate)).await.expect("it starts");
             test(node.clone(), gate.clone()).await;
         });
     }
@@ -294,10 +293,7 @@ fn state_has_the_positions_of_its_events() {
 fn a_conflict_does_not_fold_a_long_stream_again() {
     catga_testkit::run(1, async |host| {
         let gate = Gate::default();
-        let shared = gate.clone();
-        let builder =
-            Catga::builder().host(host).service(|n| Bank { node: n.node_handle(), gate: shared });
-        let node = builder.start().await.expect("it starts");
+        let node = bank(&gate).host(host).start().await.expect("it starts");
         for _ in 0..500 {
             node.send(Deposit { account: "long".into(), cents: 1 }).await.expect("deposited");
         }

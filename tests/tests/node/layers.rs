@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 
 use catga::prelude::*;
 use catga::{Call, Class, FaultCode, Layer, Settled};
-use catga_tests::orders::*;
+use catga_tests::shop::*;
 use catga_tests::wait_until;
 
 type Trail = Arc<Mutex<Vec<String>>>;
@@ -96,12 +96,7 @@ async fn layers_run_in_the_order_of_registration() {
 #[tokio::test]
 async fn layer_wraps_only_services_added_after_it() {
     let trail = Trail::default();
-    let node = Catga::builder()
-        .service(|n| Orders { book: n.projection() })
-        .layer(Tracing("late", trail.clone()))
-        .start()
-        .await
-        .expect("starts");
+    let node = shop().layer(Tracing("late", trail.clone())).start().await.expect("starts");
     node.send(CreateOrder::for_customer("ann")).await.expect("created");
     assert!(trail.lock().expect("not poisoned").is_empty());
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use catga::prelude::*;
 use catga::{FaultCode, Limits, NodeHandle, NodeState, Outcome, Wiring};
-use catga_tests::orders::*;
+use catga_tests::shop::*;
 use catga_tests::{fault, wait_until};
 use tokio::sync::Semaphore;
 
@@ -163,7 +163,7 @@ async fn conflicting_handler_stops_after_its_reruns() {
     limits.reruns = 3;
     let service = Loser { node: Arc::default(), runs: Arc::default() };
     let (own, runs) = (service.node.clone(), service.runs.clone());
-    let builder = Catga::builder().limits(limits).service(|n| Orders { book: n.projection() });
+    let builder = shop().limits(limits);
     let node = builder.service(|_| service).start().await.expect("starts");
     own.set(node.clone()).expect("set once");
     let id: OrderId = Uuid::from_u128(7).into();

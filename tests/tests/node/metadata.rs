@@ -5,25 +5,12 @@ use std::time::Duration;
 
 use catga::prelude::*;
 use catga::{DataDir, EventMeta, OnDisk, TraceContext};
+use catga_tests::shop::StockAdded;
 
 #[derive(Command, Serialize, Deserialize)]
 #[command(name = "note.write")]
 struct Write {
     note: String,
-}
-
-#[derive(Event, Clone, Serialize, Deserialize)]
-#[event(name = "note.written", stream = Note, key = note)]
-struct Written {
-    note: String,
-}
-
-#[derive(Clone, Debug, Default)]
-struct Note;
-
-#[aggregate(name = "note")]
-impl Note {
-    fn written(&mut self, _event: &Written) {}
 }
 
 /// What a reader learns of the call that wrote a note.
@@ -56,8 +43,8 @@ struct Origins(Vec<Origin>);
 
 #[projection(name = "origins", version = 1, checkpoint = false)]
 impl Origins {
-    fn written(&mut self, event: &Written, meta: &EventMeta) {
-        self.0.push(Origin::new(&event.note, meta));
+    fn added(&mut self, event: &StockAdded, meta: &EventMeta) {
+        self.0.push(Origin::new(&event.shelf, meta));
     }
 }
 
@@ -72,7 +59,7 @@ struct Notes {
 #[service]
 impl Notes {
     async fn write(&self, cmd: Write, tx: &mut Tx) -> Answer<()> {
-        tx.append(Written { note: cmd.note });
+        tx.append(StockAdded { shelf: cmd.note, amount: 1 });
         Ok(())
     }
 

@@ -10,8 +10,8 @@ use catga::{Backend, DataDir, Limits, NodeName, Parts, SubscriberState};
 use catga_host::{Files as _, Host, Open};
 use catga_testkit::VirtualHost;
 use catga_testkit::disk::{Call, Fault};
-use catga_tests::machines::Machines;
-use catga_tests::orders::{CancelOrder, CreateOrder, OrderCancelled, OrderCreated, Orders, order};
+use catga_tests::TestCluster;
+use catga_tests::shop::{CancelOrder, CreateOrder, OrderCancelled, OrderCreated, order, shop};
 
 const MAIL: Duration = Duration::from_millis(50);
 
@@ -103,8 +103,7 @@ async fn start_on(backend: impl Backend, host: &Arc<VirtualHost>, mails: &MailLo
     let mut limits = Limits::default();
     limits.delivery_attempts = 2;
     let mailer = Mailer(mails.clone());
-    let builder = Catga::builder().host(host.clone()).limits(limits);
-    let builder = builder.service(|n| Orders { book: n.projection() }).service(|_| mailer);
+    let builder = shop().host(host.clone()).limits(limits).service(|_| mailer);
     builder.backend(backend).start().await.expect("it starts")
 }
 
@@ -357,21 +356,20 @@ fn subscriber_continues_if_its_cursor_cannot_be_written() {
 #[test]
 fn subscribers_of_cluster_nodes_resume_separately() {
     catga_testkit::run(8, async |test| {
-        let machines = Machines::new(&test, 8, 3);
+        let cluster = TestCluster::on_raft(&test, 8, 3);
         let mail_logs = [MailLog::default(), MailLog::default(), MailLog::default()];
-        let start = async |number: usize| {
+        let builder = |number: usize| {
             let mailer = Mailer(mail_logs[number].clone());
-            let builder = machines.builder(number).service(|_| mailer);
-            builder.cluster(machines.cluster(number, 3)).start().await.expect("it starts")
+            shop().service(|_| mailer)
         };
-        let mut nodes = futures_util::future::join_all((0..3).map(start)).await;
+        let mut nodes = cluster.start_all(builder).await;
         orders(&nodes[0], 0..10).await;
         test.advance(MAIL * 4).await;
         nodes[1].shutdown().await;
-        machines.host(2).crash().await;
-        nodes[1] = start(1).await;
+        cluster.kill(2).await;
+        nodes[1] = cluster.start(1, builder(1)).await;
         orders(&nodes[0], 10..12).await;
-        nodes[2] = start(2).await;
+        nodes[2] = cluster.start(2, builder(2)).await;
         test.advance(MAIL * 16).await;
         for (number, mails) in mail_logs.iter().enumerate() {
             assert_eq!(mails.different(), (12, 12), "node {number}");

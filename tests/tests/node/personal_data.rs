@@ -7,8 +7,7 @@ use std::path::Path;
 use catga::prelude::*;
 use catga::tools::{Which, restore};
 use catga::{FaultCode, People, Personal, RootKeys};
-use catga_tests::copy_dir;
-use catga_tests::machines::Machines;
+use catga_tests::{TestCluster, copy_dir};
 
 const OLD: &str = "a00102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f";
 const NEW: &str = "b00102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f";
@@ -228,16 +227,12 @@ async fn a_rejection_can_have_the_first_data_of_a_person() -> Result<(), Box<dyn
 #[test]
 fn each_node_decrypts_until_any_node_erases() {
     catga_testkit::run(1, async |test| {
-        let machines = Machines::new(&test, 1, 3);
-        let start = |number: usize| {
-            let builder = Catga::builder().host(machines.host(number).clone());
-            let builder = builder.personal_data(RootKeys::parse(OLD).expect("a key"));
-            let service =
-                |n: &mut catga::Wiring| Customers { names: n.projection(), people: n.people() };
-            builder.service(service).cluster(machines.cluster(number, 3)).start()
+        let cluster = TestCluster::on_raft(&test, 1, 3);
+        let builder = |_| {
+            let builder = Catga::builder().personal_data(RootKeys::parse(OLD).expect("a key"));
+            builder.service(|n| Customers { names: n.projection(), people: n.people() })
         };
-        let nodes = futures_util::future::join_all((0..3).map(start)).await;
-        let nodes: Vec<Node> = nodes.into_iter().map(|node| node.expect("it starts")).collect();
+        let nodes = cluster.start_all(builder).await;
         // Two first commands of one person at once agree on one key.
         let (first, second) =
             futures_util::join!(rename(&nodes[0], 1, "Ann"), rename(&nodes[1], 1, "Anna"));
@@ -251,7 +246,7 @@ fn each_node_decrypts_until_any_node_erases() {
         nodes[2].people().erase(&1_u64, "a letter").await.expect("erased");
         let erased = nodes[2].position();
         for node in &nodes {
-            machines.wait_until("it is applied", || node.position() >= erased).await;
+            cluster.wait_until("it is applied", || node.position() >= erased).await;
             assert_eq!(node.people().decrypt(&names[0]).await, Ok(None));
         }
     });

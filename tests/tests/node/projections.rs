@@ -5,7 +5,7 @@ use std::sync::{Mutex, OnceLock};
 
 use catga::prelude::*;
 use catga::{FaultCode, Quarantined};
-use catga_tests::orders::*;
+use catga_tests::shop::*;
 use catga_tests::wait_until;
 
 /// Panics at the third order.
@@ -39,12 +39,8 @@ impl Reader {
 
 #[tokio::test]
 async fn panicking_projection_is_quarantined() {
-    let node = Catga::builder()
-        .service(|n| Orders { book: n.projection() })
-        .service(|n| Reader { fragile: n.projection() })
-        .start()
-        .await
-        .expect("starts");
+    let node =
+        shop().service(|n| Reader { fragile: n.projection() }).start().await.expect("starts");
     for _ in 0..2 {
         node.send(CreateOrder::for_customer("ann")).await.expect("created");
     }
@@ -100,12 +96,8 @@ impl SlowReader {
 async fn slow_projection_does_not_delay_commands_of_other_services() {
     let (open, gate) = mpsc::channel();
     GATE.set(Mutex::new(gate)).expect("set once");
-    let node = Catga::builder()
-        .service(|n| Orders { book: n.projection() })
-        .service(|n| SlowReader { _slow: n.projection() })
-        .start()
-        .await
-        .expect("starts");
+    let node =
+        shop().service(|n| SlowReader { _slow: n.projection() }).start().await.expect("starts");
     for _ in 0..20 {
         node.send(CreateOrder::for_customer("ann")).await.expect("created");
     }

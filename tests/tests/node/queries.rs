@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use catga::prelude::*;
 use catga::{FaultCode, Offset, Outcome, Position, ReadLevel};
-use catga_tests::orders::*;
+use catga_tests::shop::*;
 
 fn code<R: std::fmt::Debug, E: std::fmt::Debug>(answer: Answer<R, E>) -> FaultCode {
     answer.expect_err("a fault").fault().expect("a fault").code()

@@ -1,27 +1,15 @@
 //! A node reopens its session if that of an earlier start replaces it.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use catga::prelude::*;
-use catga::{Failure, FaultCode, Limits};
+use catga::{Failure, FaultCode};
 use catga_core::{AttemptId, MessageId, SessionId};
 use catga_engine::{Directive, ENGINE_VERSION, Effect, Entry};
 use catga_host::Host;
-use catga_testkit::VirtualHost;
-use catga_tests::orders::{CountOrders, CreateOrder, OrderCreated, OrderId, Orders};
-use catga_tests::shared_cluster::{NAMES, SharedCluster};
 
-async fn start(host: &Arc<VirtualHost>) -> (SharedCluster, [Node; 3]) {
-    let cluster = SharedCluster::new(host);
-    let nodes = cluster.start(async |name, backend| {
-        let builder = Catga::builder().name(name).host(host.clone()).limits(Limits::default());
-        let builder = builder.backend(backend).service(|n| Orders { book: n.projection() });
-        builder.start().await.expect("a node of a cluster starts")
-    });
-    let nodes = nodes.await;
-    (cluster, nodes)
-}
+use catga_tests::shop::{CountOrders, CreateOrder, OrderCreated, OrderId, shop};
+use catga_tests::{NAMES, TestCluster};
 
 /// Returns the entry of a dead start of `node` that opens a session.
 fn late_opening(node: usize, nonce: u64) -> Entry {
@@ -38,11 +26,12 @@ fn is_expired<R>(answer: &Answer<R, impl Sized>) -> bool {
 #[test]
 fn node_reopens_its_session_after_a_late_entry_of_a_dead_start() {
     catga_testkit::run(1, async |host| {
-        let (cluster, nodes) = start(&host).await;
+        let cluster = TestCluster::in_memory(&host);
+        let nodes = cluster.start_all(|_| shop()).await;
         for (node, nonce) in [(0, 77), (1, 78), (1, 79)] {
             let order = CreateOrder::for_customer("ada");
             nodes[node].send(order.clone()).await.expect("created");
-            cluster.log.commit(late_opening(node, nonce).encode());
+            cluster.log().commit(late_opening(node, nonce).encode());
             let answer = nodes[node].send(order.clone()).await;
             assert!(is_expired(&answer), "its session is closed, and it cannot know: {answer:?}");
             host.sleep(Duration::from_millis(1)).await;
@@ -56,8 +45,9 @@ fn node_reopens_its_session_after_a_late_entry_of_a_dead_start() {
 #[test]
 fn published_event_reopens_a_closed_session() {
     catga_testkit::run(2, async |host| {
-        let (cluster, nodes) = start(&host).await;
-        cluster.log.commit(late_opening(1, 77).encode());
+        let cluster = TestCluster::in_memory(&host);
+        let nodes = cluster.start_all(|_| shop()).await;
+        cluster.log().commit(late_opening(1, 77).encode());
         let event =
             || OrderCreated { id: OrderId::from(Uuid::from_u128(9)), customer: "ada".to_owned() };
         let published = nodes[1].publish(event()).await;

@@ -1,6 +1,5 @@
 //! Tables that several nodes share in a PostgreSQL database.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,31 +7,10 @@ use catga::prelude::*;
 use catga::{Backend, Builder, Fault, Limits, NodeName, Parts, Postgres};
 use catga_host::Host;
 use catga_journal::{Replica, ReplicaOptions};
-use catga_tests::shared_cluster::NAMES;
 use catga_tests::shared_log::SharedLog;
-use catga_tests::wait_until;
+use catga_tests::{NAMES, wait_until};
 
-#[derive(Command, Serialize, Deserialize)]
-#[command(name = "shop.sell")]
-struct Sell {
-    sku: String,
-    cents: Vec<i64>,
-}
-
-#[derive(Event, Serialize, Deserialize)]
-#[event(name = "shop.sold", stream = Article, key = sku)]
-struct Sold {
-    sku: String,
-    cents: i64,
-}
-
-#[derive(Clone, Default)]
-struct Article;
-
-#[aggregate(name = "article")]
-impl Article {
-    fn sold(&mut self, _event: &Sold) {}
-}
+use crate::tables::{SalesInMemory, Sell, Sold};
 
 struct Sales;
 
@@ -49,19 +27,6 @@ impl Sales {
             event.sku,
             event.cents
         )
-    }
-}
-
-/// The same in memory: pieces and cents of each article.
-#[derive(Default, Serialize, Deserialize)]
-struct SalesInMemory(BTreeMap<String, (i64, i64)>);
-
-#[projection(name = "sales-in-memory", version = 1)]
-impl SalesInMemory {
-    fn sold(&mut self, event: &Sold) {
-        let (pieces, cents) = self.0.entry(event.sku.clone()).or_default();
-        *pieces += 1;
-        *cents += event.cents;
     }
 }
 

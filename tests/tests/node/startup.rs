@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use catga::prelude::*;
 use catga::{Limits, StartFault};
-use catga_tests::orders::*;
+use catga_tests::shop::*;
 
 #[derive(Command, Serialize, Deserialize)]
 #[command(name = "ship.order", reply = ())]
@@ -68,10 +68,9 @@ async fn all_configuration_errors_are_reported_together() {
     limits.in_flight = 0;
     limits.deadline = Duration::ZERO;
     limits.answer_bytes = 1 << 30;
-    let error = Catga::builder()
+    let error = shop()
         .name(" ")
         .limits(limits)
-        .service(|n| Orders { book: n.projection() })
         .service(|n| Shop { _shipping: n.client() })
         .service(|n| {
             let _: View<OtherBook> = n.projection();

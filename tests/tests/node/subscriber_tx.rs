@@ -7,14 +7,8 @@ use std::time::Duration;
 
 use catga::prelude::*;
 use catga::{DeadLetter, Limits};
+use catga_tests::shop::Ordered;
 use catga_tests::wait_until;
-
-#[derive(Event, Serialize, Deserialize)]
-#[event(name = "game.scored", stream = Game, key = player)]
-struct Scored {
-    player: String,
-    points: u64,
-}
 
 #[derive(Event, Serialize, Deserialize)]
 #[event(name = "total.grown", stream = Total, key = total)]
@@ -22,14 +16,6 @@ struct Grown {
     total: String,
     points: u64,
     note: String,
-}
-
-#[derive(Clone, Default)]
-struct Game;
-
-#[aggregate(name = "game")]
-impl Game {
-    fn scored(&mut self, _event: &Scored) {}
 }
 
 #[derive(Clone, Default)]
@@ -50,8 +36,8 @@ struct Scores {
 
 #[projection(name = "scores", version = 1)]
 impl Scores {
-    fn scored(&mut self, event: &Scored) {
-        self.points.insert(event.points);
+    fn ordered(&mut self, event: &Ordered) {
+        self.points.insert(event.number);
     }
 
     fn grown(&mut self, event: &Grown) {
@@ -104,23 +90,23 @@ impl Board {
     }
 
     #[subscriber(name = "add-up", each = "cluster", from = "now")]
-    async fn add_up(&self, event: &Scored, tx: &mut Tx) -> Result<(), String> {
-        let shows = self.scores.read(|scores| scores.points.contains(&event.points));
+    async fn add_up(&self, event: &Ordered, tx: &mut Tx) -> Result<(), String> {
+        let shows = self.scores.read(|scores| scores.points.contains(&event.number));
         if !shows.map_err(|fault| fault.to_string())? {
             return Err("the view does not show the event".to_owned());
         }
-        match event.player.as_str() {
-            "blind" => _ = tx.create(grown(event.points)).map_err(|fault| fault.to_string())?,
-            "long" => tx.append(Grown { note: "x".repeat(5000), ..grown(event.points) }),
+        match event.parcel.as_str() {
+            "blind" => _ = tx.create(grown(event.number)).map_err(|fault| fault.to_string())?,
+            "long" => tx.append(Grown { note: "x".repeat(5000), ..grown(event.number) }),
             "slow" => {
                 let loaded = tx.load::<Total>("all").await.map_err(|fault| fault.to_string())?;
                 if self.runs.fetch_add(1, Ordering::Relaxed) == 0 {
                     tokio::time::sleep(Duration::from_secs(1)).await;
                 }
-                loaded.ok_or("there is no total")?.emit(grown(event.points));
+                loaded.ok_or("there is no total")?.emit(grown(event.number));
             }
-            "angry" => panic!("{} is not enough", event.points),
-            _ => _ = add(tx, event.points).await.map_err(|fault| fault.to_string())?,
+            "angry" => panic!("{} is not enough", event.number),
+            _ => _ = add(tx, event.number).await.map_err(|fault| fault.to_string())?,
         }
         Ok(())
     }
@@ -138,8 +124,8 @@ async fn start() -> (Node, Arc<AtomicU64>) {
     (node.start().await.expect("starts"), runs)
 }
 
-async fn score(node: &Node, player: &str, points: u64) {
-    node.publish(Scored { player: player.to_owned(), points }).await.expect("published");
+async fn order(node: &Node, parcel: &str, number: u64) {
+    node.publish(Ordered { parcel: parcel.to_owned(), number }).await.expect("published");
 }
 
 async fn list(node: &Node) -> Vec<u64> {
@@ -150,7 +136,7 @@ async fn list(node: &Node) -> Vec<u64> {
 async fn conflicting_delivery_runs_again() {
     let (node, runs) = start().await;
     node.send(Add { points: 1 }).await.expect("added");
-    score(&node, "slow", 2).await;
+    order(&node, "slow", 2).await;
     wait_until("it has loaded the total", || runs.load(Ordering::Relaxed) == 1).await;
     node.send(Add { points: 3 }).await.expect("added");
     let status = || node.subscribers().remove(0);
@@ -164,8 +150,8 @@ async fn conflicting_delivery_runs_again() {
 async fn invalid_transactions_become_dead_letters() {
     let (node, _) = start().await;
     node.send(Add { points: 1 }).await.expect("added");
-    for (player, points) in [("blind", 2), ("long", 3), ("angry", 4), ("calm", 5)] {
-        score(&node, player, points).await;
+    for (parcel, number) in [("blind", 2), ("long", 3), ("angry", 4), ("calm", 5)] {
+        order(&node, parcel, number).await;
     }
     let status = || node.subscribers().remove(0);
     wait_until("all is dealt with", || status().cursor == node.position().offset).await;

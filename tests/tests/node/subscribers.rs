@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 
 use catga::prelude::*;
 use catga::{Limits, SubscriberState};
-use catga_tests::orders::*;
+use catga_tests::shop::*;
 use catga_tests::wait_until;
 
 type Seen = Arc<Mutex<Vec<(OrderId, String)>>>;
@@ -37,12 +37,7 @@ async fn start_with(failures: u32, attempts: u32) -> (Node, Seen, Arc<AtomicU32>
     let mut limits = Limits::default();
     limits.delivery_attempts = attempts;
     let mailer = Mailer { seen: seen.clone(), failures: failures.clone() };
-    let started = Catga::builder()
-        .limits(limits)
-        .service(|n| Orders { book: n.projection() })
-        .service(|_| mailer)
-        .start()
-        .await;
+    let started = shop().limits(limits).service(|_| mailer).start().await;
     (started.expect("starts"), seen, failures)
 }
 

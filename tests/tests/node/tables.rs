@@ -19,9 +19,9 @@ use catga_tests::wait_until;
 /// Records one sale for each of these amounts.
 #[derive(Command, Serialize, Deserialize)]
 #[command(name = "till.sell")]
-struct Sell {
-    sku: String,
-    cents: Vec<i64>,
+pub(crate) struct Sell {
+    pub(crate) sku: String,
+    pub(crate) cents: Vec<i64>,
 }
 
 #[derive(Command, Serialize, Deserialize)]
@@ -46,9 +46,9 @@ struct SellAlone {
 
 #[derive(Event, Serialize, Deserialize)]
 #[event(name = "till.sold", stream = Till, key = sku, tag = sku)]
-struct Sold {
-    sku: String,
-    cents: i64,
+pub(crate) struct Sold {
+    pub(crate) sku: String,
+    pub(crate) cents: i64,
 }
 
 #[derive(Event, Serialize, Deserialize)]
@@ -58,7 +58,7 @@ struct Withdrawn {
 }
 
 #[derive(Clone, Default)]
-struct Till;
+pub(crate) struct Till;
 
 #[aggregate(name = "till")]
 impl Till {
@@ -86,7 +86,7 @@ impl Sales {
 
 /// The same in memory: pieces and cents of each article.
 #[derive(Default, Serialize, Deserialize)]
-struct SalesInMemory(BTreeMap<String, (i64, i64)>);
+pub(crate) struct SalesInMemory(pub(crate) BTreeMap<String, (i64, i64)>);
 
 #[projection(name = "sales-in-memory", version = 1)]
 impl SalesInMemory {

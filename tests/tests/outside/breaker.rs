@@ -4,14 +4,14 @@ use crate::fixture::*;
 fn five_failures_open_the_breaker_for_a_minute() {
     with(
         |bank| bank.breaker(is_outage),
-        async |rig| {
-            rig.fail(4).await;
-            assert_eq!(rig.node.health().degraded, [""; 0]);
-            rig.fail(1).await;
-            let (fault, _) = rig.fault().await;
+        async |app| {
+            app.fail(4).await;
+            assert_eq!(app.node.health().degraded, [""; 0]);
+            app.fail(1).await;
+            let (fault, _) = app.fault().await;
             assert_eq!(fault.code(), FaultCode::DependencyUnavailable);
-            assert_eq!((fault.retry_after(), rig.calls()), (Some(MINUTE), 5));
-            let health = rig.node.health();
+            assert_eq!((fault.retry_after(), app.calls()), (Some(MINUTE), 5));
+            let health = app.node.health();
             assert!(health.ready);
             assert_eq!(
                 health.degraded,
@@ -19,17 +19,17 @@ fn five_failures_open_the_breaker_for_a_minute() {
                     "the circuit breaker of `bank` is open after 5 failures in a row; last error: connection refused"
                 ]
             );
-            rig.assert_metric(r#"catga_outside_breaker_open{name="bank"} 1"#);
-            rig.assert_metric(r#"catga_outside_rejected_total{name="bank",reason="breaker"} 1"#);
+            app.assert_metric(r#"catga_outside_breaker_open{name="bank"} 1"#);
+            app.assert_metric(r#"catga_outside_rejected_total{name="bank",reason="breaker"} 1"#);
 
-            rig.set_error(None);
-            rig.host.advance(59 * SECOND).await;
-            assert_eq!(rig.fault().await.0.retry_after(), Some(SECOND));
-            rig.host.advance(SECOND).await;
-            assert_eq!(rig.charge().await, Ok(()));
-            assert_eq!(rig.node.health().degraded, [""; 0]);
-            rig.assert_metric(r#"catga_outside_breaker_open{name="bank"} 0"#);
-            rig.fail(5).await;
+            app.set_error(None);
+            app.host.advance(59 * SECOND).await;
+            assert_eq!(app.fault().await.0.retry_after(), Some(SECOND));
+            app.host.advance(SECOND).await;
+            assert_eq!(app.charge().await, Ok(()));
+            assert_eq!(app.node.health().degraded, [""; 0]);
+            app.assert_metric(r#"catga_outside_breaker_open{name="bank"} 0"#);
+            app.fail(5).await;
         },
     );
 }
@@ -38,12 +38,12 @@ fn five_failures_open_the_breaker_for_a_minute() {
 fn one_call_probes_and_its_failure_opens_the_breaker_again() {
     with(
         |bank| bank.breaker_with(Breaker::new(2, HOUR), is_outage),
-        async |rig| {
-            rig.fail(2).await;
-            rig.host.advance(HOUR).await;
-            rig.bank.state().latency = MINUTE;
-            join_all((0..10).map(|_| rig.fault())).await;
-            assert_eq!((rig.calls(), rig.fault().await.0.retry_after()), (3, Some(HOUR)));
+        async |app| {
+            app.fail(2).await;
+            app.host.advance(HOUR).await;
+            app.bank.state().latency = MINUTE;
+            join_all((0..10).map(|_| app.fault())).await;
+            assert_eq!((app.calls(), app.fault().await.0.retry_after()), (3, Some(HOUR)));
         },
     );
 }
@@ -52,13 +52,13 @@ fn one_call_probes_and_its_failure_opens_the_breaker_again() {
 fn declined_cards_are_answers() {
     with(
         |bank| bank.breaker(is_outage),
-        async |rig| {
+        async |app| {
             for (failures, pause) in [(4, MS), (5, MINUTE)] {
-                rig.fail(failures).await;
-                rig.host.advance(pause).await;
-                rig.set_error(Some(BankError::Declined));
+                app.fail(failures).await;
+                app.host.advance(pause).await;
+                app.set_error(Some(BankError::Declined));
                 for _ in 0..10 {
-                    assert!(rig.fault().await.0.message().ends_with("card declined"));
+                    assert!(app.fault().await.0.message().ends_with("card declined"));
                 }
             }
         },
@@ -69,16 +69,16 @@ fn declined_cards_are_answers() {
 fn short_deadlines_of_callers_do_not_open_the_breaker_or_block_its_probe() {
     with(
         |bank| bank.breaker(is_outage),
-        async |rig| {
-            rig.bank.state().latency = SECOND;
+        async |app| {
+            app.bank.state().latency = SECOND;
             for _ in 0..10 {
-                assert!(rig.node.send(Charge(0)).deadline(MS).await.is_err());
+                assert!(app.node.send(Charge(0)).deadline(MS).await.is_err());
             }
-            rig.fail(5).await;
-            rig.host.advance(MINUTE).await;
-            rig.set_error(None);
-            assert!(rig.node.send(Charge(0)).deadline(MS).await.is_err());
-            assert_eq!((rig.charge().await, rig.calls()), (Ok(()), 17));
+            app.fail(5).await;
+            app.host.advance(MINUTE).await;
+            app.set_error(None);
+            assert!(app.node.send(Charge(0)).deadline(MS).await.is_err());
+            assert_eq!((app.charge().await, app.calls()), (Ok(()), 17));
         },
     );
 }
@@ -87,14 +87,14 @@ fn short_deadlines_of_callers_do_not_open_the_breaker_or_block_its_probe() {
 fn a_call_from_before_the_outage_does_not_close_the_breaker() {
     with(
         |bank| bank.breaker(is_outage),
-        async |rig| {
-            rig.bank.state().latency = 5 * SECOND;
+        async |app| {
+            app.bank.state().latency = 5 * SECOND;
             let outage = async {
-                rig.bank.state().latency = Duration::ZERO;
-                rig.fail(5).await;
+                app.bank.state().latency = Duration::ZERO;
+                app.fail(5).await;
             };
-            assert_eq!(join(rig.charge(), outage).await.0, Ok(()));
-            assert_eq!(rig.fault().await.0.retry_after(), Some(55 * SECOND));
+            assert_eq!(join(app.charge(), outage).await.0, Ok(()));
+            assert_eq!(app.fault().await.0.retry_after(), Some(55 * SECOND));
         },
     );
 }
@@ -103,9 +103,9 @@ fn a_call_from_before_the_outage_does_not_close_the_breaker() {
 fn retries_end_when_the_breaker_opens() {
     with(
         |bank| bank.retry(is_outage).breaker_with(Breaker::new(1, MINUTE), is_outage),
-        async |rig| {
-            rig.set_error(Some(BankError::Down));
-            assert_eq!((rig.fault().await.1, rig.calls()), (Duration::ZERO, 1));
+        async |app| {
+            app.set_error(Some(BankError::Down));
+            assert_eq!((app.fault().await.1, app.calls()), (Duration::ZERO, 1));
         },
     );
 }

@@ -174,14 +174,14 @@ impl Shop {
     }
 }
 
-pub(crate) struct Rig {
+pub(crate) struct TestApp {
     pub(crate) host: Arc<VirtualHost>,
     pub(crate) bank: Arc<Bank>,
     pub(crate) node: Node,
 }
 
 /// Runs `test` with a node whose guard `configure` has set up.
-pub(crate) fn with(configure: fn(Guard) -> Guard, test: impl AsyncFnOnce(&Rig)) {
+pub(crate) fn with(configure: fn(Guard) -> Guard, test: impl AsyncFnOnce(&TestApp)) {
     catga_testkit::run(7, async |host| {
         let bank = Arc::new(Bank { host: host.clone(), state: Mutex::default() });
         let client = bank.clone();
@@ -190,13 +190,13 @@ pub(crate) fn with(configure: fn(Guard) -> Guard, test: impl AsyncFnOnce(&Rig)) 
             guard: configure(n.outside("bank")),
             bank: client,
         });
-        let rig = Rig { host, bank, node: node.start().await.expect("a valid node") };
-        test(&rig).await;
-        assert!(rig.node.shutdown().await, "no call delays the shutdown");
+        let app = TestApp { host, bank, node: node.start().await.expect("a valid node") };
+        test(&app).await;
+        assert!(app.node.shutdown().await, "no call delays the shutdown");
     });
 }
 
-impl Rig {
+impl TestApp {
     pub(crate) async fn charge(&self) -> Result<(), Fault> {
         self.node.send(Charge(0)).await.map_err(Failure::into_fault)
     }

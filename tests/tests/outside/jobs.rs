@@ -16,8 +16,8 @@ enum Job {
 const JOBS: [Job; 5] =
     [Job::ClusterSubscriber, Job::NodeSubscriber, Job::Send, Job::SagaCall, Job::SagaCommand];
 
-async fn begin(rig: &Rig, job: Job, order: u32) {
-    let node = &rig.node;
+async fn begin(app: &TestApp, job: Job, order: u32) {
+    let node = &app.node;
     match job {
         Job::ClusterSubscriber => {
             node.publish(Placed { order, charges: 1 }).await.expect("recorded")
@@ -33,11 +33,11 @@ async fn begin(rig: &Rig, job: Job, order: u32) {
 }
 
 #[track_caller]
-fn assert_each_charged_once(rig: &Rig, job: Job, orders: u32) {
-    let mut charged = rig.bank.state().charged.clone();
+fn assert_each_charged_once(app: &TestApp, job: Job, orders: u32) {
+    let mut charged = app.bank.state().charged.clone();
     charged.sort_unstable();
     assert_eq!(charged, Vec::from_iter(0..orders), "{job:?}");
-    assert_eq!(rig.node.health().degraded, [""; 0], "{job:?}");
+    assert_eq!(app.node.health().degraded, [""; 0], "{job:?}");
 }
 
 #[test]
@@ -45,12 +45,12 @@ fn a_job_is_retried_by_the_node_and_not_by_the_guard() {
     for job in JOBS {
         with(
             |bank| bank.retry(is_outage),
-            async |rig| {
-                rig.set_error(Some(BankError::Down));
-                begin(rig, job, 0).await;
-                rig.host.advance(800 * MS).await;
+            async |app| {
+                app.set_error(Some(BankError::Down));
+                begin(app, job, 0).await;
+                app.host.advance(800 * MS).await;
                 // The delays of the node begin at 100 ms, and those of the guard at 1 s or more.
-                assert!(rig.calls() >= 4, "{job:?}: {:?}", rig.gaps());
+                assert!(app.calls() >= 4, "{job:?}: {:?}", app.gaps());
             },
         );
     }
@@ -61,17 +61,17 @@ fn an_outage_of_two_days_makes_no_dead_letter_and_pauses_nothing() {
     for job in JOBS {
         with(
             |bank| bank.breaker_with(Breaker::new(5, HOUR), is_outage),
-            async |rig| {
-                rig.set_error(Some(BankError::Down));
+            async |app| {
+                app.set_error(Some(BankError::Down));
                 for order in 0..3 {
-                    begin(rig, job, order).await;
+                    begin(app, job, order).await;
                 }
-                rig.host.advance(48 * HOUR + MINUTE).await;
-                assert_eq!(rig.calls(), 5 + 48, "{job:?}: one probe an hour");
-                assert_eq!(rig.node.health().degraded.len(), 1, "{job:?}: {:?}", rig.node.health());
-                rig.set_error(None);
-                rig.host.advance(HOUR).await;
-                assert_each_charged_once(rig, job, 3);
+                app.host.advance(48 * HOUR + MINUTE).await;
+                assert_eq!(app.calls(), 5 + 48, "{job:?}: one probe an hour");
+                assert_eq!(app.node.health().degraded.len(), 1, "{job:?}: {:?}", app.node.health());
+                app.set_error(None);
+                app.host.advance(HOUR).await;
+                assert_each_charged_once(app, job, 3);
             },
         );
     }
@@ -81,12 +81,12 @@ fn an_outage_of_two_days_makes_no_dead_letter_and_pauses_nothing() {
 fn a_subscriber_at_an_open_breaker_uses_no_attempt_and_does_not_delay_the_shutdown() {
     with(
         |bank| bank.breaker(is_outage),
-        async |rig| {
-            rig.fail(5).await;
-            begin(rig, Job::ClusterSubscriber, 0).await;
-            begin(rig, Job::NodeSubscriber, 1).await;
-            rig.host.advance(HOUR + SECOND).await;
-            for status in rig.node.subscribers() {
+        async |app| {
+            app.fail(5).await;
+            begin(app, Job::ClusterSubscriber, 0).await;
+            begin(app, Job::NodeSubscriber, 1).await;
+            app.host.advance(HOUR + SECOND).await;
+            for status in app.node.subscribers() {
                 let is_waiting =
                     matches!(status.state, SubscriberState::Retrying { attempts: 0, .. });
                 assert!(is_waiting, "{status:?}");
@@ -99,11 +99,11 @@ fn a_subscriber_at_an_open_breaker_uses_no_attempt_and_does_not_delay_the_shutdo
 fn an_answer_that_a_subscriber_cannot_process_still_makes_a_dead_letter() {
     with(
         |bank| bank.breaker(is_outage),
-        async |rig| {
-            rig.set_error(Some(BankError::Declined));
-            begin(rig, Job::ClusterSubscriber, 0).await;
-            rig.host.advance(10 * MINUTE).await;
-            assert_eq!((rig.node.subscribers()[0].dead_letters, rig.calls()), (1, 10));
+        async |app| {
+            app.set_error(Some(BankError::Declined));
+            begin(app, Job::ClusterSubscriber, 0).await;
+            app.host.advance(10 * MINUTE).await;
+            assert_eq!((app.node.subscribers()[0].dead_letters, app.calls()), (1, 10));
         },
     );
 }
@@ -113,19 +113,19 @@ fn jobs_run_at_the_rate_without_failing() {
     for job in JOBS {
         with(
             |bank| bank.rate(Rate::per_minute(1)),
-            async |rig| {
+            async |app| {
                 for order in 0..8 {
-                    begin(rig, job, order).await;
+                    begin(app, job, order).await;
                 }
-                rig.host.advance(8 * MINUTE).await;
-                assert_each_charged_once(rig, job, 8);
+                app.host.advance(8 * MINUTE).await;
+                assert_each_charged_once(app, job, 8);
                 assert!(
-                    rig.gaps().iter().all(|gap| *gap > 59 * SECOND),
+                    app.gaps().iter().all(|gap| *gap > 59 * SECOND),
                     "{job:?}: {:?}",
-                    rig.gaps()
+                    app.gaps()
                 );
                 // The backlog does not come back all at once.
-                rig.assert_metric(r#"catga_outside_rejected_total{name="bank",reason="rate"} 7"#);
+                app.assert_metric(r#"catga_outside_rejected_total{name="bank",reason="rate"} 7"#);
             },
         );
     }
@@ -135,10 +135,10 @@ fn jobs_run_at_the_rate_without_failing() {
 fn a_delivery_with_more_calls_than_the_burst_completes() {
     with(
         |bank| bank.rate(Rate::per_minute(1)),
-        async |rig| {
-            rig.node.publish(Placed { order: 0, charges: 3 }).await.expect("recorded");
-            rig.host.advance(10 * MINUTE).await;
-            assert_eq!(rig.gaps(), [MINUTE, MINUTE]);
+        async |app| {
+            app.node.publish(Placed { order: 0, charges: 3 }).await.expect("recorded");
+            app.host.advance(10 * MINUTE).await;
+            assert_eq!(app.gaps(), [MINUTE, MINUTE]);
         },
     );
 }

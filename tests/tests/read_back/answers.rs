@@ -4,6 +4,7 @@ use std::net::IpAddr;
 
 use catga::prelude::*;
 use catga::{FaultCode, Outcome};
+use catga_tests::shop::StockAdded;
 
 use crate::unreadable;
 
@@ -29,22 +30,6 @@ enum Refused {
     },
     #[error("unknown: {note:?}")]
     Unknown { note: Option<Option<u32>> },
-}
-
-#[derive(Event, Serialize, Deserialize)]
-#[event(name = "payment.taken", stream = Payment, key = id)]
-struct Taken {
-    id: u32,
-}
-
-#[derive(Clone, Default)]
-struct Payment(u32);
-
-#[aggregate(name = "payment")]
-impl Payment {
-    fn taken(&mut self, _event: &Taken) {
-        self.0 += 1;
-    }
 }
 
 #[derive(Command, Clone, Debug, Serialize, Deserialize)]
@@ -79,7 +64,7 @@ impl Till {
         match cmd.id {
             1 => return Err(Refused::Blocked { from }.into()),
             2 => return Err(Refused::Unknown { note: Some(None) }.into()),
-            _ => tx.append(Taken { id: cmd.id }),
+            _ => tx.append(StockAdded { shelf: cmd.id.to_string(), amount: 1 }),
         }
         Ok(Receipt { id: cmd.id, from })
     }

@@ -4,8 +4,9 @@ use std::collections::{HashMap, HashSet};
 use std::net::IpAddr;
 
 use catga::prelude::*;
-use catga::{Cluster, FaultCode, Outcome};
-use catga_tests::machines::Machines;
+use catga::{Builder, FaultCode, Outcome};
+use catga_tests::TestCluster;
+use catga_tests::shop::{StockAdded, Sum, Total, stock_reader};
 
 use crate::unreadable;
 
@@ -35,50 +36,21 @@ struct Open {
     origin: Origin,
 }
 
-#[derive(Event, Serialize, Deserialize)]
-#[event(name = "cart.changed", stream = Cart, key = id)]
-struct Changed {
-    id: Uuid,
+struct Carts {
+    /// A command is answered once the views of its service show it.
+    _total: View<Total>,
 }
-
-#[derive(Clone, Default)]
-struct Cart;
-
-#[aggregate(name = "cart")]
-impl Cart {
-    fn changed(&mut self, _event: &Changed) {}
-}
-
-#[derive(Default, Serialize, Deserialize)]
-struct Count(usize);
-
-#[projection(name = "count", version = 1)]
-impl Count {
-    fn changed(&mut self, _event: &Changed) {
-        self.0 += 1;
-    }
-}
-
-#[derive(Query, Debug, Serialize, Deserialize)]
-#[query(name = "cart.count", reply = usize)]
-struct GetCount {}
-
-struct Carts(View<Count>);
 
 #[service]
 impl Carts {
     async fn place(&self, cmd: Place, tx: &mut Tx) -> Answer<u32> {
-        tx.create(Changed { id: tx.new_id() })?;
+        tx.create(StockAdded::on_new_shelf(tx))?;
         Ok(cmd.items.values().flatten().sum::<u32>() + cmd.more.values().sum::<u32>())
     }
 
     async fn open(&self, cmd: Open, tx: &mut Tx) -> Answer<String> {
-        tx.create(Changed { id: tx.new_id() })?;
+        tx.create(StockAdded::on_new_shelf(tx))?;
         Ok(format!("{} from {} {}", cmd.cart, cmd.origin.ip, cmd.origin.number))
-    }
-
-    async fn count(&self, _query: GetCount) -> Answer<usize> {
-        Ok(self.0.read(|count| count.0)?)
     }
 }
 
@@ -101,27 +73,18 @@ fn mismatch(answer: Answer<u32>) -> Outcome {
     }
 }
 
-async fn started(machines: &Machines, number: usize, cluster: Cluster) -> Node {
-    let builder = Catga::builder().host(machines.host(number).clone());
-    let builder = builder.service(|n| Carts(n.projection()));
-    builder.cluster(cluster).start().await.expect("it starts")
+fn carts() -> Builder {
+    stock_reader().service(|n| Carts { _total: n.projection() })
 }
 
-async fn all_started(machines: &Machines, engine: u32) -> Vec<Node> {
-    let start = |number| {
-        let cluster = machines.cluster(number, 3).engine_version_max(engine);
-        started(machines, number, cluster)
-    };
-    futures_util::future::join_all((0..3).map(start)).await
+async fn all_started(cluster: &TestCluster, engine: u32) -> [Node; 3] {
+    cluster.start_all_with(|_| carts(), |config| config.engine_version_max(engine)).await
 }
 
 #[tokio::test]
 async fn commands_with_maps_and_sets_are_equal() {
     let dir = tempfile::tempdir().expect("a directory");
-    let start = || async {
-        let builder = Catga::builder().service(|n| Carts(n.projection()));
-        builder.data_dir(dir.path()).start().await.expect("it starts")
-    };
+    let start = async || carts().data_dir(dir.path()).start().await.expect("it starts");
     let node = start().await;
     let first = node.send(place()).key("k").reported().await;
     assert_eq!(first.answer, Ok(SUM));
@@ -141,20 +104,20 @@ async fn commands_with_maps_and_sets_are_equal() {
 
     let node = start().await;
     assert_eq!(node.send(place()).key("k").await, Ok(SUM), "after a start as well");
-    assert_eq!(node.ask(GetCount {}).after(node.position()).await, Ok(2));
+    assert_eq!(node.ask(Sum).after(node.position()).await, Ok(2));
     node.shutdown().await;
 }
 
 #[test]
 fn command_has_the_same_answer_at_every_node() {
     catga_testkit::run(1, async |test| {
-        let machines = Machines::new(&test, 1, 3);
-        let nodes = all_started(&machines, catga::ENGINE_VERSION).await;
+        let cluster = TestCluster::on_raft(&test, 1, 3);
+        let nodes = all_started(&cluster, catga::ENGINE_VERSION).await;
         let raised = || {
             let active = |node: &Node| node.cluster().status().engine.active;
             nodes.iter().all(|node| active(node) == catga::ENGINE_VERSION)
         };
-        machines.wait_until("all use the newest engine version", raised).await;
+        cluster.wait_until("all use the newest engine version", raised).await;
         let open = |unreadable| {
             let ip = "10.0.0.1".parse().expect("an address");
             Open { cart: "ann".into(), origin: Origin { ip, number: u128::MAX, unreadable } }
@@ -167,7 +130,7 @@ fn command_has_the_same_answer_at_every_node() {
             unreadable(node.send(open(Some(7))).await);
         }
         for node in &nodes {
-            assert_eq!(node.ask(GetCount {}).after(nodes[2].position()).await, Ok(2));
+            assert_eq!(node.ask(Sum).after(nodes[2].position()).await, Ok(2));
         }
     });
 }
@@ -175,8 +138,8 @@ fn command_has_the_same_answer_at_every_node() {
 #[test]
 fn key_keeps_its_answer_after_an_upgrade() {
     catga_testkit::run(2, async |test| {
-        let machines = Machines::new(&test, 2, 3);
-        let mut nodes = all_started(&machines, 2).await;
+        let cluster = TestCluster::on_raft(&test, 2, 3);
+        let mut nodes = all_started(&cluster, 2).await;
         // Single elements have only one order.
         let place = || Place {
             cart: "ann".into(),
@@ -190,9 +153,7 @@ fn key_keeps_its_answer_after_an_upgrade() {
         assert_eq!(nodes[0].send(many()).key("many").await, Ok(SUM));
         assert_eq!(mismatch(nodes[1].send(many()).key("many").await), Outcome::Unknown);
         for number in 0..3 {
-            nodes[number].shutdown().await;
-            machines.power_cycle(number).await;
-            nodes[number] = started(&machines, number, machines.cluster(number, 3)).await;
+            cluster.restart(&mut nodes, number, carts(), cluster.config(number)).await;
             for node in &nodes {
                 assert_eq!(node.send(place()).key("former").await, Ok(7));
                 assert_eq!(node.send(place()).key("between").await, Ok(7));
@@ -200,12 +161,12 @@ fn key_keeps_its_answer_after_an_upgrade() {
         }
         let active = |node: &Node| node.cluster().status().engine.active;
         let raised = || nodes.iter().all(|node| active(node) == catga::ENGINE_VERSION);
-        machines.wait_until("all use the newest engine version", raised).await;
+        cluster.wait_until("all use the newest engine version", raised).await;
         for node in &nodes {
             assert_eq!(node.send(place()).key("former").await, Ok(7));
             assert_eq!(node.send(place()).key("between").await, Ok(7));
             assert_eq!(node.send(many()).key("later").await, Ok(SUM));
         }
-        assert_eq!(nodes[0].ask(GetCount {}).after(nodes[2].position()).await, Ok(4));
+        assert_eq!(nodes[0].ask(Sum).after(nodes[2].position()).await, Ok(4));
     });
 }

@@ -6,10 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use catga::prelude::*;
-use catga::{NodeName, ReadLevel};
+use catga::{Builder, ReadLevel};
 use catga_host::Host;
 use catga_testkit::VirtualHost;
-use catga_tests::machines::{Machines, name};
+use catga_tests::{TestCluster, name};
 use futures_util::future::{join, join_all};
 
 use super::tills::{Parts, Pay, SCHEMAS, Total, builder};
@@ -25,7 +25,7 @@ pub(super) enum Log {
 pub(super) const LOGS: [Log; 3] = [Log::Raft, Log::BalancedRaft, Log::Server];
 
 pub(super) struct Fleet {
-    pub(super) machines: Machines,
+    pub(super) cluster: TestCluster,
     host: Arc<VirtualHost>,
     log: Log,
     parts: [Parts; 3],
@@ -36,27 +36,24 @@ pub(super) struct Fleet {
 
 impl Fleet {
     pub(super) fn new(host: &Arc<VirtualHost>, log: Log, parts: [Parts; 3]) -> Self {
-        let machines = Machines::with_server(host, 1, 3);
+        let cluster = match log {
+            Log::Server => TestCluster::on_server(host, 1, 3),
+            Log::Raft | Log::BalancedRaft => TestCluster::on_raft(host, 1, 3),
+        };
         let (serving, paid) = Default::default();
-        Self { machines, host: host.clone(), log, parts, serving, paid }
+        Self { cluster, host: host.clone(), log, parts, serving, paid }
     }
 
     /// Starts the nodes with these releases. The first one leads.
     pub(super) async fn start_all(self, releases: [usize; 3]) -> Self {
-        if self.log == Log::Server {
-            for (number, release) in releases.into_iter().enumerate() {
-                self.start(number, release).await;
-            }
-        } else {
-            join_all((0..3).map(|number| self.start(number, releases[number]))).await;
-        }
+        let nodes = self.cluster.start_all(|number| self.builder(number, releases[number])).await;
+        self.serving.replace(nodes.map(Some));
         self.node(0).cluster().lead(name(0)).await.expect("it leads");
         self
     }
 
     pub(super) async fn start(&self, number: usize, release: usize) {
-        let node = self.start_aside(number, release).await;
-        self.serving.borrow_mut()[number] = Some(node);
+        self.serve(number, self.start_aside(number, release).await);
     }
 
     /// Lets the clients send to a node that the test has started.
@@ -66,26 +63,20 @@ impl Fleet {
 
     /// Starts a node to which no client sends.
     pub(super) async fn start_aside(&self, number: usize, release: usize) -> Node {
-        let builder = builder(release, self.parts[number]).host(self.machines.host(number).clone());
-        let cluster = self.machines.cluster(number, 3);
-        let started = match self.log {
-            Log::Raft => Box::pin(builder.cluster(cluster).start()).await,
-            Log::BalancedRaft => Box::pin(builder.cluster(cluster).balanced().start()).await,
-            Log::Server => {
-                let servers = self.machines.connect(number, &name(number));
-                let builder = builder.name(name(number)).servers(servers);
-                Box::pin(builder.data_dir("/data").start()).await
-            }
-        };
-        started.expect("a node starts")
+        self.cluster.start(number, self.builder(number, release)).await
+    }
+
+    fn builder(&self, number: usize, release: usize) -> Builder {
+        let builder = builder(release, self.parts[number]);
+        if self.log == Log::BalancedRaft { builder.balanced() } else { builder }
     }
 
     /// Starts the first release on Raft, as a build that announces no schemas.
     pub(super) async fn start_former_build(&self, number: usize) {
-        let builder = builder(0, self.parts[number]).host(self.machines.host(number).clone());
-        let backend = FormerRelease(self.machines.cluster(number, 3));
-        let node = Box::pin(builder.name(name(number)).backend(backend).start()).await;
-        self.serving.borrow_mut()[number] = Some(node.expect("a node starts"));
+        let builder = self.cluster.assign(number, builder(0, self.parts[number]));
+        let backend = FormerRelease(self.cluster.config(number));
+        let node = Box::pin(builder.backend(backend).start()).await;
+        self.serve(number, node.expect("a node starts"));
     }
 
     pub(super) fn node(&self, number: usize) -> Node {
@@ -107,17 +98,7 @@ impl Fleet {
 
     pub(super) async fn kill(&self, number: usize) {
         let _node = self.take(number).await;
-        self.machines.power_cycle(number).await;
-    }
-
-    pub(super) fn cut_off(&self, number: usize) {
-        self.machines.server().isolate(&NodeName::new(name(number)));
-        self.machines.network.isolate(&name(number));
-    }
-
-    pub(super) fn heal(&self) {
-        self.machines.server().heal();
-        self.machines.network.heal_all();
+        self.cluster.power_cycle(number).await;
     }
 
     /// Waits until the newest event of the node `number` is of `release`.

@@ -12,8 +12,8 @@ use catga::{
 };
 use catga_host::{BoxFuture, Connection, Host};
 use catga_testkit::run;
-use catga_tests::machines::name;
-use futures_util::future::{join, join_all, join3};
+use catga_tests::name;
+use futures_util::future::{join, join3};
 
 use super::fleet::{Fleet, Log};
 use super::tills::{PAY_RUNS, Parts, Pay, builder};
@@ -48,7 +48,7 @@ impl Chores {
 }
 
 fn with_chores(fleet: &Fleet, number: usize, release: usize, ticks: &Arc<AtomicU32>) -> Builder {
-    let host: Arc<dyn Host> = fleet.machines.host(number).clone();
+    let host: Arc<dyn Host> = fleet.cluster.host(number).clone();
     let chores = Chores { host: host.clone(), ticks: ticks.clone() };
     builder(release, Parts::Aggregate).service(move |_| chores).host(host)
 }
@@ -57,19 +57,16 @@ fn with_chores(fleet: &Fleet, number: usize, release: usize, ticks: &Arc<AtomicU
 fn an_outdated_leader_runs_no_jobs() {
     run(8, async |host| {
         let (fleet, ticks) = (Fleet::new(&host, Log::Raft, WHOLE), Arc::new(AtomicU32::new(0)));
-        let start = async |number: usize, release: usize| {
-            let builder = with_chores(&fleet, number, release, &ticks);
-            let builder = builder.schedule("minutely", "* * * * *", || Tick);
-            let started = Box::pin(builder.cluster(fleet.machines.cluster(number, 3)).start());
-            started.await.expect("a node starts")
+        let builder = |it, release| {
+            with_chores(&fleet, it, release, &ticks).schedule("minutely", "* * * * *", || Tick)
         };
         for (release, has_ticks) in [(2, true), (1, false), (2, true)] {
             let before = ticks.load(Ordering::Relaxed);
-            let nodes = join_all((0..3).map(|number| start(number, release))).await;
+            let nodes = fleet.cluster.start_all(|number| builder(number, release)).await;
             assert_eq!(nodes[0].send(Pay(0)).await.is_ok(), has_ticks, "release {release}");
             fleet.pass(65).await;
             assert!(nodes.iter().any(|node| node.cluster().status().is_leader));
-            join_all(nodes.iter().map(|node| node.shutdown())).await;
+            fleet.cluster.stop(&nodes).await;
             assert_eq!(ticks.load(Ordering::Relaxed) > before, has_ticks, "release {release}");
         }
     });
@@ -81,7 +78,7 @@ fn an_older_node_that_cannot_take_the_leadership_still_holds_the_events_back() {
         let fleet = Fleet::new(&host, Log::Raft, WHOLE);
         let transfers = Arc::new(Transfers::default());
         let start_newer = async |number: usize| {
-            let backend = Refusing(fleet.machines.cluster(number, 3), transfers.clone());
+            let backend = Refusing(fleet.cluster.config(number), transfers.clone());
             let builder = with_chores(&fleet, number, 1, &Arc::default()).name(name(number));
             let node = Box::pin(builder.backend(backend).start()).await;
             fleet.serve(number, node.expect("a node starts"));
@@ -106,7 +103,7 @@ fn an_older_node_that_cannot_take_the_leadership_still_holds_the_events_back() {
 
         transfers.are_refused.store(false, Ordering::Relaxed);
         let leads = || fleet.node(0).cluster().status().is_leader;
-        fleet.machines.wait_until("the older node leads", leads).await;
+        fleet.cluster.wait_until("the older node leads", leads).await;
         assert_eq!(leader.send(Pay(0)).await, Ok(100));
         assert_writes(&fleet, 0, 0).await;
     });
@@ -117,7 +114,7 @@ fn a_former_build_holds_nothing_back_while_it_drains() {
     run(10, async |host| {
         let fleet = Fleet::new(&host, Log::Raft, WHOLE);
         let builder = with_chores(&fleet, 0, 0, &Arc::default()).name(name(0));
-        let former = builder.backend(FormerRelease(fleet.machines.cluster(0, 3)));
+        let former = builder.backend(FormerRelease(fleet.cluster.config(0)));
         let (former, (), ()) =
             join3(Box::pin(former.start()), fleet.start(1, 1), fleet.start(2, 1)).await;
         let former = former.expect("a node starts");
@@ -141,10 +138,8 @@ fn a_command_backs_off_while_its_older_handler_takes_no_commands() {
     run(11, async |host| {
         let parts = [Parts::Projection, Parts::All, Parts::All];
         let fleet = Fleet::new(&host, Log::BalancedRaft, parts);
-        let older = builder(0, Parts::All).host(fleet.machines.host(2).clone());
-        let unbalanced = Box::pin(older.cluster(fleet.machines.cluster(2, 3)).start());
-        let ((), (), older) = join3(fleet.start(0, 0), fleet.start(1, 1), unbalanced).await;
-        let _older = older.expect("a node starts");
+        let unbalanced = fleet.cluster.start(2, builder(0, Parts::All));
+        let ((), (), _older) = join3(fleet.start(0, 0), fleet.start(1, 1), unbalanced).await;
         fleet.pass(2).await;
         fleet.node(0).cluster().lead(name(0)).await.expect("it leads");
         fleet.pass(1).await;
@@ -161,8 +156,8 @@ fn a_former_build_that_leads_counts_despite_an_earlier_registration() {
         let fleet = Fleet::new(&host, Log::Raft, WHOLE).start_all([1; 3]).await;
         assert_eq!(fleet.node(0).send(Pay(0)).await, Ok(100));
         fleet.take(0).await.shutdown().await;
-        let former = builder(1, Parts::All).host(fleet.machines.host(0).clone()).name(name(0));
-        let former = former.backend(FormerRelease(fleet.machines.cluster(0, 3)));
+        let former = fleet.cluster.assign(0, builder(1, Parts::All));
+        let former = former.backend(FormerRelease(fleet.cluster.config(0)));
         let former = Box::pin(former.start()).await.expect("a node starts");
         former.cluster().lead(name(0)).await.expect("it leads");
         fleet.replace(1, 2).await;

@@ -5,17 +5,17 @@ use super::*;
 #[test]
 fn invalid_restore_fails_before_it_writes() {
     catga_testkit::run(1, async |test| {
-        let machines = Machines::new(&test, 1, 1);
-        let node = machines.start_alone(0).await.expect("it starts");
+        let cluster = TestCluster::on_raft(&test, 1, 1);
+        let node = cluster.start_alone(0, shop()).await.expect("it starts");
         order(&node, "alice").await;
-        let none = restore(&machines, 0).await.expect_err("there is none").to_string();
+        let none = restore(&cluster, 0).await.expect_err("there is none").to_string();
         assert!(none.contains("/backups"), "{none}");
         let wrong = node.backup("/data").await.expect_err("it is a node's");
         assert!(matches!(wrong, BackupError::NotBackups { .. }), "{wrong}");
         node.backup(BACKUPS).await.expect("a backup");
 
-        let host: Arc<dyn Host> = machines.host(0).clone();
-        let disk = machines.host(0).disk();
+        let host: Arc<dyn Host> = cluster.host(0).clone();
+        let disk = cluster.host(0).disk();
         let into = async |which, dir: &str| restore_on(&host, BACKUPS, which, dir, "node1").await;
         let refused =
             into(Which::Number(7), RESTORED).await.expect_err("there is none").to_string();
@@ -47,17 +47,17 @@ fn node_does_not_start_after_an_interrupted_restore() {
     let (mut refused, mut done) = (0, 0);
     for stop in 0..72 {
         catga_testkit::run(1, async |test| {
-            let machines = Machines::new(&test, 1, 1);
-            let node = machines.start_alone(0).await.expect("it starts");
+            let cluster = TestCluster::on_raft(&test, 1, 1);
+            let node = cluster.start_alone(0, shop()).await.expect("it starts");
             order(&node, "alice").await;
             node.backup(BACKUPS).await.expect("a backup");
             assert!(node.shutdown().await);
-            let host = machines.host(0).clone();
+            let host = cluster.host(0).clone();
             let end = async {
                 tokio::time::sleep(ms(stop)).await;
                 host.power_cut().await;
             };
-            let (restored, ()) = futures_util::join!(restore(&machines, 0), end);
+            let (restored, ()) = futures_util::join!(restore(&cluster, 0), end);
             host.power_on();
             match try_start_restored(&host).await {
                 Ok(node) => {
@@ -70,7 +70,7 @@ fn node_does_not_start_after_an_interrupted_restore() {
                     assert!(restored.is_err(), "after {stop} ms: {error}");
                     let why = error.to_string();
                     assert!(why.contains("was interrupted") && why.contains("again"), "{why}");
-                    let again = restore(&machines, 0).await.expect_err("not over it").to_string();
+                    let again = restore(&cluster, 0).await.expect_err("not over it").to_string();
                     assert!(again.contains("was interrupted"), "{again}");
                     refused += 1;
                 }
@@ -84,13 +84,13 @@ fn node_does_not_start_after_an_interrupted_restore() {
 #[test]
 fn node_does_not_start_if_the_restore_marker_is_unreadable() {
     catga_testkit::run(1, async |test| {
-        let machines = Machines::new(&test, 1, 1);
-        let node = machines.start_alone(0).await.expect("it starts");
+        let cluster = TestCluster::on_raft(&test, 1, 1);
+        let node = cluster.start_alone(0, shop()).await.expect("it starts");
         order(&node, "alice").await;
         node.backup(BACKUPS).await.expect("a backup");
         assert!(node.shutdown().await);
-        restore(&machines, 0).await.expect("restored");
-        let host = machines.host(0).clone();
+        restore(&cluster, 0).await.expect("restored");
+        let host = cluster.host(0).clone();
         let (files, disk) = (host.files(), host.disk());
         let marker = Path::new(RESTORED).join("restoring");
         files.open(&marker, Open::Create).expect("a file");
@@ -118,9 +118,9 @@ fn counted(node: &Node) -> Vec<String> {
 #[test]
 fn metrics_show_the_last_backup_and_failures() {
     catga_testkit::run(1, async |test| {
-        let machines = Machines::new(&test, 1, 1);
-        let node = machines.start_alone(0).await.expect("it starts");
-        let host = machines.host(0);
+        let cluster = TestCluster::on_raft(&test, 1, 1);
+        let node = cluster.start_alone(0, shop()).await.expect("it starts");
+        let host = cluster.host(0);
         let last = || format!("catga_last_backup_timestamp_seconds {}", host.wall_ms() / 1000);
         order(&node, "alice").await;
         assert_eq!(counted(&node), ["catga_backups_failed_total 0"]);
@@ -150,10 +150,10 @@ fn metrics_show_the_last_backup_and_failures() {
 #[test]
 fn backup_without_quorum_fails() {
     catga_testkit::run(1, async |test| {
-        let machines = Machines::new(&test, 1, 3);
-        let nodes = machines.start_all(3).await;
+        let cluster = TestCluster::on_raft(&test, 1, 3);
+        let nodes = cluster.start_all(|_| shop()).await;
         for number in 1..3 {
-            machines.host(number).power_cut().await;
+            cluster.power_cut(number).await;
         }
         let failed = nodes[0].backup(BACKUPS).await.expect_err("no quorum");
         assert!(matches!(failed, BackupError::Journal(_)), "{failed}");
@@ -164,7 +164,7 @@ fn backup_without_quorum_fails() {
 #[test]
 fn backup_of_an_in_memory_node_fails() {
     catga_testkit::run(1, async |_| {
-        let node = catga_tests::orders::start().await;
+        let node = catga_tests::shop::start().await;
         let refused = node.backup(BACKUPS).await.expect_err("it has no disk");
         assert!(matches!(refused, BackupError::NoDisk), "{refused}");
     });

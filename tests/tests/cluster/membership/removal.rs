@@ -5,16 +5,16 @@ use super::*;
 #[test]
 fn node_removed_while_down_does_not_start() {
     catga_testkit::run(1, async |test| {
-        let machines = Machines::new(&test, 1, 3);
-        let nodes = machines.start_all(3).await;
+        let cluster = TestCluster::on_raft(&test, 1, 3);
+        let nodes = cluster.start_all(|_| shop()).await;
         order(&nodes[0], "alice").await;
-        machines.host(1).power_cut().await;
+        cluster.power_cut(1).await;
         nodes[0].cluster().remove("node2").await.expect("it is taken out");
         assert_eq!(voters(&nodes[0]), ["node1", "node3"]);
-        machines.host(1).power_on();
+        cluster.host(1).power_on();
         // It may start before it learns of its removal, but then stops.
         let began = tokio::time::Instant::now();
-        let why = match machines.start(1, machines.cluster(1, 3)).await {
+        let why = match cluster.try_start(1, shop()).await {
             Ok(node) => node.failed().await.to_string(),
             Err(error) => error.to_string(),
         };
@@ -29,8 +29,8 @@ fn node_removed_while_down_does_not_start() {
 #[test]
 fn removed_node_learns_of_it_from_a_later_leader() {
     catga_testkit::run(1, async |test| {
-        let machines = Machines::new(&test, 1, 3);
-        let nodes = machines.start_all(3).await;
+        let cluster = TestCluster::on_raft(&test, 1, 3);
+        let nodes = cluster.start_all(|_| shop()).await;
         nodes[0].cluster().lead("node1").await.expect("it leads");
         order(&nodes[2], "alice").await;
         nodes[0].cluster().remove("node3").await.expect("it is taken out");
@@ -43,8 +43,8 @@ fn removed_node_learns_of_it_from_a_later_leader() {
 }
 
 /// Counts connections to the former port of machine `number`.
-async fn dials(machines: &Machines, number: usize) -> Arc<AtomicUsize> {
-    let host = machines.host(number);
+async fn dials(cluster: &TestCluster, number: usize) -> Arc<AtomicUsize> {
+    let host = cluster.host(number);
     let listener = host.listen(([0, 0, 0, 0], 5001).into()).await.expect("the port is free");
     let dials = Arc::<AtomicUsize>::default();
     let counted = dials.clone();
@@ -58,30 +58,28 @@ async fn dials(machines: &Machines, number: usize) -> Arc<AtomicUsize> {
 }
 
 /// Starts three nodes and replaces the first one by a fourth.
-async fn first_replaced(machines: &Machines) -> Vec<Node> {
-    let mut nodes = machines.start_all(3).await;
+async fn first_replaced(cluster: &TestCluster) -> Vec<Node> {
+    let mut nodes = Vec::from(cluster.start_all(|_| shop()).await);
     order(&nodes[0], "alice").await;
-    nodes.push(machines.start(3, later(machines, 3)).await.expect("it joins"));
+    nodes.push(cluster.start(3, shop()).await);
     nodes[1].cluster().promote("node4").await.expect("it gets a vote");
     nodes[1].cluster().remove("node1").await.expect("it is taken out");
-    machines.power_cycle(0).await;
+    cluster.power_cycle(0).await;
     nodes
 }
 
 #[test]
 fn removed_initial_member_is_not_contacted_after_a_restart() {
     catga_testkit::run(1, async |test| {
-        let machines = Machines::new(&test, 1, 4);
-        let mut nodes = first_replaced(&machines).await;
+        let cluster = TestCluster::on_raft(&test, 1, 4);
+        let mut nodes = first_replaced(&cluster).await;
         let left = ["node2", "node3", "node4"];
-        machines.wait_until("all know it", || nodes[1..].iter().all(|it| voters(it) == left)).await;
-        let dials = dials(&machines, 0).await;
+        cluster.wait_until("all know it", || nodes[1..].iter().all(|it| voters(it) == left)).await;
+        let dials = dials(&cluster, 0).await;
         // An initial member, and a member that has joined.
         for number in [1, 3] {
-            machines.power_cycle(number).await;
-            let cluster =
-                if number < 3 { machines.cluster(number, 3) } else { later(&machines, number) };
-            nodes[number] = machines.start(number, cluster).await.expect("it comes back");
+            cluster.power_cycle(number).await;
+            nodes[number] = cluster.start(number, shop()).await;
             tokio::time::sleep(ms(20_000)).await;
             order(&nodes[number], "alice").await;
             assert_eq!(dials.load(Ordering::Relaxed), 0, "by node{}", number + 1);
@@ -93,13 +91,13 @@ fn removed_initial_member_is_not_contacted_after_a_restart() {
 #[test]
 fn removed_node_learns_of_it_from_configured_members() {
     catga_testkit::run(1, async |test| {
-        let machines = Machines::new(&test, 1, 6);
-        let nodes = machines.start_all(3).await;
+        let cluster = TestCluster::on_raft(&test, 1, 6);
+        let nodes = cluster.start_all(|_| shop()).await;
         order(&nodes[0], "alice").await;
-        machines.host(2).power_cut().await;
+        cluster.power_cut(2).await;
         let mut joined = Vec::new();
         for number in 3..6 {
-            let node = machines.start(number, later(&machines, number)).await.expect("it joins");
+            let node = cluster.start(number, shop()).await;
             node.cluster().promote(name(number)).await.expect("it gets a vote");
             joined.push(node);
         }
@@ -107,11 +105,11 @@ fn removed_node_learns_of_it_from_configured_members() {
             joined[0].cluster().remove(name(number)).await.expect("it is taken out");
         }
         for number in 0..2 {
-            machines.host(number).power_cut().await;
+            cluster.power_cut(number).await;
         }
-        machines.host(2).power_on();
-        let now = Cluster::new("test", (3..6).map(endpoint)).name(name(2)).address(endpoint(2));
-        let why = match machines.start(2, now.data_dir("/data").trust_network()).await {
+        cluster.host(2).power_on();
+        let now = cluster.config_at(2, (3..6).map(endpoint)).address(endpoint(2));
+        let why = match cluster.start_with(2, shop(), now).await {
             Ok(node) => {
                 let told = tokio::time::timeout(ms(30_000), node.failed()).await;
                 told.expect("it hears of it").to_string()
@@ -125,9 +123,9 @@ fn removed_node_learns_of_it_from_configured_members() {
 #[test]
 fn commands_of_a_removed_member_are_rejected() {
     catga_testkit::run(1, async |test| {
-        let machines = Machines::new(&test, 1, 4);
-        let mut nodes = machines.start_all(3).await;
-        nodes.push(machines.start(3, later(&machines, 3)).await.expect("it joins"));
+        let cluster = TestCluster::on_raft(&test, 1, 4);
+        let mut nodes = Vec::from(cluster.start_all(|_| shop()).await);
+        nodes.push(cluster.start(3, shop()).await);
         order(&nodes[3], "alice").await;
         nodes[0].cluster().remove("node4").await.expect("it is taken out");
         // It may not know of its removal yet.

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use catga_testkit::run;
-use catga_tests::machines::Machines;
+use catga_tests::TestCluster;
 use serde_json::Value;
 
 use super::shop::{Shops, subscriber};
@@ -38,7 +38,7 @@ fn lists<'a>(text: &'a str, start: &'a str, end: char) -> impl Iterator<Item = &
 fn the_dashboard_and_the_alerts_fit_the_page_of_a_node() {
     let (dispatch, _telemetry, _) = subscriber(&[]);
     let page = run(5, async |host| {
-        let shops = Shops::start(Machines::new(&host, 5, 3), [&dispatch; 3]).await;
+        let shops = Shops::start(TestCluster::on_raft(&host, 5, 3), [&dispatch; 3]).await;
         for product in ["tea", "unpaid", "broken"] {
             shops.order(shops.leader(), (product, 1), "").await;
         }

@@ -8,9 +8,10 @@ use catga::http::{Routes, Server, post};
 use catga::prelude::*;
 use catga::telemetry::{Telemetry, layer_from};
 use catga::utoipa::{self, ToSchema};
-use catga::{Environment, NodeState, Outside};
+use catga::{Environment, Outside};
 use catga_host::Host;
-use catga_tests::machines::{Machines, name};
+use catga_tests::shop::{Shelf, StockAdded, Total};
+use catga_tests::{TestCluster, leader, name};
 use futures_util::future::join_all;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::sleep;
@@ -44,32 +45,8 @@ struct Fulfil {
 #[command(name = "order.ship")]
 struct Ship {}
 
-#[derive(Event, Serialize, Deserialize)]
-#[event(name = "order.placed", stream = Product, key = product)]
-struct Placed {
-    product: String,
-}
-
-#[derive(Clone, Default, Serialize, Deserialize)]
-struct Product;
-
-#[aggregate(name = "product")]
-impl Product {
-    fn placed(&mut self, _event: &Placed) {}
-}
-
-#[derive(Clone, Default, Serialize, Deserialize)]
-struct Sales(u64);
-
-#[projection(name = "sales", version = 1)]
-impl Sales {
-    fn placed(&mut self, _event: &Placed) {
-        self.0 += 1;
-    }
-}
-
 struct Shop {
-    _sales: View<Sales>,
+    _total: View<Total>,
     _bank: Outside<io::Error>,
 }
 
@@ -83,7 +60,8 @@ impl Shop {
             "gone" => return Err(SoldOut::Today.into()),
             _ => {}
         }
-        tx.open::<Product>(&cmd.product).await?.emit(Placed { product: cmd.product.clone() })?;
+        let added = StockAdded { shelf: cmd.product.clone(), amount: 1 };
+        tx.open::<Shelf>(&cmd.product).await?.emit(added)?;
         tx.send(Fulfil { product: cmd.product });
         Ok(())
     }
@@ -105,21 +83,21 @@ impl Shop {
     }
 
     #[subscriber(name = "mail", each = "cluster", from = "now")]
-    async fn mail(&self, event: &Placed, delivery: &Delivery) -> Result<(), String> {
-        match event.product == "unmailed" && delivery.attempt == 1 {
+    async fn mail(&self, event: &StockAdded, delivery: &Delivery) -> Result<(), String> {
+        match event.shelf == "unmailed" && delivery.attempt == 1 {
             true => Err("the mail server is down".to_owned()),
             false => Ok(()),
         }
     }
 
     #[subscriber(name = "cache", each = "node", from = "now")]
-    async fn cache(&self, _event: &Placed, _delivery: &Delivery) -> Result<(), String> {
+    async fn cache(&self, _event: &StockAdded, _delivery: &Delivery) -> Result<(), String> {
         Ok(())
     }
 }
 
 pub(super) fn with_shop(builder: catga::Builder) -> catga::Builder {
-    builder.service(|n| Shop { _sales: n.projection(), _bank: n.outside("bank") })
+    builder.service(|n| Shop { _total: n.projection(), _bank: n.outside("bank") })
 }
 
 /// The lines that a subscriber has logged.
@@ -163,39 +141,35 @@ pub(super) fn subscriber(variables: &[(&str, &str)]) -> (Dispatch, Telemetry, Lo
 
 /// Three nodes that serve HTTP.
 pub(super) struct Shops {
-    machines: Machines,
+    cluster: TestCluster,
     pub(super) nodes: Vec<Node>,
 }
 
 impl Shops {
     /// Starts each node under its subscriber.
-    pub(super) async fn start(machines: Machines, subscribers: [&Dispatch; 3]) -> Self {
+    pub(super) async fn start(cluster: TestCluster, subscribers: [&Dispatch; 3]) -> Self {
         let start = |(number, subscriber): (usize, &Dispatch)| {
-            let builder = with_shop(Catga::builder().host(machines.host(number).clone()));
-            let start = Box::pin(builder.cluster(machines.cluster(number, 3)).start());
-            start.with_subscriber(subscriber.clone())
+            cluster.start(number, with_shop(Catga::builder())).with_subscriber(subscriber.clone())
         };
         let nodes = join_all(subscribers.into_iter().enumerate().map(start)).await;
-        let nodes: Vec<_> = nodes.into_iter().map(|node| node.expect("it starts")).collect();
         for node in &nodes {
             let routes = Routes::new("Shop").route("/orders", post::<Place>());
             tokio::spawn(Server::new(node.clone(), routes).drain_on(std::future::pending()).run());
         }
-        machines.wait_until("all serve", || nodes.iter().all(|it| it.endpoint().is_some())).await;
+        cluster.wait_until("all serve", || nodes.iter().all(|it| it.endpoint().is_some())).await;
         // A command with a send would wait until the cluster has activated its engine version.
         sleep(Duration::from_secs(2)).await;
-        Self { machines, nodes }
+        Self { cluster, nodes }
     }
 
     pub(super) fn leader(&self) -> usize {
-        let leads = |node: &Node| node.cluster().status().state == NodeState::Leader;
-        self.nodes.iter().position(leads).expect("a leader")
+        leader(&self.nodes)
     }
 
     pub(super) async fn lead(&self, number: usize) {
         if self.leader() != number {
-            let cluster = self.nodes[self.leader()].cluster();
-            cluster.lead(name(number)).await.expect("the leadership is transferred");
+            let config = self.nodes[self.leader()].cluster();
+            config.lead(name(number)).await.expect("the leadership is transferred");
         }
         sleep(Duration::from_secs(1)).await;
         assert_eq!(self.leader(), number);
@@ -213,7 +187,7 @@ impl Shops {
     }
 
     async fn request(&self, at: usize, target: &str, headers: &str, body: &str) -> String {
-        let connecting = self.machines.host((at + 1) % 3).connect(&format!("{}:5001", name(at)));
+        let connecting = self.cluster.host((at + 1) % 3).connect(&format!("{}:5001", name(at)));
         let mut connection = connecting.await.expect("the node listens");
         let request = format!(
             "{target} HTTP/1.1\r\nhost: shop\r\nconnection: close\r\n{headers}content-length: {}\r\n\r\n{body}",

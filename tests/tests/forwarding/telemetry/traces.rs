@@ -2,7 +2,7 @@ use std::time::Duration;
 
 use catga::{CallOptions, TraceContext};
 use catga_testkit::run;
-use catga_tests::machines::{Machines, name};
+use catga_tests::{TestCluster, name};
 use futures_util::future::join_all;
 use opentelemetry_proto::tonic::trace::v1::span::SpanKind;
 use tokio::time::{sleep, timeout};
@@ -40,7 +40,7 @@ fn one_trace_has_the_request_the_stages_the_subscribers_and_the_saga_of_all_node
         subscriber(&[(ENDPOINT, &collector.endpoint), ONLY_CALLERS_SAMPLE]);
     let _default = set_default(&dispatch);
     let (leader, follower) = run(1, async |host| {
-        let shops = Shops::start(Machines::new(&host, 1, 3), [&dispatch; 3]).await;
+        let shops = Shops::start(TestCluster::on_raft(&host, 1, 3), [&dispatch; 3]).await;
         let (leader, follower) = (shops.leader(), (shops.leader() + 1) % 3);
         let header = format!("traceparent: 00-{TRACE}-{CALLER}-01\r\n");
         // Without the sampled flag, and without the header.
@@ -87,7 +87,7 @@ fn slow_and_failed_calls_are_kept_without_being_sampled() {
         subscriber(&[(ENDPOINT, &collector.endpoint), ONLY_CALLERS_SAMPLE]);
     let _default = set_default(&dispatch);
     let problem = run(2, async |host| {
-        let shops = Shops::start(Machines::new(&host, 2, 3), [&dispatch; 3]).await;
+        let shops = Shops::start(TestCluster::on_raft(&host, 2, 3), [&dispatch; 3]).await;
         let (leader, follower) = (shops.leader(), (shops.leader() + 1) % 3);
         shops.order(follower, ("tea", 200), "").await;
         shops.order(follower, ("tea", 300), "").await;
@@ -130,7 +130,8 @@ fn the_stages_of_the_leader_come_with_its_answer_and_a_node_without_telemetry_se
     let _default = set_default(&strict);
     run(3, async |host| {
         let shops =
-            Shops::start(Machines::new(&host, 3, 3), [&strict, &patient, &Dispatch::none()]).await;
+            Shops::start(TestCluster::on_raft(&host, 3, 3), [&strict, &patient, &Dispatch::none()])
+                .await;
         for (leader, called) in [(1, 0), (1, 2), (2, 0)] {
             shops.lead(leader).await;
             // Not recorded, so that only the response can end the call.

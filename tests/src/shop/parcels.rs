@@ -1,12 +1,11 @@
-//! A service that ships parcels through subscribers of the whole cluster, whose deliveries can be
-//! made to fail.
+//! Parcels, which cluster subscribers ship. A test can make their deliveries fail.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use catga::Builder;
 use catga::prelude::*;
-use catga::{Backend, Builder};
 use catga_host::Host;
 use catga_testkit::VirtualHost;
 use tokio::sync::Notify;
@@ -14,7 +13,7 @@ use tokio::sync::Notify;
 /// Orders an item in a parcel.
 #[derive(Command, Clone, Debug, Serialize, Deserialize)]
 #[command(name = "parcel.order", reply = ())]
-pub struct Order {
+pub struct OrderItem {
     /// Id of the parcel.
     pub parcel: String,
     /// Unique number of the item.
@@ -179,18 +178,6 @@ impl DeliveryProbe {
         self.lock().derived.values().map(BTreeSet::len).max().unwrap_or(0)
     }
 
-    /// Waits in simulated time until `holds`.
-    ///
-    /// # Panics
-    /// After ten simulated minutes.
-    pub async fn wait_until(&self, what: &str, mut holds: impl FnMut() -> bool) {
-        let until = self.host.now() + Duration::from_secs(600);
-        while !holds() {
-            assert!(self.host.now() < until, "timed out waiting until {what}");
-            self.host.sleep(Duration::from_millis(5)).await;
-        }
-    }
-
     async fn delivered(
         &self,
         (to, node): (&'static str, &'static str),
@@ -225,15 +212,14 @@ impl DeliveryProbe {
     }
 }
 
-/// Accepts orders.
-#[derive(Debug)]
-pub struct Orders {
+/// Accepts items.
+struct Parcels {
     ledger: View<ParcelHistory>,
 }
 
 #[service]
-impl Orders {
-    async fn order(&self, cmd: Order, tx: &mut Tx) -> Answer<()> {
+impl Parcels {
+    async fn order(&self, cmd: OrderItem, tx: &mut Tx) -> Answer<()> {
         tx.append(Ordered { parcel: cmd.parcel, number: cmd.number });
         Ok(())
     }
@@ -244,15 +230,13 @@ impl Orders {
 }
 
 /// Context of a subscriber: its node and the probe.
-#[derive(Debug)]
-pub struct SubscriberContext {
+struct SubscriberContext {
     probe: Arc<DeliveryProbe>,
     node: &'static str,
 }
 
 /// Records an event per delivery.
-#[derive(Debug)]
-pub struct Ship(SubscriberContext);
+struct Ship(SubscriberContext);
 
 #[service]
 impl Ship {
@@ -274,8 +258,7 @@ impl Ship {
 }
 
 /// Records nothing.
-#[derive(Debug)]
-pub struct Notifier(SubscriberContext);
+struct Notifier(SubscriberContext);
 
 #[service]
 impl Notifier {
@@ -286,8 +269,7 @@ impl Notifier {
 }
 
 /// Starts with new events.
-#[derive(Debug)]
-pub struct Late(SubscriberContext);
+struct Late(SubscriberContext);
 
 #[service]
 impl Late {
@@ -297,18 +279,12 @@ impl Late {
     }
 }
 
-/// Configures the node called `node` with the order service and the named subscribers.
-pub fn builder<B: Backend>(
-    builder: Builder<B>,
-    probe: &Arc<DeliveryProbe>,
-    node: &'static str,
-    subscribers: &[&str],
-) -> Builder<B> {
-    let post = || SubscriberContext { probe: probe.clone(), node };
-    let mut builder = builder.name(node).host(probe.host.clone());
-    builder = builder.service(|n| Orders { ledger: n.projection() });
+/// Returns a builder of the node called `node`, with the parcel service and the named subscribers.
+pub fn parcels(probe: &Arc<DeliveryProbe>, node: &'static str, subscribers: &[&str]) -> Builder {
+    let builder = Catga::builder().name(node).host(probe.host.clone());
+    let mut builder = builder.service(|n| Parcels { ledger: n.projection() });
     for subscriber in subscribers {
-        let post = post();
+        let post = SubscriberContext { probe: probe.clone(), node };
         builder = match *subscriber {
             "ship" => builder.service(|_| Ship(post)),
             "notify" => builder.service(|_| Notifier(post)),

@@ -1,10 +1,10 @@
-//! An order service with some unusual commands. It is not that of the example, because data of
+//! Orders, with some unusual commands. They are not those of the example, because data of
 //! earlier releases, stored in `golden/`, has its events and answers.
 
 use std::collections::HashMap;
 
-use catga::ReadLevel;
 use catga::prelude::*;
+use catga::{Builder, ReadLevel};
 
 /// An order's id.
 #[derive(Id, Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
@@ -203,10 +203,14 @@ impl Orders {
     }
 }
 
+/// Returns a builder of a node with the order service.
+pub fn shop() -> Builder {
+    Catga::builder().service(|n| Orders { book: n.projection() })
+}
+
 /// Starts a node with the order service in memory.
 pub async fn start() -> Node {
-    let started = Catga::builder().service(|n| Orders { book: n.projection() }).start().await;
-    started.expect("an order service starts")
+    shop().start().await.expect("an order service starts")
 }
 
 /// Creates an order through `node`.
