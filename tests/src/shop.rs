@@ -3,8 +3,8 @@
 //! | part | builder | for tests that |
 //! |---|---|---|
 //! | orders | [`shop`] | need any command, event or projection |
-//! | stock | [`stock`], [`worker`], [`api`] | count how often and where a handler runs |
-//! | parcels | [`parcels`] | need cluster subscribers whose deliveries fail |
+//! | stock | [`stock()`], [`worker`], [`api`] | count how often and where a handler runs |
+//! | parcels | [`parcels()`] | need cluster subscribers whose deliveries fail |
 
 mod orders;
 mod parcels;
