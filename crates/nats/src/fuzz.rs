@@ -36,10 +36,8 @@ fn urls_are_shown_without_their_password_and_read_back() {
 fn an_address_is_two_tokens_and_reads_back() {
     catga_fuzz::target!(10_000, 64, |input: &[u8]| {
         let mut choices = Choices::new(input);
-        let address = Address {
-            instance: InstanceId(choices.number()),
-            name: NodeName::new(choices.text(24)),
-        };
+        let address =
+            Address { life: InstanceId(choices.number()), name: NodeName::new(choices.text(24)) };
         let text = write_address(&address);
         let is_token = |token: &str| {
             !token.is_empty() && !token.contains(['.', '*', '>', ' ', '\t', '\r', '\n'])

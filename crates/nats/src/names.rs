@@ -71,8 +71,8 @@ impl fmt::Display for Application {
 pub(crate) fn write_address(address: &Address) -> String {
     match address.name.as_str() {
         // A token cannot be empty.
-        "" => format!("%.{:016x}", address.instance.0),
-        name => format!("{}.{:016x}", utf8_percent_encode(name, ESCAPED), address.instance.0),
+        "" => format!("%.{:016x}", address.life.0),
+        name => format!("{}.{:016x}", utf8_percent_encode(name, ESCAPED), address.life.0),
     }
 }
 
@@ -82,7 +82,7 @@ pub(crate) fn read_address(bytes: &[u8]) -> Option<Address> {
     let (name, instance) = text.split_once('.')?;
     let name = percent_decode_str(if name == "%" { "" } else { name }).decode_utf8().ok()?;
     let instance = InstanceId(u64::from_str_radix(instance, 16).ok()?);
-    let address = Address { name: NodeName::new(&*name), instance };
+    let address = Address { name: NodeName::new(&*name), life: instance };
     (name.len() <= NODE_NAME_BYTES_MAX && write_address(&address) == text).then_some(address)
 }
 
@@ -96,7 +96,7 @@ mod tests {
         assert_eq!(orders.pointer().stream, "CATGA_orders");
         assert_eq!(orders.tape(0x7f3a).stream, "CATGA_orders_0000000000007f3a");
         assert_eq!(orders.tape(0x7f3a).subject, "catga.orders.tape.0000000000007f3a");
-        let address = Address { name: NodeName::new("a.b *"), instance: InstanceId(1) };
+        let address = Address { name: NodeName::new("a.b *"), life: InstanceId(1) };
         assert_eq!(orders.process(&address), "catga.orders.node.a%2Eb%20%2A.0000000000000001");
     }
 

@@ -1,8 +1,9 @@
 //! Runs sagas. `docs/internals/agenda.md` describes the records and the order of their effects.
 //!
-//! From the bottom up: an [`instance`] is a saga as it is stored, with its [`history`] and its [`record`]. [`function`]
-//! replays the function over the history. The [`machine`] decides what to record and to run next, without I/O. The
-//! [`worker`] commits and runs that. [`dispatch`] begins a saga for a caller, and [`handle`] serves operators.
+//! From the bottom up: an [`instance`] is a saga as it is stored, with its [`run_history`] and its [`record`].
+//! [`function`] replays the function over the history. The [`machine`] decides what to record and to run next, without
+//! I/O. The [`worker`] commits and runs that. [`dispatch`] begins a saga for a caller,
+//! and [`handle`] serves operators.
 
 mod dispatch;
 pub(crate) mod event;
@@ -10,7 +11,6 @@ mod event_waits;
 mod function;
 mod handle;
 mod handover;
-pub(crate) mod history;
 pub(crate) mod hook;
 mod id;
 mod id_names;
@@ -19,6 +19,7 @@ mod machine;
 mod record;
 mod rehearsal;
 mod repair;
+pub(crate) mod run_history;
 mod status;
 mod unclaimed;
 mod unread_events;
@@ -29,7 +30,6 @@ pub(crate) use self::dispatch::{SagaDispatch, call_saga};
 pub(crate) use self::event_waits::{EventWaits, WAIT_PREFIX};
 pub use self::handle::{SagaHandle, Sagas};
 pub(crate) use self::handover::Handovers;
-pub use self::history::CompensationState;
 pub(crate) use self::id::{CANCEL_PREFIX, PREFIX, SagaId};
 pub(crate) use self::instance::begin_by_send;
 pub(crate) use self::record::SagaRecord;
@@ -37,6 +37,7 @@ pub use self::record::SagaState;
 pub use self::rehearsal::Rehearsal;
 pub(crate) use self::rehearsal::{rehearse, rehearse_at_start};
 pub(crate) use self::repair::retry_blocked_by_code;
+pub use self::run_history::CompensationState;
 pub use self::status::{SagaAnswer, SagaStatus, SagaSummary, StepState, StepStatus};
 pub(crate) use self::unread_events::saga_needing;
 pub(crate) use self::worker::run;

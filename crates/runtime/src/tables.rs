@@ -1,13 +1,13 @@
 //! Tables: projections into a database, in place of memory.
 //!
-//! Each table has one [`folder`](self::folder) on a thread of its own, which writes, and some threads that run
+//! Each table has one [`projector`](self::projector) on a thread of its own, which writes, and some threads that run
 //! [queries]. On a simulated machine these are ordinary tasks, and the rows are in memory: a simulated disk has
 //! no files that a database could open. A restarted machine folds all events again, so that its rows are those
 //! of a real one.
 
 mod batch;
-mod folder;
 mod opening;
+mod projector;
 mod queries;
 
 use std::fmt;
@@ -26,8 +26,8 @@ use self::queries::Queries;
 use crate::ProjectionStatus;
 use crate::retention::read_upto;
 
-pub(crate) use self::folder::TableFolder;
 pub(crate) use self::opening::open;
+pub(crate) use self::projector::TableProjector;
 
 /// How often a starting node logs how far its tables are.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
@@ -49,7 +49,7 @@ pub(crate) struct TableDefinition {
     fold: fn(&RecordedEvent) -> Result<Rows, FoldError>,
 }
 
-/// The state of one table on this node, shared by its folder and its readers.
+/// The state of one table on this node, shared by its projector and its readers.
 pub(crate) struct TableState {
     pub(crate) definition: TableDefinition,
     /// The rows of everything up to here are committed, by this node or another one. Closed when the table has stopped.
@@ -135,7 +135,7 @@ impl TableState {
     fn stop(&self, why: Quarantined) {
         let Quarantined { projection, position, reason } = &why;
         tracing::error!(table = projection, %position, reason, "table stopped");
-        // Only its folder stops it, once.
+        // Only its projector stops it, once.
         let _ = self.stopped.set(why);
         self.folded.close();
     }
@@ -184,7 +184,7 @@ impl Tables {
         }
     }
 
-    /// Closes the databases, once the folders have stopped.
+    /// Closes the databases, once the projectors have stopped.
     pub(crate) async fn close(&self, host: &Arc<dyn Host>) {
         let queries = self.0.iter().filter_map(|table| table.queries.get());
         let stores: Vec<_> = queries.filter_map(Queries::close).collect();

@@ -124,7 +124,7 @@ impl Chain {
         let (reason, name) = body.split_first().unwrap_or((&0, &[]));
         let name = NodeName::new(String::from_utf8_lossy(name));
         self.cursor.term = header.term;
-        self.cursor.leader = Some(Address { name, instance: header.instance });
+        self.cursor.leader = Some(Address { name, life: header.instance });
         let reasons = [ClaimReason::Silence, ClaimReason::Transfer];
         let reason = reasons.into_iter().find(|known| *known as u8 == *reason);
         RecordOutcome::Claim(reason.unwrap_or(ClaimReason::Vacant))

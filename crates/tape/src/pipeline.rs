@@ -215,7 +215,7 @@ impl Pipeline {
             None => (cursor.at.place + 1, cursor.last_counted),
         };
         let term = cursor.term + u64::from(kind == RecordKind::Claim);
-        let (attempt, seen, instance) = (self.attempt, cursor.at, self.writer.instance);
+        let (attempt, seen, instance) = (self.attempt, cursor.at, self.writer.life);
         let header = Header { kind, attempt, term, place, after, seen, instance, part, parts };
         self.slots.push_back(WriteSlot {
             record: Record::new(header, body),

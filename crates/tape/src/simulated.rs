@@ -141,7 +141,7 @@ impl Server {
         host: &Arc<dyn Host>,
         name: NodeName,
     ) -> (Arc<dyn Store>, Arc<dyn Courier>) {
-        let address = Address { name: name.clone(), instance: InstanceId(self.state().random()) };
+        let address = Address { name: name.clone(), life: InstanceId(self.state().random()) };
         let courier =
             courier::SimulatedCourier { server: self.clone(), host: Arc::clone(host), address };
         (Arc::new(store::SimulatedStore { server: self.clone(), client: name }), Arc::new(courier))

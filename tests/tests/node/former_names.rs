@@ -77,6 +77,11 @@ fn names_of_the_journal_remain() {
 }
 
 #[test]
+fn address_keeps_its_field_life() {
+    let _: fn(&catga_tape::Address) -> u64 = |address| address.life.0;
+}
+
+#[test]
 fn entrance_is_startup_listener() {
     let _: fn(catga::http::Entrance) -> catga::http::StartupListener = std::convert::identity;
 }

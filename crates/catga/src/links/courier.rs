@@ -41,8 +41,8 @@ pub(super) fn transport_options(
     secret: Secret,
 ) -> TransportOptions {
     // With the instance id, because the handshake rejects an equal name.
-    let name = NodeName::new(format!("{}@{:x}", me.name, me.instance.0));
-    let peer = Peer { name, id: me.instance.0, store: StoreId(me.instance.0.into()) };
+    let name = NodeName::new(format!("{}@{:x}", me.name, me.life.0));
+    let peer = Peer { name, id: me.life.0, store: StoreId(me.life.0.into()) };
     let mut options = TransportOptions::new(format!("postgres:{app}"), peer, endpoint.clone());
     options.secret = Some(secret);
     options.upgrade = USES_HTTP_UPGRADE;
@@ -175,7 +175,7 @@ impl Courier for LinkCourier {
                 .await
                 .map_err(not_connected)??;
             let (transport, recipient) =
-                (&directory.transport, Recipient { address, id: Some(to.instance.0) });
+                (&directory.transport, Recipient { address, id: Some(to.life.0) });
             let mut link = transport.link(&recipient.address);
             let response = tokio::select! {
                 biased;
@@ -238,7 +238,7 @@ async fn connect(
         Ok(state) if has_ended(&state, to) => Err(CallError::Gone),
         // With TLS, a namesake rejects the handshake and names its id. The rejection may be a second old.
         Ok(LinkState::Rejected(why))
-            if to.name == directory.me.name && why.contains(&format!("({})", to.instance.0)) =>
+            if to.name == directory.me.name && why.contains(&format!("({})", to.life.0)) =>
         {
             let is_gone = refuses_connections(host, &endpoint).await;
             Err(if is_gone { CallError::Gone } else { CallError::SameName })
@@ -274,7 +274,7 @@ async fn refuses_connections(host: &dyn Host, endpoint: &Endpoint) -> bool {
 /// True if the link to the address of `process` shows that it has ended.
 fn has_ended(state: &LinkState, process: &Address) -> bool {
     match state {
-        LinkState::Up(peer) => peer.id != process.instance.0,
+        LinkState::Up(peer) => peer.id != process.life.0,
         state => matches!(state, LinkState::Crashed | LinkState::ShutDown),
     }
 }

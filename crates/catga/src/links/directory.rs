@@ -126,7 +126,7 @@ impl PeerDirectory {
 
     fn is_connected(&self, address: &Address, process: &Process) -> bool {
         process.endpoint != self.endpoint
-            && matches!(&*self.transport.link(&process.endpoint).borrow(), LinkState::Up(peer) if peer.id == address.instance.0)
+            && matches!(&*self.transport.link(&process.endpoint).borrow(), LinkState::Up(peer) if peer.id == address.life.0)
     }
 
     fn processes(&self) -> MutexGuard<'_, BTreeMap<Address, Process>> {

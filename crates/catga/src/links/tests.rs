@@ -32,7 +32,7 @@ fn host() -> Arc<dyn Host> {
 }
 
 fn new_process(name: &str) -> Address {
-    Address { name: NodeName::new(name), instance: InstanceId(host().random()) }
+    Address { name: NodeName::new(name), life: InstanceId(host().random()) }
 }
 
 fn at(port: u16) -> LinkOptions {

@@ -143,7 +143,7 @@ impl Servers {
         name: &NodeName,
     ) -> Result<Transport, Fault> {
         #[cfg(any(feature = "nats", feature = "postgres"))]
-        let address = || Address { name: name.clone(), instance: InstanceId(host.random()) };
+        let address = || Address { name: name.clone(), life: InstanceId(host.random()) };
         match &self.kind {
             #[cfg(feature = "nats")]
             Kind::Nats(_) => {

@@ -62,11 +62,11 @@ impl JoinHandler {
         let metrics = self.raft.metrics().borrow_watched().clone();
         let answer = self.step(&metrics, peer, request).await?;
         // A deposed leader must not decide whether a node is a member.
-        let is_inconclusive = matches!(answer, JoinAnswer::NotLeader { .. } | JoinAnswer::Step);
+        let is_inconclusive = matches!(answer, JoinAnswer::NotLeader { .. } | JoinAnswer::Retry);
         if is_inconclusive || leadership_confirmed(&self.raft, &metrics).await {
             return Ok(answer);
         }
-        Ok(JoinAnswer::Step)
+        Ok(JoinAnswer::Retry)
     }
 
     /// Makes one step according to `metrics`, which may be those of a deposed leader.
@@ -134,11 +134,11 @@ impl JoinHandler {
         let changed = self.raft.change_membership(change, true);
         // A leader that is deposed meanwhile may never get an answer.
         match Rt::timeout(STEP_TIMEOUT, changed).await {
-            Ok(Ok(_)) | Err(_) => Ok(JoinAnswer::Step),
+            Ok(Ok(_)) | Err(_) => Ok(JoinAnswer::Retry),
             // Another change or an election is in progress; the node asks again.
             Ok(Err(RaftError::APIError(
                 ClientWriteError::ChangeMembershipError(_) | ClientWriteError::ForwardToLeader(_),
-            ))) => Ok(JoinAnswer::Step),
+            ))) => Ok(JoinAnswer::Retry),
             Ok(Err(error)) => Err(error.to_string()),
         }
     }

@@ -36,7 +36,7 @@ pub(crate) async fn courier(
             Box::pin(async move { request })
         }
     }
-    let address = Address { name: NodeName::new(name), instance: InstanceId(1) };
+    let address = Address { name: NodeName::new(name), life: InstanceId(1) };
     let courier = options.into().connect().await?.courier(APPLICATION, address)?;
     courier.serve(Arc::new(Echo)).await.map(|()| courier)
 }

@@ -109,7 +109,7 @@ impl Registry {
              where (select count(*) from others where expires_at >= now()) < {max} and {NOT_DURABLE}
              on conflict (name, life) do update set renewals = stored.renewals + 1, expires_at = excluded.expires_at"
         );
-        let (name, instance) = (address.name.to_string(), address.instance.0 as i64);
+        let (name, instance) = (address.name.to_string(), address.life.0 as i64);
         let (endpoint, seconds) = (endpoint.to_owned(), lifetime.as_secs_f64());
         let registered = self.connections.run(move |client| {
             Box::pin(async move {
@@ -135,7 +135,7 @@ impl Registry {
     pub async fn remove(&self, address: &Address) -> Result<(), StoreError> {
         let table = self.connections.names.qualified(PROCESSES);
         let sql = format!("delete from {table} where name = $1 and life = $2 and {NOT_DURABLE}");
-        let (name, instance) = (address.name.to_string(), address.instance.0 as i64);
+        let (name, instance) = (address.name.to_string(), address.life.0 as i64);
         let removed = self.connections.run(move |client| {
             Box::pin(async move {
                 client.execute_typed(&sql, &[(&name, Type::TEXT), (&instance, Type::INT8)]).await
@@ -160,7 +160,7 @@ impl Registry {
                 for row in client.query_typed(&sql, &[]).await? {
                     let name = NodeName::new(row.try_get::<_, &str>(0)?);
                     let address =
-                        Address { name, instance: InstanceId(row.try_get::<_, i64>(1)? as u64) };
+                        Address { name, life: InstanceId(row.try_get::<_, i64>(1)? as u64) };
                     let renewals = row.try_get::<_, i64>(3)? as u64;
                     listed.push(Registration { address, endpoint: row.try_get(2)?, renewals });
                 }

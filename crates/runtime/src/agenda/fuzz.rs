@@ -8,7 +8,7 @@ use super::stored::{decode, encode};
 use super::time::{Clock, Time};
 use crate::saga::SagaRecord;
 use crate::saga::event::SagaEvent;
-use crate::saga::history::History;
+use crate::saga::run_history::RunHistory;
 use crate::schedule::ScheduleRecord;
 use crate::sends::SendRecord;
 
@@ -37,13 +37,13 @@ fn decoded<T: Message + Default + PartialEq>(bytes: &[u8]) -> Option<T> {
 #[test]
 fn records_and_events_of_the_agenda_round_trip_or_are_rejected() {
     catga_fuzz::target!(500, 256, |input: &[u8]| {
-        let mut history = History::default();
+        let mut history = RunHistory::default();
         for bytes in input.chunks(2).chain(input.chunks(6)).chain([input]) {
             decoded::<SendRecord>(bytes);
             decoded::<SagaRecord>(bytes);
             decoded::<ScheduleRecord>(bytes);
             if let Some(event) = decoded::<SagaEvent>(bytes) {
-                History::default().apply_remaining(event.clone());
+                RunHistory::default().apply_remaining(event.clone());
                 history.apply(event);
             }
         }

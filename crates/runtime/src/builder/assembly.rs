@@ -25,7 +25,7 @@ use crate::saga::SagaDispatch;
 use crate::schedule::CheckedSchedule;
 use crate::status::modules::ModuleParts;
 use crate::subscription::{Subscription, Subscriptions};
-use crate::tables::{TableFolder, Tables};
+use crate::tables::{TableProjector, Tables};
 use crate::views::Views;
 use crate::{Limits, Node, OpenListener, SagaHook, StartFault, Wiring};
 
@@ -50,7 +50,7 @@ pub(super) struct Assembly {
     pub(super) schedules: Vec<CheckedSchedule>,
     pub(super) saga_hook: Option<Arc<dyn SagaHook>>,
     /// Set once the databases of the tables are open.
-    pub(super) table_folders: Vec<TableFolder>,
+    pub(super) table_projectors: Vec<TableProjector>,
     pub(super) person_cipher: Option<Arc<dyn PersonCipher>>,
 }
 
@@ -79,7 +79,7 @@ impl Assembly {
             remote: Vec::new(),
             catalog: Catalog::default(),
             schedules: Vec::new(),
-            table_folders: Vec::new(),
+            table_projectors: Vec::new(),
             person_cipher: None,
             saga_hook: None,
         }
@@ -229,9 +229,9 @@ impl Assembly {
             let run = projector.run(host.clone(), journal.clone(), releases, misses);
             tasks.push(host.spawn("projection", Box::pin(run)));
         }
-        for folder in self.table_folders {
+        for projector in self.table_projectors {
             let (releases, misses) = (committer.releases.clone(), committer.misses.clone());
-            let run = folder.run(host.clone(), journal.clone(), releases, misses);
+            let run = projector.run(host.clone(), journal.clone(), releases, misses);
             tasks.push(host.spawn_thread("table", Box::pin(run)));
         }
         tasks.extend(self.subscriptions.start(&committer, now));

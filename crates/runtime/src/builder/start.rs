@@ -146,7 +146,7 @@ fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> 
         {
             let place = (data_dir.as_deref(), journal.incarnation());
             match open_tables(&assembly.wiring.tables, backend, &host, &limits, place).await {
-                Ok(folders) => assembly.table_folders = folders,
+                Ok(projectors) => assembly.table_projectors = projectors,
                 Err(faults) => {
                     journal.shutdown().await;
                     return Err(StartError::new(faults));

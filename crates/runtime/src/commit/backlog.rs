@@ -9,7 +9,7 @@ use std::time::Duration;
 use catga_host::Host;
 
 use super::overload_detector::{CommandCounts, OverloadDetector};
-use super::pace::{PaceMeter, Sample};
+use super::pace::{Sample, ThroughputMeter};
 use crate::commit::in_flight::{CommandIdentity, InFlightCommands};
 use crate::mutex::lock;
 
@@ -40,7 +40,7 @@ pub(super) struct Backlog {
     /// In microseconds on the host's clock, as `next_warning` is.
     next_sample: AtomicU64,
     next_warning: AtomicU64,
-    meters: Mutex<(PaceMeter, OverloadDetector)>,
+    meters: Mutex<(ThroughputMeter, OverloadDetector)>,
     /// The bits of the best pace, in commands a second; zero unless the node is overloaded and knows its capacity.
     pace: AtomicU64,
 }

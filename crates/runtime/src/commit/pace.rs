@@ -24,7 +24,7 @@ pub(super) struct Sample {
 /// The pace of a quiet node is that of its clients. So the capacity is known only after a window in which the node was
 /// saturated under one leader.
 #[derive(Debug, Default)]
-pub(super) struct PaceMeter {
+pub(super) struct ThroughputMeter {
     /// The first sample of the open window. All of its samples have the same `saturated_in`.
     first: Sample,
     /// The closed windows, oldest first; at most 60.
@@ -40,7 +40,7 @@ struct Window {
     shows_capacity: bool,
 }
 
-impl PaceMeter {
+impl ThroughputMeter {
     pub(super) fn add(&mut self, sample: Sample) {
         let length = sample.at.saturating_sub(self.first.at);
         let finished = sample.finished.saturating_sub(self.first.finished);
@@ -76,7 +76,7 @@ mod tests {
 
     /// The best pace after phases of tenths of a second, each with its pace and its `saturated_in`.
     fn best(phases: &[(u32, u64, Option<u64>)]) -> Option<u64> {
-        let (mut meter, mut sample) = (PaceMeter::default(), Sample::default());
+        let (mut meter, mut sample) = (ThroughputMeter::default(), Sample::default());
         for &(tenths, pace, saturated_in) in phases {
             for _ in 0..tenths {
                 let at = sample.at + Duration::from_millis(100);

@@ -3,10 +3,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use catga_core::saga::{Action, Driver, RequestId, SagaInfo, StepRequest, StepResult};
 use catga_journal::failpoints::Failpoint;
 
-use super::history::History;
 use super::id_names::IdNames;
 use super::instance::Instance;
 use super::record::Blocker;
+use super::run_history::RunHistory;
 use super::unclaimed::{UnclaimedSteps, has_same_kind};
 use super::upcast::current_result;
 use crate::agenda::catalog::{Catalog, Handler};
@@ -73,7 +73,7 @@ impl Function {
     pub(super) fn replay(
         &mut self,
         catalog: &Catalog,
-        history: &History,
+        history: &RunHistory,
     ) -> Result<Option<StepResult>, Blocker> {
         loop {
             let end = self.driver.poll().cloned().transpose();
@@ -109,7 +109,7 @@ impl Function {
         id: RequestId,
         request: Box<StepRequest>,
         number: u32,
-        history: &History,
+        history: &RunHistory,
     ) {
         self.numbers.insert(id, number);
         if history.step(number).plan.kind().has_result() {
@@ -119,7 +119,7 @@ impl Function {
     }
 
     /// Queues the result of an open step for the next replay, if the history has one.
-    pub(super) fn queue_result(&mut self, number: u32, history: &History) {
+    pub(super) fn queue_result(&mut self, number: u32, history: &RunHistory) {
         if let Some(completion) = &history.step(number).completion
             && let Some((id, _)) = self.open.remove(&number)
         {
@@ -139,7 +139,7 @@ impl Function {
 
     /// Describes what looks like a changed name after a replay. Only the author can tell it from a step or an id that
     /// the release has added or removed.
-    pub(super) fn suspected_renames(&self, history: &History) -> Vec<String> {
+    pub(super) fn suspected_renames(&self, history: &RunHistory) -> Vec<String> {
         let steps = self.new.values().filter_map(|request| {
             let name = request.name.as_ref().filter(|_| matches!(request.action, Action::Call | Action::Command(_)))?;
             let recorded = history.step(self.unclaimed.named_like(request, history)?).plan.label();
@@ -164,7 +164,7 @@ impl Function {
     }
 
     /// Matches all requests, and returns the first failure.
-    fn match_requests(&mut self, history: &History) -> Result<(), Blocker> {
+    fn match_requests(&mut self, history: &RunHistory) -> Result<(), Blocker> {
         let (mut others, mut matched) = (Vec::new(), Ok(()));
         for (id, request) in self.driver.take_boxed_requests() {
             if let Some(name) =
@@ -200,7 +200,7 @@ impl Function {
         id: RequestId,
         request: Box<StepRequest>,
         number: u32,
-        history: &History,
+        history: &RunHistory,
     ) -> Result<(), Blocker> {
         let plan = &history.step(number).plan;
         if !has_same_kind(&request, plan) {
@@ -224,7 +224,7 @@ impl Function {
     }
 
     /// Rejects a function that would repeat a recorded step with another input or name, or that is not deterministic.
-    fn check_unclaimed(&self, catalog: &Catalog, history: &History) -> Result<(), Blocker> {
+    fn check_unclaimed(&self, catalog: &Catalog, history: &RunHistory) -> Result<(), Blocker> {
         for request in self.new.values() {
             if let Some(name) = &request.name
                 && let Some(number) = self.unclaimed.with_compensation(catalog, request, history)

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use catga_core::{StreamName, payload_hash};
 
-use super::history::History;
 use super::instance::STEPS_MAX;
+use super::run_history::RunHistory;
 
 /// The ids of one run.
 #[derive(Debug)]
@@ -17,7 +17,7 @@ pub(super) struct IdNames {
 }
 
 impl IdNames {
-    pub(super) fn of(history: &History) -> Self {
+    pub(super) fn of(history: &RunHistory) -> Self {
         let recorded = history.steps.iter().flat_map(|step| &step.plan.ids);
         Self { is_asked: recorded.map(|hash| (*hash, false)).collect(), new: Vec::new() }
     }

@@ -3,7 +3,7 @@ use catga_core::{Condition, Fault, Offset, StreamName, Timestamp};
 use catga_journal::Journal;
 
 use super::event::{RunStart, RunSummary, SagaChange, SagaEvent};
-use super::history::History;
+use super::run_history::RunHistory;
 use super::{SagaId, SagaRecord};
 use crate::agenda::pointer::JobKind;
 use crate::agenda::stored::{StoredCommand, decode, encode, read, unreadable};
@@ -21,7 +21,7 @@ pub(super) const RUN_BYTES_MAX: usize = 16 << 20;
 #[derive(Debug)]
 pub(super) struct Instance {
     pub(super) id: SagaId,
-    pub(super) history: History,
+    pub(super) history: RunHistory,
     pub(super) record: SagaRecord,
     /// The record in the journal; none before the begin and after the end.
     stored: Option<(Offset, SagaRecord)>,
@@ -55,7 +55,7 @@ impl Instance {
     pub(super) fn of_record(id: SagaId, stored: Option<(Offset, SagaRecord)>) -> Self {
         Self {
             id,
-            history: History::default(),
+            history: RunHistory::default(),
             record: stored.clone().unwrap_or_default().1,
             stored,
             loaded_upto: Offset::ZERO,
@@ -93,7 +93,7 @@ impl Instance {
         let events = journal.stream_after(stream, saga.record.run_start).await?.events;
         let is_forgotten =
             events.first().is_some_and(|it| it.meta.version > saga.record.run_start + 1);
-        let apply = if is_forgotten { History::apply_remaining } else { History::apply };
+        let apply = if is_forgotten { RunHistory::apply_remaining } else { RunHistory::apply };
         for event in events.iter().take_while(|event| event.meta.version <= saga.record.version) {
             let unknown =
                 || unreadable(stream, format!("unknown event `{}`; upgrade this node", event.name));
@@ -125,7 +125,7 @@ impl Instance {
     /// Identifies a step or its compensation for the jobs that it creates. It is not the number of the step, which
     /// depends on the order in which parallel steps end.
     pub(super) fn origin(&self, step: u32, identity: u64) -> String {
-        let History { began, steps, outcome, .. } = &self.history;
+        let RunHistory { began, steps, outcome, .. } = &self.history;
         let equal_ones =
             steps[..step as usize].iter().filter(|other| other.identity == identity).count();
         format!(
@@ -144,7 +144,7 @@ impl Instance {
                 (record.version, began.digest, at.as_millis());
         }
         let summary = matches!(change, SagaChange::Ended(_)).then(|| {
-            let History { began, began_at, .. } = &self.history;
+            let RunHistory { began, began_at, .. } = &self.history;
             Box::new(RunSummary {
                 digest: began.digest,
                 began_ms: began_at.as_millis(),

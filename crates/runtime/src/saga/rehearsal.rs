@@ -11,8 +11,8 @@ use serde::Serialize;
 
 use super::event::StepKind;
 use super::function::Function;
-use super::history::RunOutcome;
 use super::instance::Instance;
+use super::run_history::RunOutcome;
 use super::upcast::current_result;
 use super::{PREFIX, SagaId, SagaRecord};
 use crate::agenda::Agenda;

@@ -7,8 +7,8 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::event::{ResultKind, StepKind, StoredResult};
-use super::history::{CompensationState, RecordedStep};
 use super::instance::Instance;
+use super::run_history::{CompensationState, RecordedStep};
 use super::upcast::decode_answer;
 use super::{SagaId, SagaRecord, SagaState};
 use crate::agenda::time::Now;

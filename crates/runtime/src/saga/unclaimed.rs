@@ -6,7 +6,7 @@ use catga_core::payload_hash;
 use catga_core::saga::{Action, StepRequest};
 
 use super::event::{Plan, StepKind};
-use super::history::History;
+use super::run_history::RunHistory;
 use super::upcast::{current_digests, may_be_same};
 use crate::agenda::catalog::Catalog;
 use crate::agenda::stored::StoredCommand;
@@ -27,7 +27,7 @@ pub(super) struct UnclaimedSteps {
 }
 
 impl UnclaimedSteps {
-    pub(super) fn of(catalog: &Catalog, history: &History) -> Self {
+    pub(super) fn of(catalog: &Catalog, history: &RunHistory) -> Self {
         let mut all = Self::default();
         for (step, number) in history.steps.iter().zip(0..) {
             let (plan, operation) = (&step.plan, operation_of_plan(&step.plan));
@@ -71,7 +71,7 @@ impl UnclaimedSteps {
         &self,
         catalog: &Catalog,
         request: &StepRequest,
-        history: &History,
+        history: &RunHistory,
     ) -> Option<u32> {
         let compensation = request.compensation.as_ref()?;
         self.by_name.values().copied().find(|number| {
@@ -84,7 +84,7 @@ impl UnclaimedSteps {
     }
 
     /// The first named step with the operation of `request` that may have had an effect.
-    pub(super) fn named_like(&self, request: &StepRequest, history: &History) -> Option<u32> {
+    pub(super) fn named_like(&self, request: &StepRequest, history: &RunHistory) -> Option<u32> {
         let is_like = |number: &u32| {
             let step = history.step(*number);
             !step.is_skipped

@@ -4,7 +4,7 @@ use catga_core::saga::StepResult;
 use catga_core::{Answer, EncodedCommand, Fault, FaultCode, Outcome, Request};
 
 use super::event::{Plan, StoredResult};
-use super::history::RecordedStep;
+use super::run_history::RecordedStep;
 use crate::agenda::catalog::Catalog;
 use crate::agenda::schemas::CommandSchemas;
 use crate::agenda::stored::StoredCommand;

@@ -5,9 +5,9 @@ use catga_core::{Offset, TableBackend, TableError, TablePlace, TableStore};
 use catga_host::Host;
 use tokio::sync::oneshot;
 
-use super::folder::RETRY_WAIT;
+use super::projector::RETRY_WAIT;
 use super::queries::Queries;
-use super::{TableFolder, TableState};
+use super::{TableProjector, TableState};
 use crate::{Limits, StartFault};
 
 /// What the thread that opens a database returns: the open one, and the position of its rows.
@@ -24,7 +24,7 @@ pub(crate) async fn open(
     host: &Arc<dyn Host>,
     limits: &Limits,
     (data_dir, incarnation): (Option<&Path>, u64),
-) -> Result<Vec<TableFolder>, Vec<StartFault>> {
+) -> Result<Vec<TableProjector>, Vec<StartFault>> {
     let dir = data_dir.and_then(|dir| host.files().real_path(&dir.join("tables")));
     let mut opening = Vec::new();
     for table in tables {
@@ -37,7 +37,7 @@ pub(crate) async fn open(
         let open = open_when_possible(backend.clone(), place, host.clone(), opened);
         opening.push((table, result, host.spawn_thread("open table", Box::pin(open))));
     }
-    let (mut folders, mut faults) = (Vec::new(), Vec::new());
+    let (mut projectors, mut faults) = (Vec::new(), Vec::new());
     for (table, result, thread) in opening {
         let opened = result.await;
         let ended = thread.await;
@@ -48,13 +48,13 @@ pub(crate) async fn open(
                 let queries = Queries::new(table.definition.name, store.clone(), host, limits);
                 // Empty, since a table is opened once.
                 let _ = table.queries.set(queries);
-                folders.push(TableFolder::new(table.clone(), store));
+                projectors.push(TableProjector::new(table.clone(), store));
             }
             Ok(Err(error)) => faults.push(fault(table, error.to_string())),
             Err(_) => faults.push(fault(table, format!("its thread has ended: {ended:?}"))),
         }
     }
-    if faults.is_empty() { Ok(folders) } else { Err(faults) }
+    if faults.is_empty() { Ok(projectors) } else { Err(faults) }
 }
 
 /// Sends the open database to `opened`, unless the start of the node is cancelled before.

@@ -54,7 +54,7 @@ fn claim_counts_only_with_a_later_term() {
     let mut tape = Tape::led();
     assert_eq!(tape.claim(1), RecordOutcome::Void);
     assert_ne!(tape.claim(2), RecordOutcome::Void);
-    let leader = Address { name: NodeName::new("node1"), instance: InstanceId(7) };
+    let leader = Address { name: NodeName::new("node1"), life: InstanceId(7) };
     assert_eq!((tape.0.cursor().term, &tape.0.cursor().leader), (2, &Some(leader)));
 }
 

@@ -90,8 +90,7 @@ struct Echo {
 
 impl Application<'_> {
     async fn start(&self, name: &str) -> Process {
-        let address =
-            Address { name: NodeName::new(name), instance: InstanceId(self.host.random()) };
+        let address = Address { name: NodeName::new(name), life: InstanceId(self.host.random()) };
         let courier = (self.connect)(self.name.clone(), address.clone()).await;
         assert_eq!(*courier.address(), address, "courier 2: a courier has the given address");
         let handler = Arc::new(Echo {
@@ -238,7 +237,7 @@ async fn courier_2_processes_of_the_application_are_found(
 
 async fn courier_3_a_closed_process_is_gone(application: Application<'_>) {
     let (caller, callee) = application.pair().await;
-    let unknown = Address { name: NodeName::new("unknown"), instance: InstanceId(1) };
+    let unknown = Address { name: NodeName::new("unknown"), life: InstanceId(1) };
     let response = caller.courier.call(&unknown, Bytes::new(), LONG).await;
     let is_definite = matches!(response, Err(CallError::Gone | CallError::NotSent(_)));
     assert!(is_definite, "courier 3: no process has ever served the address: {response:?}");

@@ -55,7 +55,7 @@ impl LogHarness for Harness<'_> {
         let (app, network) = (subject.new_app(), Server::new(host.clone(), host.random()));
         let starts = (0..NODES).map(async |node| {
             let name = NodeName::new(format!("node{node}"));
-            let address = Address { name: name.clone(), instance: InstanceId(host.random()) };
+            let address = Address { name: name.clone(), life: InstanceId(host.random()) };
             let courier = match &subject.courier {
                 Some(connect) => connect(app.clone(), address).await,
                 None => network.connect(&host, name.clone()).1,

@@ -57,7 +57,7 @@ impl Bookmark {
             last_counted: *last_counted,
             term: *term,
             leader: leader.as_ref().map(|leader| leader.name.to_string()),
-            leader_instance: leader.as_ref().map_or(0, |leader| leader.instance.0),
+            leader_instance: leader.as_ref().map_or(0, |leader| leader.life.0),
             compare_place: self.compare_from.place,
             compare_hash: self.compare_from.hash,
         };
@@ -71,7 +71,9 @@ impl Bookmark {
             at: Point { place: message.place, hash: message.hash },
             last_counted: message.last_counted,
             term: message.term,
-            leader: message.leader.map(|name| Address { name: NodeName::new(name), instance }),
+            leader: message
+                .leader
+                .map(|name| Address { name: NodeName::new(name), life: instance }),
         };
         let compare_from = Point { place: message.compare_place, hash: message.compare_hash };
         let applied = message.applied.map(Into::into);

@@ -57,7 +57,7 @@ fn record_round_trips_and_a_changed_one_is_rejected_or_foreign() {
             assert!(is_sealed || read == record, "a changed record was accepted");
             assert_eq!(Record::new(header, &read.body()), read);
         }
-        let leader = Some(Address { name: NodeName::new("a"), instance: header.instance });
+        let leader = Some(Address { name: NodeName::new("a"), life: header.instance });
         let cursor =
             Cursor { last_counted: header.after, term: header.term, leader, ..Cursor::default() };
         let (_, took) = allocated(|| Chain::resume(cursor).read(&read));
@@ -96,10 +96,8 @@ fn bookmark_round_trips_or_is_rejected() {
         let mut choices = Choices::new(input);
         let (one, other) = (point(&mut choices), point(&mut choices));
         let (compare_from, at) = if one.place <= other.place { (one, other) } else { (other, one) };
-        let leader = Address {
-            name: NodeName::new(choices.text(9)),
-            instance: InstanceId(choices.number()),
-        };
+        let leader =
+            Address { name: NodeName::new(choices.text(9)), life: InstanceId(choices.number()) };
         let leader = choices.flip().then_some(leader);
         let cursor = Cursor { at, last_counted: choices.number(), term: choices.number(), leader };
         let bookmark = Bookmark { applied: index(&mut choices), cursor, compare_from };

@@ -87,7 +87,7 @@ impl Exchange<'_> {
         }
         let request = PeerRequest {
             name: shared.name().to_string(),
-            instance: shared.address().instance.0,
+            instance: shared.address().life.0,
             incarnation: shared.incarnation(),
             place: shared.view().cursor.at.place,
             ..request

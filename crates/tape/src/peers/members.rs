@@ -23,6 +23,9 @@ const LISTED_FOR: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 const LEFT_FOR: Duration = Duration::from_secs(30);
 
 /// A member lags when it is more places behind than this.
+///
+/// It is independent of `LAG_MAX` in `catga-cluster`, which counts Raft entries and decides when a learner gets a
+/// vote. This one only sets the reported state of a member, and an entry may take several places.
 const LAG_PLACES: u64 = 1024;
 
 /// A node of the application.
@@ -269,7 +272,7 @@ mod tests {
 
     #[test]
     fn full_table_replaces_only_the_longest_silent_unreachable_process() {
-        let address = |n: u64| Address { name: NodeName::new("node"), instance: InstanceId(n) };
+        let address = |n: u64| Address { name: NodeName::new("node"), life: InstanceId(n) };
         let (mut members, most) = (Members::new(Bytes::new()), PROCESSES_MAX as u64);
         for n in 0..most {
             members.heard(&address(most - n), PeerStatus::default(), 0, Duration::from_micros(n));

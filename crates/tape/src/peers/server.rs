@@ -70,7 +70,7 @@ async fn respond(shared: &Arc<TapeShared>, request: Bytes) -> Result<PeerRespons
         }
         _ => match assemble(shared, &request).map_err(Unanswered::Rejected)? {
             Some(body) => {
-                let from = Address { name: NodeName::new(request.name), instance };
+                let from = Address { name: NodeName::new(request.name), life: instance };
                 dispatch(shared, from, topic, body).await?
             }
             None => Bytes::new(),

@@ -63,7 +63,7 @@ pub struct Address {
     /// The name of the node.
     pub name: NodeName,
     /// Distinguishes the processes of the node.
-    pub instance: InstanceId,
+    pub life: InstanceId,
 }
 
 /// Identifies one process of a node: a random number that is drawn at its start.

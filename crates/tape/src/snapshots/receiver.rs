@@ -106,7 +106,7 @@ impl Source<'_> {
         }
         let snapshot = LogSnapshot { upto, data: data.into() };
         if let Some(pieces) = pieces {
-            let incoming = pieces.receive(snapshot.clone(), peer.instance.0).await;
+            let incoming = pieces.receive(snapshot.clone(), peer.life.0).await;
             let mut incoming = incoming.map_err(|fault| fault.to_string())?;
             while let Some(at) = incoming.wanted() {
                 let part = self.read(Some(at.piece), at.offset).await?;

@@ -8,7 +8,7 @@ use super::messages::{JoinAnswer, JoinRequest, join, read_join};
 fn answer(choices: &mut Choices<'_>) -> JoinAnswer {
     match choices.byte() % 10 {
         0 => JoinAnswer::NotLeader { leader: choices.text(30) },
-        1 => JoinAnswer::Step,
+        1 => JoinAnswer::Retry,
         2 => JoinAnswer::CatchingUp { has: choices.number(), last: choices.number() },
         3 => JoinAnswer::Learner,
         4 => JoinAnswer::Member,

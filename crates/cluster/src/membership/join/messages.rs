@@ -27,7 +27,7 @@ pub(super) enum JoinAnswer {
     /// The node is not the leader; the leader's address, if it knows one.
     NotLeader { leader: String },
     /// A step was made; request the next one.
-    Step,
+    Retry,
     /// The learner has the log up to `has`, the leader up to `last`.
     CatchingUp { has: u64, last: u64 },
     /// The node is a learner and will not become a voter.
@@ -73,7 +73,7 @@ enum Outcome {
     #[prost(string, tag = "1")]
     NotLeader(String),
     #[prost(message, tag = "2")]
-    Step(Empty),
+    Retry(Empty),
     #[prost(message, tag = "3")]
     CatchingUp(Progress),
     #[prost(message, tag = "4")]
@@ -127,7 +127,7 @@ impl JoinAnswer {
     pub(super) fn encode(self) -> Bytes {
         let outcome = match self {
             Self::NotLeader { leader } => Outcome::NotLeader(leader),
-            Self::Step => Outcome::Step(Empty {}),
+            Self::Retry => Outcome::Retry(Empty {}),
             Self::CatchingUp { has, last } => Outcome::CatchingUp(Progress { has, last }),
             Self::Learner => Outcome::Learner(Empty {}),
             Self::Member => Outcome::Member(Empty {}),
@@ -144,7 +144,7 @@ impl JoinAnswer {
         let AnswerRecord { outcome } = wire::decode(MessageKind::JoinResponse, message)?;
         match outcome {
             Some(Outcome::NotLeader(leader)) => Ok(Self::NotLeader { leader }),
-            Some(Outcome::Step(_)) => Ok(Self::Step),
+            Some(Outcome::Retry(_)) => Ok(Self::Retry),
             Some(Outcome::CatchingUp(Progress { has, last })) => Ok(Self::CatchingUp { has, last }),
             Some(Outcome::Learner(_)) => Ok(Self::Learner),
             Some(Outcome::Member(_)) => Ok(Self::Member),

@@ -17,10 +17,8 @@ async fn the_registry_has_one_secret_and_a_bounded_number_of_processes() {
     assert!(one.is_ok() && one == two, "{one:?} {two:?}");
     assert_eq!(open().prepare("three".into()).await, one);
 
-    let address = |instance| Address {
-        name: NodeName::new("it's"),
-        instance: InstanceId(u64::MAX - instance),
-    };
+    let address =
+        |instance| Address { name: NodeName::new("it's"), life: InstanceId(u64::MAX - instance) };
     for _ in 0..2 {
         registry.register(&address(0), "a:1", HOUR).await.expect("registered");
     }

@@ -12,8 +12,8 @@ use crate::agenda::failures::shortened;
 use crate::retention::RetentionQueue;
 use crate::saga::SagaId;
 use crate::saga::event::{RunStart, SagaChange, StepKind};
-use crate::saga::history::RunOutcome;
 use crate::saga::record::Blocker;
+use crate::saga::run_history::RunOutcome;
 use crate::sends::SendRecord;
 
 /// When the compensation of an external step that did not succeed is sent once more.

@@ -36,7 +36,7 @@ const TAKEOVER_WAIT: Duration = Duration::from_secs(1);
 /// Nodes may share the database. Each can fold, and the position in the database decides whose transaction counts. A
 /// node whose transaction has not counted is a standby from then on, and folds again when the position stands still, or
 /// when its callers wait for rows. So the leader folds, which answers commands.
-pub(crate) struct TableFolder {
+pub(crate) struct TableProjector {
     table: Arc<TableState>,
     store: Arc<dyn TableStore>,
     /// True while another node folds.
@@ -60,7 +60,7 @@ enum WriteOutcome {
     Failed(String),
 }
 
-impl TableFolder {
+impl TableProjector {
     pub(super) fn new(table: Arc<TableState>, store: Arc<dyn TableStore>) -> Self {
         let highest = table.stored();
         Self { table, store, is_standby: false, highest }

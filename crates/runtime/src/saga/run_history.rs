@@ -15,7 +15,7 @@ use crate::agenda::time::Time;
 
 /// The current run of a saga, folded from its events.
 #[derive(Debug, Default)]
-pub(crate) struct History {
+pub(crate) struct RunHistory {
     /// Its cursors move with the events that the run gets.
     pub(super) began: RunStart,
     pub(super) began_at: Timestamp,
@@ -67,7 +67,7 @@ pub(super) struct Completion {
     pub(super) order: u32,
 }
 
-impl History {
+impl RunHistory {
     /// Folds an event. None if it is unknown, or about a step that does not exist.
     pub(crate) fn apply(&mut self, event: SagaEvent) -> Option<()> {
         self.bytes += event.encoded_len();
