@@ -8,6 +8,8 @@ mod node;
 mod options;
 mod runner;
 mod settings;
+#[cfg(test)]
+mod tests;
 
 use std::error::Error;
 use std::fmt;
@@ -21,6 +23,7 @@ use std::thread::available_parallelism;
 use catga::tools::EventReaders;
 use catga::{Builder, Catga, Cluster, Environment, Routes};
 use catga_cli::{Program, parse_matches};
+use clap::error::ErrorKind;
 use clap::{ArgMatches, Args, FromArgMatches};
 
 use self::options::{Options, Task};
@@ -76,6 +79,9 @@ impl Launcher {
     /// description in `--help`. They cannot be required, since the commands for operators do not take them. A
     /// process that runs all nodes passes its arguments to each.
     ///
+    /// The names `nodes`, `port`, `join`, `memory`, `tls`, `with-parent` and `short-log` are reserved, and so are
+    /// those of the commands. A program that uses one exits with an error.
+    ///
     /// ```no_run
     /// /// The shop.
     /// #[derive(clap::Args)]
@@ -98,9 +104,20 @@ impl Launcher {
         cluster_id: &'static str,
         add_own: fn(clap::Command) -> clap::Command,
     ) -> (Self, ArgMatches) {
-        let command = add_own(Options::augment_args(clap::Command::new(name)));
+        let command = Options::command_with(name, add_own).unwrap_or_else(|why| {
+            clap::Error::raw(ErrorKind::ArgumentConflict, format!("{why}\n")).exit()
+        });
         let matches = parse_matches(command.clone());
-        let options = Options::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
+        (Self::from_matches(name, cluster_id, command, &matches), matches)
+    }
+
+    fn from_matches(
+        name: &'static str,
+        cluster_id: &'static str,
+        command: clap::Command,
+        matches: &ArgMatches,
+    ) -> Self {
+        let options = Options::from_arg_matches(matches).unwrap_or_else(|error| error.exit());
         let application = Application {
             command,
             cluster_id,
@@ -116,7 +133,7 @@ impl Launcher {
             title: name,
             welcome: Box::new(|_| String::new()),
         };
-        (Self { options, application }, matches)
+        Self { options, application }
     }
 
     /// Sets the function that adds the services, subscribers, schedules and limits, for a node and for
@@ -187,7 +204,7 @@ impl Launcher {
 
     /// Checks the options, and runs `task` in place of the nodes, such as a test that starts processes of its own.
     /// The task gets the number of `--nodes` and `DATA_DIR`. No file of settings is read, since its data directory
-    /// may have real data.
+    /// may have real data. `doctor` and the commands for operators run as with [`run`](Self::run), without the task.
     ///
     /// ```no_run
     /// catga_fleet::Launcher::parse("shop", "shop").run_instead(async |nodes, dir| {
@@ -202,6 +219,9 @@ impl Launcher {
         self,
         task: impl AsyncFnOnce(usize, Option<PathBuf>) -> Result<ExitCode, Box<dyn Error>>,
     ) -> ExitCode {
+        if self.options.has_tool() {
+            return self.run();
+        }
         block_on(Box::pin(async move {
             let (nodes, dir) = self.options.nodes_and_dir(&self.application)?;
             task(nodes, dir).await

@@ -131,7 +131,7 @@ impl ServerOptions {
         self
     }
 
-    /// Sets the arguments that replace `--nodes` and `--port`.
+    /// Sets the arguments that replace `--nodes` and `--port`. They come after `--with-parent` and the other options.
     ///
     /// ```
     /// let bank = catga_fleet::ServerOptions::new("shop", "data/bank").arguments(["--role", "bank"]);

@@ -121,6 +121,12 @@ impl Server {
         let mut command = Command::new(words.next().unwrap_or(program));
         command.args(words);
         command.env_remove("BIND").env_remove("CLUSTER_MEMBERS");
+        // These come first: after `--` in the arguments, they would be values.
+        command
+            .arg("--with-parent")
+            .args(options.short_log.then_some("--short-log"))
+            .args(options.join.then_some("--join"))
+            .args(options.tls.iter().flat_map(|dir| [OsStr::new("--tls"), dir.as_os_str()]));
         match (&options.arguments, &self.members) {
             (Some(arguments), _) => command.args(arguments),
             (None, None) => command.args(["--nodes", "1"]),
@@ -138,10 +144,6 @@ impl Server {
             command.env("BIND", options.host.to_string());
         }
         command
-            .arg("--with-parent")
-            .args(options.short_log.then_some("--short-log"))
-            .args(options.join.then_some("--join"))
-            .args(options.tls.iter().flat_map(|dir| [OsStr::new("--tls"), dir.as_os_str()]))
             .env("NODE_ID", &options.node)
             .env("PORT", self.port.to_string())
             .env("DATA_DIR", &options.dir);

@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use axum::http::Method;
 use matchit::InsertError;
 
-/// `matchit` panics at a path with more parameters.
+/// `matchit` panics at a path with more parameters. A wildcard does not count.
 const PARAMS_MAX: usize = 25;
 
 /// Returns what is wrong with a path on its own.
@@ -33,7 +33,8 @@ pub(crate) fn path_faults(path: &str) -> Vec<String> {
 }
 
 fn syntax_error(path: &str) -> Option<String> {
-    if path.matches('{').count() > PARAMS_MAX {
+    let has_param = |segment: &&str| after_braces(segment).any(|rest| !rest.starts_with('*'));
+    if path.split('/').filter(has_param).count() > PARAMS_MAX {
         return Some(format!("has more than {PARAMS_MAX} parameters"));
     }
     let why = match matchit::Router::new().insert(path, ()).err()? {
@@ -78,8 +79,8 @@ pub(crate) fn path_conflicts<'a>(
 
 /// True if two paths match the same requests, whatever their parameters are called.
 pub(crate) fn has_shape(path: &str, other: &str) -> bool {
-    let is_same =
-        |(one, other): (&str, &str)| one == other || one.starts_with('{') && other.starts_with('{');
+    let is_param = |segment: &str| segment.starts_with('{') && !segment.starts_with("{{");
+    let is_same = |(one, other): (&str, &str)| one == other || is_param(one) && is_param(other);
     path.split('/').count() == other.split('/').count()
         && path.split('/').zip(other.split('/')).all(is_same)
 }
@@ -99,9 +100,14 @@ const BUILT_IN: &[&str] = &[
     "/swagger-ui",
 ];
 
+/// The text after each brace that opens a parameter or a wildcard. `{{` is a literal brace.
+fn after_braces(path: &str) -> impl Iterator<Item = &str> {
+    path.split("{{").flat_map(|part| part.split('{').skip(1))
+}
+
 /// The names in the braces of a path.
 pub(crate) fn path_params(path: &str) -> impl Iterator<Item = &str> {
-    path.split('{').skip(1).filter_map(|rest| {
+    after_braces(path).filter_map(|rest| {
         let (name, _) = rest.split_once('}')?;
         Some(name.trim_start_matches('*'))
     })
@@ -116,5 +122,19 @@ mod tests {
         let params: Vec<_> = path_params("/a/{id}/b/{*rest}").collect();
         assert_eq!(params, ["id", "rest"]);
         assert_eq!(path_params("/a").count(), 0);
+    }
+
+    #[test]
+    fn wildcards_and_literal_braces_are_not_counted_as_parameters() {
+        let full = (0..PARAMS_MAX).map(|n| format!("/{{p{n}}}")).collect::<Vec<_>>().concat();
+        for end in ["", "/{*rest}", "/{{a}}"] {
+            assert_eq!(syntax_error(&format!("{full}{end}")), None, "{end}");
+        }
+        for end in ["/{a}", "/{{{a}"] {
+            let why = syntax_error(&format!("{full}{end}"));
+            assert_eq!(why.as_deref(), Some("has more than 25 parameters"), "{end}");
+        }
+        assert_eq!(path_params("/{{a}}/{id}").collect::<Vec<_>>(), ["id"]);
+        assert!(!has_shape("/{{a}}", "/{id}"));
     }
 }

@@ -7,4 +7,17 @@ pub mod order;
 pub mod routes;
 pub mod service;
 
+/// The former place of the messages and the service for callers.
+///
+/// ```
+/// # #![allow(deprecated, unused_imports)]
+/// use order_cluster::owned::{CancelOwnOrder, GetOwnOrder, OwnOrders};
+/// ```
+#[doc(hidden)]
+#[deprecated(note = "moved to `messages` and `service`")]
+pub mod owned {
+    pub use crate::messages::{CancelOwnOrder, GetOwnOrder};
+    pub use crate::service::OwnOrders;
+}
+
 pub use service::CLUSTER;

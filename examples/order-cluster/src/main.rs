@@ -1,6 +1,6 @@
 //! Starts the order service: a cluster of three processes, one node, or the crash test.
 
-mod runner;
+mod welcome;
 
 use std::process::ExitCode;
 use std::time::Duration;
@@ -53,7 +53,7 @@ fn main() -> ExitCode {
         .cluster(fast_elections)
         .reading(readers())
         .refusing("http.tokens.tenant_claim", "its customers have no tenants")
-        .welcome("The order service", runner::welcome)
+        .welcome("The order service", welcome::welcome)
         .run()
 }
 

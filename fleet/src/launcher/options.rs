@@ -105,6 +105,45 @@ pub(super) enum Task {
 }
 
 impl Options {
+    /// Returns the arguments of the program `name`: these options, and those that `add_own` adds.
+    ///
+    /// # Errors
+    /// When an option or a command of the program has the name of one of the launcher.
+    pub(super) fn command_with(
+        name: &'static str,
+        add_own: fn(clap::Command) -> clap::Command,
+    ) -> Result<clap::Command, String> {
+        let reserved = Self::augment_args(clap::Command::new(name));
+        let command = add_own(reserved.clone());
+        for option in reserved.get_arguments() {
+            let Some(long) = option.get_long() else { continue };
+            let is_same = |other: &&clap::Arg| {
+                other.get_id() == option.get_id()
+                    || other.get_long() == Some(long)
+                    || other.get_all_aliases().is_some_and(|aliases| aliases.contains(&long))
+            };
+            if command.get_arguments().filter(is_same).count() > 1 {
+                return Err(format!(
+                    "{name} cannot have an option `{long}` of its own: the launcher has `--{long}`; rename the field and \
+                     the option"
+                ));
+            }
+        }
+        for tool in reserved.get_subcommands().map(clap::Command::get_name) {
+            if command.get_subcommands().filter(|other| other.get_name() == tool).count() > 1 {
+                return Err(format!(
+                    "{name} cannot have a command `{tool}` of its own: the launcher has one; rename it"
+                ));
+            }
+        }
+        Ok(command)
+    }
+
+    /// True if the arguments name `doctor` or a command for operators.
+    pub(super) const fn has_tool(&self) -> bool {
+        self.tool.is_some()
+    }
+
     /// Determines the task from the options and the settings. Exits if options conflict.
     ///
     /// # Errors

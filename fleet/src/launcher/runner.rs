@@ -1,6 +1,7 @@
 //! Runs all nodes on this machine.
 
 use std::env;
+use std::ffi::OsString;
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
@@ -41,19 +42,33 @@ pub(super) struct Runner {
 /// Runs the nodes until a signal comes or the majority is lost, and shuts them down.
 pub(super) async fn run(application: &Application, runner: Runner) -> Outcome {
     let count = runner.members.all().len();
-    // Each node gets the arguments of this process, with those of the program. `Server` adds `--with-parent`.
-    let arguments = || env::args_os().skip(1).filter(|argument| argument != "--with-parent");
+    let arguments = || forwarded(env::args_os().skip(1));
     let options = ServerOptions::cluster_of(count, env::current_exe()?, &runner.dir).into_iter();
     let options = options.map(|options| options.verbose().arguments(arguments())).collect();
     let dir = std::path::absolute(&runner.dir).unwrap_or_else(|_| runner.dir.clone());
-    let access = match (runner.settings.has_https(), runner.settings.has_callers()) {
-        (true, _) => StatusAccess::Closed,
-        (false, true) => StatusAccess::Operator(runner.settings.variables().clone()),
-        (false, false) => StatusAccess::Open,
-    };
+    let access = status_access(&runner.settings);
     let servers = Servers::new(options, runner.members.first_port());
     let welcome = |servers: &Servers, leader| welcome(application, &runner, &dir, servers, leader);
     supervise(servers, &dir, &access, welcome).await
+}
+
+/// Returns the `arguments` that each node gets. `Server` adds the option `--with-parent`.
+pub(super) fn forwarded(arguments: impl Iterator<Item = OsString>) -> Vec<OsString> {
+    let mut is_value = false;
+    arguments
+        .filter(|argument| {
+            is_value |= argument == "--";
+            is_value || argument != "--with-parent"
+        })
+        .collect()
+}
+
+/// The status is never taken to be open: callers or a layer of the routes may refuse the request for it.
+pub(super) fn status_access(settings: &Settings) -> StatusAccess {
+    match settings.has_https() {
+        true => StatusAccess::Closed,
+        false => StatusAccess::Operator(settings.variables().clone()),
+    }
 }
 
 fn welcome(
@@ -67,7 +82,7 @@ fn welcome(
     let cluster = LocalCluster {
         ports: members.iter().map(|member| member.port).collect(),
         has_https: runner.settings.has_https(),
-        has_callers: runner.settings.has_callers(),
+        has_callers: runner.settings.serves_callers(),
     };
     let scheme = if cluster.has_https { "https" } else { "http" };
     let (title, count) = (application.title, members.len());
@@ -95,8 +110,10 @@ If a node exits on its own, its error is printed here, and the other nodes conti
 Ctrl-C drains and stops all nodes.
 "
     );
-    if cluster.has_callers {
+    if runner.settings.has_callers() {
         text.push_str("The settings have callers: send a token or an API key with each request.\n");
+    } else if cluster.has_callers {
+        text.push_str("The routes have callers: send a credential with each request.\n");
     }
     text
 }

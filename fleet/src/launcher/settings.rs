@@ -16,6 +16,7 @@ use super::Application;
 pub(super) struct Settings {
     pub(super) config: Config,
     backups: Option<Backups>,
+    routes_have_callers: bool,
 }
 
 impl Settings {
@@ -30,11 +31,17 @@ impl Settings {
         default_port: Option<u16>,
     ) -> Result<Self, Box<dyn Error>> {
         check_variables()?;
-        let mut loader = Config::loader().variables(own_variables(has_parent));
+        let all =
+            std::env::vars_os().map(|(name, value)| (name.to_string_lossy().into_owned(), value));
+        let mut loader = Config::loader().variables(own_variables(all.collect(), has_parent));
         if let Some(port) = default_port {
             loader = loader.set("http.port", port);
         }
-        let config = loader.load()?;
+        Self::check(application, loader.load()?)
+    }
+
+    /// Checks `config` against the program, and against the routes that it will serve.
+    pub(super) fn check(application: &Application, config: Config) -> Result<Self, Box<dyn Error>> {
         for setting in config.settings() {
             let refused = application.refused.iter().find(|(path, _)| *path == setting.path);
             if let (Some((path, why)), Some(origin)) = (refused, &setting.origin) {
@@ -44,11 +51,13 @@ impl Settings {
                 );
             }
         }
-        let variables = config.variables();
-        (application.routes)().check_settings(variables)?;
-        check_backup_dir(variables)?;
-        let backups = backups_from_variables(variables)?;
-        Ok(Self { config, backups })
+        let mut settings = Self { config, backups: None, routes_have_callers: false };
+        let routes = settings.routes(application);
+        settings.routes_have_callers = routes.has_callers();
+        routes.check_settings(settings.variables())?;
+        check_backup_dir(settings.variables())?;
+        settings.backups = backups_from_variables(settings.variables())?;
+        Ok(settings)
     }
 
     /// The environment, with each setting under the name of its variable.
@@ -56,7 +65,12 @@ impl Settings {
         self.config.variables()
     }
 
-    /// True if requests need a token or an API key.
+    /// True if requests need a caller, because of the settings or the routes.
+    pub(super) fn serves_callers(&self) -> bool {
+        self.routes_have_callers || self.has_callers()
+    }
+
+    /// True if the settings have tokens or API keys.
     pub(super) fn has_callers(&self) -> bool {
         self.has("http.tokens.issuer") || self.has("http.api_keys.file")
     }
@@ -89,24 +103,30 @@ impl Settings {
 
 /// The variables of the process that concern this service. Those of a journal on servers and `CLUSTER_ID` belong to
 /// other programs.
-fn own_variables(has_parent: bool) -> Vec<(String, OsString)> {
+pub(super) fn own_variables(
+    mut variables: Vec<(String, OsString)>,
+    has_parent: bool,
+) -> Vec<(String, OsString)> {
+    const KEYS: &str = "CATGA__LIMITS__KEYS";
     let is_own = |(name, _): &(String, OsString)| {
         let name = visible_name(name).to_ascii_uppercase();
         let of_servers = ["JOURNAL__", "NATS__", "REDIS__", "POSTGRES__"];
         let is_parent_dir = has_parent && name.replace('_', "").ends_with("NODEDATADIR");
         name != "CLUSTER_ID" && !is_parent_dir && !of_servers.iter().any(|it| name.starts_with(it))
     };
-    let all = std::env::vars_os().map(|(name, value)| (name.to_string_lossy().into_owned(), value));
-    let mut variables: Vec<_> = all.filter(is_own).collect();
-    let process = Environment::of_process();
+    variables.retain(is_own);
+    let process = Environment::from_iter(variables.clone());
     // An entrypoint may have read a secret from its file into the variable.
     variables.retain(|(name, _)| {
         !matches!(name.strip_suffix("_FILE"), Some(plain @ ("ADMIN_TOKEN" | "CLUSTER_SECRET")) if process.is_set(plain))
     });
     // As a variable, `KEYS_MAX` overrides `limits.keys` in the file.
-    if let Ok(Some(keys)) = keys_max(&process) {
+    if let Ok(Some(keys)) = keys_max(&process)
+        && !process.is_set(KEYS)
+    {
         let keys = i32::try_from(keys.get()).unwrap_or(i32::MAX);
-        variables.insert(0, ("CATGA__LIMITS__KEYS".to_owned(), keys.to_string().into()));
+        // As the last one, it replaces a blank variable.
+        variables.push((KEYS.to_owned(), keys.to_string().into()));
     }
     variables
 }

@@ -21,7 +21,7 @@ pub enum StatusAccess {
     Closed,
 }
 
-/// How long nodes with callers are asked for their leader.
+/// How long an operator asks the nodes for their leader.
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(10);
 
 const REQUEST_TIMEOUT: Duration = Duration::from_millis(500);
@@ -31,7 +31,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Returns the index of the leader; none if the nodes do not show their status to this process.
 ///
 /// # Errors
-/// When nodes without callers have no leader in time.
+/// When nodes with an open status have no leader in time.
 pub(super) async fn find(
     servers: &Servers,
     access: &StatusAccess,
@@ -43,10 +43,14 @@ pub(super) async fn find(
     };
     let search = async {
         loop {
+            let mut leaders = Vec::new();
             for (index, server) in servers.all().iter().enumerate() {
-                if status(server, variables).await.is_some_and(|status| status.is_leader) {
-                    return index;
-                }
+                let leader = status(server, variables).await.filter(|status| status.is_leader);
+                leaders.extend(leader.map(|status| (status.term, index)));
+            }
+            // A deposed leader may still report itself, with an older term.
+            if let Some((_, index)) = leaders.into_iter().max() {
+                return index;
             }
             sleep(POLL_INTERVAL).await;
         }
@@ -57,8 +61,10 @@ pub(super) async fn find(
 /// Requests the status with the admin token of the variables, or with the token that the node has created.
 async fn status(server: &Server, variables: &Environment) -> Option<Status> {
     let token = variables.secret("ADMIN_TOKEN").ok()?;
-    let token = token.or_else(|| read_text(&server.options().dir.join(TOKEN_FILE)).ok())?;
-    let call =
-        Call::get("/cluster/status").header("authorization", format!("Bearer {}", token.trim()));
+    let token = token.or_else(|| read_text(&server.options().dir.join(TOKEN_FILE)).ok());
+    let mut call = Call::get("/cluster/status");
+    if let Some(token) = token {
+        call = call.header("authorization", format!("Bearer {}", token.trim()));
+    }
     Client::new(vec![server.address()]).timeout(REQUEST_TIMEOUT).send(&call).await.ok()?.json()
 }

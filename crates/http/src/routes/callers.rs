@@ -58,6 +58,16 @@ impl Routes {
         self
     }
 
+    /// True if [`callers`](Self::callers) was called. Callers in the settings do not count.
+    ///
+    /// ```
+    /// assert!(!catga_http::Routes::new("Shop").has_callers());
+    /// ```
+    #[must_use]
+    pub fn has_callers(&self) -> bool {
+        self.access.has_callers()
+    }
+
     /// Declares that no two tenants have a caller with the same id, so that [`caller_is`](crate::Route::caller_is)
     /// needs no [`tenant_is`](crate::Route::tenant_is) beside it.
     pub fn ids_are_global(mut self) -> Self {

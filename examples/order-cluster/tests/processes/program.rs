@@ -107,8 +107,9 @@ impl Program {
         options: &[&str],
         variables: &[(&str, &str)],
     ) -> Self {
-        let mut command = command(PROGRAM, options, variables, Some(dir.path()));
-        command.args(["--port", &port.to_string()]);
+        let mut command =
+            command(PROGRAM, &["--port", &port.to_string()], variables, Some(dir.path()));
+        command.args(options);
         Self::spawn(command, port, dir.path().to_owned(), None)
     }
 

@@ -50,3 +50,11 @@ fn a_starting_node_allows_the_origins_of_the_file() {
         assert_eq!(answer.header("access-control-allow-origin"), is_allowed.then_some(origin));
     }
 }
+
+#[test]
+fn all_nodes_start_if_the_arguments_end_with_two_dashes() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let mut runner = Program::spawn_all(&dir, free_port(3), &["--nodes", "3", "--"], &[]);
+    let output = runner.read_until("Ctrl-C drains");
+    assert!(output.contains("   leader\n"), "{output}");
+}

@@ -1,0 +1,92 @@
+//! Programs that use the launcher in other ways than the order service.
+
+use std::cell::Cell;
+use std::ffi::OsString;
+use std::process::ExitCode;
+
+use catga::http::{ApiKeys, Principal};
+use catga::{Config, Routes};
+use clap::{Arg, Command};
+
+use super::Launcher;
+use super::options::Options;
+use super::runner::{forwarded, status_access};
+use super::settings::{Settings, own_variables};
+use crate::StatusAccess;
+
+fn launcher(arguments: &[&str]) -> Launcher {
+    let command = Options::command_with("shop", |command| command).expect("no own options");
+    let matches = command.clone().try_get_matches_from(arguments).expect("valid arguments");
+    Launcher::from_matches("shop", "shop", command, &matches)
+}
+
+fn config(text: &str, variables: &[(&str, &str)]) -> Config {
+    let all = variables.iter().map(|&(name, value)| (name.to_owned(), OsString::from(value)));
+    let variables = own_variables(all.collect(), false);
+    Config::loader().text(text).variables(variables).load().expect("valid settings")
+}
+
+#[test]
+fn the_status_of_routes_with_callers_is_read_as_an_operator() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let keys = dir.path().join("keys.toml");
+    ApiKeys::add(&keys, &Principal::new("ann")).expect("it is added");
+    let routes = move || Routes::new("Shop").callers(ApiKeys::in_file(&keys).expect("keys"));
+    let shop = launcher(&["shop"]).routes(routes);
+    let settings = Settings::check(&shop.application, config("", &[])).expect("they fit");
+    assert!(matches!(status_access(&settings), StatusAccess::Operator(_)));
+    assert!(settings.serves_callers() && !settings.has_callers());
+}
+
+#[test]
+fn settings_are_checked_against_the_routes_that_are_served() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let keys = dir.path().join("keys.toml");
+    ApiKeys::add(&keys, &Principal::new("ann")).expect("it is added");
+    let shop = launcher(&["shop"])
+        .routes(|| unreachable!("these routes are not served"))
+        .routes_of_callers(|| Routes::new("Shop"));
+    let text = format!("http.api_keys.file = '{}'", keys.display());
+    Settings::check(&shop.application, config(&text, &[])).expect("they fit");
+}
+
+#[test]
+fn values_are_forwarded_even_if_they_look_like_options() {
+    let arguments = ["--with-parent", "--", "--with-parent"].map(OsString::from);
+    assert_eq!(forwarded(arguments.into_iter()), ["--", "--with-parent"]);
+}
+
+#[test]
+fn reserved_names_are_rejected() {
+    let error = |add: fn(Command) -> Command| Options::command_with("shop", add).err();
+    for (error, name) in [
+        (error(|it| it.arg(Arg::new("port").long("bank-port"))), "`--port`"),
+        (error(|it| it.arg(Arg::new("count").long("nodes"))), "`--nodes`"),
+        (error(|it| it.arg(Arg::new("secure").long("secure").alias("tls"))), "`--tls`"),
+        (error(|it| it.subcommand(Command::new("doctor"))), "`doctor`"),
+    ] {
+        assert!(error.is_some_and(|error| error.contains(name)), "{name}");
+    }
+    assert_eq!(error(|it| it.arg(Arg::new("bank").long("bank"))), None);
+}
+
+#[test]
+fn a_command_runs_in_place_of_the_task() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let has_run = Cell::new(false);
+    let shop = launcher(&["shop", "verify", dir.path().to_str().expect("Unicode")]);
+    let _code = shop.run_instead(async |_, _| {
+        has_run.set(true);
+        Ok(ExitCode::SUCCESS)
+    });
+    assert!(!has_run.get());
+}
+
+#[test]
+fn keys_max_counts_unless_the_setting_has_a_value() {
+    let name = Config::variable_of("limits.keys").expect("a setting");
+    for (value, expected) in [("", "5000000"), (" ", "5000000"), ("7000", "7000")] {
+        let config = config("", &[("KEYS_MAX", "5000000"), ("CATGA__LIMITS__KEYS", value)]);
+        assert_eq!(config.variables().text(name).expect("text").as_deref(), Some(expected));
+    }
+}
