@@ -112,10 +112,10 @@ impl<T: Clone> ChunkedQueue<T> {
         if elements.len() >= 2 * CHUNK {
             let rest = elements.split_off(CHUNK);
             self.chunks.insert(chunk + 1, Arc::new(rest));
-            let first = self.chunks.front().map_or(0, |first| first.len());
-            if chunk == 0 && self.removed == first {
+            // The removed elements may reach into the second half.
+            if chunk == 0 && self.removed >= CHUNK {
                 self.chunks.pop_front();
-                self.removed = 0;
+                self.removed -= CHUNK;
             }
         }
     }
@@ -194,5 +194,19 @@ mod tests {
         assert_eq!(queue.front(), Some(&((CHUNK as u64 - 2) * 10_000 + 1)));
         assert_eq!(queue.len(), CHUNK + 1);
         assert_eq!(queue.iter().count(), queue.len());
+    }
+
+    #[test]
+    fn a_queue_of_constant_length_survives_insertions_before_its_last_element() {
+        let (mut queue, mut model) = (ChunkedQueue::default(), VecDeque::from([u64::MAX]));
+        queue.push_back(u64::MAX);
+        for key in 0..5 * CHUNK as u64 {
+            queue.insert(queue.search(&key, |it| *it).expect_err("it is new"), key);
+            model.insert(model.len() - 1, key);
+            if model.len() > 10 {
+                assert_eq!(queue.pop_front(), model.pop_front(), "after {key}");
+            }
+            assert!(queue.iter().eq(&model), "after {key}");
+        }
     }
 }
