@@ -101,6 +101,8 @@ pub struct DeliveryProbe {
 struct State {
     /// Items whose deliveries fail.
     broken: BTreeSet<u64>,
+    /// Follows the error of a failed delivery.
+    error_detail: String,
     /// Node and item whose deliveries block.
     held: Option<(&'static str, u64)>,
     /// Subscribers are slow and fail at random.
@@ -129,6 +131,11 @@ impl DeliveryProbe {
     /// Creates a probe without failures.
     pub fn new(host: &Arc<VirtualHost>) -> Arc<Self> {
         Arc::new(Self { host: host.clone(), state: Mutex::default(), opened: Notify::new() })
+    }
+
+    /// Appends `detail` to the errors of deliveries.
+    pub fn set_error_detail(&self, detail: String) {
+        self.lock().error_detail = detail;
     }
 
     /// Makes deliveries fail for exactly these items.
@@ -202,7 +209,7 @@ impl DeliveryProbe {
         if self.lock().broken.contains(&number)
             || (random_faults && self.host.random().is_multiple_of(5))
         {
-            return Err(format!("{number} cannot be handled"));
+            return Err(format!("{number} cannot be handled{}", self.lock().error_detail));
         }
         Ok(())
     }

@@ -10,6 +10,7 @@ use super::outcome::{DeliveryOutcome, StopReason};
 use super::ownership_epoch::OwnershipEpoch;
 use super::progress::SubscriberProgress;
 use super::records::{CATEGORY, decode_position, encode_position};
+use crate::agenda::failures::shortened;
 
 const RETRY: &str = "catga.dead-letter.retry-requested";
 const DISCARD: &str = "catga.dead-letter.discard-requested";
@@ -101,7 +102,7 @@ impl OwnershipEpoch<'_> {
             },
         };
         if let Some(failed) = next.queue_mut().get_mut(position) {
-            (failed.attempts, failed.last_error) = (attempts, error);
+            (failed.attempts, failed.last_error) = (attempts, shortened(&error));
             failed.at = self.wall_time();
         }
         self.progress = next;
