@@ -65,11 +65,11 @@ impl Call {
         self
     }
 
-    fn request(&self) -> Result<Request<Full<Bytes>>, http::Error> {
+    fn request(&self, host: &str) -> Result<Request<Full<Bytes>>, http::Error> {
         let mut request = Request::builder()
             .method(self.method.clone())
             .uri(&self.path)
-            .header(header::HOST, "localhost");
+            .header(header::HOST, host);
         if self.method == Method::POST {
             request = request.header(header::CONTENT_TYPE, "application/json");
         }
@@ -138,6 +138,8 @@ pub struct Client {
     /// The index of the current server.
     current: usize,
     connection: Option<Connection>,
+    /// The value of the header `Host`.
+    host: String,
     timeout: Duration,
     tls: Option<Tls>,
 }
@@ -166,7 +168,20 @@ impl Client {
         assert!(!servers.is_empty(), "a client needs a server");
         // Longer than the 10 s after which the service itself fails a request.
         let timeout = Duration::from_secs(15);
-        Self { servers, current: 0, connection: None, timeout, tls: None }
+        Self {
+            servers,
+            current: 0,
+            connection: None,
+            host: "localhost".to_owned(),
+            timeout,
+            tls: None,
+        }
+    }
+
+    /// Sets the header `Host`, by which a proxy chooses the server.
+    pub(crate) fn host(mut self, host: &str) -> Self {
+        self.host = host.to_owned();
+        self
     }
 
     /// Uses HTTPS, and trusts the CAs of the system or of `SSL_CERT_FILE` to certify `host`.
@@ -222,7 +237,7 @@ impl Client {
     }
 
     async fn exchange(&mut self, call: &Call) -> Result<Answer, RequestError> {
-        let request = call.request().map_err(RequestError::InvalidRequest)?;
+        let request = call.request(&self.host).map_err(RequestError::InvalidRequest)?;
         let mut kept = self.connection.take();
         if let Some(connection) = &mut kept
             && connection.sender.ready().await.is_err()

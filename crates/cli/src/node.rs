@@ -30,8 +30,9 @@ pub(crate) struct NodeApi {
 impl NodeApi {
     /// The API of the node at `at`, with a timeout for each request.
     pub(crate) async fn new(at: &str, timeout: Duration) -> Result<Self, String> {
-        let mut client = Client::new(resolve(at).await?).timeout(timeout);
-        if let (true, address) = split(at)? {
+        let (is_https, address) = split(at)?;
+        let mut client = Client::new(resolve(at).await?).host(address).timeout(timeout);
+        if is_https {
             let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
             client = client.https(host.trim_matches(['[', ']']))?;
         }
@@ -223,5 +224,22 @@ mod tests {
         assert_eq!(first_accepting(&both).await, both[1]);
         drop(open);
         assert_eq!(first_accepting(&both).await, both[0]);
+    }
+
+    #[tokio::test]
+    async fn a_request_names_the_host_of_the_address() {
+        use std::io::{BufRead, BufReader};
+
+        let listener = std::net::TcpListener::bind(("127.0.0.1", 0)).expect("it listens");
+        let at = listener.local_addr().expect("it has an address").to_string();
+        let server = std::thread::spawn(move || {
+            let (stream, _) = listener.accept().expect("a connection");
+            let lines = BufReader::new(stream).lines().map_while(Result::ok);
+            lines.take_while(|line| !line.is_empty()).collect::<Vec<_>>()
+        });
+        let mut api = NodeApi::new(&at, Duration::from_secs(15)).await.expect("an address");
+        api.send(&Call::get("/livez")).await.expect_err("the server closes the connection");
+        let head = server.join().expect("it has read the request");
+        assert!(head.contains(&format!("host: {at}")), "{head:?}");
     }
 }
