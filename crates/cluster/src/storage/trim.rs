@@ -21,7 +21,8 @@ impl RaftLog {
             self.raft.trigger().snapshot().await.map_err(stopped)?;
             let built = snapshots.wait_until(covers);
             match Rt::select2(built, Rt::sleep(self.options.snapshot_timeout)).await {
-                Select2::First(_) => break,
+                Select2::First(Ok(_)) => break,
+                Select2::First(Err(_)) => return Err(stopped(Fatal::Stopped)),
                 Select2::Second(()) => {}
             }
             if self.stopped.load(Ordering::Acquire) {

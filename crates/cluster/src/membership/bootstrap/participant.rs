@@ -29,7 +29,7 @@ struct Inner {
     /// The initial membership on disk. Locked only to read or replace it.
     initial: Mutex<Option<InitialMembership>>,
     /// Held while the initial membership is written.
-    write_lock: tokio::sync::Mutex<()>,
+    write_lock: Arc<tokio::sync::Mutex<()>>,
     /// Notifies when an initial membership was adopted.
     adopted: watch::Sender<()>,
 }
@@ -51,7 +51,7 @@ impl Bootstrap {
         members.sort();
         members.dedup();
         let initial = InitialMembership::read(&*files, &path)?;
-        let (write_lock, adopted) = (tokio::sync::Mutex::default(), watch::Sender::default());
+        let (write_lock, adopted) = (Arc::default(), watch::Sender::default());
         let inner = Inner {
             host,
             me,
@@ -119,7 +119,7 @@ impl Bootstrap {
     pub(crate) async fn adopt(&self, initial: &InitialMembership) -> Result<(), BootstrapError> {
         let inner = &self.0;
         inner.check(initial)?;
-        let _guard = inner.write_lock.lock().await;
+        let guard = Arc::clone(&inner.write_lock).lock_owned().await;
         let held = inner.lock().clone();
         match held {
             Some(held) if held == *initial => return Ok(()),
@@ -132,13 +132,14 @@ impl Bootstrap {
         let (done, written) = oneshot::channel();
         let (this, new) = (Arc::clone(inner), initial.clone());
         let write = async move {
-            // The caller may have been dropped.
-            let _ = done.send(new.write(&*this.files, &this.path).await);
+            // The caller may have been dropped. The lock is held until the write ends even then.
+            let _ = done.send((new.write(&*this.files, &this.path).await, guard));
         };
         // On a thread of its own, since it waits for the disk and peers must get answers meanwhile.
         drop(inner.host.spawn_thread("bootstrap", Box::pin(write)));
         let aborted = |_| std::io::Error::other("writing the initial membership was aborted");
-        written.await.map_err(aborted).map_err(|error| inner.io(error))??;
+        let (written, _guard) = written.await.map_err(aborted).map_err(|error| inner.io(error))?;
+        written?;
         *inner.lock() = Some(initial.clone());
         inner.adopted.send_replace(());
         Ok(())

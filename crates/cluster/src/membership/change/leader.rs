@@ -15,7 +15,7 @@ use super::messages::StepOutcome;
 use crate::membership::join::lag;
 use crate::raft::leader_retry::STEP_TIMEOUT;
 use crate::raft::leadership::leadership_confirmed;
-use crate::raft::leadership_transfer::{LeadershipTransfer, is_reachable};
+use crate::raft::leadership_transfer::{LeadershipTransfer, TransferOutcome, is_reachable};
 use crate::{NodeId, Rt, TypeConfig};
 
 impl MembershipChanger {
@@ -151,9 +151,10 @@ impl MembershipChanger {
     /// none.
     pub(crate) async fn yield_leadership(&self) {
         match self.leadership_transfer().run(|id| !self.full_peers.contains(id)).await {
-            Ok(outcome) => {
-                tracing::warn!(?outcome, "the leader's disk is full: leadership transferred")
+            Ok(TransferOutcome::Transferred(to)) => {
+                tracing::warn!(%to, "the leader's disk is full: leadership transferred")
             }
+            Ok(TransferOutcome::NotLeader | TransferOutcome::OnlyVoter) => {}
             Err(fault) => {
                 tracing::debug!(%fault, "the leader's disk is full, and no voter can take over")
             }
