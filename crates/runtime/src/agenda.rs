@@ -1,5 +1,5 @@
-//! The agenda: the sends and sagas that are due now or later. Their owner runs what is due: the leader, or
-//! a balanced node that has the handler which the leader lacks.
+//! The agenda: the sends and sagas that are due now or later. Their owner runs them. The owner is the leader, or a
+//! balanced node if the leader lacks the handler.
 //!
 //! Each such job has one record with its state, and [pointers](pointer) that sort by time. Every effect of a job has
 //! the condition that its record is unchanged, so two owners never both proceed. `docs/internals/agenda.md` describes
@@ -40,7 +40,7 @@ use crate::schedule::{CheckedSchedule, LATE_MAX_MS};
 /// The value of a watermark that serves as a signal.
 const SIGNALLED: Offset = Offset(1);
 
-/// What a node needs to run sends, schedules and sagas.
+/// The shared state with which a node runs sends, schedules and sagas.
 pub(crate) struct Agenda {
     pub(crate) committer: Arc<Committer>,
     pub(crate) catalog: Catalog,
@@ -49,7 +49,7 @@ pub(crate) struct Agenda {
     pub(crate) metrics: AgendaMetrics,
     pub(crate) hook: Option<Arc<dyn SagaHook>>,
     pub(crate) handovers: Handovers,
-    /// True while a stream waits for the time at which it is forgotten.
+    /// True while a stream is scheduled to be forgotten.
     pub(crate) waits_to_forget: AtomicBool,
     warnings: Mutex<Warnings>,
     callers_released: Watermark,
@@ -57,7 +57,7 @@ pub(crate) struct Agenda {
     stopped: Watermark,
 }
 
-/// What the agenda adds to the health of the node.
+/// The health warnings of the agenda.
 #[derive(Default)]
 pub(crate) struct Warnings {
     /// Empty unless this node leads.
@@ -65,7 +65,7 @@ pub(crate) struct Warnings {
     /// The schedules that are due and not sent yet, with the wall time of the occurrence.
     pub(crate) due_schedules: BTreeMap<String, u64>,
     pub(crate) rehearsal: Option<String>,
-    /// What keeps the leader from forgetting events.
+    /// Why the leader cannot forget events.
     pub(crate) retention: Option<String>,
 }
 
@@ -94,7 +94,7 @@ impl Agenda {
         })
     }
 
-    /// Starts no more attempts, and waits until the results of the running ones are recorded.
+    /// Stops starting attempts, and waits until the results of running attempts are recorded.
     pub(crate) async fn stop(&self) {
         self.release_callers();
         self.draining.advance(SIGNALLED);
@@ -105,7 +105,7 @@ impl Agenda {
         self.callers_released.advance(SIGNALLED);
     }
 
-    /// Ready once callers must not wait for the answers of sagas any more.
+    /// Ready once callers must stop waiting for the answers of sagas.
     pub(crate) async fn callers_released(&self) {
         self.callers_released.reach(SIGNALLED).await;
     }

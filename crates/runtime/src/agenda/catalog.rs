@@ -24,7 +24,7 @@ pub(crate) type AttemptResult = Result<StepResult, AttemptError>;
 
 /// Runs a handler that takes a `Tx`, and commits other writes in the same effect.
 pub(crate) trait JoinedHandler: Send + Sync + 'static {
-    /// Returns the offset of the effect, or why there is none. A failed effect may still count.
+    /// Returns the offset of the effect. After an error, the effect may still be recorded.
     fn try_joined<'a>(
         &'a self,
         payload: &'a Bytes,
@@ -55,7 +55,7 @@ type RunPlain = dyn Fn(Bytes, Context, Offset) -> BoxFuture<'static, AttemptResu
 type StartSaga = dyn Fn(Bytes, SagaInfo) -> Driver + Send + Sync;
 
 pub(crate) enum Handler {
-    /// It has a [`JoinedHandler`], once the journal is open.
+    /// Runs through a [`JoinedHandler`], which is registered once the journal is open.
     Durable,
     Plain(Box<RunPlain>),
     Saga(Box<StartSaga>),
@@ -64,12 +64,12 @@ pub(crate) enum Handler {
 pub(crate) struct CatalogEntry {
     pub(crate) handler: Handler,
     pub(crate) schemas: CommandSchemas,
-    /// See [`reply_since`], which asks for each past version.
+    /// Caches [`reply_since`], which iterates over all past versions.
     pub(crate) reply_since: LazyLock<u32>,
     check: fn(&[u8]) -> Result<(), String>,
     /// Describes an encoded rejection.
     pub(crate) rejection: fn(&[u8]) -> String,
-    /// Encodes a command that an operator gives.
+    /// Encodes a command from the JSON of an operator.
     pub(crate) from_json: fn(&str) -> Result<EncodedCommand, Fault>,
 }
 

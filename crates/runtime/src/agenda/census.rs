@@ -16,7 +16,7 @@ use crate::sends::{self, SendRecord};
 
 const PAUSE_MIN: Duration = Duration::from_secs(1);
 
-/// The pause for each record that was counted, so that counting takes a few percent of a core at most.
+/// The pause per counted record, so that counting takes a few percent of a core at most.
 const PAUSE_PER_RECORD: Duration = Duration::from_micros(50);
 
 const HELD: &str = "sends, schedules and sagas of a restored backup that are held until `resume`";
@@ -31,7 +31,7 @@ struct Census {
     problems: BTreeMap<&'static str, (usize, String)>,
 }
 
-/// Counts after each change, until a read fails.
+/// Recounts the jobs after each change, until a read fails.
 pub(super) async fn run(agenda: &Agenda) -> Result<(), Fault> {
     let committer = &agenda.committer;
     let watched = [saga::PREFIX, sends::PREFIX, schedule::PREFIX, RESUMED];
@@ -52,7 +52,7 @@ pub(super) async fn run(agenda: &Agenda) -> Result<(), Fault> {
     }
 }
 
-/// Removes what this node has reported as the leader.
+/// Clears the metrics and warnings that this node reported as the leader.
 pub(super) fn clear(agenda: &Agenda) {
     agenda.metrics.sagas.clear();
     agenda.metrics.sends.clear();

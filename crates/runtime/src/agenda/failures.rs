@@ -10,18 +10,18 @@ use crate::commit::Committer;
 pub(crate) const BACKOFF: Backoff =
     Backoff::new(Duration::from_millis(100), Duration::from_secs(60));
 
-/// The failed attempts from which the health of the leader names a send or a step.
+/// The number of failed attempts at which the leader's health warns about a send or a step.
 const WARN_ATTEMPTS: u32 = 10;
 
 /// The most characters of an error that a record keeps.
 const ERROR_CHARS_MAX: usize = 500;
 
-/// The failed attempts at a send or a step. They are recorded, so that the wait for the next one takes no memory.
+/// The failed attempts at a send or a step. They are recorded, so that waiting for a retry takes no memory.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Failures {
     #[prost(uint32, tag = "1")]
     pub(crate) attempts: u32,
-    /// The journal time of the first one.
+    /// The journal time of the first failure.
     #[prost(uint64, tag = "2")]
     since_ms: u64,
     #[prost(string, tag = "3")]
@@ -44,7 +44,7 @@ impl Failures {
         failing < committer.limits.retry_period
     }
 
-    /// Sets the time of the next attempt, after one that does not count.
+    /// Schedules the next attempt without counting a failure.
     pub(crate) fn postpone(&mut self, error: &str, wait: Duration, committer: &Committer) {
         self.next_attempt = Now::of(committer).after(wait);
         self.last_error = shortened(error);

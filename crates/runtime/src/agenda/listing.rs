@@ -7,7 +7,7 @@ use serde::Serialize;
 use super::stored::decode;
 use crate::race::yield_now;
 
-/// The records that are read at once.
+/// The number of records per read.
 const PAGE: usize = 256;
 
 /// The most items of a [`Listing`].
@@ -41,7 +41,7 @@ pub(crate) struct ScannedRecord<T> {
 }
 
 impl<'a> RecordScan<'a> {
-    /// A scan from the name `from` on.
+    /// Starts a scan at the name `from`.
     pub(crate) fn new(journal: &'a dyn Journal, prefix: &'a str, from: &str) -> Self {
         let next = Some(format!("{prefix}{from}"));
         Self { journal, prefix, page: Vec::new().into_iter(), next, is_first: true }
@@ -68,7 +68,7 @@ impl<'a> RecordScan<'a> {
         }
     }
 
-    /// Lists the first `limit` records for which `item` returns one.
+    /// Lists the first `limit` records for which `item` returns `Some`.
     pub(crate) async fn list<T: Message + Default, I>(
         mut self,
         limit: usize,

@@ -24,13 +24,13 @@ use crate::race::unless;
 use crate::saga::EventWaits;
 use crate::{saga, sends};
 
-/// The time without a fault after which the backoff of a task begins anew.
+/// The time without a fault after which the backoff of a task is reset.
 const RECOVERED: Duration = Duration::from_secs(10);
 
-/// The most journal time that a crash loses while a timer waits. Only entries record it.
+/// How often the journal time is recorded while a timer waits. A crash loses the time since the last entry.
 const RECORD_TIME_INTERVAL: Duration = Duration::from_secs(60);
 
-/// The owner of the agenda for as long as this node owns the same jobs.
+/// Runs the jobs of this node. It is replaced when their ownership changes.
 pub(crate) struct Owner {
     pub(crate) agenda: Arc<Agenda>,
     event_waits: EventWaits,
@@ -41,7 +41,7 @@ pub(crate) struct Owner {
 }
 
 impl Agenda {
-    /// Owns the agenda whenever this node has jobs to run, until it drains or is outdated.
+    /// Runs an `Owner` whenever this node owns jobs, until the node drains or is outdated.
     pub(crate) async fn run(self: Arc<Self>) {
         let _stopped = SignalOnDrop(&self.stopped);
         let (committer, journal) = (&self.committer, &self.committer.journal);
@@ -88,7 +88,7 @@ impl Agenda {
             if host.now() > started + RECOVERED {
                 failures = 0;
             }
-            // Each change of the leader fails all effects in flight once.
+            // The first failure is not logged: each leader change fails all effects in flight.
             if failures > 0 {
                 tracing::warn!(task, subject, error, "a task of the agenda failed; trying again");
             }
@@ -116,10 +116,10 @@ impl Owner {
         let (owner, agenda) = (&self, &*self.agenda);
         let committer = &agenda.committer;
         if let Some(context) = committer.forward_context().filter(|_| !committer.leads()) {
-            // So that no job runs again that its former owner has completed.
+            // Catch up first, so that jobs completed by the former owner do not run again.
             agenda.retrying(("catching up", ""), || confirmed_head(context)).await;
         }
-        // So that no job starts on a node that is outdated by what it has just applied.
+        // The entries just applied may make this node outdated. It must start no job then.
         agenda.retrying(("registrations", ""), || committer.confirm_release()).await;
         let owns_sagas = committer.owns(Workload::Sagas);
         let _handovers = owns_sagas.then(|| agenda.handovers.open(committer.limits.sagas_running));
@@ -161,8 +161,8 @@ impl Owner {
         self.record_time(scanners.as_flattened()).await;
     }
 
-    /// Commits an empty effect if a timer may wait, in the journal or in a running saga. Streams wait to be forgotten for
-    /// weeks, so they count only at a shutdown.
+    /// Records the journal time with an empty effect if a timer may be pending, in the journal or in a running saga.
+    /// Streams that are scheduled to be forgotten wait for weeks, so they trigger this only at shutdown.
     async fn record_time(&self, scanners: &[Scanner<'_>]) {
         let forgets =
             self.agenda.is_draining() && self.agenda.waits_to_forget.load(Ordering::Relaxed);
@@ -174,7 +174,7 @@ impl Owner {
         }
     }
 
-    /// Gives a due pointer to the worker of its job, which it starts if there is none.
+    /// Posts a due pointer to the worker of its job. Spawns the worker if there is none.
     pub(super) async fn dispatch(self: &Arc<Self>, kind: JobKind, job: &str, pointer: &StreamName) {
         let Some(mailbox) = self.workers(kind).post(job, pointer).await else { return };
         let owner = Arc::clone(self);

@@ -1,4 +1,4 @@
-//! Pointers: empty records whose keys, `catga.agenda/KIND/CLOCK/TIME/NONCE/JOB`, say when a job needs its worker.
+//! Pointers: empty records whose keys, `catga.agenda/KIND/CLOCK/TIME/NONCE/JOB`, say when a job is due.
 
 use std::fmt::Write;
 

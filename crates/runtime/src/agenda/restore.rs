@@ -1,4 +1,5 @@
-//! The jobs of a restored backup are held until an operator resumes them, so that a copy for tests charges no customer.
+//! The jobs of a restored backup are held until an operator resumes them, so that a test copy has no side effects,
+//! such as charging a customer.
 
 use catga_core::{Fault, StreamName};
 
@@ -7,7 +8,7 @@ use super::stored::{encode, read};
 use crate::Node;
 use crate::commit::Writes;
 
-/// The record with the incarnation in which an operator has resumed the jobs of former ones.
+/// The key of the record that stores the incarnation in which an operator resumed the restored jobs.
 pub(crate) const RESUMED: &str = "catga.agenda/resumed";
 
 impl Agenda {

@@ -11,10 +11,10 @@ use super::restore::RESUMED;
 use super::time::{Clock, Now, Time};
 use crate::race::{unless, yield_now};
 
-/// The pointers that are read at once.
+/// The number of pointers per read.
 const PAGE: usize = 64;
 
-/// The longest sleep before the next pointer is read again, since it may be gone.
+/// The longest sleep before the next pointer is read again, since it may have been deleted.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(600);
 
 /// Reads the pointers of one kind and clock in order, and dispatches each when it is due.
@@ -37,7 +37,7 @@ impl<'o> Scanner<'o> {
         let journal = &committer.journal;
         let (pointers, resumed) =
             (journal.watch_records(&self.prefix), journal.watch_records(RESUMED));
-        // All pointers below it are dispatched; none if all are.
+        // All pointers below the cursor are dispatched. `None` means that no pointer is left.
         let mut cursor = Some(self.prefix.clone());
         loop {
             let held_ones = resumed.take_lowest().map(|_| self.prefix.clone());

@@ -7,7 +7,7 @@ use catga_core::{Format, ReadPast, Request, Wire, panic_message, read_back};
 
 use super::stored::StoredCommand;
 
-/// Encodes a payload of a past schema in the current one; none if its version is no past schema.
+/// Encodes a payload of a past schema in the current one; none if the version has no past schema.
 type Upcast = fn(u32, &[u8]) -> Option<Result<Bytes, String>>;
 
 /// The current and the past schemas of a command.
@@ -16,7 +16,7 @@ pub(crate) struct CommandSchemas {
     /// The version of the command in this build.
     pub(crate) version: u32,
     pub(crate) digest: fn(&[u8]) -> u64,
-    /// Encodes a command again, with the defaults of the fields that it lacks.
+    /// Re-encodes a command, filling in the defaults of missing fields.
     completed: fn(&[u8]) -> Result<Bytes, String>,
     past_command: Upcast,
     past_reply: Upcast,
@@ -44,7 +44,7 @@ impl CommandSchemas {
             .map_err(|why| format!("the stored command `{name}` {why}"))
     }
 
-    /// A reply that was recorded under a `version` of the command `name`, in the current schema.
+    /// Upcasts a reply that was recorded under `version` of the command `name`.
     pub(crate) fn reply_of(
         &self,
         name: &str,
@@ -65,7 +65,7 @@ impl CommandSchemas {
         Ok(has_digest(&payload) || (self.completed)(&payload).is_ok_and(|it| has_digest(&it)))
     }
 
-    /// The digest of a command of the past schema `version` in the current one; none if it is not of that schema.
+    /// Upcasts a command from the past schema `version` and returns its digest; none if the upcast fails.
     pub(crate) fn upcast_digest(&self, version: u32, payload: &[u8]) -> Option<u64> {
         (self.past_command)(version, payload)?.ok().map(|payload| (self.digest)(&payload))
     }
@@ -82,7 +82,7 @@ impl CommandSchemas {
     }
 }
 
-/// The version since which the reply of `M` has its current schema; zero if it has had no other.
+/// The first version of `M` with the current reply schema; zero if that schema has never changed.
 pub(super) fn reply_since<M: Request>() -> u32 {
     (1..M::VERSION).rev().find(|past| M::past_reply(*past).is_some()).map_or(0, |past| past + 1)
 }
@@ -95,7 +95,7 @@ fn unversioned_reply<M: Request>(reply: &Bytes) -> Result<Bytes, String> {
     }
     readers.push(M::Format::decode);
     let payload: &[u8] = reply;
-    // A schema whose conversion panics has decoded the reply.
+    // A panic comes from the conversion, so that schema did decode the reply.
     readers.retain(|read| catch_unwind(|| read(payload).is_ok()).unwrap_or(true));
     let readings = readers.into_iter().map(|read| upcast::<M::Format, _>(read, payload));
     let readings: Result<Vec<_>, _> = readings.collect();

@@ -1,4 +1,4 @@
-//! What the records of sends, schedules and sagas have in common.
+//! The encoding and the shared types of the records of sends, schedules and sagas.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use catga_journal::Journal;
 use prost::Message;
 use xxhash_rust::xxh3::xxh3_128;
 
-/// The first byte of each value. A later format that this build must not read has a higher one.
+/// The first byte of each value. An incompatible format needs a higher number.
 const FORMAT: u8 = 1;
 
 pub(crate) fn encode(value: &impl Message) -> Bytes {
@@ -68,7 +68,7 @@ impl From<&EncodedCommand> for StoredCommand {
     }
 }
 
-/// What a job inherits from the call that caused it.
+/// The context that a job inherits from the call that caused it.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct StoredContext {
     #[prost(string, optional, tag = "1")]

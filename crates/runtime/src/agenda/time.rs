@@ -9,10 +9,10 @@ use crate::commit::Committer;
 /// The longest sleep before a wall clock is read again, since it may be set meanwhile.
 pub(crate) const WALL_CHECK_INTERVAL: Duration = Duration::from_secs(60);
 
-/// What decides whether a [`Time`] has come.
+/// The clock against which a [`Time`] is checked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Enumeration)]
 pub(crate) enum Clock {
-    /// Always due. The time is that of the journal, and only sorts.
+    /// Always due. The journal time serves only as a sort key.
     Ready = 0,
     Journal = 1,
     Wall = 2,
@@ -21,7 +21,7 @@ pub(crate) enum Clock {
 impl Clock {
     pub(crate) const ALL: [Self; 3] = [Self::Ready, Self::Journal, Self::Wall];
 
-    /// The name in keys.
+    /// The name of the clock in pointer keys.
     pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Ready => "ready",
@@ -31,7 +31,7 @@ impl Clock {
     }
 }
 
-/// When something is due.
+/// A due time on one clock.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub(crate) struct Time {
     #[prost(enumeration = "Clock", tag = "1")]
@@ -45,7 +45,7 @@ impl Time {
         Self { clock: clock.into(), ms }
     }
 
-    /// Ready when this time may be reached.
+    /// Sleeps until this time should be checked again.
     pub(crate) async fn wait(self, committer: &Committer) {
         match Now::of(committer).sleep_before(self) {
             Duration::ZERO if self.clock() == Clock::Wall => committer.confirm_wall().await,
@@ -59,7 +59,7 @@ impl Time {
 pub(crate) struct Now {
     pub(crate) journal_ms: u64,
     pub(crate) wall: Timestamp,
-    /// No date is reached by a clock that the members have not confirmed.
+    /// True if the members have confirmed the wall clock. Otherwise no wall time is due.
     pub(crate) is_wall_confirmed: bool,
 }
 
@@ -79,7 +79,7 @@ impl Now {
     }
 
     pub(crate) fn after(self, wait: Duration) -> Time {
-        // The reading lacks a fraction of a millisecond, by which the timer must not be early.
+        // The reading is rounded down, so add a millisecond: the timer must not fire early.
         let wait_ms = u64::try_from(wait.as_nanos().div_ceil(1_000_000) + 1).unwrap_or(u64::MAX);
         Time::new(Clock::Journal, self.journal_ms.saturating_add(wait_ms))
     }
@@ -119,7 +119,7 @@ impl Now {
         Duration::from_millis(self.ms_on(time.clock()).saturating_sub(time.ms))
     }
 
-    /// The wall time at which `time` comes, if nodes run until then.
+    /// The wall time at which `time` is due, assuming no downtime until then.
     pub(crate) fn wall_at(self, time: Time) -> Timestamp {
         let sum = self.wall.as_millis().saturating_add(time.ms);
         Timestamp::from_millis(sum.saturating_sub(self.ms_on(time.clock())))

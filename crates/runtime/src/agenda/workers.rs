@@ -34,7 +34,7 @@ impl Workers {
         }
     }
 
-    /// Gives `pointer` to the worker of `job`. Without one, waits for a permit and returns the mailbox for a new one.
+    /// Posts `pointer` to the worker of `job`. If it has none, waits for a permit and returns a new worker's mailbox.
     pub(super) async fn post(&self, job: &str, pointer: &StreamName) -> Option<Arc<Mailbox>> {
         let mut permit = None;
         loop {
@@ -56,7 +56,7 @@ impl Workers {
         }
     }
 
-    /// Removes the mailbox if it is empty. Its worker must go on otherwise.
+    /// Removes the mailbox if it is empty. Returns false if its worker must continue.
     pub(super) fn release(&self, mailbox: &Mailbox) -> bool {
         let mut mailboxes = lock(&self.mailboxes);
         mailbox.is_empty() && mailboxes.remove(&mailbox.job).is_some()
@@ -86,7 +86,7 @@ impl Mailbox {
         self.filled.notify_one();
     }
 
-    /// Drops the pointers that the journal does not have any more.
+    /// Drops the pointers that were deleted from the journal.
     pub(crate) async fn forget_removed(&self, journal: &dyn Journal) {
         for pointer in self.take() {
             if !matches!(journal.record(&pointer).await, Ok(None)) {
