@@ -22,12 +22,12 @@ use catga_host::Host;
 use crate::PeerCalls;
 use crate::forward::RequestBatcher;
 
-/// What a balanced node needs beside its journal.
+/// The additional state of a balanced node.
 #[derive(Debug)]
 pub(crate) struct Balance {
     pub(crate) directory: Directory,
     pub(crate) last_head: LastHead,
-    /// Batches of their own, since the response to a batch waits for its slowest request.
+    /// Separate batchers, since the response to a batch waits for its slowest request.
     pub(crate) heads: Arc<RequestBatcher>,
     pub(crate) effects: Arc<RequestBatcher>,
 }

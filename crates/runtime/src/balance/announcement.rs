@@ -1,6 +1,6 @@
 use prost::Message;
 
-/// What a balanced node can run. Each list is sorted.
+/// The commands, schedules and subscribers that a balanced node can run. Each list is sorted.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub(crate) struct Announcement {
     /// The commands whose handlers take a `Tx`.

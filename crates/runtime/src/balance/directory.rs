@@ -9,11 +9,11 @@ use super::announcement::contains;
 use super::ownership::{Ownership, saga_owner};
 use super::{Announcement, Workload};
 
-/// Knows what the balanced nodes that answer can run, and derives from that what this node owns.
+/// Stores the announcements of reachable balanced nodes, and derives this node's workloads from them.
 #[derive(Debug)]
 pub(crate) struct Directory {
     state: Mutex<State>,
-    /// Counts the changes of what this node owns. Closed with the journal.
+    /// Counts the changes of this node's workloads. Closed with the journal.
     pub(crate) ownership_changes: Watermark,
     /// Counts the peers that stopped answering.
     losses: Watermark,
@@ -26,10 +26,10 @@ struct State {
     is_announced: bool,
     /// False while the journal is unavailable, and once it has failed.
     has_journal: bool,
-    /// The members that answered when they were last asked.
+    /// The members that answered the last poll.
     peers: BTreeMap<NodeName, Announcement>,
     ownership: Ownership,
-    /// The number of commands that were passed on.
+    /// The round-robin counter for forwarded commands.
     turn: usize,
 }
 
@@ -59,7 +59,7 @@ impl Directory {
         self.lock().peers.get(peer)?.endpoint.clone()
     }
 
-    /// Notes what `peer` has announced, or that it announces nothing.
+    /// Stores the announcement of `peer`, or removes the peer if it has none.
     pub(super) fn set(&self, peer: &NodeName, announcement: Option<Announcement>) {
         let mut state = self.lock();
         match announcement {
@@ -79,7 +79,7 @@ impl Directory {
         self.lock().peers.contains_key(peer)
     }
 
-    /// Ready once a peer that answers now has stopped answering.
+    /// Ready once `peer` stops answering. Never ready if `peer` is unknown now.
     pub(crate) async fn lost(&self, peer: &NodeName) {
         let mut losses = self.losses.get();
         if !self.knows(peer) {
@@ -93,7 +93,7 @@ impl Directory {
         }
     }
 
-    /// One of the peers whose handler of `command` takes a `Tx`. They take turns.
+    /// Picks, round-robin, a peer whose handler of `command` takes a `Tx`.
     pub(crate) fn next_handler(&self, command: &str) -> Option<NodeName> {
         let mut state = self.lock();
         state.turn = state.turn.wrapping_add(1);
@@ -102,7 +102,7 @@ impl Directory {
         handlers.nth(turn).map(|(name, _)| name.clone())
     }
 
-    /// True if a peer that answers has a handler of any kind for `command`.
+    /// True if a reachable peer has a handler of any kind for `command`.
     pub(crate) fn has_handler(&self, command: &str) -> bool {
         self.lock().peers.values().any(|peer| peer.has_command(command))
     }
@@ -124,7 +124,7 @@ impl Directory {
         self.lock().ownership.has_jobs()
     }
 
-    /// Decides anew what `node`, which is this one, owns.
+    /// Recomputes the workloads of this node, whose name is `node`.
     pub(super) fn update_ownership(&self, node: &NodeName, journal: &dyn Journal) {
         let mut state = self.lock();
         state.has_journal = journal.unavailable().is_none() && journal.failure().is_none();
@@ -142,7 +142,7 @@ impl Directory {
         self.ownership_changes.get()
     }
 
-    /// A peer that has sagas, and none in common with this node, which has some too.
+    /// Finds a peer whose sagas are disjoint from this node's. Nodes without sagas are ignored.
     pub(crate) fn peer_with_other_sagas(&self) -> Option<NodeName> {
         let state = self.lock();
         let own = &state.own.sagas;
@@ -152,7 +152,7 @@ impl Directory {
         state.peers.iter().find(|(_, peer)| is_other(&peer.sagas)).map(|(name, _)| name.clone())
     }
 
-    /// Warns of a saga of `node`, which is this one, that the owner of the sagas lacks.
+    /// Returns a warning if the saga owner lacks a saga of this node, whose name is `node`.
     pub(crate) fn saga_warning(&self, node: &NodeName, leader: &NodeName) -> Option<String> {
         let state = self.lock();
         let owner = saga_owner(state.peers.iter().chain([(node, &state.own)]), leader)?;

@@ -41,8 +41,8 @@ impl Committer {
         }
     }
 
-    /// The journal time. A follower's own is behind by the time that the last entry took to reach it, which has no
-    /// bound; so a balanced follower uses that of its leader.
+    /// The journal time. A follower's journal time lags by the replication delay, which is unbounded, so a balanced
+    /// follower uses its leader's.
     pub(crate) fn journal_time_ms(&self) -> u64 {
         let own = self.journal.time_ms().unwrap_or_default();
         let Some(balance) = &self.balance else { return own };
@@ -54,10 +54,10 @@ impl Committer {
         own.max(head.time_ms.saturating_add(since.as_millis() as u64))
     }
 
-    /// Waits a bounded time until the leader has applied `offset`, before a balanced node answers from its own journal.
+    /// Waits a bounded time until the leader has applied `offset`, before a balanced node answers locally.
     ///
-    /// Where all nodes read a log on a server, a follower may apply an entry before the leader. The caller's next
-    /// command starts from the leader's head, and must see this one.
+    /// If all nodes read the log from an external server, a follower may apply an entry before the leader. The
+    /// caller's next command starts from the leader's head, and must see this effect.
     pub(crate) async fn wait_for_leader(&self, offset: Offset) {
         let Some(balance) = &self.balance else { return };
         let has_applied = || self.leads() || balance.last_head.lock().0.applied >= offset.0;
@@ -76,7 +76,8 @@ impl Committer {
                 match balance.heads.send(&leader, request, until).await.map(ForwardResponse::decode)
                 {
                     Ok(Ok(ForwardResponse::Head(head))) => self.note_head(&head),
-                    // A release without balanced execution, which has a Raft log.
+                    // The leader's release has no balanced execution, so it uses a Raft log and the wait is
+                    // unnecessary.
                     Ok(Ok(ForwardResponse::Failed { retry: false, .. })) => break,
                     _ => {}
                 }

@@ -1,5 +1,5 @@
-//! Which node runs what only one node may run. Conditions keep two owners from both proceeding, so nodes need not
-//! agree at every moment.
+//! Assigns each singleton workload to a node. Conditions keep two owners from both proceeding, so nodes need not agree
+//! at every moment.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,7 +11,7 @@ use super::Announcement;
 use super::announcement::contains;
 use crate::commit::Committer;
 
-/// Work that one node of a cluster does.
+/// Work that runs on only one node of a cluster.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Workload<'a> {
     /// The subscriber with this name and `each = "cluster"`.
@@ -30,14 +30,14 @@ pub(super) struct Ownership {
     leads_in: Option<u64>,
     subscribers: Vec<String>,
     schedules: Vec<String>,
-    /// The commands whose sends this node runs. For the leader, those whose sends it leaves to others: it takes the
-    /// sends without any handler too, so that they fail visibly.
+    /// The commands whose sends this node runs. On the leader the set is inverted: it lists the commands that are left
+    /// to peers. The leader thus also runs sends that no node handles, so that they fail visibly.
     commands: BTreeSet<String>,
     has_sagas: bool,
 }
 
 impl Ownership {
-    /// The leader owns what it can run. Of the other nodes, the first by name owns what the leader cannot run.
+    /// The leader owns every workload that it can run. Any other goes to the first node, by name, that can run it.
     pub(super) fn of(
         (node, own): (&NodeName, &Announcement),
         peers: &BTreeMap<NodeName, Announcement>,
@@ -92,7 +92,7 @@ impl Ownership {
     }
 }
 
-/// The node with the most sagas: of several the leader, else the first by name.
+/// The node with the most sagas. Ties go to the leader, then to the first node by name.
 pub(super) fn saga_owner<'a>(
     nodes: impl Iterator<Item = (&'a NodeName, &'a Announcement)>,
     leader: &NodeName,
@@ -104,7 +104,7 @@ pub(super) fn saga_owner<'a>(
 }
 
 impl Committer {
-    /// True if this node owns `workload`. That stays so until the next of the
+    /// True if this node owns `workload`. The result is valid until the next of the
     /// [`ownership_changes`](Self::ownership_changes).
     pub(crate) fn owns(&self, workload: Workload<'_>) -> bool {
         match &self.balance {
@@ -113,7 +113,7 @@ impl Committer {
         }
     }
 
-    /// Counts the changes of what this node [`owns`](Self::owns).
+    /// Counts the changes of the workloads that this node [`owns`](Self::owns).
     pub(crate) fn ownership_changes(&self) -> &Watermark {
         match &self.balance {
             Some(balance) => &balance.directory.ownership_changes,

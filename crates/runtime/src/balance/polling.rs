@@ -13,11 +13,11 @@ use crate::race::unless;
 
 const INTERVAL: Duration = Duration::from_millis(500);
 
-/// A peer that is silent for this long loses its workloads, and its commands are passed to another.
+/// A peer that is silent for this long loses its workloads, and its commands go to another peer.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Committer {
-    /// Learns what the members announce, and announces this node to them if it has started.
+    /// Fetches the announcements of all members, and sends this node's if it has started.
     pub(crate) async fn exchange_announcements(&self) {
         let (Some(balance), Some(peers)) = (&self.balance, &self.peers) else { return };
         let directory = &balance.directory;
@@ -26,7 +26,7 @@ impl Committer {
         for former in directory.peers().iter().filter(|peer| !members.contains(peer)) {
             self.note_announcement(former, None);
         }
-        // Also without members, since the journal may have become unavailable, or available again.
+        // Needed even without members, since the availability of the journal may have changed.
         directory.update_ownership(&self.node, &*self.journal);
         let request = announce_request(directory.own(), TIMEOUT);
         let exchange = |member| {
@@ -53,24 +53,24 @@ impl Committer {
         balance.directory.update_ownership(&self.node, &*self.journal);
     }
 
-    /// Offers the handlers of this node to its peers, and takes its workloads.
+    /// Announces the handlers of this node to its peers, and acquires its workloads.
     pub(crate) async fn announce(&self) {
         let Some(balance) = &self.balance else { return };
         balance.directory.set_announced(self.releases.outdated().is_none());
         balance.directory.update_ownership(&self.node, &*self.journal);
-        // A silent member has delayed the start once already.
+        // Wait only briefly: an unreachable member has already delayed the start once.
         let until = self.host.now() + INTERVAL;
         let _ = self.deadlines.by(until, self.exchange_announcements()).await;
     }
 
-    /// Takes back the offer of [`announce`](Self::announce), and gives up the workloads of this node.
+    /// Reverts [`announce`](Self::announce), and releases the workloads of this node.
     pub(crate) fn withdraw(&self) {
         let Some(balance) = &self.balance else { return };
         balance.directory.set_announced(false);
         balance.directory.update_ownership(&self.node, &*self.journal);
     }
 
-    /// Runs until the journal closes. The node announces nothing afterwards, or once this is dropped.
+    /// Updates the directory until the journal closes. Withdraws the announcement when it ends or is dropped.
     pub(crate) async fn keep_directory(self: Arc<Self>) {
         let Some(balance) = &self.balance else { return };
         let directory = &balance.directory;

@@ -7,16 +7,16 @@ use catga_core::{NodeName, StreamName};
 /// How long a reservation lasts after the last effect of its node on the stream.
 const LIFETIME: Duration = Duration::from_secs(1);
 
-/// The most reserved streams. Commands on further ones only conflict more often.
+/// The maximum number of reserved streams. Commands on other streams just conflict more often.
 const STREAMS_MAX: usize = 1024;
 
-/// Names the node at which the commands on a contended stream queue up, if the leader lacks their handler. Without
-/// that, the node with the shortest way to the leader would win each conflict.
+/// Assigns a contended stream to one node, where its commands queue up if the leader lacks their handler. Otherwise
+/// the node with the lowest latency to the leader would win each conflict.
 #[derive(Debug, Default)]
 pub(crate) struct Reservations(Mutex<BTreeMap<StreamName, (NodeName, Duration)>>);
 
 impl Reservations {
-    /// The node other than `from` for which `stream` is reserved. A reservation for `from` is renewed.
+    /// Returns the node that has reserved `stream`, unless it is `from`. Renews a reservation of `from`.
     pub(crate) fn check(
         &self,
         stream: &StreamName,
