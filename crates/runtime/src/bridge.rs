@@ -1,6 +1,6 @@
 //! Bridges to message brokers: an [`Outbox`] publishes recorded events, and an [`Inbox`] turns messages into commands.
 //!
-//! Each is a subscriber with `each = "cluster"`, so it has the same owner, status and dead letters as those.
+//! Each is a subscriber with `each = "cluster"`, so ownership, status and dead letters work the same way.
 
 mod cloud_event;
 mod event_set;
@@ -37,10 +37,9 @@ pub(crate) use self::outbox_target::{OutboxTarget, Unpublishable};
 /// The error of a function that maps events to messages, or messages to commands.
 pub type MapError = Box<dyn std::error::Error + Send + Sync>;
 
-/// The longest time of one call of a broker.
+/// The timeout of one call to a broker.
 const CALL_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Limits the time of a call of a broker.
 async fn with_call_timeout<T>(
     host: &dyn Host,
     call: impl Future<Output = Result<T, Unavailable>>,

@@ -1,15 +1,16 @@
 use serde_json::Value;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
-/// Distinguishes a repeated message from another one with its id. The journal stores it, so it must never change.
+/// Distinguishes a redelivery from a different message with the same id. The journal stores the hash, so it must never
+/// change.
 ///
-/// The order of the elements of JSON does not count: a producer that writes a hash map or a set again, as an outbox
-/// does after a failover, writes another order.
+/// The hash ignores the order of JSON elements. A hash map or a set may change its order when the producer serializes
+/// it again, as an outbox does after a failover.
 pub(super) fn body_hash(body: &[u8]) -> u64 {
     serde_json::from_slice(body).map_or_else(|_| xxh3_64(body), |value| value_hash(&value))
 }
 
-/// serde_json limits the depth.
+/// The recursion is bounded, since serde_json limits the depth.
 fn value_hash(value: &Value) -> u64 {
     let sum = |seed, hashes: &mut dyn Iterator<Item = u64>| {
         xxh3_64_with_seed(&hashes.fold(0, u64::wrapping_add).to_le_bytes(), seed)

@@ -27,20 +27,20 @@ pub(super) fn envelope(app: &str, name: &str, event: &RecordedEvent) -> BrokerMe
     ];
     let mut message = BrokerMessage::default();
     for (name, value) in attributes {
-        // The specification allows no empty ones.
+        // The specification forbids empty attributes.
         let value = value.filter(|value| !value.is_empty());
         message.attributes.extend(value.map(|value| (name.to_owned(), value)));
     }
-    // Where OpenTelemetry looks for it.
+    // OpenTelemetry reads the trace from this header.
     message.headers.extend(trace.map(|trace| ("traceparent".to_owned(), trace)));
     (message.id, message.key, message.route) = (Some(id), Some(key.into()), Some(name.into()));
     message
 }
 
-/// A UUID from what the journal stores of the event. It must never change between releases.
+/// Derives a UUID from the stored fields of the event. It must never change between releases.
 ///
-/// The incarnation is no part of it, so that a restore changes no id. The offset alone would not do, since a restored
-/// journal gives the offsets of lost events to new ones.
+/// It excludes the incarnation, so that a restore changes no id. The offset alone is not unique, since a restored
+/// journal reuses the offsets of lost events.
 fn event_id(event: &RecordedEvent) -> String {
     let (meta, mut hash) = (&event.meta, Xxh3::new());
     let (offset, command) = (meta.position.offset.0, meta.message_id);

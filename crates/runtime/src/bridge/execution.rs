@@ -7,15 +7,15 @@ use crate::agenda::catalog::{Handler, JoinedError};
 use crate::commit::{JoinedJob, PayloadHashes, Writes, changed_meanwhile, invalid_effect};
 use crate::sends::SendOrigin;
 
-/// The one effect that a message has.
+/// Commits the single effect of a broker message.
 pub(crate) struct MessageEffect<'a> {
     pub(crate) agenda: &'a Agenda,
     pub(crate) context: &'a Context,
-    /// What the ids of the command's sends derive from.
+    /// The seed for the ids of the command's sends.
     pub(crate) origin: &'a str,
     /// The idempotency key of the message, and the hash of its body.
     pub(crate) key: Option<(IdempotencyKey, PayloadHashes)>,
-    /// What the effect records besides, such as the offset of the message.
+    /// Additional writes of the effect, such as the offset of the message.
     pub(crate) writes: Writes,
 }
 
@@ -45,7 +45,7 @@ impl MessageEffect<'_> {
         let Self { agenda, context, origin, key, mut writes } = self;
         let committer = &agenda.committer;
         let (key, hashes) = key.map_or_else(Default::default, |(key, hashes)| (Some(key), hashes));
-        // As a job, since its id is never retried: the key or the conditions keep a second effect from counting.
+        // Committed as a job, since its id is never retried: the key or the conditions reject a duplicate.
         let job = JoinedJob { origin, writes: &|_| Ok(Writes::default()) };
         let mut call = committer.admit("a message", &[], hashes, context).await?;
         (call.key, call.joined) = (key, Some(&job));

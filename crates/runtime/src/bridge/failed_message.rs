@@ -11,7 +11,7 @@ pub(crate) const FAILED: &str = "catga.inbox.failed";
 
 const SCHEMA: u32 = 1;
 
-/// The most bytes of the event, which is the largest `limits.answer_bytes`.
+/// The maximum size of the event. It equals the upper bound of `limits.answer_bytes`.
 const BYTES_MAX: usize = 4 << 20;
 
 /// A message that an inbox could not run. The owner of the inbox makes each such event a dead letter.

@@ -44,7 +44,7 @@ pub struct Inbox {
 struct CommandMapping {
     command: &'static str,
     register: fn(&mut Wiring),
-    /// True if it is only for messages whose type is the name of the command.
+    /// True if it applies only to messages whose type is the name of the command.
     is_by_type: bool,
     map: Box<Map>,
 }
@@ -88,25 +88,25 @@ impl Inbox {
         Self { ignores_others: true, ..self }
     }
 
-    /// Uses the id of each message of a topic as an idempotency key, as an inbox of a queue always does. So a message
-    /// that its producer has stored twice takes effect once.
+    /// Uses the id of each message of a topic as an idempotency key, as an inbox of a queue always does. A message
+    /// that was published twice then takes effect once.
     pub fn deduplicate(self) -> Self {
         Self { deduplicates: true, ..self }
     }
 
-    /// Remembers the id of each message for `time`: a day by default, and 30 days at most. Set it to the longest time after
-    /// which the broker or the producer may deliver a message again. It implies [`deduplicate`](Self::deduplicate).
+    /// Remembers the id of each message for `time`: a day by default, and 30 days at most. Set it to the longest
+    /// redelivery delay of the broker or the producer. It implies [`deduplicate`](Self::deduplicate).
     pub fn remembered(self, time: Duration) -> Self {
         Self { key_retention: Some(time), deduplicates: true, ..self }
     }
 
-    /// Runs messages without an id too, so that such a message takes effect again if it is delivered again. By
-    /// default they are dead letters wherever ids are idempotency keys.
+    /// Accepts messages without an id. Such a message takes effect again if it is redelivered. By default, an inbox
+    /// that deduplicates makes it a dead letter.
     pub fn allow_missing_ids(self) -> Self {
         Self { allows_missing_ids: true, ..self }
     }
 
-    /// Sets the caller of its commands. By default they have none: no header of a message is trusted for that.
+    /// Sets the principal of its commands. By default they have none, since message headers are not trusted.
     pub fn principal(self, principal: impl Into<Arc<str>>) -> Self {
         Self { principal: Some(principal.into()), ..self }
     }
@@ -145,7 +145,7 @@ impl Inbox {
         &self,
         message: &BrokerMessage,
     ) -> Result<Option<EncodedCommand>, String> {
-        // Never ignored: its type is unknown.
+        // Fails even with `ignore_others`, since the type of the message is unknown.
         if message.is_structured() {
             return Err(
                 "it is a structured CloudEvent, but not a single valid one in JSON".to_owned()

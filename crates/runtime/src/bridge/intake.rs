@@ -24,7 +24,7 @@ const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from
 /// How long a new connection without messages must stay open to end an outage.
 const QUIET_PERIOD: Duration = Duration::from_secs(2);
 
-/// The wait between two checks whether a full queue of dead letters has room.
+/// How often a full dead letter queue is checked for room.
 const PAUSE_INTERVAL: Duration = Duration::from_millis(200);
 
 /// An inbox of a running node.
@@ -45,10 +45,10 @@ pub(crate) struct Intake<'a> {
     pub(crate) is_paused: &'a (dyn Fn() -> bool + Sync),
 }
 
-/// Why a queue or a partition is not read any further.
+/// Why reading from a queue or a partition stopped.
 pub(super) enum Interruption {
     Stopped,
-    /// It is opened again after a wait.
+    /// The source is reopened after a backoff.
     Failed(String),
 }
 
@@ -60,12 +60,12 @@ pub(super) struct MessageOrigin<'a> {
     pub(super) name: String,
     /// The record of the partition, and the offset of its last write.
     pub(super) fence: Option<(&'a StreamName, Option<Offset>)>,
-    /// Part of the effect of the message.
+    /// Committed with the effect of the message.
     pub(super) writes: Writes,
 }
 
 pub(super) enum MessageOutcome {
-    /// The effect at this offset has the command or the failed message.
+    /// The effect at this offset records the command or the failed message.
     Recorded(Offset),
     /// An earlier message had the same id.
     Duplicate,
@@ -123,7 +123,7 @@ impl Intake<'_> {
                 match committer.journal.lookup(MessageId::default(), Some(key), hashes.exact) {
                     Lookup::Known { .. } => return Ok(MessageOutcome::Duplicate),
                     Lookup::PayloadMismatch => {
-                        // Under a key of its own, so that it is a dead letter once.
+                        // Derive a separate key, so that redeliveries produce only one dead letter.
                         key.key = derived_key(&format!("{}/{:x}", key.key, hashes.exact));
                         command = Err("an earlier message had its id and another body".to_owned());
                         continue;
@@ -167,7 +167,8 @@ impl Intake<'_> {
         }
     }
 
-    /// CloudEvents are the same if their sources and ids are. The scope has no line break, unlike that of any caller.
+    /// The idempotency key of `message`. Source and id together identify a CloudEvent. The scope cannot collide with a
+    /// caller's, which always contains a line break.
     fn key_of(&self, message: &BrokerMessage) -> Option<(IdempotencyKey, PayloadHashes)> {
         let inbox = &self.target.inbox;
         let id = message.id.as_ref().filter(|_| inbox.deduplicates)?;
@@ -248,7 +249,7 @@ const NO_ID: &str = "it has no id, so it could take effect twice; let its produc
 const NO_KEYS: &str = "all idempotency keys are in use; the inbox waits until some expire, or until \
                        `limits.keys` is raised on every node";
 
-/// True if any message would fail now. A handler that is too slow for its deadline is no outage.
+/// True if every message would fail now. A handler that misses its deadline is not an outage.
 fn is_outage(error: &JoinedError) -> bool {
     let JoinedError::Fault(fault) = error else { return false };
     match fault.code() {

@@ -9,7 +9,7 @@ use crate::{SubscriberState, SubscriberStatus};
 /// The waits between the attempts during an outage.
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(5));
 
-/// The attempts between two logs of the same outage: about a minute.
+/// The number of attempts between two log lines for the same outage: about a minute.
 const LOG_INTERVAL: u32 = 16;
 
 /// The outages and the backlog of a bridge on its owner.
@@ -61,7 +61,7 @@ impl BridgeMonitor {
         self.lock().entry(partition.to_owned()).or_default().behind = behind;
     }
 
-    /// The messages that an inbox has not taken yet, as far as it knows them.
+    /// The known number of messages that an inbox has not consumed yet.
     pub(crate) fn behind(&self) -> u64 {
         self.lock().values().fold(0, |sum, state| sum.saturating_add(state.behind))
     }
@@ -78,7 +78,8 @@ impl BridgeMonitor {
         }
     }
 
-    /// None for a single failure, such as that of a connection that the broker has closed while it was idle.
+    /// The health warning for an outage. None after a single failure, such as when the broker closes an idle
+    /// connection.
     pub(crate) fn warning(&self) -> Option<String> {
         let (_, error) = self.outage().filter(|(attempts, _)| *attempts > 1)?;
         Some(format!("bridge `{}` cannot {}: {error}", self.name, self.task))

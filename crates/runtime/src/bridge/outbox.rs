@@ -36,7 +36,7 @@ pub struct Outbox {
 /// Turns the events of one type into messages.
 pub(super) struct EventMapping {
     pub(super) name: &'static str,
-    /// With the former names.
+    /// The current and the former names of the event.
     names: &'static [&'static str],
     register: fn(&mut Wiring),
     pub(super) matches: fn(&RecordedEvent) -> bool,
@@ -65,7 +65,7 @@ impl Outbox {
     }
 
     /// Publishes each `E` as `map` writes it. The message has the attributes of a CloudEvent and no body; `map` may
-    /// change all but its id. After an error the event is a dead letter.
+    /// change everything except its id. After an error the event is a dead letter.
     pub fn map<E: StreamEvent>(
         self,
         map: impl Fn(&E, &mut BrokerMessage) -> Result<(), MapError> + Send + Sync + 'static,
@@ -75,7 +75,8 @@ impl Outbox {
         })
     }
 
-    /// As [`map`](Self::map), with what decrypts personal data. Erasing a person does not reach the broker.
+    /// As [`map`](Self::map), with `People` to decrypt personal data. Erasing a person does not affect published
+    /// messages.
     pub fn map_personal<E: StreamEvent, F>(
         mut self,
         map: impl Fn(E, BrokerMessage, People) -> F + Send + Sync + 'static,
@@ -95,7 +96,7 @@ impl Outbox {
         self
     }
 
-    /// Lets a new outbox begin with the first event of the journal, not with the first one after its start.
+    /// Starts a new outbox at the first event of the journal. By default it publishes only new events.
     pub fn from_start(self) -> Self {
         Self { from: StartFrom::Start, ..self }
     }
@@ -126,8 +127,8 @@ impl Outbox {
         wiring.faults.extend(reasons.into_iter().map(|reason| StartFault::Bridge { name, reason }));
     }
 
-    /// The stored names of its events. They are leaked, once for each start of a node: the journal filters by
-    /// constants.
+    /// The stored names of its events. The slice is leaked once per node start, since journal filters need `'static`
+    /// names.
     pub(crate) fn event_names(&self) -> &'static [&'static str] {
         self.mappings.iter().flat_map(|mapping| mapping.names).copied().collect::<Vec<_>>().leak()
     }

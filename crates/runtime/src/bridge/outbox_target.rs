@@ -14,7 +14,7 @@ pub(crate) struct OutboxTarget {
     pub(crate) monitor: BridgeMonitor,
 }
 
-/// Why an event has no message.
+/// Why an event cannot be turned into a message.
 pub(crate) enum Unpublishable {
     /// This release cannot decode it.
     Unreadable(String),
@@ -30,7 +30,7 @@ impl OutboxTarget {
         Self { outbox, people, monitor }
     }
 
-    /// The message of `event`; none if it only has the former name of a published event.
+    /// The message of `event`; none if no mapping matches its name and schema.
     pub(crate) async fn message(
         &self,
         host: &dyn Host,

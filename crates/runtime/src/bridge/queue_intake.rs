@@ -7,7 +7,7 @@ use super::{Intake, with_call_timeout};
 use crate::commit::Writes;
 
 impl Intake<'_> {
-    /// Takes one message at a time, and acknowledges it once its effect has counted.
+    /// Takes one message at a time, and acknowledges it once its effect is recorded.
     pub(super) async fn take_queue(&self, queue: &dyn Queue) {
         self.keep_reading("", || self.consume(queue)).await;
     }

@@ -20,7 +20,7 @@ use crate::race::yield_now;
 /// The wait between two checks for new partitions.
 const DISCOVERY_INTERVAL: Duration = Duration::from_secs(30);
 
-/// The shortest time between two records of the offset for ignored messages.
+/// The minimum interval between offset commits for ignored messages.
 const IGNORED_INTERVAL: Duration = Duration::from_secs(1);
 
 impl Intake<'_> {
@@ -73,8 +73,8 @@ impl Intake<'_> {
         }
     }
 
-    /// Takes the messages from the recorded offset on. The effect of each one records the next offset, on condition
-    /// that the record is unchanged. So no message counts twice, whichever node believes that it owns the inbox.
+    /// Consumes messages from the recorded offset. Each effect records the next offset, on condition that the record
+    /// is unchanged. So no message takes effect twice, even if two nodes act as the owner.
     async fn read_partition(
         &self,
         topic: &dyn Topic,
