@@ -23,7 +23,7 @@ pub trait Backend: fmt::Debug + Send + 'static {
         let _ = faults;
     }
 
-    /// Tells the backend the limits of the node, before it is checked.
+    /// Passes the limits of the node to the backend. Called before `check`.
     fn set_limits(&mut self, limits: &crate::Limits) {
         let _ = limits;
     }
@@ -50,7 +50,7 @@ pub struct Parts {
     pub data_dir: Option<PathBuf>,
     /// Sends requests to the other nodes; none for a single process.
     pub peers: Option<Arc<dyn PeerCalls>>,
-    /// True if the node is [balanced](crate::Builder::balanced), whatever its program says.
+    /// True if the node is [balanced](crate::Builder::balanced), regardless of the builder's setting.
     pub is_balanced: bool,
     /// The listener that is open while the node starts, if peers must reach it before it serves.
     pub listener: Option<Arc<dyn OpenListener>>,
@@ -97,8 +97,8 @@ impl Parts {
 
     /// Sets the connection to the other nodes. Durable commands then run on the leader.
     ///
-    /// The journal must report an unknown outcome at once, as a [`Replica`] without doubtful effects does
-    /// ([`ReplicaOptions::with_doubtful_max`]): the node then asks the next leader while it waits for its own
+    /// The journal must report an unknown outcome immediately, like a [`Replica`] that keeps no effects in doubt
+    /// ([`ReplicaOptions::with_doubtful_max`]). The node then retries at the next leader while it waits for its own
     /// journal.
     #[must_use]
     pub fn with_peers(mut self, peers: Arc<dyn PeerCalls>) -> Self {

@@ -48,12 +48,11 @@ struct Options {
     schedules: Vec<Schedule>,
     change: Option<overrides::Override>,
     is_balanced: bool,
-    /// They follow all other steps.
+    /// Run after all other steps.
     remote_steps: Vec<Step>,
     inboxes: Vec<Inbox>,
 }
 
-/// The name of a node that is given none.
 const DEFAULT_NAME: &str = "node1";
 
 /// Adds a service or a subscriber when the node starts.
@@ -103,9 +102,9 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
     /// Aborts the start when one of these signals comes, so that the program can exit in its own way. Once
     /// started, the node's server handles them.
     ///
-    /// Without this, a signal during the start ends the process at once, which is as safe as a crash. The
-    /// first process of a container gets only signals that it handles, so the start installs a handler
-    /// there, which exits with code 0, unless the program has one.
+    /// Without this, a signal during the start ends the process at once, which is as safe as a crash. PID 1 of a
+    /// container receives only the signals that it handles. There the start installs a handler that exits with code 0,
+    /// unless the program has its own.
     ///
     /// ```no_run
     /// # async fn example(builder: catga_runtime::Builder) -> Result<(), Box<dyn std::error::Error>> {
@@ -138,7 +137,7 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
         self
     }
 
-    /// Sets what encrypts personal data, such as the `RootKeys` of `catga` with the feature `personal`.
+    /// Sets the cipher for personal data, such as the `RootKeys` of `catga` with the feature `personal`.
     #[must_use]
     pub fn personal_data(mut self, cipher: impl PersonCipher) -> Self {
         self.options.person_cipher = Some(Arc::new(cipher));

@@ -22,7 +22,7 @@ pub trait OpenListener: fmt::Debug + Send + Sync + 'static {
 }
 
 impl Node {
-    /// The address at which the node has listened since it started, if it has.
+    /// The address of the listener that was opened at startup, if any.
     pub fn listening_at(&self) -> Option<SocketAddr> {
         self.0.listener.as_ref().map(|listener| listener.local_addr())
     }

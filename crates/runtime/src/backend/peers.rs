@@ -17,10 +17,10 @@ use crate::{CertificateStatus, MemberStatus, MembershipChange, MembershipError, 
 /// 2. [`PeerError::NotSent`] proves that no handler has seen the request, and none will.
 /// 3. [`call`](Self::call) ends within the given time, or soon after.
 /// 4. The number of waiting requests is bounded.
-/// 5. The journal reports an unknown outcome at once, since the node then asks the next leader. See
+/// 5. The journal reports an unknown outcome at once, so that the node can retry at the next leader. See
 ///    [`Parts::with_peers`](crate::Parts::with_peers).
 pub trait PeerCalls: fmt::Debug + Send + Sync + 'static {
-    /// Sends `request` to the node `to` and waits `within` for the response.
+    /// Sends `request` to the node `to` and waits at most `within` for the response.
     ///
     /// # Errors
     /// Why there is no response, and whether the request may have been handled.
@@ -46,7 +46,7 @@ pub trait PeerCalls: fmt::Debug + Send + Sync + 'static {
         false
     }
 
-    /// True if another running process has the name of this node. Asked when the node's session was closed.
+    /// True if another running process has the name of this node. Called after the node's session was closed.
     fn has_namesake(&self) -> BoxFuture<'_, bool> {
         Box::pin(std::future::ready(false))
     }
@@ -75,10 +75,10 @@ pub trait PeerCalls: fmt::Debug + Send + Sync + 'static {
         None
     }
 
-    /// Reloads the certificate at once. Returns true if there was a newer one.
+    /// Reloads the certificate now. Returns true if it has changed.
     ///
     /// # Errors
-    /// Why the newer one was rejected. The old one stays in use.
+    /// Why the new certificate was rejected. The old certificate stays in use.
     fn reload_certificate(&self) -> BoxFuture<'_, Result<bool, String>> {
         Box::pin(std::future::ready(Ok(false)))
     }
@@ -89,8 +89,8 @@ pub trait PeerCalls: fmt::Debug + Send + Sync + 'static {
     /// Dropping the future ends the connection.
     fn accept(&self, connection: Connection) -> BoxFuture<'static, ()>;
 
-    /// Transfers leadership before this node stops, if it leads. Ready once another node leads, or no node
-    /// can.
+    /// Transfers leadership before this node stops, if it leads. Ready once another node leads, or no transfer is
+    /// possible.
     fn hand_over(&self) -> BoxFuture<'_, ()>;
 }
 

@@ -60,7 +60,7 @@ type RegisterDurable = Box<
         + Send,
 >;
 
-/// Registers a saga, or a remote command, which may be one.
+/// Registers a saga or a remote command. A remote command may be a saga.
 type RegisterSaga = Box<dyn FnOnce(&mut Registry, &Arc<Agenda>, &Metrics) + Send>;
 
 impl Assembly {
@@ -155,7 +155,7 @@ impl Assembly {
         }));
     }
 
-    /// What the node can run.
+    /// Lists the commands, schedules and subscribers that the node can run.
     pub(super) fn announcement(&self) -> Announcement {
         let mut own = Announcement::default();
         for (name, handler) in self.catalog.handlers() {
@@ -275,13 +275,13 @@ struct ServiceRegistrar<'a, S, E, H> {
     service: Arc<S>,
     edge: Arc<E>,
     handlers: Arc<H>,
-    /// Both kinds, for handlers that run once per call.
+    /// The edge and handler layers combined, for handlers that run once per call.
     layers: Arc<Stack<Arc<E>, Arc<H>>>,
     views: Views,
 }
 
 impl<S: Service, E: Layer, H: Layer> ServiceRegistrar<'_, S, E, H> {
-    /// Claims `M` for this service. Returns false if another one handles it.
+    /// Claims `M` for this service. Returns false if another service handles it.
     fn claim<M: Request>(&mut self) -> bool {
         let assembly = &mut *self.assembly;
         assembly.wiring.name::<M>();

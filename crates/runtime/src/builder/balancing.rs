@@ -4,28 +4,28 @@ use super::Builder;
 use crate::{Backend, Node, StartError, StartFault};
 
 impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
-    /// The backend that is set, for a backend that combines with it.
+    /// The current backend, so that another backend can build on it.
     #[doc(hidden)]
     pub fn current_backend(&self) -> &B {
         &self.backend
     }
 
-    /// Runs handlers on the node that is called, so that the leader only orders their effects. That spreads
-    /// handlers that take time over all nodes, and costs a second round trip to the leader.
+    /// Runs handlers on the node that is called, so that the leader only orders their effects. That spreads slow
+    /// handlers over all nodes, and costs a second round trip to the leader.
     ///
-    /// Nodes on NATS, PostgreSQL or Redis are always balanced. In a Raft cluster, balanced nodes and others may be mixed.
-    /// A node without peers is not affected.
+    /// Nodes on NATS, PostgreSQL or Redis are always balanced. A Raft cluster may mix balanced and other nodes. A node
+    /// without peers is not affected.
     #[must_use]
     pub fn balanced(mut self) -> Self {
         self.options.is_balanced = true;
         self
     }
 
-    /// Declares that other nodes have the handler of the command `M`, and makes this node
-    /// [balanced](Self::balanced). The node passes each call to one of them, and to another if that one fails. The edge
-    /// layers that were added before run on this node.
+    /// Declares that other nodes have the handler of the command `M`, and makes this node [balanced](Self::balanced).
+    /// The node forwards each call to one of them, and fails over to another. The edge layers that were added before
+    /// run on this node.
     ///
-    /// The handler must take a `Tx` or be a saga. If a service of this node handles `M`, the declaration has no effect.
+    /// The handler must take a `Tx` or be a saga. If a service of this node handles `M`, this has no effect.
     ///
     /// ```
     /// # use catga::prelude::*;
@@ -42,7 +42,7 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
     }
 }
 
-/// Learns what the peers of a balanced node can run, and announces what it can run itself.
+/// Fetches the announcements of the peers of a balanced node, and then announces the node.
 ///
 /// # Errors
 /// When no single node could run all sagas. The node is stopped then.

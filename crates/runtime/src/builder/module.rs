@@ -13,7 +13,7 @@ use crate::{Backend, Memory, Schedule, StartFault, Wiring};
 pub struct Module<E = Identity, H = Identity>(Builder<Memory, E, H>);
 
 impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
-    /// Adds a named part of the program. The layers that were added before wrap it, and its own layers wrap nothing else.
+    /// Adds a named part of the program. Layers added earlier wrap the module. Its own layers apply only inside it.
     /// [`Node::modules`](crate::Node::modules) and the health of the node say which module has a problem.
     ///
     /// ```

@@ -1,4 +1,4 @@
-//! Lets a configuration override what the program has set, whatever the order of the calls of the builder is.
+//! Lets a configuration override the builder's settings, regardless of the order of the builder calls.
 
 use std::any::Any;
 use std::fmt;
@@ -10,7 +10,7 @@ use catga_host::{BoxFuture, Environment, Host};
 use super::Builder;
 use crate::{Backend, Limits, Node, Parts, StartFault};
 
-/// What a configuration can change before a node starts.
+/// The settings that a configuration can override before a node starts.
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct Overridable {
@@ -22,14 +22,14 @@ pub struct Overridable {
     pub backend: AnyBackend,
     /// The variables that override the options of its server.
     pub variables: Option<Environment>,
-    /// They prevent the start.
+    /// Configuration errors, which prevent the start.
     pub faults: Vec<StartFault>,
 }
 
 pub(super) type Override = Box<dyn FnOnce(&mut Overridable) + Send>;
 
 impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
-    /// Runs `change` when the node starts. A rehearsal ignores it, since it must stay in its copy of the data.
+    /// Runs `change` when the node starts. A rehearsal ignores it, since it must use only its copy of the data.
     #[doc(hidden)]
     #[must_use]
     pub fn override_at_start(
@@ -63,7 +63,7 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
 }
 
 impl Node {
-    /// The variables of the node's configuration; none if its builder got none.
+    /// The variables of the node's configuration; none without a configuration.
     #[doc(hidden)]
     pub fn configured_variables(&self) -> Option<&Environment> {
         self.0.variables.as_ref()

@@ -1,4 +1,4 @@
-//! Checks what a builder has collected, opens the journal and starts the node.
+//! Validates the builder's configuration, opens the journal and starts the node.
 
 use std::pin::pin;
 use std::sync::{Arc, PoisonError};
@@ -22,8 +22,8 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
     /// Opens the journal and starts the node. Returns once all projections and tables have caught up.
     ///
     /// # Errors
-    /// All configuration errors, before anything is opened. After that, the error of the journal, or that a
-    /// [signal](Self::signals) came.
+    /// All configuration errors, before anything is opened. Later, an error of the journal or a stop
+    /// [signal](Self::signals).
     ///
     /// # Cancel safety
     /// Dropping the future stops the node. A session may have been opened in the journal.
@@ -40,15 +40,15 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
                 if is_custom {
                     return Err(StartError::new(vec![StartFault::Stopped]));
                 }
-                // The default action of the signal, which the first process of a container does not have.
+                // Emulates the default action of the signal, which PID 1 of a container lacks.
                 std::process::exit(0);
             }
         };
         started.inspect(|node| node.keep_signals(signals))
     }
 
-    /// Opens the journal and replays all its open sagas with the services of this builder, in place of starting a node.
-    /// No step, send, schedule or subscriber runs.
+    /// Opens the journal and replays its open sagas with the services of this builder, without starting a node. No
+    /// step, send, schedule or subscriber runs.
     ///
     /// ```
     /// # async fn example(builder: catga::Builder) -> catga::Result<()> {
@@ -133,7 +133,7 @@ struct OpenedNode {
 }
 
 fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> {
-    // Boxed, so that this crate compiles it, and not each program again.
+    // Boxed, so that this crate compiles it, instead of every program.
     Box::pin(async move {
         let OpenedNode { name, host, limits, mut assembly, parts } = opened;
         let Parts { journal, views, cursors, data_dir, peers, is_balanced, listener } = parts;
@@ -203,7 +203,7 @@ fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> 
         if let Some(dir) = data_dir {
             let _ = node.0.data_dir.set(dir);
         }
-        // So that no read returns less than before the restart.
+        // Views must catch up, so that no read returns older state than before the restart.
         node.0.projections.reach(node.position().offset).await;
         node.0.tables.reach(node.position().offset, &node.0.host).await;
         balancing::join_peers(&node).await?;

@@ -119,8 +119,9 @@ impl Wiring {
 
     /// Declares that handlers load the aggregate `A`, so that its events can change in a rolling upgrade.
     ///
-    /// A node does not record an event while a member with an older release cannot read it. It knows the events of
-    /// its projections, tables and subscribers by itself, and those of an aggregate only by this call.
+    /// A node does not record an event while a member with an older release cannot read it. It detects the events of
+    /// its projections, tables and subscribers automatically. The events of an aggregate must be declared with this
+    /// call.
     ///
     /// ```
     /// # use catga::prelude::*;
@@ -151,7 +152,7 @@ impl Wiring {
         Client::wired(self.node_handle())
     }
 
-    /// Returns what decrypts personal data and erases people. It works once the node runs.
+    /// Returns a handle that decrypts personal data and erases people. It works once the node runs.
     pub fn people(&self) -> People {
         People::wired(self.node_handle())
     }
@@ -189,7 +190,7 @@ impl Wiring {
         )
     }
 
-    /// Returns the views since the last call.
+    /// Takes the views that were requested since the last call.
     pub(crate) fn take_views(&mut self) -> Views {
         Views::new(std::mem::take(&mut self.views))
     }
@@ -207,7 +208,7 @@ impl Wiring {
     }
 }
 
-/// The key of a table, since its type may be a projection too.
+/// The `TypeMap` key of a table. It differs from `T`, which may also be a projection.
 struct TableOf<T>(PhantomData<T>);
 
 impl fmt::Debug for Wiring {
