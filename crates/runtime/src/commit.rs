@@ -88,7 +88,7 @@ pub(crate) struct Committer {
     pub(crate) peers: Option<Arc<dyn PeerCalls>>,
     /// None without peers.
     requests: Option<Arc<RequestBatcher>>,
-    /// Some if this node runs handlers while another leads.
+    /// Some on a balanced node, which runs handlers even as a follower.
     pub(crate) balance: Option<Balance>,
     pub(crate) releases: Arc<Releases>,
     pub(crate) misses: Misses,
@@ -101,7 +101,7 @@ pub(crate) struct Committer {
     permits: Arc<Semaphore>,
     backlog: Backlog,
     attempts: AtomicU64,
-    /// The streams on which commands of this node decide.
+    /// The per-stream queues of the commands on this node.
     pub(crate) streams: Arc<StreamQueues>,
     aggregates: AggregateCache,
     /// Set before the node serves, if it has a disk and knows its build.
@@ -115,8 +115,8 @@ pub(crate) struct Committer {
 }
 
 impl Committer {
-    /// Opens this node's session in the journal. The task of `deadlines` must run already. A balanced
-    /// node has an announcement.
+    /// Opens this node's session in the journal. The task of `deadlines` must already be running. A balanced node has
+    /// an announcement.
     pub(crate) async fn open(
         host: Arc<dyn Host>,
         journal: Arc<dyn Journal>,
@@ -148,7 +148,7 @@ impl Committer {
         let backlog = Backlog::new(limits.free_backlog);
         let permits = Arc::new(Semaphore::new(limits.in_flight));
         let releases = Arc::new(Releases::new(release, &*journal, peers.is_some()));
-        // An error is met again by the first reader.
+        // The error is ignored here, since the first reader hits it again.
         let _ = releases.read_registrations(&*journal).await;
         let balance = peers.as_ref().zip(balanced);
         let committer = Arc::new(Self {
@@ -193,9 +193,9 @@ impl Committer {
         self.journal.leadership().role == Role::Leader
     }
 
-    /// Binds the effect of `command` to the term in which this node leads, if it orders the effect itself and has peers.
+    /// Binds the effect of `command` to the current leader term, if this node has peers and orders the effect itself.
     pub(crate) fn bind_to_term(&self, command: &mut AdmittedCommand<'_>) {
-        // No log reaches it. A candidate has its term before it has applied the entries of earlier ones.
+        // A term that no log reaches. A candidate's own term is unsafe: it has not applied earlier terms yet.
         const NOT_LEADING: u64 = u64::MAX;
         command.term = (self.peers.is_some() && command.orderer.is_none()).then(|| {
             let leadership = self.journal.leadership();
@@ -246,7 +246,7 @@ impl Committer {
             FillLevel::new("commands", most.saturating_sub(self.permits.available_permits()), most),
             FillLevel::within_others("keyed commands", self.in_flight.len()),
             FillLevel::within_others("streams in use", self.streams.len()),
-            // Commands in flight passed the check before the others were recorded.
+            // Commands in flight may exceed the limit, since each was checked before the others were recorded.
             FillLevel::new("keys", self.journal.keys().count, self.limits.keys + most),
             FillLevel::within_others(
                 "requests gathered",

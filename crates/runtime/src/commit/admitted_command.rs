@@ -23,11 +23,11 @@ pub(crate) struct AdmittedCommand<'c> {
     pub(crate) forwarded: Option<Box<ForwardedState>>,
     /// Some if a send or a saga runs the command.
     pub(crate) joined: Option<&'c JoinedJob<'c>>,
-    /// Some while the handler runs on this node and another leads.
+    /// Some while the handler runs on a balanced follower.
     pub(crate) orderer: Option<Box<Orderer>>,
     /// None without telemetry.
     pub(crate) stopwatch: Option<&'c Stopwatch>,
-    /// Some if the effect counts only in this term, in which this node led when the handler began.
+    /// The term in which this node led when the handler began. If set, the effect is valid only in that term.
     pub(crate) term: Option<u64>,
     /// True if an overloaded peer may reject the command early.
     pub(super) is_rejectable: bool,
@@ -36,7 +36,7 @@ pub(crate) struct AdmittedCommand<'c> {
     pub(super) _backlog: BacklogEntry<'c>,
 }
 
-/// What the leader keeps of a command that a peer forwarded.
+/// The leader's state for a command that a peer forwarded.
 #[derive(Debug, Default)]
 pub(crate) struct ForwardedState {
     /// The acknowledgements of the peer's session.
@@ -57,7 +57,7 @@ pub(super) struct SessionGuard<'c> {
 }
 
 impl AdmittedCommand<'_> {
-    /// True if no other call can name the same command, since its id is new and it has no key.
+    /// True if no other call can be a retry of this command, since its id is new and it has no key.
     pub(crate) fn is_new(&self, is_retry: bool) -> bool {
         self.key.is_none() && !is_retry
     }
@@ -72,7 +72,7 @@ impl AdmittedCommand<'_> {
         }
     }
 
-    /// Tells the stopwatch that `stage` begins.
+    /// Starts `stage` on the stopwatch.
     #[inline]
     pub(crate) fn enter(&self, stage: Stage) {
         if let Some(stopwatch) = self.stopwatch {
@@ -81,7 +81,7 @@ impl AdmittedCommand<'_> {
     }
 
     pub(crate) fn set_in_doubt(&mut self, in_doubt: bool) {
-        // The id of a joined command is never retried: its conditions keep a second effect from counting.
+        // The id of a joined command is never retried: its conditions reject a duplicate effect.
         self.session_guard.in_doubt = in_doubt && self.joined.is_none();
     }
 }

@@ -5,22 +5,22 @@ use catga_core::{AggregateState, StreamName};
 use quick_cache::sync::{Cache, DefaultLifecycle};
 use quick_cache::{OptionsBuilder, Weighter};
 
-/// The most bytes of payloads from which all cached states are folded.
+/// The capacity of the cache, measured in the payload bytes that were folded into the states.
 const BYTES_MAX: u64 = 64 << 20;
 
-/// The most that a single state counts for: a state is rarely as large as all events of a long stream.
+/// The maximum weight of one state: a state is rarely as large as all events of a long stream.
 const STATE_BYTES_MAX: u64 = 4 << 20;
 
-/// What an entry takes besides its state.
+/// The overhead of an entry.
 const ENTRY_BYTES: u64 = 512;
 
-/// The fewest events of a cached state: shorter streams are read as quickly.
+/// The minimum version of a cached state. Shorter streams are just as fast to read.
 const EVENTS_MIN: u64 = 8;
 
-/// The states of the aggregates that commands have loaded last, so that only newer events are read.
+/// Caches the states of recently loaded aggregates, so that only newer events are read.
 pub(crate) struct AggregateCache(Cache<StreamName, AggregateState, StateWeight, Hasher>);
 
-/// Not randomized, since a simulated run is decided by its seed.
+/// Not randomized, since simulations must be deterministic.
 type Hasher = BuildHasherDefault<DefaultHasher>;
 
 #[derive(Clone)]

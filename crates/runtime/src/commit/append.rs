@@ -19,7 +19,7 @@ impl Committer {
         let (event, _) = new_event(event)?;
         self.admit_published(&event).await?;
         let stream = event.stream.clone();
-        // A leader without the agenda rejects any condition, and no stream has ended before it is upgraded.
+        // A leader without the agenda rejects all conditions. No stream can end before that leader is upgraded.
         let conditions = Vec::from_iter(self.all_have_agenda().then(|| not_ended(&stream)));
         match self.append_on(event, Vec::new(), conditions).await {
             Err(fault) if fault.code() == FaultCode::Contention => {

@@ -1,4 +1,4 @@
-//! Counts the commands that wait or run on this node, and finds those whose turn would come too late.
+//! Counts the commands that wait or run on this node, and predicts which would miss their deadlines.
 
 use std::collections::HashMap;
 use std::sync::atomic::Ordering::Relaxed;
@@ -13,8 +13,8 @@ use super::pace::{Sample, ThroughputMeter};
 use crate::commit::in_flight::{CommandIdentity, InFlightCommands};
 use crate::mutex::lock;
 
-/// A command gets this many times its estimated wait. The estimate is from the best pace: without a margin, a slightly
-/// slower node would reach each command just after its deadline, and complete none.
+/// A command needs a deadline of this many times its estimated wait. The estimate uses the best pace. Without a
+/// margin, a slightly slower node would reach each command just after its deadline, and complete none.
 const MARGIN: u32 = 2;
 
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(10);
@@ -29,19 +29,19 @@ pub(super) struct Backlog {
     commands: AtomicUsize,
     /// The commands among them that wait for a permit.
     waiting: AtomicUsize,
-    /// The number of calls with each identity, among those that arrived while the node was saturated.
+    /// The number of calls per identity. Only calls that arrived at a saturated node are tracked.
     identities: Mutex<HashMap<Arc<CommandIdentity>, usize>>,
     /// As in [`CommandCounts`].
     finished: AtomicU64,
     late: AtomicU64,
     rejected: AtomicU64,
-    /// The microseconds to its deadline that the last command had at a saturated node.
+    /// The time to the deadline, in microseconds, of the last command that arrived at a saturated node.
     last_remaining: AtomicU64,
-    /// In microseconds on the host's clock, as `next_warning` is.
+    /// In microseconds on the host's clock, like `next_warning`.
     next_sample: AtomicU64,
     next_warning: AtomicU64,
     meters: Mutex<(ThroughputMeter, OverloadDetector)>,
-    /// The bits of the best pace, in commands a second; zero unless the node is overloaded and knows its capacity.
+    /// The best pace in commands per second, as `f64` bits; zero unless the node is overloaded and knows its capacity.
     pace: AtomicU64,
 }
 
@@ -49,7 +49,7 @@ pub(super) struct Backlog {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Overload {
     pub(super) commands: usize,
-    /// The time that they need.
+    /// The estimated time to finish these commands.
     pub(super) wait: Duration,
     /// The time until the deadline of the command.
     remaining: Duration,
@@ -63,7 +63,7 @@ pub(super) struct BacklogEntry<'a> {
     /// The deadline; zero until the command has its permit.
     until: Duration,
     identity: Option<Arc<CommandIdentity>>,
-    /// True if an earlier call counts for the command.
+    /// True for a retry of a command that is already counted.
     is_repeat: bool,
 }
 
@@ -71,18 +71,18 @@ pub(super) struct BacklogEntry<'a> {
 pub(super) struct WaitingGuard<'a>(&'a Backlog);
 
 impl Backlog {
-    /// With a `free_backlog` of zero, it finds no overload.
+    /// A `free_backlog` of zero disables overload detection.
     pub(super) fn new(free_backlog: usize) -> Self {
         let free = if free_backlog == 0 { usize::MAX } else { free_backlog };
         Self { free, ..Self::default() }
     }
 
-    /// The threshold is below `free`, at which rejections may hold the backlog.
+    /// The threshold is below `free`, since rejections may keep the backlog at that level.
     fn is_saturated(&self) -> bool {
         self.commands.load(Relaxed) > self.free / 2
     }
 
-    /// Only a saturated node calls `identity`.
+    /// Adds a command. Calls `identity` only if the node is saturated.
     pub(super) fn enter<'a>(
         &'a self,
         host: &'a dyn Host,
@@ -144,8 +144,8 @@ impl Backlog {
         is_late.then_some(Overload { commands, wait, remaining })
     }
 
-    /// Counts a rejection, unless the deadline is far shorter than those in the backlog: the estimate rejects all
-    /// such commands, so they would keep the node overloaded for good.
+    /// Counts a rejection, unless its deadline is far shorter than the deadlines in the backlog. Such commands are
+    /// always rejected, so counting them would keep the node overloaded forever.
     pub(super) fn count_rejection(&self, overload: Overload) {
         if micros(overload.remaining) >= self.last_remaining.load(Relaxed) / 2 {
             self.rejected.fetch_add(1, Relaxed);

@@ -1,4 +1,4 @@
-//! What an effect records when it ends a stream or begins one again, and what keeps events out of an ended stream.
+//! The records for ending a stream or beginning it again, and the condition that blocks appends to an ended stream.
 
 use std::time::Duration;
 
@@ -10,9 +10,9 @@ use super::{Committer, Writes};
 use crate::agenda::stored::encode;
 use crate::retention::RetentionQueue;
 
-/// The record of an ended stream, with its last version. It stays for ever.
+/// The key of the record with the last version of an ended stream. The record is never deleted.
 ///
-/// It is below the prefix of the agenda, since a leader accepts conditions on no other records from its followers.
+/// It uses the agenda's prefix, since a leader accepts forwarded conditions only on agenda records.
 fn ended_key(stream: &StreamName) -> StreamName {
     StreamName::from_stored(["catga.agenda/ended/", stream.as_str()].concat())
 }
@@ -23,7 +23,8 @@ pub(crate) fn not_ended(stream: &StreamName) -> Condition {
 }
 
 impl Committer {
-    /// True if no build can open the journal that would append to an ended stream, or read forgotten events.
+    /// True if the engine version locks out older builds, which would append to ended streams or read forgotten
+    /// events.
     pub(crate) fn forgets_events(&self) -> bool {
         self.journal.engine().active >= FORGETS_EVENTS
     }
@@ -37,7 +38,7 @@ impl Committer {
         }
     }
 
-    /// Waits briefly for [`forgets_events`](Self::forgets_events), at most `until`.
+    /// Waits briefly for [`forgets_events`](Self::forgets_events), until `until` at the latest.
     pub(crate) async fn wait_for_forgetting(&self, until: Duration) {
         let until = until.min(self.host.now() + ACTIVATION_WAIT);
         let _ = self.deadlines.by(until, self.forgetting_activated()).await;

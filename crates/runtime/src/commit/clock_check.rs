@@ -1,4 +1,5 @@
-//! A leader fires dates only by a wall clock that most members confirm. A clock that is years ahead would fire all.
+//! The leader fires wall-clock timers only after most members confirm its clock. Otherwise a clock that is years ahead
+//! would fire all of them.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -13,7 +14,7 @@ use crate::forward::wall_clock_of;
 /// How far the clocks of two members may differ.
 const SKEW_MAX_MS: u64 = 60_000;
 
-/// How long a confirmation holds, unless the clock is set by more than [`STEP_MAX_MS`].
+/// How long a confirmation holds, unless the clock jumps by more than [`STEP_MAX_MS`].
 const VALID_FOR: Duration = Duration::from_secs(600);
 const STEP_MAX_MS: u64 = 1000;
 
@@ -25,7 +26,7 @@ const WARNING_FOR: Duration = Duration::from_secs(5);
 #[derive(Debug, Default)]
 pub(super) struct ClockCheck {
     last: Mutex<Option<Check>>,
-    /// One task asks the members for all that wait.
+    /// Lets one task query the members on behalf of all waiting tasks.
     turn: tokio::sync::Mutex<()>,
 }
 
@@ -37,7 +38,7 @@ struct Check {
 }
 
 impl Committer {
-    /// True if dates may fire by `wall_ms`, which the wall clock shows now.
+    /// True if wall-clock timers may fire at `wall_ms`, the current reading of the wall clock.
     pub(crate) fn is_wall_confirmed(&self, wall_ms: u64) -> bool {
         self.peers.is_none()
             || self.last_check().as_ref().is_some_and(|check| {

@@ -23,9 +23,9 @@ const REQUEST_PAUSE: Duration = Duration::from_secs(1);
 const CHECKPOINT_PAUSE: Duration = Duration::from_secs(30);
 
 impl Committer {
-    /// Passes over the history while this node leads. Runs until dropped.
+    /// Scans the history while this node leads. Runs until dropped.
     pub(crate) async fn request_compactions(self: Arc<Self>) {
-        // Where the pass goes on, so that a leader with short terms reaches all segments.
+        // The cursor survives leader changes, so that a leader with short terms reaches all segments.
         let (mut after, mut has_requested) = (Offset::ZERO, false);
         loop {
             self.host.sleep(FIRST_PASS).await;
@@ -53,7 +53,7 @@ impl Committer {
         }
     }
 
-    /// Commits the request, if there is one, and returns the pause after it. The next pass repeats one that fails.
+    /// Commits the request, if there is one, and returns the pause after it. The next pass retries a failure.
     async fn request_compaction(&self, compaction: Compaction) -> Duration {
         let Compaction { first, last, records, conditions, .. } = compaction;
         if records.is_empty() {
@@ -70,11 +70,12 @@ impl Committer {
         REQUEST_PAUSE
     }
 
-    /// Lets the nodes of an idle journal remove their former files. That takes two checkpoints, each at a new offset.
+    /// Commits two empty effects, so that idle nodes can delete the replaced segment files. Deletion needs two
+    /// checkpoints, each at a new offset.
     async fn allow_checkpoints(&self) {
         for _ in 0..2 {
             self.host.sleep(CHECKPOINT_PAUSE).await;
-            // After a failure, any later effect has the same result.
+            // A failure is harmless, since any later effect advances the offset too.
             let _ = self.commit_records(Vec::new(), Vec::new()).await;
         }
     }

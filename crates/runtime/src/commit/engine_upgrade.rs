@@ -12,7 +12,7 @@ use crate::MemberStatus;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How long a node must be no member before its session is closed. Its last commands have ended by then.
+/// The delay between the removal of a node and the closing of its session. Its last commands have ended by then.
 const SESSION_GRACE: Duration = Duration::from_secs(10);
 
 /// The first engine version that can close a session.
@@ -76,7 +76,7 @@ fn next_version(members: &[MemberStatus], engine: EngineVersions) -> Option<u32>
     Some(common.min(engine.supported)).filter(|to| *to > engine.active)
 }
 
-/// The nodes that have a session and are no members, with the time at which this leader first saw that.
+/// The non-members that still have a session, each with the time at which this leader first noticed it.
 #[derive(Debug, Default)]
 struct AbsentNodes(BTreeMap<Arc<str>, Duration>);
 

@@ -42,7 +42,7 @@ pub(super) fn mismatch(id: MessageId, key: Option<&IdempotencyKey>) -> Fault {
     )
 }
 
-/// The first payload was recorded without a digest, and a `HashMap` is encoded in another order each time.
+/// The fault for a retry that cannot be compared: no digest was recorded, and a `HashMap` has no stable encoding.
 #[cold]
 pub(super) fn ambiguous_payload(id: MessageId, key: Option<&IdempotencyKey>) -> Fault {
     let what = named(id, key);

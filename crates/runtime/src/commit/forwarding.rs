@@ -22,11 +22,11 @@ impl Committer {
     ) -> Result<Option<EncodedAnswer>, Resolution> {
         let remaining = call.until.saturating_sub(self.host.now());
         let (payload, command) = ((payload, Some(call.hashes)), (call.id, call.at));
-        // A rejection would leave the outcome of a command in doubt unknown.
+        // A command in doubt must not be rejected early, since its outcome would stay unknown.
         let handling = (placement, call.is_rejectable && !leader_call.is_in_doubt());
         let request =
             command_request(name, payload, command, self.acks(call), context, handling, remaining);
-        // Before the wait, since this future may be dropped during it.
+        // Set before the await, since this future may be dropped during it.
         call.set_in_doubt(true);
         let mut sent = match self.balance.as_ref().filter(|_| placement != Placement::Leader) {
             Some(balance) => leader_call.pass(&balance.directory, to, request).await,
@@ -42,7 +42,7 @@ impl Committer {
         sent
     }
 
-    /// Forwards a command that has no handler on this node to a node that announces one, and to another if that fails.
+    /// Forwards a command without a local handler to a peer that announces a handler. Fails over to other peers.
     pub(crate) async fn pass_on(
         &self,
         call: &mut AdmittedCommand<'_>,
@@ -89,14 +89,14 @@ impl Committer {
         })
     }
 
-    /// Waits a bounded time until this node shows the effect of another node's answer, and reports its position.
+    /// Waits a bounded time until the effect of a peer's answer is visible on this node, and reports its position.
     pub(crate) async fn report_answer(
         &self,
         answer: &EncodedAnswer,
         views: &Views,
         report: &mut Report,
     ) {
-        // Under the same key, the first call had another id.
+        // A retry by idempotency key reports the id of the first call.
         report.message_id = answer.outcome.message_id;
         let Some(offset) = answer.offset else { return };
         report.position = Some(self.position(offset));

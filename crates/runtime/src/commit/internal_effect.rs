@@ -20,8 +20,8 @@ pub(crate) struct InternalEffect<'a> {
 impl Committer {
     /// Commits the effect under a new id within the default deadline of a command.
     ///
-    /// It needs no permit, since each subscriber and each running job has at most one in flight. After a fault the effect may
-    /// still be recorded, unless the fault says `NotExecuted`.
+    /// It needs no permit, since each subscriber and each running job has at most one effect in flight. After a fault
+    /// the effect may still be recorded, unless the fault says `NotExecuted`.
     pub(crate) async fn commit_internal(
         &self,
         internal: InternalEffect<'_>,

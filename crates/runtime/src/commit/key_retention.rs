@@ -1,4 +1,4 @@
-//! How long a caller may have its idempotency key remembered.
+//! Validates the retention that a caller requests for its idempotency key.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use super::Committer;
 /// A compaction removes answers after this time, unless their keys are remembered.
 const RETENTION_MAX: Duration = Duration::from_secs(30 * 24 * 60 * 60);
 
-/// Says why a key cannot be remembered for `time`.
+/// Checks that `time` is a valid key retention.
 pub fn check_key_retention(time: Duration) -> Result<(), String> {
     if (Duration::from_millis(1)..=RETENTION_MAX).contains(&time) {
         return Ok(());
@@ -18,7 +18,7 @@ pub fn check_key_retention(time: Duration) -> Result<(), String> {
     Err(format!("`remembered` is {time:?}, and must be from 1 ms to 30 days"))
 }
 
-/// The retention of the key of a call, as effects and requests have it: zero for the default.
+/// The key retention of a call, as stored in effects and requests: zero for the default.
 pub(crate) fn key_retention_ms(context: &Context) -> u64 {
     context.key_retention.map_or(0, |time| u64::try_from(time.as_millis()).unwrap_or(u64::MAX))
 }

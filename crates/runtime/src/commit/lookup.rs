@@ -8,7 +8,7 @@ use super::faults::{expired, in_doubt, keys_exhausted, mismatch};
 use super::{AdmittedCommand, Committer, HasUnorderedData};
 use crate::commit::in_flight::{CommandIdentity, FINISHED, InFlightGuard, Registration};
 
-/// What to do with a command that may be a retry.
+/// The result of looking up a command that may be a retry.
 pub(crate) enum CommandLookup {
     /// Its answer is recorded.
     Recorded(Offset, RecordedOutcome),

@@ -1,4 +1,4 @@
-//! Commits an effect that one node has produced and another orders: both sides.
+//! Commits the effects of balanced followers through the leader. Contains both sides of the exchange.
 
 use std::time::Duration;
 
@@ -33,7 +33,7 @@ pub(crate) enum Proposal {
 }
 
 impl Committer {
-    /// True if this node has its effects ordered by another.
+    /// True if this node runs handlers and sends their effects to the leader.
     pub(crate) fn is_balanced_follower(&self) -> bool {
         self.balance.is_some() && !self.leads()
     }
@@ -72,7 +72,7 @@ impl Committer {
         orderer.queue_at = queue_at;
         match committed.verdict {
             Verdict::Conflict { .. } if orderer.queue_at.is_some() => {}
-            // The caller gets its answer also if this node lags.
+            // The caller gets its answer even if this node lags.
             Verdict::Counted { .. } if !is_job => _ = self.wait_applied(committed.applied).await,
             _ => self.reach(committed.applied, until).await?,
         }
@@ -111,7 +111,7 @@ impl Committer {
         leader_call.order(&balance.effects, leader, order).await
     }
 
-    /// Waits until this node has applied what the leader had applied at a verdict.
+    /// Waits until this node has applied `offset`, the leader's applied offset at the time of a verdict.
     async fn reach(&self, offset: Offset, until: Duration) -> Result<(), Fault> {
         match self.deadlines.by(until, self.journal.applied().reach(offset)).await {
             Ok(true) => Ok(()),
@@ -132,7 +132,7 @@ impl Committer {
             Ok(call) => call,
             Err(fault) => return journal_fault_response(&*self.journal, fault),
         };
-        // Another leader may have committed what the handler has not seen.
+        // Another leader may have committed effects that the handler has not seen.
         if self.journal.term() != term {
             return ForwardResponse::not_leader(self.journal.leadership());
         }
@@ -142,7 +142,7 @@ impl Committer {
         for (condition, stream) in &streams {
             let reserved = self.reservations.check(stream, from, now);
             let permit = self.streams.try_get(stream).filter(|it| it.undecided().is_none());
-            // Refused before it is logged: if it counted, all commands in the queue would run again.
+            // Reject the effect before it is logged: recording it would make all queued commands run again.
             let queue_at = match on_conflict {
                 OnConflict::ToLeader if permit.is_none() => Some(self.node.clone()),
                 OnConflict::ToPeer => reserved,
@@ -183,7 +183,7 @@ impl Committer {
     }
 }
 
-/// The streams that `effect` changes on a condition, each with the index of its first one.
+/// The streams for which `effect` has both events and a condition, each with the index of its first condition.
 fn decided_streams(effect: &Effect) -> Vec<(u32, StreamName)> {
     let mut changed: std::collections::HashSet<_> =
         effect.events.iter().map(|event| &event.stream).collect();

@@ -1,4 +1,4 @@
-//! Rejects the commands of callers at once if this node would reach them too late.
+//! Sheds load: rejects new commands immediately if they would miss their deadlines in the backlog.
 
 use std::time::Duration;
 
@@ -38,7 +38,7 @@ impl Committer {
         is_call_rejectable().then(|| self.overload(name, hashes, context, remaining))?
     }
 
-    /// Some if the command is new and its turn would come too late.
+    /// Some if the command is new and would wait too long in the backlog.
     pub(super) fn overload(
         &self,
         name: &str,
@@ -47,7 +47,7 @@ impl Committer {
         remaining: Duration,
     ) -> Option<Overload> {
         let overload = self.backlog.overload(remaining, self.limits.queue_wait)?;
-        // Commands wait for an election, however long the backlog is.
+        // During an election no command is rejected, however long the backlog is.
         (self.term_of_leader().is_some() && !self.is_retry(name, hashes, context))
             .then_some(overload)
     }
@@ -75,12 +75,12 @@ impl Committer {
         (self.runs_here() || leadership.leader.is_some()).then_some(leadership.term)
     }
 
-    /// True if an earlier attempt waits, runs or is recorded. A retry adds no work, and a peer asks again for the
-    /// answer of each slow command: a rejection would leave its outcome unknown.
+    /// True if an earlier attempt waits, runs or is recorded. A retry adds no work. Peers resend each slow command to
+    /// get its answer, and a rejection would leave its outcome unknown.
     fn is_retry(&self, name: &str, hashes: PayloadHashes, context: &Context) -> bool {
         let (key, id) = (idempotency_key(name, context), context.message_id);
         let Some(identity) = identity(key.as_ref(), id) else { return false };
-        // In the order in which a command passes these states.
+        // Checked in the order in which a command passes through these states, so that none is missed.
         self.backlog.contains(&identity)
             || self.in_flight.contains(&identity)
             || self.journal.lookup(id.unwrap_or_default(), key.as_ref(), hashes.exact)
@@ -93,7 +93,7 @@ fn is_call_rejectable() -> bool {
     CallSite::current() != CallSite::Attempt
 }
 
-/// What the retries of a command have in common; none if it can have no retry.
+/// The key or id that all retries of a command share; none if it cannot be a retry.
 pub(super) fn identity(
     key: Option<&IdempotencyKey>,
     id: Option<MessageId>,

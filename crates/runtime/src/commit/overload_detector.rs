@@ -1,26 +1,26 @@
-//! Decides from the ends of commands whether this node is overloaded.
+//! Detects overload from the share of commands that miss their deadlines.
 //!
-//! A large backlog does not show that: slow handlers that share no bottleneck all end in time.
+//! A large backlog alone is not overload: slow handlers without a shared bottleneck all finish in time.
 
 use std::time::Duration;
 
-/// How long a node that is not overloaded counts before it starts again.
+/// The measurement window while the node is not overloaded.
 const WINDOW: Duration = Duration::from_secs(1);
 
-/// How long an overloaded node counts before it decides again.
+/// The measurement period while the node is overloaded.
 const PERIOD: Duration = Duration::from_secs(10);
 
-/// Fewer late commands are no evidence, whatever their share.
+/// The minimum number of late commands that indicates overload.
 const LATE_MIN: u64 = 16;
 
-/// The commands since the start of the node.
+/// Command counters since the start of the node.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct CommandCounts {
-    /// They have ended before their deadlines.
+    /// Commands that finished before their deadlines.
     pub(super) finished: u64,
-    /// They have missed their deadlines, or got no permit.
+    /// Commands that missed their deadlines, or got no permit.
     pub(super) late: u64,
-    /// They were rejected early.
+    /// Commands that were rejected early.
     pub(super) rejected: u64,
 }
 
@@ -32,7 +32,7 @@ pub(super) struct OverloadDetector {
 }
 
 impl OverloadDetector {
-    /// Returns true if the node is overloaded. Late commands show that only while it `is_saturated` under a leader.
+    /// Returns true if the node is overloaded. Overload begins only while the node `is_saturated` and has a leader.
     pub(super) fn add(&mut self, now: Duration, counts: CommandCounts, is_saturated: bool) -> bool {
         let (start, first) = self.first;
         let length = now.saturating_sub(start);
@@ -43,8 +43,8 @@ impl OverloadDetector {
             self.is_overloaded = is_saturated && is_late && length < PERIOD;
             self.is_overloaded || !is_saturated || length >= WINDOW
         } else if length >= PERIOD {
-            // With its margin of two, the estimate rejects up to half of the commands that would all end in time.
-            // So only more rejections than that keep the state.
+            // With its margin of two, the estimate rejects up to half of the commands that would all end in time. So
+            // the node stays overloaded only if it rejects more than that.
             let rejects_most = counts.rejected.saturating_sub(first.rejected) > finished;
             self.is_overloaded = (is_late || rejects_most) && length < 2 * PERIOD;
             true

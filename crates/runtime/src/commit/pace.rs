@@ -9,7 +9,7 @@ const WINDOW: Duration = Duration::from_secs(1);
 /// How long the pace of a window counts.
 const MEMORY: Duration = Duration::from_secs(60);
 
-/// A saturated window shows a pace before its end once it is this long and has finished this many commands.
+/// The minimum length and number of finished commands at which an open, saturated window yields a pace.
 const EARLY: (Duration, u64) = (Duration::from_millis(100), 1024);
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -21,7 +21,7 @@ pub(super) struct Sample {
     pub(super) saturated_in: Option<u64>,
 }
 
-/// The pace of a quiet node is that of its clients. So the capacity is known only after a window in which the node was
+/// The pace of a quiet node reflects only its load. So the capacity is known only after a window in which the node was
 /// saturated under one leader.
 #[derive(Debug, Default)]
 pub(super) struct ThroughputMeter {
@@ -29,7 +29,7 @@ pub(super) struct ThroughputMeter {
     first: Sample,
     /// The closed windows, oldest first; at most 60.
     closed: VecDeque<Window>,
-    /// The open window, if it shows a pace already.
+    /// The open window, if it already yields a pace.
     open: Option<Window>,
 }
 

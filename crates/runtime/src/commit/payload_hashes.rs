@@ -30,10 +30,10 @@ impl PayloadHashes {
 }
 
 impl Committer {
-    /// True once all members can record digests, since all must record the same.
+    /// True once all members can record digests, since all must record identical data.
     ///
-    /// False if commands may have personal data: the history keeps a digest for ever, and by it a name could be
-    /// guessed after the person was erased.
+    /// False if commands may have personal data: the history keeps digests forever, so a name could be brute-forced
+    /// after the person was erased.
     pub(super) fn records_digests(&self) -> bool {
         self.person_cipher.is_none()
             && (self.peers.is_none() || self.journal.engine().active >= DIGESTS)

@@ -11,7 +11,7 @@ use prost::Message;
 
 use super::Committer;
 
-/// The event with which a person got a key. By these events all people can be found.
+/// The event that records the creation of a person's key. Scanning for it lists all people.
 pub(crate) const ADDED: &str = "catga.person.added";
 pub(crate) const ERASED: &str = "catga.person.erased";
 
@@ -23,7 +23,7 @@ struct KeyRecord {
     key: Bytes,
 }
 
-/// What is recorded of a person.
+/// The recorded state of a person.
 #[derive(Clone, Debug)]
 pub(crate) enum RecordedPerson {
     Unknown,
@@ -80,7 +80,7 @@ impl Committer {
     }
 }
 
-/// What is recorded with an effect that has the first data of some `people`.
+/// The events and key records for the new people among `people`.
 pub(crate) fn people_added(people: &[StagedPerson]) -> (Vec<NewEvent>, Vec<RecordWrite>) {
     let new = people.iter().filter(|staged| staged.recorded.is_none());
     let recorded = new.map(|StagedPerson { person, .. }| {
@@ -90,7 +90,7 @@ pub(crate) fn people_added(people: &[StagedPerson]) -> (Vec<NewEvent>, Vec<Recor
     recorded.unzip()
 }
 
-/// What erases the person `id`. The record stays, so that the person gets no new key.
+/// The event and the record that erase the person `id`. The record stays, so that the person gets no new key.
 pub(crate) fn person_erased(id: &str, reason: &str) -> (NewEvent, RecordWrite) {
     let payload = serde_json::json!({ "person": id, "reason": reason }).to_string();
     (event(id, ERASED, payload.into()), key_record(id, Bytes::new()))
@@ -106,7 +106,7 @@ fn event(id: &str, name: &'static str, payload: Bytes) -> NewEvent {
     NewEvent { stream: person_record(id), name: name.into(), schema: 1, tags: Vec::new(), payload }
 }
 
-/// True if `record` has the key of a person. Each node may erase people.
+/// True if `record` stores the key of a person. Any node may write these, to erase people.
 pub(crate) fn is_of_person(record: &RecordWrite) -> bool {
     record.key.category() == person_record("").category()
 }
@@ -117,7 +117,7 @@ pub(crate) fn person_of(event: &catga_core::RecordedEvent) -> Option<&str> {
     event.meta.stream.as_str().strip_prefix(category.as_str())
 }
 
-/// The id that an operator has typed, checked: a part of it may be escaped.
+/// Trims and validates a person id from an operator. Only the escapes `%2F` and `%25` are allowed.
 pub(crate) fn checked_id(text: &str) -> Result<&str, Fault> {
     let id = text.trim();
     let is_escaped = |rest: &str| rest.starts_with("2F") || rest.starts_with("25");

@@ -9,14 +9,14 @@ use tokio::sync::Notify;
 /// How long a command with an unknown outcome can be retried under its id.
 const UNKNOWN_KEPT_FOR: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// The most ids with an unknown outcome. One more drops the oldest, whose retry gets `Expired`.
+/// The maximum number of ids with an unknown outcome. Beyond it the oldest is dropped, and its retry gets `Expired`.
 pub(crate) const KEPT_MAX: usize = 1024;
 
-/// The latest ids that can be retried although they were answered, since an answer may get lost on its way
-/// to the caller.
+/// The number of recent ids that can be retried even after their answer, since an answer may get lost on its way to
+/// the caller.
 const RETRYABLE_IDS: u64 = 65_536;
 
-/// While ids are kept, only one effect in this many raises the low-water mark, since it must name all of them.
+/// While ids are kept, only one effect in this many raises the low-water mark, since it must list all kept ids.
 const RAISE_INTERVAL: u64 = 1024;
 
 /// How far a kept id may hold the engine's mark back. The engine remembers all ids above its mark, in 24 bytes each.
@@ -34,7 +34,7 @@ pub(crate) struct Session {
     /// The length of [`Ids::kept`]. Written before `lowest`: a reader that sees the low-water mark pass a
     /// kept id also sees that ids are kept.
     kept: AtomicUsize,
-    /// The sequence of the last effect that named the kept ids.
+    /// The sequence of the last effect that listed the kept ids.
     raised_by: AtomicU64,
     /// Notified when the journal has closed the session.
     closed: Notify,
@@ -124,7 +124,7 @@ impl Session {
         MessageId::new(self.id(), sequence)
     }
 
-    /// The acknowledgements that an effect with `id` carries. `state` returns the time and the engine's low-water mark.
+    /// The acknowledgements for the effect with `id`. `state` returns the time and the engine's low-water mark.
     pub(crate) fn acks(
         &self,
         id: MessageId,
@@ -138,7 +138,7 @@ impl Session {
         if self.kept.load(Ordering::Relaxed) == 0 {
             return SessionAcks { low_water: low_water(lowest), kept: Vec::new() };
         }
-        // A command that runs again after a conflict names them again.
+        // A command that runs again after a conflict lists the kept ids again.
         let raised_by = self.raised_by.load(Ordering::Relaxed);
         if id.sequence != raised_by && id.sequence < raised_by + RAISE_INTERVAL {
             return SessionAcks::default();

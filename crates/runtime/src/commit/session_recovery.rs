@@ -10,7 +10,8 @@ use crate::forward::open_session;
 
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
-/// How often a balanced node checks whether its session is open. It may run commands of others and none of its own.
+/// How often a balanced node checks whether its session is open. It may run only forwarded commands, which would not
+/// reveal that.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 impl Committer {
@@ -55,9 +56,8 @@ impl Committer {
     /// Opens a new session whenever the journal has closed the current one or was full at the start of
     /// the node. Runs until dropped, or until another process has taken the name of the node.
     ///
-    /// A node has one session: opening another closes it. A process that died during its start may
-    /// have sent a request to open a session that a slow leader commits only now, which closes the
-    /// session of the running process.
+    /// A node has one session: opening another closes it. A process that died during its start may have requested a
+    /// session. If a slow leader commits that request late, it closes the session of the running process.
     pub(crate) async fn keep_session_open(self: Arc<Self>) {
         loop {
             self.session_closed().await;

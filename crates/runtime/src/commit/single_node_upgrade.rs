@@ -8,10 +8,10 @@ use prost::Message;
 
 use super::{Committer, InternalEffect};
 
-/// How long the former build can open the data of a process without peers after an upgrade.
+/// The rollback window after the upgrade of a single node, in which the former build can still open the data.
 const TRIAL: Duration = Duration::from_secs(24 * 3600);
 
-/// The interval of the checks, each of which records that the trial goes on.
+/// The interval between checks. Each check records that the new build is still running.
 const CHECK_INTERVAL: Duration = Duration::from_secs(3600);
 
 /// The wait after a fault of the journal, such as a full disk.
@@ -67,7 +67,7 @@ impl SingleNodeUpgrade {
         }
     }
 
-    /// The rest of the trial, which begins now if it has not begun or was interrupted.
+    /// The remaining time of the trial. Starts a new trial if there is none or it was interrupted.
     async fn remaining(&self) -> Result<Duration, Fault> {
         let committer = &self.0;
         let supported = committer.journal.engine().supported;
@@ -76,7 +76,7 @@ impl SingleNodeUpgrade {
         let record = committer.journal.record(&key).await?;
         let trial = record.and_then(|head| TrialRecord::decode(head.value).ok());
         let since = |ms: u64| Duration::from_millis(now_ms.saturating_sub(ms));
-        // After a longer gap, the node has gone back to the former build meanwhile, or the clock was wrong.
+        // A longer gap means that the node was rolled back to the former build, or that the clock was wrong.
         let goes_on =
             |trial: &TrialRecord| trial.engine_version == supported && since(trial.seen_ms) < TRIAL;
         let (since_ms, remaining) = match trial.filter(goes_on) {

@@ -1,11 +1,10 @@
 //! Commands on the same stream queue up, so that they do not conflict.
 //!
-//! A command takes a permit for the first stream that it loads, and waits for it in FIFO order. It passes the permit
-//! on as soon as its effect is proposed, together with the state that the effect leaves: the next command starts from
-//! that state, and its effect has the condition that the former one counted. So commands on one stream share entries
-//! and syncs of the log.
+//! A command takes a permit for the first stream that it loads, and waits for it in FIFO order. It releases the permit
+//! as soon as its effect is proposed, and hands over the resulting state. The next command starts from that state, on
+//! condition that the previous effect is recorded. So commands on one stream share entries and syncs of the log.
 //!
-//! Conditions decide what counts. Without a permit a command only conflicts more often.
+//! Correctness depends only on conditions. A command without a permit just conflicts more often.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -15,14 +14,14 @@ use catga_core::{AggregateState, AttemptId, MessageId, StreamName};
 use catga_host::{Deadlines, Host};
 use tokio::sync::{SetOnce, oneshot};
 
-/// A command stops waiting when no permit for the stream was passed on for this long. The holder may itself wait for
-/// that command.
+/// A command stops waiting when no permit for the stream was passed on for this long. This avoids a deadlock if the
+/// holder waits for that command.
 const STALL_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// How long a command waits at most for the decision on the effect before it.
 const DECISION_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The interval of the checks whether that effect is recorded.
+/// How often a waiting command checks whether the previous effect is recorded.
 const DECISION_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The queues of the streams that commands are using.
@@ -34,7 +33,7 @@ pub(crate) struct StreamQueues {
 #[derive(Debug, Default)]
 struct Queue {
     has_holder: bool,
-    /// True while the holder waits for the log, which is no reason to give up.
+    /// True while the holder waits for the log. The stall timeout does not apply then.
     awaits_decision: bool,
     /// How many permits were passed on.
     passed_on: u64,
@@ -47,19 +46,19 @@ struct Queue {
 #[derive(Clone, Debug)]
 pub(crate) struct UndecidedEffect {
     attempt: AttemptId,
-    /// The state that it leaves, if that is known.
+    /// The resulting state, if known.
     pub(crate) state: Option<AggregateState>,
     counted: Arc<SetOnce<bool>>,
 }
 
-/// The right to decide on a stream next. Passed on when dropped.
+/// Lets one command run next on a stream. Dropping it passes it to the next command in the queue.
 #[derive(Debug)]
 pub(crate) struct StreamPermit {
     queues: Arc<StreamQueues>,
     stream: StreamName,
 }
 
-/// Tells the commands that started from the states of an effect whether it counted. Dropping this says no.
+/// Notifies the commands that started from an effect's states whether it was recorded. Dropping it reports false.
 #[derive(Debug)]
 pub(crate) struct EffectDecision {
     queues: Arc<StreamQueues>,
@@ -69,7 +68,7 @@ pub(crate) struct EffectDecision {
 }
 
 impl StreamQueues {
-    /// Waits for the permit of `stream`; none if its queue does not move.
+    /// Waits for the permit of `stream`; none if its queue stalls.
     pub(crate) async fn wait(
         self: &Arc<Self>,
         stream: &StreamName,
@@ -84,7 +83,7 @@ impl StreamQueues {
                 queue.has_holder = true;
                 return Some(self.permit(stream));
             }
-            // Those in front may have stopped waiting, while a holder takes long.
+            // Remove waiters that gave up behind a slow holder.
             while queue.waiting.front().is_some_and(oneshot::Sender::is_closed) {
                 queue.waiting.pop_front();
             }
@@ -101,7 +100,7 @@ impl StreamQueues {
                 Some(queue) if queue.awaits_decision || queue.passed_on > passed_on => {
                     passed_on = queue.passed_on;
                 }
-                // The permit may have come since.
+                // The permit may have arrived after the timeout.
                 _ => {
                     drop(by_stream);
                     return permit.try_recv().ok();
@@ -118,7 +117,7 @@ impl StreamQueues {
         is_free.then(|| self.permit(stream))
     }
 
-    /// Says whether the holder of the permit of `stream` waits for the log.
+    /// Sets whether the holder of the permit of `stream` waits for the log.
     pub(crate) fn set_awaits_decision(&self, stream: &StreamName, awaits: bool) {
         if let Some(queue) = self.lock().get_mut(stream) {
             queue.awaits_decision = awaits;
@@ -153,8 +152,8 @@ impl StreamPermit {
 impl UndecidedEffect {
     /// Waits for the decision, which the caller of the command announces; true if the effect counted.
     ///
-    /// That caller may not poll its future any more. So the answer is no if `is_recorded` says that the command is
-    /// recorded, or at `until` at the latest: the stream must then be read.
+    /// That caller may have stopped polling its future. So this returns false once `is_recorded` finds the command, or
+    /// at `until`. The stream must then be read from the journal.
     pub(crate) async fn counted(
         &self,
         host: &dyn Host,
@@ -176,8 +175,8 @@ impl UndecidedEffect {
 }
 
 impl EffectDecision {
-    /// Announces the effect of `attempt`, which is proposed and has events of `streams`, to the next commands on
-    /// them. `states` are the states that it leaves, as far as they are known.
+    /// Announces the proposed effect of `attempt` to the next commands on `streams`, which it changes. `states` are
+    /// the resulting states, where known.
     pub(crate) fn announce(
         queues: &Arc<StreamQueues>,
         attempt: AttemptId,
@@ -197,8 +196,8 @@ impl EffectDecision {
         Self { queues: Arc::clone(queues), streams, attempt, counted }
     }
 
-    /// Wakes the commands that wait for the decision. Returns the states that the effect left, except for streams
-    /// with a later effect.
+    /// Wakes the commands that wait for the decision. Returns the resulting states, except for streams with a later
+    /// effect.
     pub(crate) fn decided(self, counted: bool) -> Vec<(StreamName, AggregateState)> {
         self.end(counted)
     }
@@ -208,7 +207,7 @@ impl EffectDecision {
         let mut by_stream = self.queues.lock();
         for stream in &self.streams {
             let Some(queue) = by_stream.get_mut(stream) else { continue };
-            // If this effect did not count, no later one does that started from it.
+            // If this effect was not recorded, all later effects that started from it fail too.
             let is_last = queue.undecided.as_ref().is_some_and(|last| last.attempt == self.attempt);
             if is_last || !counted {
                 let last = queue.undecided.take().and_then(|last| last.state);

@@ -12,7 +12,7 @@ use super::{AdmittedCommand, Committer, too_late};
 use crate::commit::stream_queues::{StreamPermit, UndecidedEffect};
 use crate::race::yield_now;
 
-/// The events that a load reads at once.
+/// The number of events per read when an aggregate is loaded.
 const PAGE: usize = 1000;
 
 /// The most events after a snapshot that are read at once. With more, the whole stream is read in pages.
@@ -47,13 +47,13 @@ impl Committer {
 
     /// Waits for the decision on `effect`; true if it is known to have counted.
     pub(crate) async fn has_counted(&self, effect: &UndecidedEffect, until: Duration) -> bool {
-        // Any hash will do: a recorded command is known, or known with another payload.
+        // Any hash works: the lookup of a recorded command returns `Known` or `PayloadMismatch`.
         let is_recorded = |id| self.journal.lookup(id, None, 0) != Lookup::New;
         effect.counted(&*self.host, &self.deadlines, until, is_recorded).await
     }
 
-    /// Forgets what is cached of a stream that conflicts although it has not changed. After any other conflict
-    /// the cached state only lacks the newer events.
+    /// Evicts the cached state of a stream that conflicts although it has not changed. After any other conflict the
+    /// cached state only lacks the newer events.
     pub(crate) fn forget_state(&self, stream: &StreamName) {
         self.aggregates.remove(stream);
     }
@@ -84,7 +84,7 @@ impl Committer {
 }
 
 impl Committer {
-    /// Reads the events of `stream` after the offset `after`, a page of them.
+    /// Reads one page of the events of `stream` after the offset `after`.
     async fn read_page(&self, stream: &StreamName, after: Offset) -> Result<AggregateSlice, Fault> {
         let applied = self.journal.applied().get();
         let page = self.journal.stream_page(stream, after, PAGE).await?;

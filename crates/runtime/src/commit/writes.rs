@@ -12,7 +12,7 @@ use catga_engine::{Effect, RecordWrite, RecordedAnswer, Verdict};
 
 use super::{AdmittedCommand, Committer, InternalEffect, PayloadHashes, invalid_effect};
 
-/// The first engine version all of whose builds run the agenda.
+/// The first engine version that guarantees support for the agenda.
 const HAS_AGENDA: u32 = 4;
 
 /// How long a command waits for that version. A new cluster activates it within a second.
@@ -46,7 +46,7 @@ impl Writes {
         self.conditions.extend(other.conditions);
     }
 
-    /// Adds these to the effect of a handler. Its records win, and its conditions keep their indexes.
+    /// Merges these writes into a handler's effect. The handler's records win, and its conditions keep their indexes.
     pub(crate) fn join(self, effect: &mut Effect) {
         effect.events.extend(self.events);
         effect.records.splice(0..0, self.records);
@@ -56,9 +56,9 @@ impl Writes {
 
 /// The send or the step of a saga that runs a command.
 pub(crate) struct JoinedJob<'a> {
-    /// What the ids of the command's sends derive from.
+    /// The seed for the ids of the command's sends.
     pub(crate) origin: &'a str,
-    /// Returns what the effect records for the job. It is called for each attempt, with the answer.
+    /// Returns the job's writes for the effect. It is called for each attempt, with the answer.
     pub(crate) writes: &'a (dyn Fn(StepResult) -> Result<Writes, Fault> + Sync),
 }
 
@@ -83,13 +83,13 @@ impl Committer {
         }
     }
 
-    /// Waits briefly for [`all_have_agenda`](Self::all_have_agenda), at most `until`.
+    /// Waits briefly for [`all_have_agenda`](Self::all_have_agenda), until `until` at the latest.
     pub(crate) async fn wait_for_agenda(&self, until: Duration) {
         let until = until.min(self.host.now() + ACTIVATION_WAIT);
         let _ = self.deadlines.by(until, self.agenda_activated()).await;
     }
 
-    /// Rejects a job that some leader would never run.
+    /// Fails if the journal or any member does not support the agenda.
     pub(crate) fn check_agenda(&self) -> Result<(), Fault> {
         if self.journal.time_ms().is_none() {
             return Err(Fault::internal(
