@@ -1,4 +1,4 @@
-//! What a caller holds: the futures of `send` and `ask`, their options, and the client of a contract.
+//! The caller's API: the futures of `send` and `ask`, their options, and the client of a contract.
 
 mod asking;
 mod client;

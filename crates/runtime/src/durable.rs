@@ -104,7 +104,7 @@ where
                 let mut current =
                     stopwatch.map_or(CurrentCall::NONE, |it| it.current_call(context));
                 let call = EdgeCall { dispatch: self, message, context, report, stopwatch };
-                // Not by `CurrentCall::scope`, which would move the large future once more.
+                // Avoids `CurrentCall::scope`, which would move the large future once more.
                 let mut call = pin!(CatchPanic::new(self.edge.around(call)));
                 poll_fn(|cx| current.enter(|| call.as_mut().poll(cx))).await
             };
@@ -213,7 +213,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
             return Execution::Failed(fault);
         }
         committer.bind_to_term(call);
-        // Before the lookup: the command may be recorded in what this node has not applied yet.
+        // Catch up before the lookup: the command may be recorded in entries that this node has not applied yet.
         if call.orderer.is_some()
             && let Err(fault) = Box::pin(self.catch_up(call, context, None)).await
         {
@@ -243,7 +243,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
                 Some(conflict) => {
                     call.enter(Stage::CatchUp);
                     self.metrics.reruns.inc();
-                    // Before the views are read, so that they include what the former command changes.
+                    // Wait before reading the views, so that they include the changes of the previous command.
                     let permit =
                         committer.wait_for_stream(conflict.stream.as_ref(), call.until).await;
                     StreamReader::after_conflict(committer.clone(), call.until, permit)
@@ -263,7 +263,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
                 }
             }
             match self.attempt::<M>(message, context, call, reader, &has_unordered_data).await {
-                // The log has not confirmed that this node still leads, as it does for what it records.
+                // An unrecorded rejection bypasses the log, so leadership must be confirmed separately.
                 Ok(Execution::Completed(Err(Failure::Domain(_)), None)) if !is_current => {
                     if let Err(fault) = committer.confirm_leadership(call).await {
                         return Execution::Failed(fault);
@@ -276,7 +276,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
                     }
                     return execution;
                 }
-                // The caller passes the command on.
+                // The router forwards the command to the node that has the stream's queue.
                 Err(_) if call.orderer.as_ref().is_some_and(|it| it.queue_at.is_some()) => {
                     self.metrics.reruns.inc();
                     break;
@@ -311,9 +311,9 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         ))
     }
 
-    /// Waits until this node has applied, and the service's views have folded, what was committed when
-    /// the command arrived, what its caller has seen and what an earlier attempt conflicted with. A
-    /// lagging view could reject a command that depends on an acknowledged one.
+    /// Waits until the journal and the service's views reach the highest of these offsets: the head when the command
+    /// arrived, the position that its caller has seen, and the last conflict. A lagging view could reject a command
+    /// that depends on an acknowledged one.
     async fn catch_up(
         &self,
         call: &AdmittedCommand<'_>,
@@ -357,7 +357,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         outcome: &RecordedOutcome,
         report: &mut Report,
     ) -> Answer<M::Reply, M::Error> {
-        // Under the same key, the first call had another id.
+        // A retry by idempotency key reports the id of the first call.
         report.message_id = outcome.message_id;
         self.wait_visible(offset, report).await;
         decode_outcome::<M>(outcome, Some(offset))

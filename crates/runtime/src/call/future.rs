@@ -63,7 +63,7 @@ impl<'a, M: Request> CallFuture<'a, M> {
             Some(message) => {
                 let (node, mut envelope) = (*this.node, this.envelope.take());
                 if CurrentCall::is_set() {
-                    // Here already, so that the inherited deadline limits the wait.
+                    // Inherit now, so that the inherited deadline limits the wait.
                     envelope = Some(inherit(envelope));
                 }
                 this.slot.start(cx, || node.read(message, envelope, level))
@@ -96,7 +96,7 @@ impl<M: Request> Future for CallFuture<'_, M> {
     }
 }
 
-/// Completes the context of a call from that of the handler which makes it.
+/// Fills the unset fields of a call's context from the context of the calling handler.
 fn inherit(envelope: Option<Box<Envelope>>) -> Box<Envelope> {
     let mut envelope = envelope.unwrap_or_default();
     if !std::mem::replace(&mut envelope.is_complete, true) {

@@ -5,7 +5,7 @@ use catga_core::{Context, Grants, MessageId, Position, TraceContext};
 
 /// Options of a call, on [`Sending`](crate::Sending) and [`Asking`](crate::Asking).
 ///
-/// A call that a handler makes inherits what it does not set from [`Context::current`].
+/// A call that a handler makes inherits unset options from [`Context::current`].
 pub trait CallOptions: Sized {
     /// The context of the call, created if there is none.
     fn context_mut(&mut self) -> &mut Context;
@@ -24,8 +24,8 @@ pub trait CallOptions: Sized {
         self
     }
 
-    /// Sets how long the [`key`](Self::key) is remembered: a day by default, and 30 days at most. The time of the call that
-    /// takes effect counts, and passes only while a node runs. It has no effect on a call without a key.
+    /// Sets how long the [`key`](Self::key) is remembered: a day by default, and 30 days at most. The call that takes
+    /// effect determines the retention. Downtime does not count towards it. It has no effect on a call without a key.
     ///
     /// ```
     /// # use std::time::Duration;
@@ -45,7 +45,7 @@ pub trait CallOptions: Sized {
     #[must_use]
     fn principal(mut self, principal: impl Into<Arc<str>>) -> Self {
         let (context, principal) = (self.context_mut(), principal.into());
-        // The context may be a copy of that of another caller.
+        // The context may be copied from another caller, whose grants must not carry over.
         if context.principal.as_ref().is_some_and(|former| *former != principal) {
             context.grants = Grants::NONE;
         }

@@ -20,13 +20,13 @@ use crate::commit::{
 use crate::sends::SendOrigin;
 use crate::telemetry::Stage;
 
-/// An attempt that did not count, since another effect came first.
+/// An attempt that was not recorded, since another effect came first.
 pub(super) struct Conflict {
     /// The offset of that effect.
     pub(super) at: Offset,
     /// The stream in whose queue the command waits before it runs again.
     pub(super) stream: Option<StreamName>,
-    /// True if the attempt started from an undecided effect, which did not count.
+    /// True if the attempt started from an undecided effect that was not recorded.
     pub(super) ran_ahead: bool,
 }
 
@@ -92,11 +92,11 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         {
             return Ok(Execution::Failed(fault));
         }
-        // Not async, so that the large effect is no part of this future.
+        // Not async, so that the large effect is not stored in this future.
         let proposed = match self.propose::<M>(&answer, tx, context, call, &reader) {
             Ok(Some(proposed)) => proposed,
             unrecorded => {
-                // Such an answer has no conditions.
+                // No condition guards an unrecorded answer, so check that the effects it started from were recorded.
                 if !reader.start_counted().await {
                     return Err(Conflict { at: Offset::ZERO, stream: None, ran_ahead: true });
                 }
@@ -110,7 +110,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         let verdict =
             committer.wait_for_verdict(call, pending).await.map(|committed| committed.verdict);
         if let Some(decision) = decision {
-            // No state is cached that is ahead of this node, which may have the verdict from the leader.
+            // Cache only applied states: a follower may get the verdict before it applies the effect.
             let applied = committer.journal.applied().get();
             let has_counted = matches!(verdict, Ok(Verdict::Counted { offset }) if offset <= applied)
                 || Failpoint::UncountedStateCached.is_active();
@@ -143,7 +143,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         })
     }
 
-    /// Proposes the effect of an attempt; none if such an answer is not recorded.
+    /// Proposes the effect of an attempt; none if this kind of answer is not recorded.
     fn propose<M: Request>(
         &self,
         answer: &Answer<M::Reply, M::Error>,
@@ -182,7 +182,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         let appended = staged.appended_streams();
         let conditions = conditions.chain(appended.iter().cloned().map(Some)).collect();
         staged.conditions.extend(appended.iter().map(not_ended));
-        // Also with a rejection, which may have data of the person.
+        // New keys are recorded even for a rejection, which may contain personal data.
         let (added, records) = people_added(&staged.people);
         staged.events.extend(added);
         let mut effect =

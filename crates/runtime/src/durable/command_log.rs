@@ -19,7 +19,7 @@ pub(crate) fn log<M: Request>(
         Err(Failure::Fault(fault)) if fault.code() == FaultCode::SagaRunning => {
             tracing::debug!(command = M::NAME, id, duration_ms, "running");
         }
-        // A line for each would add to the overload, of which the node warns by itself.
+        // A warning per command would add to the overload, which is logged separately.
         Err(Failure::Fault(fault)) if is_of_backlog(fault) => {
             tracing::debug!(command = M::NAME, id, duration_ms, %fault, "failed");
         }

@@ -28,7 +28,7 @@ pub(super) fn payload<M: Request>(
     Ok((read.bytes, hashes))
 }
 
-/// True if equal commands may have another payload than this one.
+/// True if equal commands may encode to different payloads.
 #[cold]
 pub(super) fn has_unordered_data<M: Request>(payload: &[u8]) -> bool {
     M::Format::decode::<M>(payload).map_or(true, |message| catga_core::has_unordered_data(&message))
@@ -36,8 +36,8 @@ pub(super) fn has_unordered_data<M: Request>(payload: &[u8]) -> bool {
 
 /// The answer as it is recorded; none for a fault or a transient rejection.
 ///
-/// A `Forbidden` rejection depends on the grants of the caller, which may change, so it is recorded only for a send
-/// or a step (`is_joined`): these have no grants, and would repeat a command whose answer is not recorded.
+/// A `Forbidden` rejection depends on the grants of the caller, which may change. So it is recorded only for a send or
+/// a step (`is_joined`). These have no grants, and would retry an unrecorded answer.
 ///
 /// # Errors
 /// When the recorded answer could not be decoded for a retry.

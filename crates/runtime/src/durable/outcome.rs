@@ -5,7 +5,7 @@ use catga_journal::RecordedOutcome;
 
 use crate::commit::AdmittedCommand;
 
-/// Decodes the answer in `outcome`, which is recorded at `recorded_at`, if at all.
+/// Decodes the answer in `outcome`, which is recorded at `recorded_at`, or not recorded if that is none.
 pub(super) fn decode_outcome<M: Request>(
     outcome: &RecordedOutcome,
     recorded_at: Option<Offset>,
@@ -39,7 +39,7 @@ fn unreadable_outcome<M: Request>(
     Fault::new(FaultCode::Unreadable, message).with_outcome(Outcome::Unknown)
 }
 
-/// The payload of a command cannot be decoded. A forwarded one may come from another release.
+/// The payload of a command cannot be decoded. A forwarded command may come from another release.
 #[cold]
 pub(super) fn undecodable<M: Request>(call: &AdmittedCommand<'_>, error: &DecodeError) -> Fault {
     if call.forwarded.is_none() {

@@ -22,7 +22,7 @@ use crate::views::Views;
 pub(crate) struct RemoteDispatch<E> {
     pub(crate) agenda: Arc<Agenda>,
     pub(crate) edge: Arc<E>,
-    /// All views of the node, since no service says which of them its callers read.
+    /// All views of the node, since no local service declares which views the callers read.
     pub(crate) views: Views,
     pub(crate) metrics: HandlerMetrics,
 }

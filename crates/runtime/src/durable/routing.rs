@@ -15,19 +15,19 @@ use crate::forward::{
 };
 use crate::telemetry::Stage;
 
-/// Where a command has ended.
+/// The result of a command, by the node that ran it.
 pub(super) enum Routed<R, E> {
     Here(Execution<R, E>),
     /// Another node has run the handler.
     Elsewhere(EncodedAnswer),
 }
 
-/// What is known of a command when it is routed.
+/// The routing state of a command.
 pub(super) struct Route {
     pub(super) may_be_retry: bool,
     /// The fault of an attempt on this node as the leader, if there was one.
     pub(super) failed: Option<Fault>,
-    /// True if the command queues up on this node, so that it goes on to no node but the leader.
+    /// True if the command queues up on this node. It may then be forwarded only to the leader.
     pub(super) is_queued_here: bool,
 }
 
@@ -100,7 +100,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
     }
 }
 
-/// The handler of a command without its types, so that the [`Router`] is compiled once and not for each command.
+/// A type-erased handler, so that the [`Router`] is compiled once instead of for each command.
 trait LocalHandler: Send {
     /// Runs the handler on this node, and keeps the answer.
     fn run<'a>(
@@ -159,7 +159,7 @@ impl<'a> Router<'a> {
         route: Route,
         handler: &'a mut dyn LocalHandler,
     ) -> BoxFuture<'a, Routed<(), ()>> {
-        // Boxed, so that this crate compiles it, and not each program again.
+        // Boxed, so that this crate compiles it, instead of every program.
         Box::pin(async move { self.run_attempts(command, call, route, handler).await })
     }
 

@@ -16,12 +16,12 @@ use crate::forward::OnConflict;
 /// Reads streams for one attempt at a command, in the order of the commands on each stream.
 ///
 /// The attempt waits for one permit at most. For other streams it takes a permit only if that is free, so that
-/// commands never wait for each other in a circle.
+/// commands cannot deadlock.
 pub(super) struct StreamReader {
     committer: Arc<Committer>,
     /// The deadline of the command.
     until: Duration,
-    /// False if the attempt must start from effects that counted.
+    /// False if the attempt must start from recorded effects only.
     may_run_ahead: bool,
     /// False if the queues are at the leader.
     queues_up: bool,
@@ -65,8 +65,8 @@ impl StreamReader {
         !self.used().started_from.is_empty()
     }
 
-    /// Passes the permits on and waits until the effects are decided from which the attempt started. True if all
-    /// counted, so that the handler has seen what was recorded.
+    /// Releases the permits and waits for the verdicts on the effects from which the attempt started. True if all were
+    /// recorded, so the handler saw valid state.
     pub(super) async fn start_counted(&self) -> bool {
         let UsedStreams { permits, started_from } = std::mem::take(&mut *self.used());
         drop(permits);
@@ -81,7 +81,7 @@ impl StreamReader {
         true
     }
 
-    /// The streams with a permit that `events` change.
+    /// The streams that `events` change and whose permits the attempt holds.
     pub(super) fn changed(&self, events: &[NewEvent]) -> Vec<StreamName> {
         let used = self.used();
         let streams = used.permits.iter().map(StreamPermit::stream);
@@ -91,8 +91,8 @@ impl StreamReader {
             .collect()
     }
 
-    /// Passes the permits on, after the effect of `attempt` is proposed. It has events of the streams `changed` and
-    /// leaves `states`.
+    /// Releases the permits after the effect of `attempt` is proposed. The effect appends to the streams `changed` and
+    /// results in `states`.
     pub(super) fn pass_on(
         &self,
         attempt: AttemptId,

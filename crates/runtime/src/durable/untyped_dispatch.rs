@@ -20,7 +20,7 @@ use crate::forward::{
 use crate::node::check_incarnation;
 use crate::telemetry::{CommandOrigin, Stopwatch};
 
-/// Runs the handler of `M` for encoded commands: those of peers, sends and sagas.
+/// Runs the handler of `M` for encoded commands from peers, sends and sagas.
 pub(crate) struct UntypedDispatch<M, S, E, H> {
     pub(super) dispatch: DurableDispatch<S, E, H>,
     message: PhantomData<fn(M)>,
