@@ -29,11 +29,11 @@ use crate::node::check_incarnation;
 /// The maximum number of events in a page.
 const PAGE_EVENTS: usize = 1000;
 
-/// How long a page is filled when few events match.
+/// The maximum time spent filling a page when few events match.
 const FILL_WAIT: Duration = Duration::from_secs(1);
 
 impl Node {
-    /// All recorded events, as this node has applied them: to filter, and to read in pages or live.
+    /// Selects all events that this node has applied. Filter them, then read them in pages or live.
     ///
     /// ```
     /// # use catga_core::{Event, Fault, Stream};
@@ -68,7 +68,7 @@ impl Node {
 
 /// Selects recorded events, and reads them. [`Node::events`] returns all of them.
 ///
-/// It holds no resources, and keeps the node running like a clone of it.
+/// It holds no resources, but keeps the node running, as a clone of the node does.
 #[derive(Clone)]
 #[must_use = "nothing is read before `page` or `live`"]
 pub struct Events {
@@ -77,23 +77,21 @@ pub struct Events {
     after: Option<HistoryCursor>,
     before: Option<HistoryCursor>,
     is_back: bool,
-    /// It goes on where a page ended.
+    /// True if reading resumes from the cursor of a page.
     is_resumed: bool,
-    /// All events of the stream up to the cursor were read, and the next ones are the journal's newest.
+    /// True if the reader has caught up with the stream. It then tails the journal instead of the stream.
     is_at_end: bool,
 }
 
-/// Some events, and where the next ones are.
+/// A page of events, with the cursor of the next page.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct EventPage {
     /// The events, oldest first unless they are read [backwards](Events::backwards).
     pub events: Vec<RecordedEvent>,
-    /// Where the next page goes on, for [`Events::resume`]. After the newest event, it is where later ones
-    /// will be.
+    /// The cursor of the next page, for [`Events::resume`]. After the last page, it resumes at future events.
     pub next: HistoryCursor,
-    /// False if there is nothing more now. If few events match, a page may have less than its limit, or none,
-    /// while there are more.
+    /// False if no more events are available now. If few events match, it may be true for a short or empty page.
     pub has_more: bool,
 }
 
@@ -103,14 +101,13 @@ impl Events {
         self.stream_named(StreamName::of::<S>(key))
     }
 
-    /// The events of the stream with this name, such as that of another event.
+    /// The events of the stream with this name, such as the stream of another event.
     pub fn stream_named(mut self, stream: StreamName) -> Self {
         self.selection.stream = Some(stream);
         self
     }
 
-    /// The events of the type `E`, also those that were recorded under a past schema. Called again, those of
-    /// another type too.
+    /// The events of the type `E`, including its past schemas. Each further call adds a type.
     pub fn of<E: Event>(mut self) -> Self {
         self.selection.kinds.push(EventKind::of::<E>());
         self
@@ -122,7 +119,7 @@ impl Events {
         self
     }
 
-    /// The events with this tag. Called again, those that have all of the tags.
+    /// The events with this tag. After several calls, an event must have all of the tags.
     pub fn tag(mut self, tag: Tag) -> Self {
         self.selection.tags.push(tag);
         self
@@ -134,7 +131,7 @@ impl Events {
         self
     }
 
-    /// The events of this time and later.
+    /// The events at or after `time`.
     ///
     /// An event has the time of the node that was called. If the clocks of nodes differ by more than ten
     /// minutes, some events may be missing.
@@ -162,7 +159,7 @@ impl Events {
         self
     }
 
-    /// Goes on where a page of the same events [ended](EventPage::next).
+    /// Resumes where a page of the same selection [ended](EventPage::next).
     pub fn resume(mut self, next: HistoryCursor) -> Self {
         self.go_on(next, false);
         self
@@ -233,26 +230,26 @@ impl Events {
         Ok(EventPage { events, next, has_more: !is_end(at) })
     }
 
-    /// Reads events live: first those that are recorded, then each one that comes, without gaps or repeats.
+    /// Reads events live: first the recorded events, then each new event, without gaps or repeats.
     ///
-    /// A slow reader reads from disk, and nothing is buffered for it. Events that are read
-    /// [backwards](Self::backwards), or [before](Self::before) a place, end there. If events are forgotten before the
-    /// reader gets to them, it goes on without them, and the node logs and counts that.
+    /// A slow reader reads from disk, and nothing is buffered for it. Reading [backwards](Self::backwards) or
+    /// [before](Self::before) a cursor ends at the bound. Events that are forgotten before they are read are skipped,
+    /// and the node logs and counts that.
     pub fn live(self) -> LiveEvents {
         LiveEvents::new(self)
     }
 
-    /// Checks that the places [after](Self::after) and [before](Self::before) which events are wanted belong to this
-    /// journal. Reading checks it too; a server asks before it begins a response.
+    /// Checks that the [after](Self::after) and [before](Self::before) cursors belong to this journal. Reading checks
+    /// this too; a server calls it before it begins a response.
     ///
     /// # Errors
-    /// When one belongs to another incarnation, as after a restore.
+    /// When a cursor belongs to another incarnation, as after a restore.
     pub fn check_places(&self) -> Result<(), Fault> {
         let mut places = [self.after, self.before].into_iter().flatten();
         places.try_for_each(|place| check_incarnation(&*self.node.0.journal, place.position()))
     }
 
-    /// The offsets after which, and up to which, there may be wanted events.
+    /// The offset range `(low, high]` that may contain matching events.
     async fn range(&self, journal: &dyn Journal) -> Result<(Offset, Offset), Fault> {
         self.check_places()?;
         let mut low = self.after.map_or(Offset::ZERO, HistoryCursor::offset_after);
@@ -267,7 +264,7 @@ impl Events {
         Ok((low, high.max(low)))
     }
 
-    /// Skips effects in `(low, high]` that have no wanted event. A stream is read by its links instead.
+    /// Skips effects in `(low, high]` that have no matching event. A stream is read by its links instead.
     fn skip(
         &self,
         journal: &dyn Journal,
@@ -297,10 +294,10 @@ impl Events {
             && self.selection.has(event)
     }
 
-    /// Waits until there are events after those that were read. False if there will be none.
+    /// Waits until the journal advances past the cursor. Returns false if no more events can follow.
     async fn wait_for_more(&self) -> bool {
         let (Some(after), false) = (self.after, self.is_back) else { return false };
-        // The effect of a single event may have more, and may not be applied yet.
+        // A cursor may point into an effect that has more events, or is not applied yet.
         let next = after.offset_after().next();
         if self.before.is_some_and(|before| before.offset_upto() < next) {
             return false;

@@ -3,10 +3,10 @@ use std::str::FromStr;
 
 use catga_core::{EventMeta, Offset, Position, RecordedEvent};
 
-/// A place between two events of the history, where a reader goes on.
+/// A point between two events of the history, from which a reader resumes.
 ///
-/// It is made of a [`Position`], which stands for all events there, or of an event, and is text for URLs and
-/// files:
+/// It is created from an event, or from a [`Position`], which stands for all events there. It converts to and from
+/// text for URLs and files:
 ///
 /// ```
 /// # fn main() -> Result<(), catga_runtime::ParseCursorError> {
@@ -35,13 +35,12 @@ impl HistoryCursor {
         self.index
     }
 
-    /// The offset after which there are events, as a lower bound. Those beside a single event are in its
-    /// effect.
+    /// The exclusive lower bound as an offset. The range includes the cursor's effect if the cursor points into it.
     pub(super) fn offset_after(self) -> Offset {
         self.index.map_or(self.position.offset, |_| previous(self.position.offset))
     }
 
-    /// The offset up to which there are events, as an upper bound.
+    /// The inclusive upper bound as an offset.
     pub(super) fn offset_upto(self) -> Offset {
         self.index.map_or_else(|| previous(self.position.offset), |_| self.position.offset)
     }
@@ -87,7 +86,7 @@ impl fmt::Display for HistoryCursor {
     }
 }
 
-/// The text is not a place in the history.
+/// The text is not a valid history cursor.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ParseCursorError;
 

@@ -10,22 +10,22 @@ use super::{Events, HistoryCursor};
 use crate::projector::{HISTORY_RETRY_WAIT, is_retried_read};
 use crate::retention::MissCheck;
 
-/// The events that are read at once. No more are in memory for a reader, however slow it is.
+/// The number of events per read. A reader buffers no more, however slow it is.
 const PAGE: usize = 256;
 
-/// The most effects of a page that are searched for forgotten events. A page of one stream may pass millions.
+/// The maximum number of effects per page checked for forgotten events. A page of one stream may span millions.
 const CHECKED_MAX: u64 = 16_384;
 
-/// Recorded events, and then those that come, as [`Events::live`] returns them.
+/// Yields the recorded events, and then new events. Returned by [`Events::live`].
 ///
 /// It is a `Stream` of the futures crates, and has a [`next`](Self::next) of its own.
 pub struct LiveEvents(Pin<Box<dyn Stream<Item = Result<RecordedEvent, Fault>> + Send>>);
 
-/// The events that are read and not yet taken, and how to read more.
+/// Buffers one page of events, and reads the next page on demand.
 struct Reader {
     events: Events,
     read: VecDeque<RecordedEvent>,
-    /// All events up to now are read.
+    /// True if the reader has caught up with the journal.
     is_at_end: bool,
     has_ended: bool,
     miss_check: MissCheck,

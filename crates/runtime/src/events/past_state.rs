@@ -10,7 +10,7 @@ use catga_core::{
 use crate::Node;
 use crate::node::check_incarnation;
 
-/// The events that are folded at once.
+/// The number of events per read.
 const PAGE: usize = 1000;
 
 impl Node {
@@ -74,7 +74,7 @@ pub struct PastState<A> {
 }
 
 impl<A> PastState<A> {
-    /// Replaces the state, such as by a part of it.
+    /// Maps the state, for example to one of its fields.
     pub fn map<B>(self, change: impl FnOnce(A) -> B) -> PastState<B> {
         let Self { state, version, position, at } = self;
         PastState { state: change(state), version, position, at }
@@ -85,13 +85,13 @@ impl<A> PastState<A> {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum StateError {
-    /// It has no events.
+    /// The aggregate has no events.
     #[error("there is no stream `{stream}`")]
     NoStream {
         /// The stream of the aggregate.
         stream: StreamName,
     },
-    /// It does not have so many events, or the version is 0.
+    /// The version is 0 or beyond the last event.
     #[error("stream `{stream}` has no version {version}: its versions are 1 to {last}")]
     NoVersion {
         /// The stream of the aggregate.
@@ -128,8 +128,8 @@ impl<A: Aggregate> StateHistory<A> {
     /// Folds the events up to a point.
     ///
     /// # Errors
-    /// When the aggregate does not exist, or not at this point; when its events are forgotten; when an event cannot be read or folded; and
-    /// when the position belongs to another incarnation, or this node has not applied it yet.
+    /// When the aggregate does not exist at this point; when its events are forgotten; when an event cannot be read or
+    /// folded; and when the position belongs to another incarnation, or this node has not applied it yet.
     pub async fn at(&self, at: At) -> Result<PastState<A>, StateError> {
         let (stream, journal) = (&self.stream, &*self.node.0.journal);
         let applied = journal.applied().get();
@@ -196,7 +196,7 @@ impl<A: Aggregate> StateHistory<A> {
     }
 }
 
-/// Folds one event. The method of the program may panic.
+/// Folds one event. Catches a panic of the aggregate's method.
 fn fold<A: Aggregate>(state: Option<A>, event: &RecordedEvent) -> Result<A, Fault> {
     match catch_unwind(AssertUnwindSafe(|| event.fold_into(state))) {
         Ok(folded) => folded.map_err(|error| Fault::new(FaultCode::Unreadable, error.to_string())),

@@ -3,13 +3,13 @@ use std::sync::Arc;
 use catga_core::{Event, RecordedEvent, StreamName, Tag, Timestamp};
 use catga_journal::{Filter, Search};
 
-/// Which events a reader wants.
+/// The filters of an event reader.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Selection {
     pub(super) stream: Option<StreamName>,
-    /// Any of these; empty for all.
+    /// An event must match one of these kinds, unless the list is empty.
     pub(super) kinds: Vec<EventKind>,
-    /// All of these.
+    /// An event must have all of these tags.
     pub(super) tags: Vec<Tag>,
     pub(super) correlation: Option<Arc<str>>,
     pub(super) since: Option<Timestamp>,
@@ -38,7 +38,7 @@ impl EventKind {
 }
 
 impl Selection {
-    /// What the journal can filter by itself.
+    /// The part of the selection that the journal can evaluate.
     pub(super) fn filter(&self) -> Filter {
         match &*self.kinds {
             [EventKind::Type { names, .. }] => Filter::Names(names),
@@ -46,7 +46,7 @@ impl Selection {
         }
     }
 
-    /// What the summaries of the history know of.
+    /// The part of the selection that can be checked against the history's summaries.
     pub(super) fn search(&self) -> Search {
         let mut search = Search::default();
         for kind in &self.kinds {

@@ -1,4 +1,4 @@
-//! Finds the place of a time in the journal.
+//! Finds the journal offset for a timestamp.
 
 use std::time::Duration;
 
