@@ -1,4 +1,4 @@
-//! The requests between nodes: commands for the leader, and those of balanced nodes.
+//! The requests between nodes: commands for the leader, and the requests of balanced nodes.
 //!
 //! A node that does not lead rejects a forwarded request and names the leader; the sender then tries
 //! again, with the same id and within the same deadline. Only a balanced node passes a forwarded

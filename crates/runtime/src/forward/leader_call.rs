@@ -18,7 +18,7 @@ use crate::PeerError;
 /// The delays between attempts at the same leader: short, so that a command continues soon after a failover.
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(2), Duration::from_millis(100));
 
-/// What it takes to find the leader and to send requests to it.
+/// The handles needed to find the leader and send requests to it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ForwardContext<'a> {
     pub(crate) node: &'a NodeName,
@@ -48,9 +48,9 @@ pub(crate) struct LeaderCall<'a> {
     /// Failed attempts at `last_tried`.
     failures: u32,
     retry_at: Duration,
-    /// The leader runs the command already: sent outside a batch, the request waits for its end.
+    /// True if the command is already running remotely. It is then resent outside a batch, to wait for its answer.
     send_alone: bool,
-    /// True if the last response said so.
+    /// True if the last response was `Running`.
     is_running: bool,
     last_error: String,
 }
@@ -111,7 +111,7 @@ impl<'a> LeaderCall<'a> {
         self.back_off();
     }
 
-    /// Notes the outcome of the attempt that has ended the call in `fault`.
+    /// Marks the call as in doubt if the outcome of `fault` is unknown.
     pub(crate) fn note_doubt(&mut self, fault: &Fault) {
         self.in_doubt |= fault.outcome() == Outcome::Unknown;
     }
@@ -198,7 +198,7 @@ impl<'a> LeaderCall<'a> {
         .await
     }
 
-    /// Waits until `until` for a change of leadership after the first `changes`.
+    /// Waits until leadership has changed more than `changes` times, or until `until`.
     async fn wait(&mut self, changes: Offset, until: Duration) -> Result<(), Resolution> {
         let context = self.context;
         let applied = &mut self.applied;

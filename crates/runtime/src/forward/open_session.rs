@@ -13,10 +13,10 @@ use super::{ForwardContext, LeaderCall, Resolution, Target, effect_request, is_r
 
 const RETRY_AFTER: Duration = Duration::from_millis(200);
 
-/// How long one attempt to find a leader takes at most, after which a warning says why there is none.
+/// The timeout of one attempt to find a leader. A warning with the reason is logged after it.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Opens the session of this process of `node` in the journal, at the leader if there are peers.
+/// Opens a session for `node` in the journal, at the leader if there are peers.
 ///
 /// # Errors
 /// When that fails or takes longer than `start_wait`.
@@ -109,8 +109,8 @@ async fn open_and_catch_up(
             Either::Right((opened, _)) => opened,
         };
         match opened {
-            // Such as an overloaded leader. The effect keeps its id, so that it is recorded once. A full disk
-            // may last longer, and this node can serve reads meanwhile.
+            // Retry transient faults, such as overload. The effect keeps its id, so that it is recorded once. A full
+            // disk is not retried here: it may last long, and this node can serve reads meanwhile.
             Err(fault)
                 if fault.is_retryable()
                     && fault.code() != FaultCode::StorageFull

@@ -9,7 +9,7 @@ use catga_journal::Committed;
 
 use super::wire::{self, Body, OnConflict, VerdictKind, encode};
 
-/// The most bytes of such a request: those of the largest entry, and a frame.
+/// The maximum size of an order request: the largest entry plus framing.
 pub(super) const ORDER_BYTES_MAX: usize = 17 << 20;
 
 /// An effect of a handler that ran on another node.

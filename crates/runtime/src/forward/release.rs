@@ -40,7 +40,7 @@ pub(crate) async fn release_of(peers: &dyn PeerCalls, member: &NodeName) -> Rele
     if is_stopping(response) {
         return ReleaseAnswer::Stopping;
     }
-    // A former build says that it drains only in the response to a request that it knows.
+    // An older build reports draining only for request kinds that it knows, so send a probe.
     match peers.call(member, probe(), WAIT).await.map(is_stopping) {
         Ok(true) => ReleaseAnswer::Stopping,
         Ok(false) => ReleaseAnswer::FormerBuild,

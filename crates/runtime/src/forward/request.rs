@@ -40,11 +40,11 @@ pub(super) enum RequestBody {
     Command(Box<ForwardedCommand>),
     /// An effect that needs no handler.
     Effect(Box<Effect>),
-    /// Asks for the head, and for the handler of the command with this name.
+    /// Asks for the head, and whether this node has the handler of the named command.
     Head(String),
     /// An effect whose handler ran on the sender.
     Order(Box<Order>),
-    /// The announcement of the sender, which asks for that of this node.
+    /// Carries the sender's announcement, and asks for this node's.
     Announce(Option<Box<Announcement>>),
 }
 
@@ -138,7 +138,7 @@ pub(crate) fn head_request(command: &str, remaining: Duration) -> Bytes {
     encode(Body::Head(command.to_owned()), remaining)
 }
 
-/// Encodes the request for a member's announcement, with that of this node.
+/// Encodes the request for a member's announcement. The request carries this node's own.
 pub(crate) fn announce_request(own: Option<Announcement>, remaining: Duration) -> Bytes {
     let announced = wire::Announced { announcement: own.map(Box::new), head: None };
     encode(Body::Announce(announced), remaining)

@@ -15,7 +15,7 @@ use super::request::{BATCH_BYTES_MAX, BATCH_REQUESTS_MAX, batch_request};
 use super::response::responses_of;
 use crate::{PeerCalls, PeerError};
 
-/// How often a batch yields to tasks that may add requests, as long as they do.
+/// The maximum number of times that a growing batch yields to other tasks before it is sent.
 const YIELDS_MAX: usize = 4;
 
 /// Batches the requests that are sent to the same node at the same time.

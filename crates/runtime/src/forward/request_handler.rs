@@ -45,7 +45,7 @@ impl PeerRequests for PeerRequestHandler {
 }
 
 impl NodeInner {
-    /// A node that is about to stop holds no schema back.
+    /// A stopping node announces no release, so that it does not block new event schemas.
     fn announce_release(&self) -> Bytes {
         match self.lifecycle.is_running() && self.journal.failure().is_none() {
             true => {
@@ -61,7 +61,8 @@ impl NodeInner {
         let mut responses = vec![None; requests.len()];
         let decode = |request| PeerRequest::decode(request, self.limits.command_bytes);
         let requests: Vec<_> = requests.into_iter().map(decode).collect();
-        // Sent again, an effect would be logged again. Effects wait only for the log, and end by their deadlines.
+        // Wait for ordered effects until their deadlines: a resent effect would be logged again. They wait only for
+        // the log.
         let effect_wait = |request: &Result<PeerRequest, _>| match request {
             Ok(PeerRequest { body: RequestBody::Order(_), remaining }) => *remaining,
             _ => Duration::ZERO,
@@ -99,7 +100,7 @@ impl NodeInner {
 
     async fn handle_request(&self, from: &NodeName, request: PeerRequest) -> ForwardResponse {
         let committer = &self.committer;
-        // Also while the node drains, since it still runs its workloads.
+        // Answered even while the node drains, since it still runs its workloads.
         if let RequestBody::Announce(announcement) = request.body {
             committer.note_announcement(from, announcement.map(|announcement| *announcement));
             let own = committer.balance.as_ref().and_then(|balance| balance.directory.own());
@@ -130,7 +131,7 @@ impl NodeInner {
             RequestBody::Command(command) => {
                 match self.remote_handlers.get(command.name.as_str()) {
                     Some(handler) => handler.run(command).await,
-                    // The stream is reserved for another command.
+                    // This node reserved the stream for a different command, and lacks this handler.
                     None if command.placement == Placement::Queue => {
                         ForwardResponse::retry(no_handler(&self.name, &command.name))
                     }

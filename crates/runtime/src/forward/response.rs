@@ -18,7 +18,7 @@ pub(crate) enum ForwardResponse {
         /// The sender may retry at another leader.
         retry: bool,
     },
-    /// The command still runs. Sent again outside a batch, the request waits for its end.
+    /// The command is still running. The sender resends it outside a batch to wait for its answer.
     Running,
     NotLeader {
         term: u64,
@@ -32,7 +32,7 @@ pub(crate) enum ForwardResponse {
         queue_at: Option<NodeName>,
     },
     Announced {
-        /// None from a node that is not balanced, or does not run.
+        /// None from a node that is not balanced, or is not running.
         announcement: Option<Box<Announcement>>,
         /// Some from the leader.
         head: Option<LeaderHead>,

@@ -9,7 +9,7 @@ use prost::{Enumeration, Message, Oneof};
 use crate::balance::Announcement;
 use crate::releases::Release;
 
-/// The version that a reader must support at least.
+/// The minimum protocol version that a reader must support.
 pub(super) const VERSION: u32 = 1;
 
 #[derive(Clone, PartialEq, Message)]
@@ -75,18 +75,18 @@ pub(crate) enum OnConflict {
     ToPeer = 2,
 }
 
-/// Why a node gets a command.
+/// Why the sender chose the receiver of a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Enumeration)]
 pub(crate) enum Placement {
-    /// It leads.
+    /// The receiver is the leader.
     Leader = 0,
-    /// It has announced the handler.
+    /// The receiver has announced the handler.
     Any = 1,
-    /// The leader has reserved the command's stream for it.
+    /// The leader has reserved the command's stream for the receiver.
     Queue = 2,
 }
 
-/// What only the leader knows exactly, at the time at which it was asked.
+/// The leader's authoritative state at the time of the request.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub(crate) struct LeaderHead {
     #[prost(uint64, tag = "1")]
@@ -108,7 +108,7 @@ pub(crate) struct LeaderHead {
 /// The request and the response of an exchange of announcements.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct Announced {
-    /// None from a node that is not balanced, or does not run.
+    /// None from a node that is not balanced, or is not running.
     #[prost(message, optional, boxed, tag = "1")]
     pub(super) announcement: Option<Box<Announcement>>,
     /// In the response of the leader.
@@ -185,7 +185,7 @@ pub(super) struct Command {
     pub(super) digest: Option<u64>,
     #[prost(string, repeated, tag = "16")]
     pub(super) grants: Vec<String>,
-    /// Replaces `principal` if the owner of the key is set apart from it.
+    /// Replaces `principal` if the key's owner is set separately.
     #[prost(message, optional, tag = "17")]
     pub(super) caller: Option<Caller>,
     #[prost(enumeration = "Placement", tag = "18")]
@@ -319,17 +319,18 @@ pub(super) struct NotLeader {
     pub(super) leader: Option<String>,
 }
 
-/// The response to [`Body::Release`]. Its tag is none of a [`Response`], which a former build sends.
+/// The response to [`Body::Release`]. Its tags do not overlap with [`Response`], which an older build sends instead.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct ReleaseResponse {
     #[prost(message, optional, tag = "15")]
     pub(super) release: Option<Release>,
-    /// Why the member would not keep the leadership, if it would not.
+    /// Why the member would give up leadership; none if it can lead.
     #[prost(string, optional, tag = "14")]
     pub(super) reason_to_yield: Option<String>,
 }
 
-/// The response to [`Body::WallClock`]. Its tag is none of a [`Response`], which a node that has stopped sends.
+/// The response to [`Body::WallClock`]. Its tag does not overlap with [`Response`], which a stopped node sends
+/// instead.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct WallClock {
     #[prost(uint64, optional, tag = "7")]

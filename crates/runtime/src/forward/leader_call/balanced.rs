@@ -22,8 +22,8 @@ use crate::race::unless;
 const RESPONSE_WAIT: Duration = Duration::from_millis(10);
 
 impl<'a> LeaderCall<'a> {
-    /// Makes an effect that this node has applied resolve the call only once the leader has applied it too,
-    /// or in place of a failure.
+    /// Delays resolving the call from a locally applied effect until the leader has applied it too. If the call would
+    /// fail meanwhile, the effect still resolves it.
     pub(crate) fn behind_leader(mut self, committer: &'a Committer) -> Self {
         let (applied, counted_at) = (self.applied, Arc::new(OnceLock::new()));
         self.counted_at = Some(Arc::clone(&counted_at));
@@ -49,7 +49,7 @@ impl<'a> LeaderCall<'a> {
         self.retry(false, why);
     }
 
-    /// Notes that an attempt whose effect was for the leader ended in `fault`, and is tried again.
+    /// Schedules a retry after an attempt with a remote orderer ended in `fault`.
     pub(crate) fn failed_remotely(&mut self, fault: &Fault) {
         self.retry(fault.outcome() == Outcome::Unknown, fault.message().to_owned());
     }
@@ -70,8 +70,8 @@ impl<'a> LeaderCall<'a> {
         }
     }
 
-    /// Asks `leader` for its head, and whether it has the handler of `command`. Returns none if that must be tried
-    /// again, and no head if the leader runs a release that orders no effects of others.
+    /// Asks `leader` for its head, and whether it has the handler of `command`. Returns `None` if the request must be
+    /// retried, and `Some(None)` if the leader's release has no balanced execution.
     pub(crate) async fn head(
         &mut self,
         committer: &Committer,
