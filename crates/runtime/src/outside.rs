@@ -1,4 +1,4 @@
-//! The guard around calls of other systems.
+//! Guards calls to external systems.
 
 mod breaker;
 mod call;
@@ -22,14 +22,14 @@ pub(crate) use self::registry::Dependencies;
 pub use self::retry::Retry;
 use crate::Wiring;
 
-/// The default time of one attempt.
+/// The default timeout of one attempt.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Guards the calls of another system, whose errors have the type `E`.
+/// Guards calls to an external system, whose errors have the type `E`.
 ///
 /// Each attempt has a [`timeout`](Self::timeout), and the [`concurrency`](Self::concurrency) is limited.
-/// [`retry`](Self::retry), [`breaker`](Self::breaker) and [`rate`](Self::rate) switch on the rest. All guards with one
-/// name on one node share the circuit breaker and the limits. `docs/resilience.md` has the rules.
+/// [`retry`](Self::retry), [`breaker`](Self::breaker) and [`rate`](Self::rate) enable the other protections. All
+/// guards with one name on one node share the circuit breaker and the limits. `docs/resilience.md` has the rules.
 ///
 /// ```
 /// use catga::prelude::*;
@@ -62,14 +62,14 @@ pub struct Outside<E = Infallible> {
 type Predicate<E> = Arc<dyn Fn(&E) -> bool + Send + Sync>;
 
 impl Wiring {
-    /// Returns a guard for the calls of the system `name`, as errors, logs and metrics call it.
+    /// Returns a guard for calls to an external system. `name` identifies it in errors, logs and metrics.
     pub fn outside<E>(&mut self, name: &'static str) -> Outside<E> {
         Outside::of(self.dependencies.named(name))
     }
 }
 
 impl<E> Outside<E> {
-    /// Creates a guard that belongs to no node, for a test that builds a service by hand. It uses the clock of the tokio
+    /// Creates a guard without a node, for a test that builds a service by hand. It uses the clock of the tokio
     /// runtime of its first call.
     pub fn detached(name: &'static str) -> Self {
         Self::of(Dependencies::default().named(name))
@@ -79,7 +79,7 @@ impl<E> Outside<E> {
         Self { dependency, timeout: TIMEOUT, retry: None, is_outage: None }
     }
 
-    /// Sets the time of each attempt, by default 10 s.
+    /// Sets the timeout of each attempt, by default 10 s.
     ///
     /// # Panics
     /// If it is zero.
@@ -90,8 +90,8 @@ impl<E> Outside<E> {
         Self { timeout, ..self }
     }
 
-    /// Retries a call after a timeout, and after an error for which `is_transient` is true: 3 attempts, with delays from
-    /// 2 s. The call must be safe to repeat.
+    /// Retries a call after a timeout, and after an error for which `is_transient` is true: 3 attempts, with delays
+    /// starting at 2 s. The call must be safe to repeat.
     ///
     /// A delivery, a send and a step make one attempt, since the node retries them.
     #[must_use]
@@ -99,7 +99,7 @@ impl<E> Outside<E> {
         self.retry_with(Retry::default(), is_transient)
     }
 
-    /// As [`retry`](Self::retry), with other numbers.
+    /// As [`retry`](Self::retry), with custom settings.
     #[must_use]
     pub fn retry_with(
         self,
@@ -109,14 +109,14 @@ impl<E> Outside<E> {
         Self { retry: Some((retry, Arc::new(is_transient))), ..self }
     }
 
-    /// Stops calling for 60 s after 5 failures in a row, and then lets one call probe the system. A failure is a timeout,
-    /// or an error for which `is_outage` is true. Any other error is an answer of a working system.
+    /// Stops calling for 60 s after 5 failures in a row, and then lets one call probe the system. A failure is a
+    /// timeout, or an error for which `is_outage` is true. Any other error counts as a success for the breaker.
     #[must_use]
     pub fn breaker(self, is_outage: impl Fn(&E) -> bool + Send + Sync + 'static) -> Self {
         Self { is_outage: Some(Arc::new(is_outage)), ..self }
     }
 
-    /// As [`breaker`](Self::breaker), with other numbers.
+    /// As [`breaker`](Self::breaker), with custom settings.
     #[must_use]
     pub fn breaker_with(
         self,

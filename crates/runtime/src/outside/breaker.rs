@@ -1,9 +1,9 @@
 use std::time::Duration;
 
-/// How much longer than its timeout a probe keeps other calls out, so that its timeout is recorded first.
+/// How long a probe blocks other calls beyond its timeout, so that the timeout is recorded first.
 const PROBE_GRACE: Duration = Duration::from_secs(1);
 
-/// The numbers of [`Outside::breaker_with`](crate::Outside::breaker_with). The default is 5 failures and 60 s.
+/// The settings of [`Outside::breaker_with`](crate::Outside::breaker_with). The default is 5 failures and 60 s.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Breaker {
     failures: u32,
@@ -60,7 +60,7 @@ impl Circuit {
         self.probe_at.is_some()
     }
 
-    /// The time until a call is admitted; none if one is now.
+    /// The time until a call is admitted; none if calls are admitted now.
     pub(super) fn wait(&self, now: Duration) -> Option<Duration> {
         self.probe_at.filter(|at| *at > now).map(|at| at - now)
     }
@@ -104,7 +104,7 @@ impl Circuit {
         })
     }
 
-    /// Ends an attempt without a result. If it was the probe, the next call is one.
+    /// Ends an attempt without a result. If it was the probe, the next call becomes the probe.
     pub(super) fn abandon(&mut self, ticket: Ticket) {
         if ticket.epoch == self.epoch && self.is_open() {
             self.enter(Some(Duration::ZERO));

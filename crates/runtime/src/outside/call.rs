@@ -10,7 +10,7 @@ use tokio::sync::SemaphorePermit;
 use super::dependency::BreakerPermit;
 use super::{Outside, OutsideError};
 
-/// How long a delivery, a send or a step waits for a token where it is. After a longer wait it runs again.
+/// How long a delivery, a send or a step sleeps for a token. For a longer wait it is rescheduled.
 const TOKEN_WAIT_MAX: Duration = Duration::from_secs(1);
 
 impl<E: fmt::Display> Outside<E> {
@@ -66,13 +66,13 @@ impl<E: fmt::Display> Outside<E> {
         deadline: Option<Duration>,
     ) -> Result<AttemptPermit<'_>, Fault> {
         let dependency = &*self.dependency;
-        // Before the queue too, so that an outage is reported at once.
+        // Checked before queueing too, so that an outage is reported at once.
         if let Some(wait) = self.breaker_wait() {
             return Err(dependency.breaker_is_open(wait));
         }
         let permit = dependency.acquire(self.timeout.min(self.left(deadline))).await?;
         let token_wait_max = match site {
-            // Running it again would spend the next token on its first call, every time.
+            // A rescheduled attempt would spend each new token on its first call, and never reach this call.
             CallSite::Attempt if CallSite::has_called() => Duration::MAX,
             CallSite::Attempt => TOKEN_WAIT_MAX,
             CallSite::Other | CallSite::Transaction => Duration::ZERO,
@@ -119,7 +119,7 @@ impl<E: fmt::Display> Outside<E> {
             Ok(_) => breaker.answered(),
             Err(error) => {
                 breaker.failed(&error.to_string());
-                // Else the failed probes of a long outage would use up the attempts of a delivery.
+                // Otherwise the failed probes of a long outage would use up the attempts of a delivery.
                 if let Some(wait) = self.breaker_wait() {
                     CallSite::postpone(wait);
                 }
@@ -128,7 +128,7 @@ impl<E: fmt::Display> Outside<E> {
         result
     }
 
-    /// The delay before another attempt; none if there is none.
+    /// The delay before the next attempt; none if the call is not retried.
     fn retry_delay(&self, error: &OutsideError<E>, attempts: u32) -> Option<Duration> {
         let (retry, is_transient) = self.retry.as_ref()?;
         let is_final = matches!(error, OutsideError::Failed(error) if !is_transient(error));
@@ -154,7 +154,7 @@ impl<E: fmt::Display> Outside<E> {
     }
 }
 
-/// What an attempt holds while it runs.
+/// The permits and the timeout of a running attempt.
 struct AttemptPermit<'a> {
     permit: SemaphorePermit<'a>,
     /// None without a circuit breaker.

@@ -12,16 +12,16 @@ use crate::Rate;
 use crate::agenda::failures::shortened;
 use crate::outside::rate::TokenBucket;
 
-/// The default of the attempts that run at once, and of those that wait.
+/// The default limits for running and for waiting attempts.
 const CONCURRENCY: (u32, u32) = (100, 1000);
 
-/// When to come back after the concurrency limit was reached.
+/// The retry delay after a rejection by the concurrency limit.
 const BUSY_WAIT: Duration = Duration::from_secs(1);
 
 /// The longest time for which the rate limit postpones an attempt behind others.
 const BACKLOG_MAX: Duration = Duration::from_secs(600);
 
-/// What the guards of one name share on a node.
+/// The state that all guards with the same name share on a node.
 pub(super) struct Dependency {
     pub(super) name: &'static str,
     pub(super) metrics: DependencyMetrics,
@@ -36,12 +36,12 @@ struct State {
     breaker: Option<Breaker>,
     rate: Option<Rate>,
     concurrency: Option<(u32, u32)>,
-    /// The settings that got two values.
+    /// The settings that were given conflicting values.
     conflicts: Vec<&'static str>,
     circuit: Circuit,
     last_error: String,
     bucket: TokenBucket,
-    /// When the last attempt that the rate limit has postponed comes back.
+    /// The retry time of the last attempt that the rate limit postponed.
     backlog_until: Duration,
 }
 
@@ -110,9 +110,9 @@ impl Dependency {
         Err(self.unavailable(&why, BUSY_WAIT))
     }
 
-    /// Takes a token that the bucket has within `wait_max`, and returns the time until then.
+    /// Reserves a token that is available within `wait_max`, and returns the wait for it.
     ///
-    /// Calls that `come_back` get times one after the other, so that a backlog does not come back all at once.
+    /// With `come_back`, rejected calls get staggered retry times, so that they do not all retry at once.
     pub(super) fn reserve_token(
         &self,
         wait_max: Duration,
@@ -176,7 +176,7 @@ impl Dependency {
     }
 }
 
-/// A place in the queue.
+/// Decrements the queue length on drop.
 struct QueueGuard<'a>(&'a Gauge);
 
 impl Drop for QueueGuard<'_> {

@@ -15,17 +15,17 @@ pub struct Rate {
 }
 
 impl Rate {
-    /// `count` requests in each second, also at once.
+    /// `count` requests per second, with a burst of `count`.
     pub const fn per_second(count: u32) -> Self {
         Self::per(count, Duration::from_secs(1))
     }
 
-    /// `count` requests in each minute, also at once.
+    /// `count` requests per minute, with a burst of `count`.
     pub const fn per_minute(count: u32) -> Self {
         Self::per(count, Duration::from_secs(60))
     }
 
-    /// `count` requests in each hour, also at once.
+    /// `count` requests per hour, with a burst of `count`.
     pub const fn per_hour(count: u32) -> Self {
         Self::per(count, Duration::from_secs(3600))
     }
@@ -41,14 +41,14 @@ impl Rate {
         self
     }
 
-    /// Why the rate cannot be used, if it cannot.
+    /// Why the rate is invalid; none if it is valid.
     #[doc(hidden)]
     pub fn fault(self) -> Option<String> {
         (self.count == 0 || self.burst == 0)
             .then(|| format!("a {self} admits no request; both numbers must be at least 1"))
     }
 
-    /// The time in which a bucket regains one request.
+    /// The time in which a bucket regains one token.
     #[doc(hidden)]
     pub fn interval(self) -> Duration {
         self.period / self.count.max(1)
@@ -81,7 +81,7 @@ pub(crate) struct TokenBucket {
 }
 
 impl TokenBucket {
-    /// Takes a token that the bucket has within `wait_max`, and returns the time until then.
+    /// Reserves a token that is available within `wait_max`, and returns the wait for it.
     pub(crate) fn reserve(
         &mut self,
         rate: Rate,

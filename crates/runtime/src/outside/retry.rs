@@ -5,7 +5,8 @@ use catga_host::Backoff;
 /// The longest delay, unless the first one is longer.
 const DELAY_MAX: Duration = Duration::from_secs(60);
 
-/// The numbers of [`Outside::retry_with`](crate::Outside::retry_with). The default is 3 attempts, with delays from 2 s.
+/// The settings of [`Outside::retry_with`](crate::Outside::retry_with). The default is 3 attempts, with delays from 2
+/// s.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Retry {
     pub(super) attempts: u32,
@@ -13,8 +14,8 @@ pub struct Retry {
 }
 
 impl Retry {
-    /// At most `attempts` attempts, including the first one. The delay begins at `delay` and doubles up to a minute; up
-    /// to half of each is left out at random.
+    /// At most `attempts` attempts, including the first one. The delay begins at `delay` and doubles up to a minute.
+    /// Jitter shortens each delay by up to half.
     ///
     /// # Panics
     /// If `attempts` is zero.
