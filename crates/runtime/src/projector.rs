@@ -23,7 +23,7 @@ use crate::{ProjectionStatus, ViewStore};
 /// The most events of one read from the journal.
 const PAGE: usize = 512;
 
-/// The events that are folded under one lock, for which readers wait at most.
+/// The number of events that are folded under one lock. It bounds the wait of readers.
 const CHUNK: usize = 64;
 
 /// How long a stopping node waits for the last checkpoints, enough for some gigabytes.

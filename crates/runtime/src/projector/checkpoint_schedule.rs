@@ -2,14 +2,14 @@ use std::time::Duration;
 
 use catga_core::{Offset, RecordedEvent};
 
-/// The effects or events, whichever are more, after which a checkpoint is due. Folding them again takes
+/// The number of effects or events, whichever is larger, after which a checkpoint is due. Folding them again takes
 /// some hundredths of a second.
 const STEPS: u64 = 10_000;
 
 /// The least time between two checkpoints, for small and busy projections.
 const MIN_INTERVAL: Duration = Duration::from_secs(10);
 
-/// The bytes that an effect without events counts as, for the cost of skipping it.
+/// The bytes that are added for each effect, to account for the cost of scanning it.
 const SKIPPED_BYTES: u64 = 32;
 
 /// Decides when the next checkpoint of a projection is due: after [`STEPS`], once the folded events have as
@@ -90,8 +90,8 @@ impl CheckpointSchedule {
         }
     }
 
-    /// Notes that the state could not be saved. The next attempt may fold all events again, so it waits until
-    /// as many bytes are folded as there were before.
+    /// Notes that the state could not be saved. The next attempt may fold all events again, so it waits until the
+    /// folded bytes have doubled.
     pub(super) fn save_failed(&mut self) {
         self.len = self.len.max(self.before);
     }
@@ -101,8 +101,7 @@ impl CheckpointSchedule {
         (self.len, self.growth) = (0, 0.0);
     }
 
-    /// True if a last checkpoint at `offset` saves the next start work, compared to the one at
-    /// `checkpointed`.
+    /// True if a final checkpoint at `offset` would speed up the next start, compared to the one at `checkpointed`.
     pub(super) fn is_useful(&self, offset: Offset, checkpointed: Offset) -> bool {
         self.last_event > checkpointed || offset.0.saturating_sub(checkpointed.0) >= STEPS
     }

@@ -21,11 +21,11 @@ const LARGE: u64 = 1 << 20;
 
 /// Writes the checkpoints of one projection.
 ///
-/// At the next start a checkpoint may be ahead of the journal, which replays its log from a checkpoint of
-/// its own, and which may have lost entries with the power. That is safe, since only committed effects are
-/// folded, and those come back: from the log of a single voter, which syncs before it applies, or from
-/// the majority of a cluster. The projection waits until the journal has caught up. Where effects may not
-/// come back, the journal has a new incarnation, and the checkpoint is not used.
+/// At the next start a checkpoint may be ahead of the journal, which replays its log from its own checkpoint and may
+/// have lost entries in a power failure. That is safe, since only committed effects are folded, and those come back:
+/// from the log of a single voter, which syncs before it applies, or from the majority of a cluster. The projection
+/// waits until the journal has caught up. Where effects may not come back, the journal has a new incarnation, and the
+/// checkpoint is not used.
 pub(super) struct Checkpointer {
     cell: Arc<dyn ErasedProjection>,
     store: ViewStore,
@@ -98,9 +98,9 @@ impl Checkpointer {
 
     /// Begins a checkpoint and returns once folding may continue.
     ///
-    /// That is after a small state is encoded, since a fold would block a runtime thread and all readers
-    /// while it waits for the lock. A [large](LARGE) state is not locked: its last checkpoint is restored
-    /// into a copy, which folds the events since. That takes longer and as much memory again.
+    /// A small state is encoded before this returns, since a fold that waits for the lock would block a runtime thread
+    /// and all readers. A [large](LARGE) state is not locked: its last checkpoint is restored into a copy, which folds
+    /// the events since. That takes longer and doubles the memory use.
     pub(super) async fn save(self: &Arc<Self>, host: &Arc<dyn Host>, journal: &Arc<dyn Journal>) {
         let len = {
             let mut schedule = self.schedule();

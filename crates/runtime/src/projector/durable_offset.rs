@@ -8,9 +8,9 @@ use super::Projector;
 use crate::retention::read_upto;
 
 impl Projector {
-    /// The offset up to which the next start folds no event, or at least `needed`. Writes a checkpoint if that helps.
+    /// The offset up to which a restart needs no events. Forces a checkpoint if that helps to reach `needed`.
     ///
-    /// For a projection without checkpoints it is what this process has folded.
+    /// For a projection without checkpoints it is based on the offset that this process has folded.
     pub(crate) async fn checkpoint_upto(
         &self,
         needed: Offset,

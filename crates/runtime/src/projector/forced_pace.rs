@@ -2,7 +2,7 @@ use std::time::Duration;
 
 use catga_host::Backoff;
 
-/// The pause as a multiple of the time that a checkpoint has taken, so that they take a percent of a core.
+/// The pause as a multiple of the last checkpoint's duration, so that checkpoints use 1% of a core.
 const TIME_FACTOR: u32 = 100;
 
 /// The bytes that checkpoints write in a second, on average.
@@ -13,7 +13,7 @@ const RETRY: Backoff = Backoff::new(Duration::from_mins(2), Duration::from_mins(
 
 const PAUSE_MAX: Duration = Duration::from_hours(24);
 
-/// Spaces the checkpoints that are written so that events can be forgotten.
+/// Rate-limits the checkpoints that retention forces before it forgets events.
 #[derive(Debug, Default)]
 pub(super) struct ForcedPace {
     not_before: Duration,
@@ -25,7 +25,7 @@ impl ForcedPace {
         now >= self.not_before
     }
 
-    /// Notes an attempt from `began` until `now`, which has written `bytes`; none if it has failed.
+    /// Records an attempt from `began` until `now`. `bytes` is the size written, or none if the attempt failed.
     pub(super) fn attempted(&mut self, began: Duration, now: Duration, bytes: Option<u64>) {
         let least = match bytes {
             Some(bytes) => Duration::from_secs(bytes / BYTES_PER_SECOND),
