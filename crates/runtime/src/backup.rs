@@ -32,7 +32,7 @@ impl Node {
     /// is damaged. The next attempt reuses what was copied.
     ///
     /// # Cancel safety
-    /// Dropping the future does not stop a backup that copies already.
+    /// Dropping the future does not stop a backup that has started copying.
     pub async fn backup(&self, into: impl Into<Backups>) -> Result<Backup, BackupError> {
         let inner = &self.0;
         if !inner.lifecycle.is_running() {
@@ -50,7 +50,7 @@ impl Node {
         };
         let node = Arc::downgrade(inner);
         let (result, receiver) = oneshot::channel();
-        // A task of its own, so that the metrics count a backup whose caller has gone.
+        // Spawned, so that the metrics count the backup even if the caller drops this future.
         let task = async move {
             let made = backup.await;
             if let Err(error) = &made {

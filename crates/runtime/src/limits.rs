@@ -13,10 +13,10 @@ pub struct Limits {
     /// The most durable commands in flight on this node: 16,384. A command counts once more for every 16 KiB
     /// of its payload, so that all payloads together have at most 256 MiB.
     pub in_flight: usize,
-    /// How long a command waits when that many are in flight: 1 s.
+    /// How long a command waits for admission once `in_flight` is reached: 1 s.
     pub queue_wait: Duration,
-    /// Up to this many durable commands that wait or run, an overloaded node rejects none early: 1,024. Zero
-    /// switches early rejection off.
+    /// The number of waiting or running durable commands above which an overloaded node rejects early: 1,024. Zero
+    /// disables early rejection.
     pub free_backlog: usize,
     /// The default deadline of a call: 10 s.
     pub deadline: Duration,
@@ -36,20 +36,19 @@ pub struct Limits {
     pub start_wait: Duration,
     /// How long a draining node waits for commands and deliveries in flight: 30 s.
     pub drain_wait: Duration,
-    /// The most idempotency keys that a node holds in memory until they expire: 1,000,000, of about 300 bytes each. Past
-    /// the limit, commands with new keys are rejected. These are the keys of a node without a data directory, and those that
-    /// were recorded before engine version 5. All others are on disk, and have no limit.
+    /// The most idempotency keys that a node holds in memory until they expire: 1,000,000, of about 300 bytes each.
+    /// Past the limit, commands with new keys are rejected. The limit covers the keys of a node without a data
+    /// directory, and keys recorded before engine version 5. All others are on disk, and have no limit.
     pub keys: usize,
-    /// The most sends that wait or are dead letters: 1,000,000. Past the limit, commands that send others are
-    /// rejected.
+    /// The most sends that wait or are dead letters: 1,000,000. Past the limit, commands that add sends are rejected.
     pub sends: usize,
     /// The most sends that run at once: 256. The others wait in the journal.
     pub sends_running: usize,
     /// The most sagas that run steps at once: 4,096. A saga that waits for a timer, an event, a child or a retry
     /// does not count.
     pub sagas_running: usize,
-    /// The time of one attempt at a call of a saga, or at a send or step without a `Tx`: 5 minutes. `within` replaces
-    /// it for a step.
+    /// The timeout of one attempt at a call of a saga, or at a send or step without a `Tx`: 5 minutes. `within`
+    /// replaces it for a step.
     pub attempt_timeout: Duration,
     /// How long a failing send or step is retried: a day. The send is then a dead letter, and the saga is paused or
     /// stuck.
@@ -114,7 +113,7 @@ impl Limits {
             let value = self.in_flight.to_string();
             faults.push(StartFault::BadOption { option: "limits.in_flight", value, why });
         }
-        // Both are stored in one record, which each change writes again.
+        // Both are stored in one record, which each change rewrites.
         for (option, limit, most) in [
             ("limits.dead_letters", self.dead_letters, 1024),
             ("limits.parked", self.parked, 65_536),

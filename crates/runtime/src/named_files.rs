@@ -88,7 +88,7 @@ impl NamedFiles {
     }
 }
 
-/// Reads the layout with which each file begins, and checks that it is `supported`.
+/// Reads the layout version at the start of a file, and checks that it is `supported`.
 pub(crate) fn check_layout(content: &mut Bytes, supported: u32) -> Result<(), ReadError> {
     match content.try_get_u32_le()? {
         found if found == supported => Ok(()),

@@ -62,7 +62,7 @@ pub(crate) struct NodeInner {
     pub(crate) tables: Tables,
     pub(crate) dependencies: Dependencies,
     pub(crate) modules: Vec<ModuleParts>,
-    /// Those of the configuration, if the node has one.
+    /// The variables of the configuration, if the node has one.
     pub(crate) variables: Option<Environment>,
     pub(crate) subscriptions: Subscriptions,
     pub(crate) agenda: Arc<Agenda>,
@@ -75,7 +75,7 @@ pub(crate) struct NodeInner {
     pub(crate) data_dir: OnceLock<PathBuf>,
     /// Open since the start of the node; closes with it, unless it is taken.
     pub(crate) listener: Option<Arc<dyn OpenListener>>,
-    /// Handled signals during the start of the node.
+    /// The signal handler that was used during the start of the node.
     pub(crate) signals: Mutex<Option<StopSignals>>,
 }
 
@@ -208,7 +208,7 @@ impl Node {
         (self.0.position_at(offset), hash)
     }
 
-    /// Ready when the node has failed for good, such as by a disk error. It records nothing then, and the
+    /// Ready when the node has failed permanently, such as after a disk error. It records nothing then, and the
     /// process should exit, as [`serve`](../catga/fn.serve.html) does.
     ///
     /// # Cancel safety
@@ -285,8 +285,8 @@ impl NodeInner {
         }
     }
 
-    /// Handles a read once this node has caught up with what its caller has seen, and for a linearizable read
-    /// with everything that was acknowledged.
+    /// Handles a read once this node has reached the position that the caller has seen. A linearizable read also waits
+    /// for all acknowledged writes.
     pub(crate) async fn read<M: Request>(
         &self,
         message: M,

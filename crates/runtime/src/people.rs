@@ -41,10 +41,10 @@ impl People {
         person.map(|person| person.decrypt(data)).transpose()
     }
 
-    /// Erases the person `id`: no node decrypts the data of the person any more, once it has applied this. The
+    /// Erases the person `id`: a node that has applied the erasure can no longer decrypt the person's data. The
     /// `reason` is recorded with the event `catga.person.erased`.
     ///
-    /// A person who was erased before stays so.
+    /// Erasing a person twice has no further effect.
     ///
     /// # Errors
     /// [`InvalidMessage`](FaultCode::InvalidMessage) if there is no data of such a person. A fault if the erasure was
@@ -114,7 +114,7 @@ impl NodeInner {
     async fn person(&self, id: &str) -> Result<Option<Person>, Fault> {
         let mut recorded = self.committer.recorded_person(id).await?;
         if matches!(recorded, RecordedPerson::Unknown) {
-            // This node may not have applied the effect yet from which the data comes.
+            // This node may not have applied the effect that recorded the data yet.
             self.confirmed_head(self.limits.visible_wait).await?;
             recorded = self.committer.recorded_person(id).await?;
         }

@@ -6,8 +6,8 @@ use catga_core::{Fault, FaultCode};
 use crate::Node;
 use crate::node::NodeInner;
 
-/// A handle to the node that runs a service, for what a [`Client`](crate::Client) does not offer: the
-/// members of the cluster, or a query at another read level.
+/// A handle to the node that runs a service, for features that a [`Client`](crate::Client) lacks: the members of the
+/// cluster, or a query at another read level.
 ///
 /// [`Wiring::node_handle`](crate::Wiring::node_handle) returns it before the node has started.
 #[derive(Clone)]

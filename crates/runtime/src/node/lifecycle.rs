@@ -19,7 +19,7 @@ impl Lifecycle {
         self.0.load(Ordering::Relaxed) == RUNNING
     }
 
-    /// Rejects new calls from now on. Returns false if the node drained already.
+    /// Rejects new calls from now on. Returns false if the node is already draining or stopped.
     pub(crate) fn drain(&self) -> bool {
         self.0.compare_exchange(RUNNING, DRAINING, Ordering::AcqRel, Ordering::Relaxed).is_ok()
     }

@@ -6,7 +6,7 @@ use crate::forward::{ReleaseAnswer, release_of};
 use crate::{ClusterView, MembershipChange, MembershipError};
 
 impl ClusterView {
-    /// Makes the learner `name` a voter once it has caught up. Does nothing if it is one.
+    /// Makes the learner `name` a voter once it has caught up. Does nothing if it is already a voter.
     ///
     /// A node that joins an existing cluster starts as a learner.
     ///
@@ -22,8 +22,8 @@ impl ClusterView {
     /// Removes the member `name` from the cluster, whether it runs or not. A leader transfers its leadership
     /// first.
     ///
-    /// A removed node stops and cannot use its data directory again. Started with an empty one, it joins as
-    /// a new node. So a node that lost its disk is replaced.
+    /// A removed node stops and cannot use its data directory again. Started with an empty directory, it joins as a
+    /// new node. Use this to replace a node that lost its disk.
     ///
     /// # Errors
     /// See [`MembershipError`]. The removal is rejected if no majority of the remaining voters is reachable.
@@ -38,14 +38,14 @@ impl ClusterView {
     /// ids.
     ///
     /// # Errors
-    /// See [`MembershipError`]. The transfer is rejected if `name` has events that a member cannot read, or cannot read
-    /// those in the journal.
+    /// See [`MembershipError`]. The transfer is rejected if `name` has events that a member cannot read, or cannot
+    /// read the events in the journal.
     ///
     /// # Cancel safety
     /// Dropping the future may or may not stop the transfer.
     pub async fn lead(&self, name: impl Into<Arc<str>>) -> Result<(), MembershipError> {
         let name = NodeName::new(name);
-        // The transfer would be repeated until it times out, since the leadership returns at once.
+        // Such a member hands leadership back immediately, so the transfer would repeat until it times out.
         if let Some(why) = self.reason_to_yield(&name).await {
             return Err(MembershipError::Refused(format!("{name} cannot lead: {why}")));
         }

@@ -6,7 +6,7 @@ use futures_util::future::join;
 
 use super::Node;
 
-/// How long a stopping leader waits for its successor. An election without it takes less.
+/// How long a stopping leader waits for its successor. A normal election is faster than that.
 const LEADER_TRANSFER_WAIT: Duration = Duration::from_secs(5);
 
 impl Node {
@@ -23,7 +23,7 @@ impl Node {
     /// # Cancel safety
     /// After dropping the future, the node keeps draining and calls in flight continue.
     pub fn shutdown(&self) -> BoxFuture<'_, bool> {
-        // Boxed, so that this crate compiles it, and not each program again.
+        // Boxed, so that this crate compiles it, instead of every program.
         Box::pin(self.drain_and_stop())
     }
 

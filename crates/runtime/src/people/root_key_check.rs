@@ -4,13 +4,13 @@ use catga_core::{Fault, FaultCode, Person, StagedPerson};
 
 use crate::commit::{Committer, RecordedPerson, people_added};
 
-/// The id of no person. Its record has a key, with which each node checks its root keys.
+/// A reserved person id. Each node verifies its root keys against the key in this record.
 const CHECK: &str = "";
 
-/// Checks that this node can decrypt what the others encrypt, before it encrypts anything.
+/// Checks that this node can decrypt the data of other nodes, before it encrypts anything.
 ///
 /// # Errors
-/// When the program has root keys, and they are not those of the journal.
+/// When the program has root keys, and they do not match the journal's.
 pub(crate) async fn check_root_keys(committer: &Committer) -> Result<(), Fault> {
     let Ok(cipher) = committer.person_cipher() else { return Ok(()) };
     let invalid = |error| {
@@ -30,7 +30,7 @@ pub(crate) async fn check_root_keys(committer: &Committer) -> Result<(), Fault> 
             }
         }
     }
-    // Another node may have recorded one at the same time.
+    // Another node may have recorded a key at the same time.
     if let RecordedPerson::Known { key, .. } = committer.recorded_person(CHECK).await? {
         cipher.rotate_key(CHECK, &key).map_err(invalid)?;
     }

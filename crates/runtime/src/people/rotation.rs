@@ -14,11 +14,11 @@ const BATCH: usize = 500;
 const RERUNS: usize = 32;
 
 impl Node {
-    /// Encrypts the keys of all people with the current root key, and returns how many had another one. Erased people
-    /// have none. Once the former root key is destroyed, nothing that it encrypted can be decrypted, also in copies
-    /// and backups.
+    /// Re-encrypts the keys of all people with the current root key, and returns how many changed. Erased people have
+    /// no key. Once the former root key is destroyed, nothing that it encrypted can be decrypted, even in copies and
+    /// backups.
     ///
-    /// Runs on the leader. After an error, another call continues.
+    /// Runs on the leader. After an error, call it again to continue.
     #[doc(hidden)]
     pub async fn rotate_person_keys(&self) -> Result<u64, Fault> {
         let committer = &self.0.committer;
