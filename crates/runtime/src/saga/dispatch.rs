@@ -1,4 +1,4 @@
-//! Begins a saga for a caller, or joins the one of its key, and waits for the answer on the node that was called.
+//! Begins a saga for a caller, or joins the saga with the same key, and waits for the answer on the called node.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -29,7 +29,7 @@ use crate::race::unless;
 use crate::telemetry::{CommandOrigin, CommandResult};
 use crate::views::Views;
 
-/// The most bytes of the key and the principal of a saga together. Each of its events has both.
+/// The maximum combined size of a saga's key and principal. Each of its events contains both.
 const KEY_BYTES_MAX: usize = 512;
 
 pub(crate) struct SagaDispatch<L> {
@@ -121,7 +121,7 @@ struct Caller<'a> {
     views: &'a Views,
     context: &'a Context,
     report: &'a mut Option<Report>,
-    /// Those of the caller's command, since its node may lack the handler.
+    /// The schemas of the caller's command. The catalog of this node may lack them.
     schemas: CommandSchemas,
 }
 
@@ -142,13 +142,13 @@ impl<'a> Caller<'a> {
         Self { agenda, views, context, report, schemas: CommandSchemas::of::<M>() }
     }
 
-    /// Boxed, so that this crate compiles it, and not each program again.
+    /// Boxed, so that it is compiled once in this crate and not in each program.
     fn call(self, input: EncodedCommand) -> BoxFuture<'a, Result<StoredResult, Fault>> {
         Box::pin(async move {
             let (committer, context) = (&self.agenda.committer, self.context);
             let digest = (self.schemas.digest)(&input.payload);
             self.check_context()?;
-            // The stream of the saga remembers the key and the digest, in place of the engine.
+            // The saga's stream deduplicates by key and digest, so the engine does not.
             let hashes = PayloadHashes::default();
             if let Some(overload) = committer.overload_of_call(&input.name, hashes, context)
                 && self.is_new(&input.name, digest).await?
@@ -220,23 +220,23 @@ impl<'a> Caller<'a> {
         committer.check_agenda()?;
         let has_function = self.agenda.catalog.get(&began.input.name).is_ok();
         let (mut saga, mut function) = (Instance::begin(committer, id.clone(), began), None);
-        // The first plans save an effect. Only the leader has the journal time for their timers.
+        // Planning the first steps here saves an effect. Only the leader has the journal time for their timers.
         if committer.runs_here() && has_function {
             let mut machine = Machine::new(self.agenda, saga);
             machine.advance();
             (saga, function) = (machine.saga, machine.function);
         }
         if saga.record.block.is_some() {
-            // The worker finds it again, and reports it.
+            // The worker runs into the same blocker and reports it.
             saga.unblock(Now::of(committer));
         }
         let writes = saga.take_writes();
-        // The effect of a retry could be that of the former call, whose worker has started already.
+        // A retry is not handed over: the former call may have committed the effect and started a worker.
         let is_offered =
             self.context.message_id.is_none() && function.is_some() && saga.record.is_running();
         let offer = is_offered.then(|| self.agenda.handovers.offer(id, call.id, (saga, function)));
         match committer.append_writes(call, writes, self.context).await {
-            // Another call with the key has begun it.
+            // Another call with the same key has begun the saga.
             Err(fault) if fault.code() == FaultCode::Contention => Ok(None),
             appended => appended.map(|()| offer.flatten()),
         }

@@ -18,7 +18,7 @@ pub(crate) struct SagaEvent {
     /// The wall time.
     #[prost(uint64, tag = "1")]
     pub(crate) at_ms: u64,
-    /// The number of the step within its run, if the change is about one.
+    /// The number of the affected step within its run, if there is one.
     #[prost(uint32, tag = "2")]
     pub(crate) step: u32,
     #[prost(
@@ -26,15 +26,15 @@ pub(crate) struct SagaEvent {
         tags = "3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18"
     )]
     pub(crate) change: Option<SagaChange>,
-    /// Some in the last event, unless a build has written it that forgets no sagas.
+    /// Set in the last event, unless it was written by a build without saga retention.
     #[prost(message, optional, boxed, tag = "19")]
     pub(crate) summary: Option<Box<RunSummary>>,
 }
 
-/// The name of the event with the answer. It is the first one that stays when the saga is forgotten.
+/// The name of the event with the answer. Retention keeps the saga's events from this one on.
 pub(crate) const ANSWERED: &str = "catga.saga.answered";
 
-/// What is left of the begin of the last run when the saga is forgotten.
+/// The fields of the last run's start that outlive retention.
 #[derive(Clone, Copy, PartialEq, Message)]
 pub(crate) struct RunSummary {
     /// See [`RunStart::digest`].
@@ -50,7 +50,7 @@ pub(crate) struct RunSummary {
 pub(crate) enum SagaChange {
     #[prost(message, tag = "3")]
     Began(Box<RunStart>),
-    /// Adds a step, or opens it again.
+    /// Adds or reopens a step.
     #[prost(message, tag = "4")]
     Planned(Box<Plan>),
     #[prost(message, tag = "5")]
@@ -81,18 +81,18 @@ pub(crate) enum SagaChange {
     CompensationSkipped(()),
     #[prost(message, tag = "14")]
     CompensationReplaced(StoredCommand),
-    /// The step stands for the request with this digest.
+    /// An operator accepted changed input; replay matches the step to this digest.
     #[prost(fixed64, tag = "15")]
     InputAccepted(u64),
-    /// The step stands for the request with this name.
+    /// An operator accepted a rename; replay matches the step to this name.
     #[prost(string, tag = "18")]
     RenameAccepted(String),
-    /// The step stands for no request with another input.
+    /// An operator skipped this step; replay does not match it to changed input.
     #[prost(message, tag = "16")]
     StepSkipped(()),
 }
 
-/// The begin of a run.
+/// The start of a run.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct RunStart {
     #[prost(message, required, tag = "1")]
@@ -104,7 +104,7 @@ pub(crate) struct RunStart {
     /// The digest of the input of the first run.
     #[prost(fixed64, tag = "4")]
     pub(super) digest: u64,
-    /// The offset from which events count; none for that of this event.
+    /// The offset from which waits see events; none for the offset of this event.
     #[prost(uint64, optional, tag = "5")]
     pub(super) events_from: Option<u64>,
     /// The last event that `next` has returned, by [`Plan::cursor_name`].
@@ -153,7 +153,7 @@ impl StepKind {
     }
 }
 
-/// What is recorded of a step before it begins.
+/// The record of a step, written before the step begins.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Plan {
     #[prost(enumeration = "StepKind", tag = "1")]
@@ -181,7 +181,7 @@ pub(crate) struct Plan {
     /// The version of the command; zero if the build that planned it did not record versions.
     #[prost(uint32, tag = "10")]
     pub(super) schema: u32,
-    /// The hashes of the names of the ids that the function has first asked for since the former plan.
+    /// The hashes of the id names that the function first used since the previous plan.
     #[prost(fixed32, repeated, tag = "11")]
     pub(super) ids: Vec<u32>,
 }
@@ -202,7 +202,7 @@ impl Plan {
         payload_hash(self.label().as_bytes()) ^ self.digest
     }
 
-    /// Names the events `event` of the awaited stream.
+    /// The key of the cursor for events named `event` in the awaited stream.
     pub(super) fn cursor_name(&self, event: &str) -> String {
         format!("{event} {}", self.target)
     }
@@ -220,24 +220,24 @@ pub(super) enum ResultKind {
 pub(crate) struct StoredResult {
     #[prost(enumeration = "ResultKind", tag = "1")]
     pub(super) kind: i32,
-    /// For a fault its message.
+    /// The encoded result, or the message of a fault.
     #[prost(bytes = "bytes", tag = "2")]
     pub(super) payload: Bytes,
     /// The code of a fault, or the name of an event.
     #[prost(string, tag = "3")]
     name: String,
-    /// The version of an event, or that of the command of a reply; zero if that is not recorded.
+    /// The version of the event, or of the command that replied; zero if it is not recorded.
     #[prost(uint32, tag = "4")]
     schema: u32,
     #[prost(message, optional, tag = "5")]
     pub(super) event: Option<EventCursor>,
-    /// The lowest version of the command whose reply has this schema; zero if it has had no other.
+    /// The lowest command version with this reply schema; zero if the schema has never changed.
     #[prost(uint32, tag = "6")]
     pub(super) schema_since: u32,
 }
 
 impl StoredResult {
-    /// Notes the version of the command and the one `since` which its reply has this schema, if this is a reply.
+    /// For a reply, sets the command's version and the version `since` which its reply schema is unchanged.
     pub(super) fn set_version(&mut self, version: u32, since: u32) {
         if self.kind() == ResultKind::Reply {
             (self.schema, self.schema_since) = (version, since);
@@ -256,7 +256,7 @@ impl StoredResult {
         self.kind() == ResultKind::Fault && self.name == FaultCode::StepTimedOut.as_str()
     }
 
-    /// The result as a function gets it. `stream` is that of an event.
+    /// The result as the function receives it. `stream` is used only for an event.
     pub(super) fn to_result(&self, stream: &str) -> StepResult {
         let payload = self.payload.clone();
         match self.kind() {

@@ -22,17 +22,17 @@ pub(crate) const WAIT_PREFIX: &str = "catga.wait/";
 /// The record with the offset up to which all waiting sagas are woken.
 const CURSOR: &str = "catga.agenda/event-cursor";
 
-/// The events that are read at once, and the most wake-ups of one effect.
+/// The number of events in one read, and the maximum number of wake-ups in one effect.
 const BATCH: usize = 1024;
 
-/// The most effects without an awaited event before the cursor is recorded. A new owner reads them again.
+/// The maximum number of effects without a wake-up before the cursor is recorded. A new owner rereads them.
 const SKIPPED_MAX: u64 = 65_536;
 
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct WaitRecord {
     #[prost(string, repeated, tag = "1")]
     pub(super) names: Vec<String>,
-    /// Another build may have renamed the event, so it wakes the saga for any event of the stream.
+    /// The build that recorded the wait. Another build may have renamed the event, so it wakes the saga for any event.
     #[prost(fixed64, optional, tag = "2")]
     build: Option<u64>,
 }
@@ -151,7 +151,7 @@ impl EventWaits {
         {
             let category = wait.name.split('/').next().unwrap_or_default();
             self.categories().insert(category.to_owned());
-            // `0` follows `/`.
+            // Skips the rest of the category: `0` follows `/` in ASCII.
             from = format!("{category}0");
         }
         Ok(!from.is_empty())

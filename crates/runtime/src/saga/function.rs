@@ -12,7 +12,7 @@ use super::upcast::current_result;
 use crate::agenda::catalog::{Catalog, Handler};
 use crate::payload_json;
 
-/// The most characters of an input in a message.
+/// The maximum length of an input in an error message.
 const INPUT_CHARS_MAX: usize = 130;
 
 /// The running function of a saga, with the recorded step of each of its requests.
@@ -27,12 +27,12 @@ pub(super) struct Function {
     pub(super) resumed: Vec<u32>,
     /// The steps that the function has dropped, until the machine has recorded that.
     pub(super) dropped: Vec<u32>,
-    /// The steps whose results the function has not got yet, by the order of the results.
+    /// The steps whose results are not delivered to the function yet, in the order of the results.
     undelivered: BTreeMap<u32, (RequestId, u32)>,
     pub(super) ids: IdNames,
     unclaimed: UnclaimedSteps,
     names: BTreeSet<String>,
-    /// True if this build has planned all steps, so that it must ask for all of them again.
+    /// True if this build planned all steps, so a replay must request all of them again.
     is_same_build: bool,
 }
 
@@ -68,8 +68,8 @@ impl Function {
         })
     }
 
-    /// Gives the function the recorded results that it asks for, one at a time and in their order. Returns its answer,
-    /// if it has one then. Also after a failure, [`new`](Self::new) has the requests that it has made.
+    /// Delivers the recorded results that the function requests, one at a time and in order. Returns its answer, if it
+    /// finishes. [`new`](Self::new) holds its unplanned requests, even after an error.
     pub(super) fn replay(
         &mut self,
         catalog: &Catalog,
@@ -137,8 +137,8 @@ impl Function {
         self.open.get(&number).is_some_and(|(id, _)| self.driver.is_awaited(*id))
     }
 
-    /// Describes what looks like a changed name after a replay. Only the author can tell it from a step or an id that
-    /// the release has added or removed.
+    /// Describes suspected renames after a replay. They are only warnings: an added or removed step or id looks the
+    /// same.
     pub(super) fn suspected_renames(&self, history: &RunHistory) -> Vec<String> {
         let steps = self.new.values().filter_map(|request| {
             let name = request.name.as_ref().filter(|_| matches!(request.action, Action::Call | Action::Command(_)))?;
@@ -181,7 +181,7 @@ impl Function {
             }
         }
         for (id, request) in others {
-            // A recorded time or compensation stands, whatever a new release would choose.
+            // A recorded time or compensation takes precedence over the value that a new release requests.
             let stands = request.name.is_none()
                 && matches!(
                     request.action,

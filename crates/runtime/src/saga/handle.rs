@@ -59,8 +59,8 @@ impl<'n> Sagas<'n> {
         SagaId::key_of_call(self.0.0.journal.incarnation(), id)
     }
 
-    /// From now on, a caller gets `saga-running` in place of waiting for an answer. A server calls this when it drains,
-    /// and so does [`Node::shutdown`].
+    /// Makes callers fail with `saga-running` instead of waiting for an answer. A draining server calls this, and so
+    /// does [`Node::shutdown`].
     pub fn release_callers(self) {
         self.0.0.agenda.release_callers();
     }
@@ -98,14 +98,14 @@ impl<'n> Sagas<'n> {
 }
 
 impl SagaHandle<'_> {
-    /// Means the saga of this caller. Each caller has its own keys.
+    /// Selects the saga of this principal. Each principal has its own keys.
     #[must_use]
     pub fn principal(self, principal: &str) -> Self {
         let (command, key, _) = self.id.parts();
         self.node.sagas().get(&command, &key, Some(principal))
     }
 
-    /// Means the saga that this authenticated caller has begun over HTTP, such as the caller of
+    /// Selects the saga that this authenticated caller has begun over HTTP, such as the caller of
     /// [`Context::current`]. Callers with the same id in different tenants have different sagas.
     #[must_use]
     pub fn of(self, caller: &Context) -> Self {

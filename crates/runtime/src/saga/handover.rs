@@ -26,7 +26,7 @@ struct OfferTable {
     limit: usize,
 }
 
-/// A saga as its first effect leaves it.
+/// A saga in its state after the first effect.
 pub(super) struct Handover {
     /// The id of that effect.
     call: MessageId,
@@ -43,7 +43,7 @@ pub(super) struct Offer<'a> {
     answer: oneshot::Receiver<AnswerWithOffset>,
 }
 
-/// Drops all offers, and accepts no more, when it is dropped.
+/// A guard that closes the handovers and drops all offers when it is dropped.
 pub(crate) struct OpenHandovers<'a>(&'a Handovers);
 
 impl Handovers {
@@ -71,7 +71,7 @@ impl Handovers {
         Some(Offer { handovers: self, id, call, answer })
     }
 
-    /// Takes the offer of a saga. Returns it if its effect has counted, and is the last one of the saga.
+    /// Takes the offer of a saga. Returns it only if its effect is the saga's latest committed effect.
     pub(super) async fn take(
         &self,
         id: &SagaId,
@@ -100,7 +100,7 @@ impl Handovers {
 }
 
 impl Offer<'_> {
-    /// None if the worker has stopped before the answer, or none will take the saga.
+    /// Waits for the answer; none if the worker has stopped first or the offer was dropped.
     pub(super) async fn answer(&mut self) -> Option<AnswerWithOffset> {
         (&mut self.answer).await.ok()
     }

@@ -1,4 +1,4 @@
-//! What `catga-testkit` needs to run sagas under faults. None of it is a stable interface.
+//! Fault injection into sagas, for `catga-testkit`. This is not a stable interface.
 
 use catga_core::saga::{AttemptError, StepResult};
 use catga_core::{Fault, NewEvent};
@@ -12,15 +12,15 @@ pub type AttemptFuture = BoxFuture<'static, Result<StepResult, AttemptError>>;
 
 /// Injects faults into the sagas of a node.
 pub trait SagaHook: Send + Sync + 'static {
-    /// Returns what runs in place of an attempt. It may be asked again for a command with a `Tx` that waits for its
-    /// turn. `detach` returns the real attempt of an external step, which may outlive the saga.
+    /// Returns a future to run in place of an attempt. It may be called again for a queued command with a `Tx`.
+    /// `detach` returns the real attempt of an external step, which may outlive the saga.
     fn attempt(
         &self,
         attempt: &DueAttempt<'_>,
         detach: &dyn Fn() -> Option<AttemptFuture>,
     ) -> Option<AttemptFuture>;
 
-    /// After an error, the saga loses all that is not recorded, as in a crash.
+    /// Called around each effect. An error discards the saga's unrecorded state, as a crash does.
     fn at(&self, moment: Moment) -> BoxFuture<'_, Result<(), Fault>>;
 }
 
@@ -29,7 +29,7 @@ pub trait SagaHook: Send + Sync + 'static {
 pub enum Moment {
     /// An effect is about to be committed.
     BeforeEffect,
-    /// Nothing that the effect plans has begun.
+    /// An effect is committed, and its planned steps have not begun.
     AfterEffect,
 }
 

@@ -12,7 +12,7 @@ use crate::commit::{Committer, Writes};
 
 pub(crate) const PREFIX: &str = "catga.saga/";
 
-/// The prefix of the requests to cancel a saga. They are records of their own, so that they need no condition.
+/// The prefix of cancel requests. They are separate records, so that writing one needs no condition.
 pub(crate) const CANCEL_PREFIX: &str = "catga.saga-cancel/";
 
 /// The name of the stream and of the record of a saga: `catga.saga/COMMAND/KEY[/PRINCIPAL]`.
@@ -31,7 +31,7 @@ impl SagaId {
         Self(StreamName::from_stored([PREFIX, job].concat()))
     }
 
-    /// The key of a saga whose caller has given none. A restored journal repeats message ids.
+    /// The key for a call without one. It includes the incarnation, since a restored journal repeats message ids.
     pub(super) fn key_of_call(incarnation: u64, id: MessageId) -> String {
         derived_key(&format!("{incarnation}/{id}"))
     }

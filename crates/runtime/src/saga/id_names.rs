@@ -12,7 +12,7 @@ use super::run_history::RunHistory;
 pub(super) struct IdNames {
     /// The hashes of the known names, and whether the function has asked for each since it started.
     is_asked: BTreeMap<u32, bool>,
-    /// The names that no plan has yet.
+    /// The names that are not recorded in a plan yet.
     new: Vec<(u32, StreamName)>,
 }
 

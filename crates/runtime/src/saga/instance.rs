@@ -11,25 +11,25 @@ use crate::agenda::time::{Clock, Now, Time};
 use crate::commit::{Committer, Writes, changed_meanwhile};
 use crate::sends::SendRecord;
 
-/// The most steps of a run.
+/// The maximum number of steps in a run.
 pub(super) const STEPS_MAX: usize = 10_000;
 
-/// The most bytes of the events of a run.
+/// The maximum total size of the events of a run.
 pub(super) const RUN_BYTES_MAX: usize = 16 << 20;
 
-/// A saga as the journal has it, with the changes for its next effect.
+/// A loaded saga, with the pending changes for its next effect.
 #[derive(Debug)]
 pub(super) struct Instance {
     pub(super) id: SagaId,
     pub(super) history: RunHistory,
     pub(super) record: SagaRecord,
-    /// The record in the journal; none before the begin and after the end.
+    /// The record in the journal; none before the saga begins and after it ends.
     stored: Option<(Offset, SagaRecord)>,
     /// The offset of the last event that was loaded.
     pub(super) loaded_upto: Offset,
     pub(super) pending: Writes,
     pub(super) pending_bytes: usize,
-    /// The pointers that the worker has got. The next effect removes them.
+    /// The pointers that the worker has received. The next effect removes them.
     pub(super) pointers: Vec<StreamName>,
 }
 
@@ -85,7 +85,7 @@ impl Instance {
             let Some(SagaChange::Ended(run_start)) =
                 decode::<SagaEvent>(stream, &last.payload)?.change
             else {
-                // It has begun between the two reads, and did not exist at the first.
+                // The saga began between the two reads, so it did not exist at the first.
                 return Ok(None);
             };
             (saga.record.run_start, saga.record.version) = (run_start, last.meta.version);
@@ -167,13 +167,13 @@ impl Instance {
         self.record.version += 1;
     }
 
-    /// Lets a paused or stuck saga go on.
+    /// Resumes a paused or stuck saga.
     pub(super) fn unblock(&mut self, now: Now) {
         self.record.failures.clear();
         (self.record.block, self.record.alarms) = (None, vec![now.ready()]);
     }
 
-    /// True if an effect is necessary before the saga goes on or waits.
+    /// True if an effect must be committed before the saga continues or waits.
     pub(super) fn has_changes(&self) -> bool {
         let is_changed = self.stored.as_ref().is_some_and(|(_, stored)| *stored != self.record);
         is_changed || !(self.pointers.is_empty() || self.record.is_running())
@@ -198,7 +198,7 @@ impl Instance {
         let pointer = |alarm: &Time| JobKind::Saga.pointer(*alarm, 0, self.id.job());
         for alarm in &self.record.alarms {
             let key = pointer(alarm);
-            // The scanner has passed a timer that is not due after all, as when a clock is set back.
+            // Rewrites a timer that the scanner has passed but that is not due, as after a clock is set back.
             let is_passed = alarm.clock() != Clock::Ready && removed.contains(&key);
             removed.retain(|other| *other != key);
             if is_passed || !former.contains(alarm) {
@@ -229,15 +229,15 @@ impl Instance {
         self.history.began.events_from.get_or_insert(offset.0);
     }
 
-    /// The effect that adds only `event` to the stored saga. It may be dropped without a trace.
+    /// The effect that adds only `event` to the stored saga. Dropping it leaves the instance unchanged.
     pub(super) fn draft(&self, event: Option<&SagaEvent>) -> Writes {
         let mut draft = Self::of_record(self.id.clone(), self.stored.clone());
         event.into_iter().for_each(|event| draft.append(event));
         draft.take_writes()
     }
 
-    /// Notes that a [`draft`](Self::draft) was committed, whose event has been pushed since. Fails if other events
-    /// were pushed than it had: the record would get another version than the stream, so the saga must be loaded again.
+    /// Notes that a [`draft`](Self::draft) was committed and its event pushed. Fails if the number of pushed events
+    /// differs from the draft's: the record's version would not match the stream, so the saga must be reloaded.
     pub(super) fn draft_committed(&mut self, offset: Offset, has_event: bool) -> Result<(), Fault> {
         if self.pending.events.len() != usize::from(has_event) {
             return Err(changed_meanwhile());

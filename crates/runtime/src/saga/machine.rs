@@ -1,4 +1,4 @@
-//! Decides what a saga records and runs next. What it decides begins only after the worker has committed it.
+//! Decides what a saga records and runs next. A step begins only after the worker has committed its plan.
 
 mod attempts;
 mod ending;
@@ -21,40 +21,40 @@ use crate::agenda::Agenda;
 use crate::agenda::catalog::AttemptResult;
 use crate::agenda::time::{Clock, Now, Time};
 
-/// The bytes of results after which an effect is committed before the saga goes on.
+/// The size of pending events above which an effect is committed before the saga continues.
 const BATCH_BYTES: usize = 1 << 20;
 
 pub(super) struct Machine<'a> {
     agenda: &'a Agenda,
     pub(super) saga: Instance,
     context: Context,
-    /// None before its start and after its end. Boxed, since it is moved for each result.
+    /// None before the function starts and after it ends. Boxed, since it is moved for each result.
     pub(super) function: Option<Box<Function>>,
     /// Why the saga is cancelled.
     cancel: Option<String>,
-    /// The key of the request to cancel it, once that was read.
+    /// The key of the cancel request, cached at the first read.
     cancel_key: Option<StreamName>,
     /// The running attempts at calls and at commands without a `Tx`, by step.
     attempts: BTreeMap<u32, Attempt>,
-    /// What has arrived and is not recorded yet.
+    /// The results that are not recorded yet.
     results: VecDeque<(u32, AttemptResult)>,
-    /// For the waits among them whose streams have ended: when that was.
+    /// The time at which the stream ended, for each wait in `results` that failed for that reason.
     stream_ends: BTreeMap<u32, Timestamp>,
     /// True if an awaited event or the end of a child may have arrived. No timer fires before they are read.
     pub(super) has_unread_signals: bool,
-    /// True if several steps waited for the same events when they were last read.
+    /// True if several steps waited for the same events at the last read of signals.
     shared_waits: bool,
-    /// The waits that the function did not await then.
+    /// The waits that the function did not await at that read.
     held_waits: Vec<u32>,
-    /// When that was.
+    /// The time of that read.
     signals_read: Now,
     /// True if the function of a cancelled saga has failed, so that the saga ends without it.
     has_lost_function: bool,
     /// True if a call was polled since the last [`advance`](Self::advance).
     is_woken: bool,
-    /// True if [`advance`](Self::advance) goes on after the next effect.
+    /// True if [`advance`](Self::advance) must continue after the next effect.
     pub(super) has_more: bool,
-    /// The same for all decisions of one call of `advance`.
+    /// The time for all decisions of one call of `advance`.
     pub(super) now: Now,
 }
 
@@ -82,7 +82,7 @@ impl<'a> Machine<'a> {
         }
     }
 
-    /// Takes in what has arrived, and lets the function go on as far as it can without an effect.
+    /// Applies new results, and runs the function as far as possible without an effect.
     pub(super) fn advance(&mut self) {
         (self.now, self.has_more, self.is_woken) = (Now::of(&self.agenda.committer), false, false);
         loop {
@@ -139,7 +139,7 @@ impl<'a> Machine<'a> {
             }
         };
         let replayed = function.replay(&self.agenda.catalog, &self.saga.history);
-        // A release that fails amid the recorded steps may be taken back, and a `keep` cannot.
+        // Plan nothing if the function failed amid recorded steps: its release can be rolled back, a `keep` cannot.
         let is_mismatch = replayed.as_ref().is_err_and(|block| block.step.is_some());
         let fits_history =
             has_run && !is_mismatch || replayed.is_ok() || function.has_claimed_all();
@@ -173,7 +173,7 @@ impl<'a> Machine<'a> {
         self.stream_ends.clear();
     }
 
-    /// What has arrived comes before timers, except for an event or the end of a stream that was recorded after their time.
+    /// The next result to record. Timers come last, unless they were due before the next event or end of a stream.
     fn next_result(&mut self) -> Option<(u32, AttemptResult)> {
         let earlier = match self.results.front() {
             Some((_, Ok(StepResult::Event(event)))) => self.next_timer(Some(event.meta.at)),
@@ -183,7 +183,7 @@ impl<'a> Machine<'a> {
         earlier.or_else(|| self.next_attempted()).or_else(|| self.next_timer(None))
     }
 
-    /// The result of the step whose time has passed first, if that was `before` a wall time.
+    /// The result of the earliest expired timer or timeout. With `before`, it must be due before that wall time.
     fn next_timer(&self, before: Option<Timestamp>) -> Option<(u32, AttemptResult)> {
         let fired = self.timers().filter(|(_, due)| match before {
             Some(before) => self.signals_read.has_reached(*due) && self.now.wall_at(*due) < before,
@@ -201,7 +201,7 @@ impl<'a> Machine<'a> {
         Some((step, Ok(StepResult::Fault(Fault::new(FaultCode::StepTimedOut, message)))))
     }
 
-    /// The times at which the steps end that the function awaits.
+    /// The due times of the steps that the function awaits.
     fn timers(&self) -> impl Iterator<Item = (u32, Time)> {
         self.function.iter().flat_map(|function| {
             let timer = |step: &u32| Some((*step, self.saga.history.step(*step).plan.due?));

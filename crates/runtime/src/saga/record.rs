@@ -15,10 +15,10 @@ pub(crate) struct SagaRecord {
     /// Its version before the current run.
     #[prost(uint64, tag = "2")]
     pub(super) run_start: u64,
-    /// The times of the saga's own pointers: one that is ready while it runs, else the next one of each clock.
+    /// The times of the saga's own pointers: a ready pointer while it runs, else the next due time of each clock.
     #[prost(message, repeated, tag = "3")]
     pub(super) alarms: Vec<Time>,
-    /// By step.
+    /// The failed attempts, by step.
     #[prost(btree_map = "uint32, message", tag = "4")]
     pub(crate) failures: BTreeMap<u32, Failures>,
     #[prost(message, optional, tag = "5")]
@@ -44,7 +44,7 @@ pub(crate) struct SagaRecord {
 pub(crate) struct Blocker {
     #[prost(string, tag = "1")]
     pub(crate) reason: String,
-    /// True if another release may go on. Each new owner tries that.
+    /// True if another release may be able to continue. Each new owner retries such a saga.
     #[prost(bool, tag = "2")]
     pub(super) is_by_code: bool,
     /// The step that an operator may skip.
@@ -93,11 +93,11 @@ pub enum SagaState {
     Running,
     /// It waits for a timer, an event, a child or a retry.
     Waiting,
-    /// Its function cannot go on until an operator or a new release helps.
+    /// Its function is blocked until an operator intervenes or a new release is deployed.
     Paused,
     /// Its function has ended, and children or compensations are left.
     Compensating,
-    /// A compensation cannot go on until an operator helps.
+    /// A compensation is blocked until an operator intervenes.
     Stuck,
     /// Nothing is left to do.
     Ended,

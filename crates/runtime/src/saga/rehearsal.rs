@@ -1,4 +1,4 @@
-//! Replays the open sagas with this build, without a step, to find those that would pause once it leads.
+//! Replays the open sagas without running steps, to find sagas that would pause once this build leads.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,11 +20,11 @@ use crate::agenda::catalog::Catalog;
 use crate::agenda::listing::RecordScan;
 use crate::sends::{self, SendRecord};
 
-/// The most sagas, the most sends, and the most time of the rehearsal at the start of a node.
+/// The limits of the rehearsal at startup. Sagas and sends are counted separately.
 const START_JOBS_MAX: usize = 10_000;
 const START_TIME_MAX: Duration = Duration::from_secs(5);
 
-/// The interval of further rehearsals, as long as they find something.
+/// The interval at which the rehearsal is repeated while it has findings.
 const REPEAT_INTERVAL: Duration = Duration::from_secs(60);
 
 const FINDINGS_MAX: usize = 100;
@@ -37,16 +37,16 @@ pub struct Rehearsal {
     pub sagas: usize,
     /// The number of waiting sends that were decoded.
     pub sends: usize,
-    /// The number of those that this build cannot run.
+    /// The number of sagas and sends that this build cannot run.
     pub failed: usize,
     /// The names of the first 100 of them, each with the reason.
     pub findings: Vec<String>,
-    /// What looks like a renamed step or id, each with one saga that it affects; at most 100. Such a saga goes on.
+    /// Up to 100 suspected renames of a step or an id, each with one affected saga. They do not pause a saga.
     pub warnings: Vec<String>,
 }
 
-/// Checks sagas and sends as long as `goes_on` returns true for the number of checked ones. With
-/// `skips_unknown`, those of commands without a handler are left to other nodes.
+/// Checks sagas and sends while `goes_on` returns true for the number checked so far. `skips_unknown` skips the
+/// commands that have no handler on this node.
 pub(crate) async fn rehearse(
     catalog: &Catalog,
     journal: &dyn Journal,
@@ -84,7 +84,7 @@ pub(crate) async fn rehearse(
     Ok(rehearsal)
 }
 
-/// Rehearses within bounds. If that finds something, returns the task that keeps the warning up to date.
+/// Rehearses within the startup limits. If there are findings, returns the task that keeps the warning up to date.
 pub(crate) async fn rehearse_at_start(agenda: &Arc<Agenda>) -> Option<Task> {
     let findings = update_warning(agenda).await?;
     for finding in findings {
@@ -102,7 +102,7 @@ pub(crate) async fn rehearse_at_start(agenda: &Arc<Agenda>) -> Option<Task> {
     Some(host.spawn("rehearsal", Box::pin(repeat)))
 }
 
-/// Returns the findings, if there are any.
+/// Rehearses and updates the health warning. Returns the findings, if there are any.
 async fn update_warning(agenda: &Agenda) -> Option<Vec<String>> {
     let committer = &agenda.committer;
     let until = committer.host.now() + START_TIME_MAX;

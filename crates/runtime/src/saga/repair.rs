@@ -1,4 +1,4 @@
-//! Lets paused and stuck sagas go on. No worker changes such a saga, so any node writes to it.
+//! Unblocks paused and stuck sagas. Workers do not change such a saga, so any node may write to it.
 
 use catga_core::saga::StepResult;
 use catga_core::{Command, EncodedCommand, Fault, FaultCode, NO_CONTEXT};
@@ -24,7 +24,7 @@ impl SagaHandle<'_> {
         self.repair("retry", |_, _| Ok(SagaChange::Retried(()))).await
     }
 
-    /// Goes on without what the saga is blocked by.
+    /// Skips the step or the compensation that blocks the saga.
     ///
     /// A stuck compensation never runs. A failing step ends with the fault `step-timed-out`. A recorded command with
     /// another input stays as it is, and the command that the function asks for runs as another step.
@@ -49,7 +49,7 @@ impl SagaHandle<'_> {
         self.repair("skip", change).await
     }
 
-    /// Lets the recorded step stand for the one with another input or name that a new release asks for.
+    /// Accepts a new release's changed input or name as a match for the recorded step.
     ///
     /// # Errors
     /// `wrong-state` if the saga is not paused for that reason.
@@ -74,7 +74,7 @@ impl SagaHandle<'_> {
     /// As [`replace`](Self::replace), with the name of the command and its JSON.
     ///
     /// # Errors
-    /// As there.
+    /// The same as for `replace`.
     pub async fn replace_json(&self, command: &str, json: &str) -> Result<(), Fault> {
         let entry = self.node.0.agenda.catalog.get(command).map_err(Fault::invalid)?;
         self.replace_by((entry.from_json)(json)).await
@@ -91,7 +91,7 @@ impl SagaHandle<'_> {
         self.repair("replace", change).await
     }
 
-    /// Records a `change`, which gets the block and whether the saga is stuck.
+    /// Records a `change`, which gets the blocker and whether the saga is stuck.
     async fn repair(
         &self,
         request: &str,

@@ -16,7 +16,7 @@ use crate::agenda::time::Time;
 /// The current run of a saga, folded from its events.
 #[derive(Debug, Default)]
 pub(crate) struct RunHistory {
-    /// Its cursors move with the events that the run gets.
+    /// The start of the run. Its cursors advance as the run receives events.
     pub(super) began: RunStart,
     pub(super) began_at: Timestamp,
     pub(super) steps: Vec<RecordedStep>,
@@ -43,16 +43,16 @@ pub(super) enum RunOutcome {
 #[derive(Debug, Default)]
 pub(super) struct RecordedStep {
     pub(super) plan: Plan,
-    /// The [`Plan::identity`] of its first plan, which no operator changes.
+    /// The [`Plan::identity`] of its first plan. Operator requests do not change it.
     pub(super) identity: u64,
     pub(super) planned_at: Timestamp,
     pub(super) completion: Option<Completion>,
-    /// What the step completes with once the function awaits it.
+    /// The result that completes the step once the function awaits it.
     pub(super) deferred: Option<StoredResult>,
     pub(super) is_abandoned: bool,
-    /// True if an operator has said that no request with another input means this step.
+    /// True if an operator skipped this step; replay does not match it to changed input.
     pub(super) is_skipped: bool,
-    /// True if the plan has the digest of another input than its own, which an operator has accepted.
+    /// True if an operator accepted changed input, so the plan's digest no longer matches its stored input.
     pub(super) is_input_accepted: bool,
     /// None while the compensation may still run.
     pub(super) compensation: Option<CompensationState>,
@@ -63,7 +63,7 @@ pub(super) struct RecordedStep {
 pub(super) struct Completion {
     pub(super) result: StoredResult,
     pub(super) at: Timestamp,
-    /// The place among the results of the run.
+    /// The index among the results of the run.
     pub(super) order: u32,
 }
 
@@ -114,7 +114,7 @@ impl RunHistory {
         Some(())
     }
 
-    /// Folds an event that is left of a forgotten saga: the answer, the end, or one between them.
+    /// Folds a remaining event of a forgotten saga. Only the answer and the end are applied.
     pub(crate) fn apply_remaining(&mut self, event: SagaEvent) -> Option<()> {
         self.is_forgotten = true;
         if let Some(summary) = &event.summary {
@@ -154,7 +154,7 @@ impl RunHistory {
         &self.steps[number as usize]
     }
 
-    /// The place after which events count for the wait `plan`. A former release may have got them under any of `names`.
+    /// The cursor after which the wait `plan` sees events. A former release may have used any of `names`.
     pub(super) fn event_cursor(&self, plan: &Plan, names: &[impl AsRef<str>]) -> EventCursor {
         let first = EventCursor { offset: self.began.events_from.unwrap_or_default(), version: 0 };
         let cursors = names

@@ -1,4 +1,4 @@
-//! What programs and operators see of a saga.
+//! The status of a saga, for programs and operators.
 
 use bytes::Bytes;
 use catga_core::saga::StepResult;
@@ -60,13 +60,13 @@ pub struct SagaStatus {
     pub run: u64,
     /// The input of the run.
     pub input: Value,
-    /// The steps, in the order of their begins.
+    /// The steps, in the order in which they began.
     pub steps: Vec<StepStatus>,
     /// Its answer, once it has one.
     pub answer: Option<SagaAnswer>,
     /// When it ended.
     pub ended: Option<Timestamp>,
-    /// True if its input and its steps are forgotten: they are null and empty then.
+    /// True if retention has removed its input and its steps. `input` is then null, and `steps` is empty.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub forgotten: bool,
     #[serde(skip)]
@@ -82,7 +82,7 @@ pub struct SagaStatus {
 pub enum SagaAnswer {
     /// A reply or an event.
     Reply(Value),
-    /// An error of the domain.
+    /// A domain error.
     Rejection(Value),
     /// The code and the message of a fault.
     Fault(String),
@@ -103,7 +103,7 @@ pub struct StepStatus {
     pub began: Timestamp,
     /// When it got its result.
     pub ended: Option<Timestamp>,
-    /// When it fires or times out, as long as it may.
+    /// When it fires or times out; none once it has a result or is abandoned.
     pub due: Option<Timestamp>,
     /// The stream of the awaited event, or the command and key of the child.
     pub target: Option<String>,

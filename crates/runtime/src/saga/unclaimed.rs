@@ -1,4 +1,4 @@
-//! Finds the recorded step that a request means: by its name or its input, never by its number.
+//! Matches a request to its recorded step by name or input, never by number.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +11,7 @@ use super::upcast::{current_digests, may_be_same};
 use crate::agenda::catalog::Catalog;
 use crate::agenda::stored::StoredCommand;
 
-/// The kind of a step, with all commands as one, and the hash of its operation.
+/// The kind of a step and the hash of its operation. All commands and children have the kind `Command`.
 type Operation = (StepKind, u64);
 
 /// The recorded steps that the function has not asked for since it started.
@@ -119,7 +119,7 @@ impl UnclaimedSteps {
     }
 }
 
-/// The kind of the step, if its handler takes a `Tx`; none for `again`.
+/// The kind of the step, with `Command` for every command; none for `again`.
 pub(super) fn kind_of(request: &StepRequest) -> Option<StepKind> {
     Some(match request.action {
         Action::Call => StepKind::Call,

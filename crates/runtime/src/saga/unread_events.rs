@@ -1,4 +1,4 @@
-//! Finds the sagas that wait for an event which is recorded already, so that the event is not forgotten.
+//! Finds the sagas that wait for an already recorded event, so that retention keeps the event.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ use crate::agenda::listing::{RecordScan, ScannedRecord};
 use crate::commit::Committer;
 use crate::race::yield_now;
 
-/// The events that are read at once.
+/// The number of events in one read.
 const PAGE: usize = 1000;
 
 /// The name of a saga with a recorded wait that may need an event of `stream` before `kept`.
@@ -50,7 +50,7 @@ pub(crate) async fn saga_needing(
     Ok(None)
 }
 
-/// True if `event` may still count for the wait of `step`.
+/// True if the wait of `step` may still receive `event`.
 async fn is_unread(
     journal: &dyn Journal,
     id: &SagaId,
@@ -59,7 +59,7 @@ async fn is_unread(
 ) -> Result<bool, Fault> {
     let saga = Instance::load(journal, id).await?;
     let Some(saga) = saga.filter(|saga| !saga.has_ended()) else { return Ok(false) };
-    // The saga has gone on since its wait was read, and the scan may lack its next wait.
+    // The saga has advanced since its wait was read, and the scan may miss its next wait.
     let Some(step) = saga.history.steps.get(step).filter(|step| step.is_open()) else {
         return Ok(true);
     };

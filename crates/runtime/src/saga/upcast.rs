@@ -37,8 +37,8 @@ pub(super) fn current_result(
     }
 }
 
-/// The digests that the input of a step may have in the current schema, as far as its plan has kept the input. There is
-/// at least one, and more only if the plan has no version.
+/// The possible digests of a step's input in the current schema, or the recorded digest if the plan lacks the input.
+/// There are several only if the plan has no version.
 pub(super) fn current_digests(catalog: &Catalog, step: &RecordedStep) -> Vec<u64> {
     let plan = &step.plan;
     let is_kept = !plan.input.is_empty() && !step.is_input_accepted;

@@ -1,4 +1,4 @@
-//! Runs a saga until it waits or ends: commits what the machine has decided, and then starts it.
+//! Runs a saga until it waits or ends: commits the machine's plans, and then starts their steps.
 
 use std::future::{pending, poll_fn};
 use std::pin::{Pin, pin};
@@ -33,7 +33,7 @@ use crate::race::{unless, yield_now};
 /// How long a waiting saga stays in memory if a replay would be long.
 const LINGER: Duration = Duration::from_secs(1);
 
-/// The steps from which a replay is long.
+/// The number of steps from which a replay counts as long.
 const LONG_REPLAY_STEPS: usize = 32;
 
 /// Runs the saga of `mailbox`.
@@ -53,7 +53,7 @@ pub(crate) async fn run(
             }
         };
         if !saga.has_ended() && agenda.holds(saga.record.incarnation).await? {
-            // A resume that comes in between finds the pointers taken.
+            // Check again after taking the pointers, so that a concurrent resume is not lost.
             let pointers = mailbox.take();
             if matches!(agenda.is_resumed().await, Ok(false)) {
                 return Ok(());
@@ -97,7 +97,7 @@ pub(crate) async fn run(
 
 /// Why a saga must be loaded again.
 enum Stop {
-    /// The function has seen the answer of a command whose effect did not count.
+    /// The function has seen the answer of a command whose effect failed to commit.
     RanAhead,
     Failed(Fault),
 }
@@ -235,14 +235,14 @@ impl<'a> Worker<'a> {
                 self.machine().saga.draft_committed(offset, has_event.load(Ordering::Relaxed))?;
             }
             (Err(_), Some(_)) if runs_ahead => return Err(Stop::RanAhead),
-            // If the effect counts after all, the record of this failure conflicts, and the other way round.
+            // If the command's effect is still in flight, either it or the record of this failure conflicts.
             (Err(error), _) => self.machine().finish(step, Err(AttemptError::Transient(error))),
             (Ok(_), None) => return Err(changed_meanwhile().into()),
         }
         Ok(())
     }
 
-    /// Runs `future` while the attempts make progress. It is pinned, since it is too large to be moved and stored twice.
+    /// Runs `future` while polling the attempts. It is passed pinned, since it is too large to store twice.
     async fn while_calling<F: Future>(&self, future: Pin<&mut F>) -> F::Output {
         let attempts = poll_fn(|cx| {
             let _ = lock(&self.machine).poll_attempts(cx);
@@ -263,7 +263,7 @@ impl<'a> Worker<'a> {
         };
         let attempts = poll_fn(|cx| lock(&self.machine).poll_attempts(cx));
         unless(attempts, unless(self.mailbox.filled(), timer)).await;
-        // A call that wakes itself must not keep the thread.
+        // A call that wakes itself must not starve other tasks.
         tokio::task::coop::consume_budget().await;
     }
 

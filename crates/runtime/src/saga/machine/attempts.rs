@@ -16,16 +16,16 @@ use crate::saga::event::{SagaChange, StepKind, StoredResult};
 use crate::saga::record::Blocker;
 use crate::saga::upcast::{current_result, stored_result};
 
-/// The most steps of a saga that run or wait for a retry at once.
+/// The maximum number of a saga's steps that run or wait for a retry at once.
 const PARALLEL_MAX: usize = 256;
 
 pub(super) struct Attempt {
-    /// None if the step has a time of its own.
+    /// None if the step has a `within` limit.
     timeout: Option<Time>,
     /// None for a call, which runs within the function.
     handler: Option<BoxFuture<'static, AttemptResult>>,
     span: Span,
-    /// On the clock of the host; none without telemetry.
+    /// The start time on the host's clock; none without telemetry.
     pub(super) started: Option<std::time::Duration>,
 }
 
@@ -104,7 +104,7 @@ impl Machine<'_> {
         tracing::debug_span!("saga_step", step, compensation, attempt)
     }
 
-    /// Lets the attempts make progress. Ready if [`advance`](Self::advance) may have something to take in.
+    /// Polls the attempts. Ready if [`advance`](Self::advance) may have a result to apply.
     pub(in crate::saga) fn poll_attempts(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         for (step, attempt) in &mut self.attempts {
             if let Some(handler) = &mut attempt.handler
@@ -126,7 +126,7 @@ impl Machine<'_> {
         if self.is_woken || !self.results.is_empty() { Poll::Ready(()) } else { Poll::Pending }
     }
 
-    /// True while an attempt makes progress.
+    /// True while an awaited attempt is running.
     pub(in crate::saga) fn is_calling(&self) -> bool {
         self.running().next().is_some()
     }
@@ -207,8 +207,8 @@ impl Machine<'_> {
         }
     }
 
-    /// Records the answer of a command with a `Tx`. Its effect counts even if the function has dropped the step
-    /// meanwhile, as a panic does.
+    /// Records the answer of a command with a `Tx`. Its effect applies even if the function has dropped the step
+    /// meanwhile, for example by panicking.
     pub(in crate::saga) fn finish_command(&mut self, step: u32, answer: StepResult) {
         match self.change_for(step, answer) {
             Ok(change) => self.complete(step, change),
@@ -216,8 +216,8 @@ impl Machine<'_> {
         }
     }
 
-    /// Keeps a result from a step that the function does not await. A success that it never sees must be compensated,
-    /// and an event must not be used up. Only the answer of an attempt is recorded: all else is found again.
+    /// Withholds the result of a step that the function does not await: an unseen success must be compensated, and an
+    /// event must not be consumed. Only the answer of an attempt is recorded; other results are read again later.
     fn defer(&mut self, step: u32, result: StepResult) {
         self.has_unread_signals |= self.saga.history.step(step).plan.kind().is_wait();
         if !matches!(result, StepResult::Fault(_)) && self.attempts.remove(&step).is_some() {
@@ -254,7 +254,7 @@ impl Machine<'_> {
         ))
     }
 
-    /// A result for `step` that was recorded before: a deferred one, or the answer of a child.
+    /// Upcasts an already recorded result for `step`: a deferred result, or the answer of a child.
     pub(super) fn recorded(&self, step: u32, result: &StoredResult) -> AttemptResult {
         current_result(&self.agenda.catalog, &self.saga.history.step(step).plan, result)
             .map_err(AttemptError::Permanent)
@@ -279,7 +279,7 @@ impl Machine<'_> {
     fn complete(&mut self, step: u32, change: SagaChange) {
         let outcome = match &change {
             SagaChange::Completed(result) => {
-                // Any other result of a child is its answer.
+                // Except for a timeout, the result of a child is its answer.
                 if self.saga.history.children.contains(&step) && !result.is_timeout() {
                     self.push(step, SagaChange::ChildEnded(result.is_success()));
                 }

@@ -16,14 +16,14 @@ use crate::saga::record::Blocker;
 use crate::saga::run_history::RunOutcome;
 use crate::sends::SendRecord;
 
-/// When the compensation of an external step that did not succeed is sent once more.
+/// The delay before the compensation of an external step that did not succeed is sent once more.
 const REPEAT_AFTER: Duration = Duration::from_hours(24);
 
 impl Machine<'_> {
     /// Records the answer of the function.
     pub(super) fn answer(&mut self, mut answer: StepResult) -> Result<(), Blocker> {
         if let StepResult::Fault(fault) = &mut answer {
-            // The code of the fault itself could claim that nothing was executed, or that a retry helps.
+            // The original code could wrongly claim that nothing was executed, or that a retry helps.
             *fault = Fault::new(
                 FaultCode::SagaFailed,
                 format!("saga {} has failed: {}", self.saga.id, shortened(&fault.to_string())),
@@ -85,7 +85,7 @@ impl Machine<'_> {
                 ..history.began.clone()
             };
             self.push(0, SagaChange::Began(Box::new(began)));
-            // A function without steps would never return otherwise.
+            // Otherwise `advance` would loop forever for a function without steps.
             self.has_more = true;
             return Ok(true);
         }
@@ -108,8 +108,8 @@ impl Machine<'_> {
         Ok(true)
     }
 
-    /// A request of an external step without a success may arrive after its compensation. A compensation with a `Tx` is
-    /// not repeated, since it takes effect exactly once.
+    /// Schedules a second compensation for an external step that did not succeed, since its request may arrive after
+    /// the first. A compensation with a `Tx` is not repeated, since it takes effect exactly once.
     pub(super) fn repeat_compensation_later(&mut self, step: u32) {
         let (committer, history) = (&self.agenda.committer, &self.saga.history);
         let origin = self.saga.origin(step, history.step(step).identity);

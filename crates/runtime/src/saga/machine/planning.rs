@@ -14,10 +14,10 @@ use crate::saga::instance::{Instance, RUN_BYTES_MAX, STEPS_MAX};
 use crate::saga::record::Blocker;
 use crate::saga::unclaimed::kind_of;
 
-/// The most bytes of a command that its plan keeps for operators.
+/// The maximum size of a command that its plan keeps for operators.
 const INPUT_BYTES_MAX: usize = 512;
 
-/// The bytes of one effect from which no more steps are planned. A log accepts entries of 16 MiB.
+/// The effect size at which planning stops. The log accepts entries of up to 16 MiB.
 const EFFECT_BYTES_MAX: usize = 7 << 20;
 
 impl Machine<'_> {
@@ -53,14 +53,14 @@ impl Machine<'_> {
         Ok(None)
     }
 
-    /// Records the requests without a result of a function that cannot go on. A paused saga is cancelled without its
-    /// function, so only its history says what to compensate.
+    /// Records the `keep`, compensation and deadline requests of a function that is about to pause. A paused saga is
+    /// cancelled without its function, so its history must say what to compensate.
     pub(super) fn plan_before_pause(&mut self, function: &mut Function) {
         while let Some((id, request)) = function.new.pop_first() {
             if kind_of(&request).is_some_and(|kind| !kind.has_result()) {
                 let is_partial = matches!(&request.action, Action::Keep(kept)
                     if kept.iter().any(|id| !function.numbers.contains_key(id)));
-                // The saga pauses with the first reason, and the next replay finds this one again.
+                // The saga pauses with the first error. The next replay finds this error again.
                 let _ = self.plan_request(function, id, request);
                 if is_partial {
                     // The next replay records it again with all its steps. That must not count as nondeterminism.
@@ -86,7 +86,7 @@ impl Machine<'_> {
         Ok(())
     }
 
-    /// Ends what an open step has under way.
+    /// Drops the attempt and the wait of an open step, and cancels its child.
     pub(super) fn release(&mut self, step: u32) {
         self.attempts.remove(&step);
         let Instance { id, history, record, pending, .. } = &mut self.saga;
@@ -107,7 +107,7 @@ impl Machine<'_> {
             let step = self.saga.history.step(*step);
             step.plan.compensation.is_some() && step.compensation.is_none()
         };
-        // A full run must not lose a `keep` that has an effect. There is at most one for each compensation.
+        // A `keep` that removes a compensation is exempt from the limits. There is at most one per compensation.
         let removes_compensation = matches!(&request.action, Action::Keep(kept)
             if kept.iter().filter_map(|id| function.numbers.get(id)).any(may_be_compensated));
         if !removes_compensation {
@@ -129,7 +129,7 @@ impl Machine<'_> {
                     plan.input = command.payload.clone();
                 }
             }
-            // Also a past date is kept, so that later events come after it.
+            // A past date is stored unchanged, so that later events are ordered after it.
             Action::Timer(Due::At(at)) => plan.due = Some(Time::new(Clock::Wall, at.as_millis())),
             Action::Timer(due) | Action::Deadline(due) => plan.due = Some(self.now.time_of(*due)),
             Action::Event(matcher) => plan.target = matcher.stream.to_string(),
@@ -140,14 +140,14 @@ impl Machine<'_> {
             Action::Call | Action::Again(_) => {}
         }
         if let Some(command) = &plan.compensation {
-            // Before the step runs, which could not be compensated otherwise.
+            // Checked before the step runs, since it could not be compensated otherwise.
             self.agenda.catalog.check_compensation(command)?;
             self.agenda.committer.check_size(command)?;
         }
         Ok(plan)
     }
 
-    /// Plans an open step again if a new release awaits it after all, or handles its command in another way.
+    /// Replans an open step if a new release awaits it after it was abandoned, or has another kind of handler for it.
     fn resume(&mut self, step: u32, request: &StepRequest) -> Result<(), String> {
         let recorded = self.saga.history.step(step);
         let kind = match recorded.plan.kind() {
@@ -165,7 +165,7 @@ impl Machine<'_> {
         Ok(())
     }
 
-    /// Records a plan together with the wait for its event, or the begin of its child.
+    /// Records a plan together with the wait for its event, or the start of its child.
     fn record_plan(&mut self, step: u32, mut plan: Plan, request: &StepRequest) {
         let (committer, saga) = (&self.agenda.committer, &mut self.saga);
         match &request.action {

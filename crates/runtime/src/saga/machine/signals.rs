@@ -1,4 +1,4 @@
-//! What a saga is woken for: a request to cancel it, an awaited event, or the end of a child.
+//! The signals that wake a saga: a cancel request, an awaited event, or the end of a child.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +16,7 @@ use crate::saga::event_waits::wait_key;
 use crate::saga::instance::Instance;
 use crate::saga::{EventWaits, SagaId};
 
-/// The events that are read at once.
+/// The number of events in one read.
 const PAGE: usize = 64;
 
 /// A result, with the offset and the index at which it was recorded.
@@ -31,8 +31,7 @@ struct EventWait {
 }
 
 impl Machine<'_> {
-    /// Takes over due pointers, and reads the request to cancel the saga. A pointer is removed only after what it
-    /// announces has been read.
+    /// Takes the due pointers, and reads the cancel request. A pointer is removed only after its signal has been read.
     pub(in crate::saga) async fn wake(&mut self, pointers: &[StreamName]) -> Result<(), Fault> {
         let (journal, saga) = (&self.agenda.committer.journal, &mut self.saga);
         for pointer in pointers {
@@ -69,7 +68,7 @@ impl Machine<'_> {
                 signals.push((place, wait.step, Ok(StepResult::Event(Box::new(event)))));
             } else if let Some((offset, at, fault)) = wait.ended(journal, end).await? {
                 self.stream_ends.insert(wait.step, at);
-                // After the last event, which another step may wait for.
+                // Sorts after the stream's last event, which another step may wait for.
                 signals.push(((offset, u32::MAX), wait.step, Ok(StepResult::Fault(fault))));
                 continue;
             }
@@ -78,15 +77,15 @@ impl Machine<'_> {
             }
         }
         signals.sort_by_key(|(place, ..)| *place);
-        // A stream that was read first may have got an event before a signal past the end.
+        // Signals after `end` wait for the next read: a stream that was read first may have an earlier event by now.
         let later = signals.split_off(signals.partition_point(|((offset, _), ..)| *offset <= end));
         self.results.extend(signals.into_iter().map(|(_, step, result)| (step, result)));
         (self.has_unread_signals, self.signals_read) = (!later.is_empty(), now);
         Ok(())
     }
 
-    /// Notes that signals must be read again: for a wait that the function has come back to, or before a timer fires,
-    /// since a wake-up may be late.
+    /// Marks the signals as unread if the function awaits a held wait again, or before a timer fires, since a wake-up
+    /// may be late.
     pub(super) fn check_signals(&mut self) {
         let Some(function) = &self.function else { return };
         let is_wait = |step: &u32| self.saga.history.step(*step).plan.kind().is_wait();
@@ -97,7 +96,7 @@ impl Machine<'_> {
             is_stale || self.held_waits.iter().any(|step| function.awaits(*step));
     }
 
-    /// True if the function awaits an open wait. It is noted as held otherwise.
+    /// True if the function awaits an open wait. Otherwise adds the wait to `held_waits`.
     fn probe_wait(&mut self, step: u32) -> bool {
         let is_awaited = self.function.as_mut().is_some_and(|function| function.probe(step));
         self.held_waits.extend((!is_awaited).then_some(step));
@@ -153,7 +152,7 @@ impl Machine<'_> {
 }
 
 impl EventWait {
-    /// The offset and the time at which the stream has ended, if that is up to `end`, and the result of a wait without an event.
+    /// The offset and time of the stream's end, and the fault for this wait; none unless the stream ended by `end`.
     async fn ended(
         &self,
         journal: &dyn Journal,
@@ -171,7 +170,7 @@ impl EventWait {
         Ok(Some((offset, at, Fault::new(code, format!("stream {stream} {what}")))))
     }
 
-    /// The offset at which events were forgotten that may have counted for this wait.
+    /// The offset at which events were forgotten that may have matched this wait.
     async fn forgotten_at(&self, journal: &dyn Journal) -> Result<Option<Offset>, Fault> {
         let Some(mark) = journal.record(&KeptFrom::key(&self.stream)).await? else {
             return Ok(None);
@@ -182,7 +181,7 @@ impl EventWait {
         Ok(may_have_counted.then_some(mark.offset))
     }
 
-    /// True if such events were forgotten before the wait was recorded. From then on it holds its events.
+    /// True if such events were forgotten before the wait was recorded. A recorded wait blocks their retention.
     async fn began_too_late(&self, journal: &dyn Journal, saga: &SagaId) -> Result<bool, Fault> {
         if journal.forgotten_upto().0 < self.cursor.offset.max(1) {
             return Ok(false);

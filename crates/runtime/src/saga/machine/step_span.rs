@@ -5,8 +5,7 @@ use crate::agenda::catalog::AttemptResult;
 use crate::telemetry::job_span;
 
 impl Machine<'_> {
-    /// Exports the span of the attempt at `step` that has ended, if it is kept. A command with a `Tx` is not among the
-    /// attempts: it has the spans of a command.
+    /// Exports the span of the finished attempt at `step`, if sampled. A command with a `Tx` has its own spans.
     pub(super) fn export_attempt(&self, step: u32, attempted: &AttemptResult) {
         let Some(tracer) = &self.agenda.committer.tracer else { return };
         let Some(started) = self.attempts.get(&step).and_then(|it| it.started) else { return };
