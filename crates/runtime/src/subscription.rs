@@ -50,10 +50,10 @@ use crate::commit::Committer;
 use crate::views::Views;
 use crate::{SubscriberState, SubscriberStatus};
 
-/// The most events of one read from the journal.
+/// The maximum number of events in one read from the journal.
 const PAGE: usize = 128;
 
-/// The most events between the cursor of an outbox and its last message in flight.
+/// The maximum number of events between the cursor of an outbox and its last message in flight.
 const WINDOW: usize = 256;
 
 /// How long a start waits for the cursors of new subscribers.

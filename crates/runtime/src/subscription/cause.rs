@@ -1,4 +1,4 @@
-/// The most characters of a cause.
+/// The maximum length of a cause.
 const CHARS_MAX: usize = 200;
 
 /// The cause of an error: its text without numbers, ids and quoted parts, which differ between events.
@@ -35,7 +35,7 @@ fn is_word(c: char) -> bool {
     c.is_alphanumeric() || matches!(c, '-' | '_')
 }
 
-/// The length of the quoted text with which `text` begins, with its quotes. An apostrophe follows a letter.
+/// The length of the quoted text at the start of `text`, with its quotes. A quote after a letter is an apostrophe.
 fn quoted(text: &str, before: Option<char>) -> Option<usize> {
     let quote = text.chars().next().filter(|first| matches!(first, '"' | '\'' | '`'))?;
     if before.is_some_and(char::is_alphanumeric) {

@@ -17,12 +17,12 @@ const LAYOUT: u32 = 1;
 
 /// Stores the cursors of subscribers with `each = "node"` in a directory, one file for each subscriber.
 ///
-/// After a clean shutdown no event is delivered again. After a crash of the process the events of the
-/// last milliseconds are, and after a loss of power those of the last second or two.
+/// After a clean shutdown, no event is redelivered. A process crash redelivers the events of the last milliseconds,
+/// and a power loss those of the last second or two.
 #[derive(Clone, Debug)]
 pub struct CursorStore(NamedFiles);
 
-/// What a cursor must belong to.
+/// Identifies the subscriber and the journal of a cursor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct CursorKey {
     pub(super) subscriber: &'static str,
@@ -82,8 +82,8 @@ impl CursorFile {
     }
 }
 
-/// The layout and the number of processed events in the next effect, 32-bit; a hash of the name, the
-/// incarnation and the offset, 64-bit; all little-endian.
+/// Encodes, in little-endian: the layout (u32), the processed events in the next effect (u32), the hash of the name
+/// (u64), the incarnation (u64) and the offset (u64).
 fn encode(cursor: Cursor, key: CursorKey) -> Vec<u8> {
     let mut record = Vec::with_capacity(32);
     record.put_u32_le(LAYOUT);

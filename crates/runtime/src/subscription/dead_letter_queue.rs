@@ -4,7 +4,7 @@ use catga_core::{StreamName, Timestamp};
 
 use super::cursor::EventPosition;
 
-/// The most bytes of all stream names in a queue, which is stored in one record.
+/// The maximum total size of the stream names in a queue, which is stored in one record.
 const NAMES_BYTES_MAX: usize = 256 << 10;
 
 /// The dead letters of one subscriber and the events parked behind them.
@@ -122,7 +122,7 @@ impl DeadLetterQueue {
         self.remove_empty();
     }
 
-    /// A stream has at most one entry that parks.
+    /// The entry that parks the events of `stream`. There is at most one.
     fn blocking(&mut self, stream: &StreamName) -> Option<&mut StreamEntry> {
         self.entries.iter_mut().find(|entry| entry.parks && entry.stream == *stream)
     }

@@ -11,8 +11,8 @@ use crate::commit::{InternalEffect, not_ended, people_added};
 use crate::sends::SendOrigin;
 
 impl OwnershipEpoch<'_> {
-    /// Delivers an event and adopts `next` as the progress. Retries with backoff, in at most `attempts_max`
-    /// attempts; earlier deliveries made `tried` ones.
+    /// Delivers an event and adopts `next` as the progress. Makes up to `attempts_max` attempts, with backoff. `tried`
+    /// is the number of attempts in earlier deliveries.
     pub(super) async fn deliver(
         &mut self,
         event: &RecordedEvent,
@@ -98,7 +98,7 @@ impl OwnershipEpoch<'_> {
             let (added, mut records) = people_added(&staged.people);
             let context = &event.meta.context();
             if !staged.sends.is_empty() {
-                // A rolling upgrade must not make dead letters.
+                // Wait instead of failing: a rolling upgrade must not cause dead letters.
                 self.unless_stopped(committer.agenda_activated()).await?;
                 let meta = &event.meta;
                 let origin =
@@ -126,7 +126,7 @@ impl OwnershipEpoch<'_> {
             let appended = staged.appended_streams();
             staged.conditions.extend(appended.iter().map(not_ended));
             if staged.events.is_empty() && records.is_empty() {
-                // There is nothing that the conditions protect.
+                // Nothing is written, so the conditions need no check.
                 self.advance(next.clone());
                 return Ok(Ok(()));
             }

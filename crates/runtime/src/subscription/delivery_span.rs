@@ -9,7 +9,7 @@ use crate::commit::Committer;
 use crate::telemetry::job_span;
 
 impl Subscription {
-    /// Awaits one attempt to deliver `event`, and exports its span in the trace of the event if it is kept.
+    /// Awaits one attempt to deliver `event`. If its span is sampled, exports it in the trace of the event.
     pub(super) async fn traced(
         &self,
         committer: &Committer,

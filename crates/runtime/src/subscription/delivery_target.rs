@@ -31,7 +31,7 @@ impl SubscriptionTarget {
     }
 }
 
-/// A subscriber with its layers, without their types.
+/// A type-erased subscriber with its layers.
 pub(super) trait DeliveryTarget: Send + Sync {
     /// True if the subscriber takes a [`Tx`].
     fn records(&self) -> bool;
@@ -48,7 +48,7 @@ pub(super) trait DeliveryTarget: Send + Sync {
 pub(super) enum DeliveryError {
     /// The subscriber failed; another attempt may succeed.
     Failed(SubscriberError),
-    /// Another system cannot be called now. The attempt does not count, and is repeated after this time.
+    /// A dependency is unavailable. The attempt does not count, and is repeated after this delay.
     Postponed(SubscriberError, Duration),
     /// The event cannot be decoded; another attempt is useless.
     Unreadable(String),

@@ -1,4 +1,4 @@
-//! Which events subscribers may still get, so that those are not forgotten.
+//! Finds the events that subscribers may still need, so that retention keeps them.
 
 use catga_core::{Fault, FaultCode, Offset, RecordedEvent, StreamName};
 use catga_journal::{Filter, Journal};
@@ -9,7 +9,7 @@ use super::records::{RecordKeys, UnreadableRecord};
 use crate::retention::read_upto;
 
 impl Subscription {
-    /// The offset up to which no restart or failover delivers an event, or at least `needed`.
+    /// The offset up to which no restart or failover redelivers an event. The search stops once it reaches `needed`.
     pub(crate) async fn delivered_upto(
         &self,
         needed: Offset,

@@ -19,7 +19,7 @@ use crate::commit::Writes;
 use crate::race::unless;
 
 impl OwnershipEpoch<'_> {
-    /// Runs the epoch, and takes messages until it ends.
+    /// Runs the epoch, and consumes messages until it ends.
     pub(super) async fn run_with_intake(
         &mut self,
         target: &InboxTarget,

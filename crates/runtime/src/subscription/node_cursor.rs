@@ -9,8 +9,7 @@ use super::cursor::Cursor;
 use super::cursor_store::{CursorFile, CursorKey, CursorStore};
 use crate::named_files::ReadError;
 
-/// The most effects without a matching event before the cursor is written. The next start would read them
-/// again.
+/// The maximum number of effects without a matching event before the cursor is written. The next start rereads them.
 const SKIPPED_MAX: u64 = 65_536;
 
 /// The cursor of a subscriber with `each = "node"`, in memory and in its file.
@@ -100,7 +99,7 @@ impl NodeCursor {
         self.moved.notify_one();
     }
 
-    /// Moves the cursor past effects without a matching event, which are written less often.
+    /// Moves the cursor past effects without a matching event. Such moves are written less often.
     pub(super) fn skip_to(&self, upto: Offset) {
         let mut current = self.lock();
         current.cursor = Some(Cursor::at(upto));
@@ -133,7 +132,7 @@ impl NodeCursor {
         if state.file.is_none() && !syncs {
             return false;
         }
-        // Also before a write without a sync, which may reach the disk at any time.
+        // Sync the journal even before an unsynced write of the cursor, which may reach the disk at any time.
         let saved = match self.journal.sync_applied().await {
             Ok(()) => state.save(&self.store, self.key, cursor, syncs).await,
             Err(fault) => Err(fault.to_string()),

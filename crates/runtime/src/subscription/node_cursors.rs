@@ -23,7 +23,7 @@ const FINAL_WRITE_WAIT: Duration = Duration::from_secs(10);
 #[derive(Clone, Debug, Default)]
 pub(super) struct NodeCursors {
     all: Vec<Arc<NodeCursor>>,
-    /// Notified when one of them has moved.
+    /// Notified when a cursor has moved.
     moved: Arc<Notify>,
 }
 

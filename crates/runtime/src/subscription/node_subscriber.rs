@@ -78,7 +78,7 @@ impl Subscription {
         }
     }
 
-    /// The stored cursor, or the first one if the node stores none.
+    /// The stored cursor, or the initial cursor if the node stores none.
     async fn first_cursor(&self, now: Offset) -> Result<Cursor, Stopped> {
         let beginning = self.beginning(now);
         let Some(stored) = self.node_cursor.get() else { return Ok(beginning) };

@@ -1,7 +1,7 @@
-//! Distinguishes an outage of something that a subscriber calls from events that it cannot process.
+//! Distinguishes an outage of a subscriber's dependency from events that the subscriber cannot process.
 //!
-//! During an outage every event fails. The first ones become dead letters; then the subscriber waits, and delivers
-//! them again by itself once the outage is over.
+//! During an outage every event fails. The first few become dead letters. Then the subscriber waits, and retries them
+//! automatically once the outage is over.
 
 use std::time::Duration;
 
@@ -15,23 +15,23 @@ use super::outcome::{DeliveryOutcome, StopReason};
 use super::ownership_epoch::OwnershipEpoch;
 use crate::SubscriberState;
 
-/// So many events of different streams fail one after the other, by one cause, before that counts as an outage.
+/// The number of streams whose events must fail in a row, with the same cause, to count as an outage.
 const FAILURES: usize = 3;
 
-/// The waits between the attempts to find out whether an outage is over.
+/// The backoff between probes during an outage.
 const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(60));
 
-/// How long an event waits for the end of an outage before it becomes a dead letter as well: some events may have one
-/// fault in common, and the others must not wait for ever.
+/// How long an event waits for the end of an outage before it also becomes a dead letter. Several bad events may share
+/// a cause, and must not block the other events forever.
 const OUTAGE_WAIT_MAX: Duration = Duration::from_secs(300);
 
-/// The most causes that one outage has.
+/// The maximum number of causes of one outage.
 const CAUSES_MAX: usize = 8;
 
 /// The failures since the last delivered event.
 #[derive(Debug, Default)]
 pub(super) struct RecentFailures {
-    /// The cause of all of them, and then others that events had which failed in the same outage.
+    /// The common cause of the failures, followed by further causes seen during the outage.
     causes: Vec<String>,
     /// The streams of the events that became dead letters, at most [`FAILURES`].
     streams: Vec<StreamName>,
@@ -41,14 +41,14 @@ pub(super) struct RecentFailures {
 pub(super) enum Recovery {
     /// The event that waited is delivered.
     Delivered,
-    /// The event must be delivered anew.
+    /// The event must be delivered again, with a new budget of attempts.
     Deliver,
-    /// The event waited for too long, after so many attempts.
+    /// The event has waited too long. `attempts` is its total number of attempts.
     DeadLetter { attempts: u32 },
 }
 
 impl RecentFailures {
-    /// The failures that a former owner has left: its newest dead letters, if they have one cause.
+    /// Restores the failures of a former owner from its newest dead letters with the same cause.
     pub(super) fn of(queue: &DeadLetterQueue) -> Self {
         let mut failures = Self::default();
         let dead_letters = queue.entries.iter().rev();
@@ -72,7 +72,7 @@ impl RecentFailures {
         }
     }
 
-    /// True if an event that failed by `error` is one more of an outage.
+    /// True if there is an outage and `error` has one of its causes.
     pub(super) fn are_outage(&self, error: &str) -> bool {
         self.streams.len() == FAILURES && self.include(error)
     }
@@ -95,8 +95,8 @@ impl RecentFailures {
 }
 
 impl OwnershipEpoch<'_> {
-    /// Waits until the subscriber processes events again, after `event` has failed `attempts` times during an
-    /// outage. Then the dead letters of its cause are delivered again; those that fail once more stay.
+    /// Waits for the end of an outage, after `event` has failed `attempts` times. Then retries the dead letters of the
+    /// outage, and keeps any that fail again.
     pub(super) async fn wait_for_recovery(
         &mut self,
         event: &RecordedEvent,

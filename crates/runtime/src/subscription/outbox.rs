@@ -28,8 +28,8 @@ enum PublishState {
 type Window<'e> = VecDeque<(&'e RecordedEvent, PublishState)>;
 
 impl OwnershipEpoch<'_> {
-    /// Connects before there is an event, so that the health of the node tells of wrong options. False after a
-    /// failure and its wait.
+    /// Connects before the first event, so that wrong options show in the node's health. After a failure, waits for
+    /// the backoff and returns false.
     pub(super) async fn connect_early(
         &mut self,
         outbox: &OutboxTarget,
@@ -134,7 +134,7 @@ impl OwnershipEpoch<'_> {
         self.record_if_due().await.map(|()| true)
     }
 
-    /// The indexes of the events that no earlier one of their stream or key waits before.
+    /// The indexes of the unconfirmed events that are the first of both their stream and their key.
     fn next_round(&self, window: &Window<'_>) -> Vec<usize> {
         let (mut streams, mut keys, mut round) = (BTreeSet::new(), BTreeSet::new(), Vec::new());
         for (index, (event, state)) in window.iter().take(WINDOW).enumerate() {
@@ -204,7 +204,7 @@ impl OwnershipEpoch<'_> {
         }
     }
 
-    /// Makes one attempt to connect. False after a failure and its wait.
+    /// Makes one attempt to connect. After a failure, waits for the backoff and returns false.
     async fn connect(&mut self, outbox: &OutboxTarget) -> Result<bool, StopReason> {
         match self.unless_stopped(outbox.connect(&*self.committer.host)).await? {
             Ok(publisher) => self.publisher = Some(publisher),

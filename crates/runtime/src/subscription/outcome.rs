@@ -1,4 +1,4 @@
-//! How a delivery ends, and how an ownership ends.
+//! The outcomes of a delivery and of an ownership epoch.
 
 use catga_core::Fault;
 

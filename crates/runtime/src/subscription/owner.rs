@@ -1,4 +1,4 @@
-//! Which node owns a subscriber with `each = "cluster"`, and for how long.
+//! Runs a subscriber with `each = "cluster"` while this node owns it.
 
 use std::future::{pending, poll_fn};
 use std::pin::pin;

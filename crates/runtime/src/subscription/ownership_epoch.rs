@@ -22,8 +22,7 @@ use crate::forward::confirmed_head;
 use crate::projector::{HISTORY_RETRY_WAIT, is_retried_read};
 use crate::retention::MissCheck;
 
-/// The most effects without a matching event before the cursor is recorded. A new owner would read them
-/// again.
+/// The maximum number of effects without a matching event before the cursor is recorded. A new owner rereads them.
 const SKIPPED_MAX: u64 = 65_536;
 
 /// One period in which this node owns a subscriber.
@@ -36,7 +35,7 @@ pub(super) struct OwnershipEpoch<'s> {
     pub(super) keys: RecordKeys,
     /// The number of ownership changes at the start; the next one ends the epoch.
     changes: Offset,
-    /// Where the record of the cursor was last written; none if it does not exist.
+    /// The offset at which the cursor's record was last written; none if it does not exist.
     pub(super) fence: Option<Offset>,
     pub(super) progress: SubscriberProgress,
     /// The offset of the recorded cursor.
@@ -144,7 +143,7 @@ impl<'s> OwnershipEpoch<'s> {
     async fn read_progress(&self) -> Result<Option<(Offset, SubscriberProgress)>, StopReason> {
         let journal = &self.committer.journal;
         loop {
-            // The cursor first: if both change in between, the next effect conflicts.
+            // Read the cursor first: if both records change in between, the next effect conflicts.
             let cursor = journal.record(&self.keys.cursor).await.map_err(StopReason::Failed)?;
             let Some(cursor) = cursor else { return Ok(None) };
             let queue = journal.record(&self.keys.queue).await.map_err(StopReason::Failed)?;
@@ -272,7 +271,7 @@ impl<'s> OwnershipEpoch<'s> {
             at: self.wall_time(),
         };
         if next.queue().is_empty() {
-            // Older requests cannot mean this dead letter.
+            // Older requests cannot refer to this dead letter.
             next.requests_upto = self.committer.journal.applied().get();
         }
         if Failpoint::DeadLetterAfterCursor.is_active() {

@@ -39,7 +39,7 @@ impl SubscriberProgress {
         Ok(Self { cursor, requests_upto, queue: Arc::new(queue), queue_changed: false })
     }
 
-    /// The state once the event at `position`, the next one, is processed.
+    /// The state after the next event, which is at `position`, is processed.
     pub(super) fn after(&self, position: EventPosition) -> Self {
         Self { cursor: Cursor::after(position), ..self.clone() }
     }

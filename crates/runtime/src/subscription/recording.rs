@@ -8,10 +8,10 @@ use super::ownership_epoch::OwnershipEpoch;
 use super::progress::SubscriberProgress;
 use crate::commit::{InternalEffect, invalid_effect};
 
-/// The most processed events before the cursor is recorded. A failover delivers as many again.
+/// The maximum number of processed events before the cursor is recorded. A failover redelivers up to this many.
 const BATCH: usize = 64;
 
-/// The longest time from a processed event to the record of the cursor, unless a delivery takes longer.
+/// The maximum delay between processing an event and recording the cursor, unless a delivery takes longer.
 const LINGER: Duration = Duration::from_secs(1);
 
 impl OwnershipEpoch<'_> {

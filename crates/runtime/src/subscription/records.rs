@@ -10,7 +10,7 @@ use super::dead_letter_queue::{DeadLetterQueue, FailedEvent, StreamEntry};
 /// The reserved category of the records and of the [request](super::requests) streams.
 pub(super) const CATEGORY: &str = "catga.subscriber";
 
-/// The version that a reader must support at least.
+/// The minimum format version that a reader must support.
 const VERSION: u32 = 1;
 
 /// The keys of one subscriber's records.
@@ -114,7 +114,7 @@ pub(super) fn cursor_value(cursor: Cursor, requests_upto: Offset) -> Bytes {
         .into()
 }
 
-/// None deletes the record of an empty queue.
+/// Encodes the queue; none if it is empty, which deletes its record.
 pub(super) fn queue_value(queue: &DeadLetterQueue) -> Option<Bytes> {
     let entries = || queue.entries.iter().map(Into::into).collect();
     let value = || QueueRecord { version: VERSION, entries: entries() }.encode_to_vec().into();

@@ -92,7 +92,7 @@ impl OwnershipEpoch<'_> {
             Some(event) => match self.deliver(&event, tried, &removed, attempts_max).await? {
                 DeliveryOutcome::Delivered => {
                     if self.unrecorded > 0 {
-                        // At once, so that the dead letter is no longer listed.
+                        // Record immediately, so that the dead letter is no longer listed.
                         self.record().await?;
                     }
                     return Ok(true);
@@ -128,7 +128,7 @@ impl OwnershipEpoch<'_> {
                     continue;
                 }
                 DeliveryOutcome::Failed { attempts, error } => (attempts, error),
-                // A dead letter and no pause, which would hold up the other streams.
+                // Make it a dead letter: a pause would block the other streams.
                 DeliveryOutcome::Unreadable(error) => (1, error),
             };
             self.dead_letter(&event, attempts, &error, next).await?;
