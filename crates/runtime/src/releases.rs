@@ -1,4 +1,4 @@
-//! Keeps a newer release from writing events that an older one, which still runs, cannot read.
+//! Keeps a newer release from writing events that an older release in the cluster cannot read.
 //!
 //! `docs/internals/releases.md` describes the rules.
 
@@ -38,7 +38,7 @@ pub(crate) struct Releases {
     state: Mutex<ReleasesState>,
     /// Counts the changes of the assessment and of the registrations.
     changes: Watermark,
-    /// Asks for a new assessment before it is due.
+    /// Requests a new assessment before it is due.
     wants_assessment: Notify,
 }
 
@@ -46,13 +46,13 @@ pub(crate) struct Releases {
 struct ReleasesState {
     /// The schemas that may be in the journal.
     registered: Vec<Schema>,
-    /// With the term in which the members were asked.
+    /// The last assessment, with the term in which the members were asked.
     assessment: Option<(u64, Arc<Assessment>)>,
 }
 
 impl Releases {
     pub(crate) fn new(own: Release, journal: &dyn Journal, has_peers: bool) -> Self {
-        // A journal without a time reads no ranges of records.
+        // A journal without journal time does not support range reads of records.
         let registrations =
             (has_peers && journal.time_ms().is_some()).then(|| Registrations::new(journal));
         let has_unregistered =
@@ -68,7 +68,7 @@ impl Releases {
         }
     }
 
-    /// Some once the journal has a schema that this release cannot read.
+    /// The fault of this node, once the journal has a schema that this release cannot read.
     pub(crate) fn outdated(&self) -> Option<&Fault> {
         self.outdated.get()
     }
@@ -78,9 +78,9 @@ impl Releases {
         self.outdated.wait().await;
     }
 
-    /// False if this node reads all schemas of the events that it has applied.
+    /// False if this node can read all schemas of the events that it has applied.
     pub(crate) fn may_be_outdated(&self) -> bool {
-        // In this order, since a read of the registrations may end in between.
+        // The order matters: a read of the registrations may finish between the two checks.
         self.registrations.as_ref().is_some_and(|it| it.unread().is_some())
             || self.outdated().is_some()
     }
@@ -104,7 +104,7 @@ impl Releases {
         self.outdated().map_or(Ok(page), |fault| Err(fault.clone()))
     }
 
-    /// None unless the members were asked in `term`.
+    /// The assessment, if the members were asked in `term`.
     fn assessment(&self, term: u64) -> Option<Arc<Assessment>> {
         let state = self.lock();
         state

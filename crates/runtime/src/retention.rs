@@ -1,8 +1,9 @@
-//! Forgets the events before the end of a stream, or before the event with which it begins again.
+//! Forgets the events before the end or the restart of a stream.
 //!
-//! The effect with that event adds an entry to a [queue] in the journal. Once entries are due, each member finds
-//! out how far its [readers] are, and the others [report](progress) that to the leader. The leader
-//! [forgets](forgetting) what no reader needs. No entry is kept in memory, and nothing is written while nothing is due.
+//! The effect that ends or restarts the stream adds an entry to a [queue] in the journal. Once entries are due, each
+//! member checks the progress of its [readers], and followers [report](progress) it to the leader. The leader
+//! [forgets](forgetting) the events that no reader needs. No entry is kept in memory, and nothing is written until an
+//! entry is due.
 
 mod forgetting;
 #[cfg(test)]
@@ -28,16 +29,16 @@ pub(crate) use self::readers::Readers;
 use crate::agenda::Agenda;
 use crate::race::unless;
 
-/// The pause after a check of the queues that found nothing due. Each saga that ends changes them.
+/// The pause after a check that found nothing due. It limits the rate of checks, since every saga adds an entry.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The longest sleep before the journal time is read again.
 const SLEEP_MAX: Duration = Duration::from_hours(1);
 
-/// The least pause after a round, so that a round forgets many streams at once.
+/// The minimum pause after a round, so that a round forgets many streams at once.
 const ROUND_INTERVAL: Duration = Duration::from_secs(60);
 
-/// The pause for each entry that is held up, so that reading them again takes a percent of a core at most.
+/// The pause per blocked entry. It limits rereading them to 1% of a core.
 const PAUSE_PER_ENTRY: Duration = Duration::from_millis(1);
 
 /// The task that forgets events. It runs on every node.
@@ -46,7 +47,7 @@ pub(crate) struct Retention {
     pub(crate) readers: Readers,
 }
 
-/// What the due entries require of each member.
+/// A summary of the due entries, against which each member checks its readers.
 #[derive(Clone, Copy, Debug, Default)]
 struct Demand {
     /// The journal time at which they were read.
@@ -109,7 +110,7 @@ impl Retention {
         }
     }
 
-    /// Reads the due entries, and drops the states that this node has of their streams.
+    /// Reads the due entries, and evicts the cached states of their streams.
     async fn demand(&self, queues: &RetentionQueues) -> Result<Demand, Fault> {
         let committer = &*self.agenda.committer;
         let mut demand = Demand { at_ms: committer.journal_time_ms(), ..Demand::default() };

@@ -1,4 +1,4 @@
-//! Decides from the answers of the members which schemas a node holds back, and who leads in its place.
+//! Decides from the members' answers which schemas a node holds back, and which nodes may lead in its place.
 
 use std::time::Duration;
 
@@ -20,11 +20,11 @@ pub(super) struct SurveyedPeer {
 pub(super) struct Assessment {
     /// The schemas that this node must not write.
     pub(super) held: Vec<HeldSchema>,
-    /// The nodes that lead and run commands in place of this one; empty if it need not give way.
+    /// The nodes that may lead and run commands in place of this node; empty if it can keep the leadership.
     pub(super) stand_ins: Vec<SurveyedPeer>,
-    /// True if the leader is of a build that announces no schemas. It accepts no registrations.
+    /// True if the leader's build announces no schemas. Such a leader accepts no registrations.
     pub(super) has_former_leader: bool,
-    /// Why this node still leads, once each stand-in has had its time to take over.
+    /// Why the leadership transfer failed, once it has timed out for every stand-in.
     pub(super) failed_transfer: Option<String>,
     /// When the members were asked.
     pub(super) asked_at: Duration,
@@ -35,7 +35,7 @@ pub(super) struct HeldSchema {
     pub(super) schema: Schema,
     /// A member that cannot read it.
     pub(super) by: NodeName,
-    /// False if only members that announce nothing hold it back, which may be able to read it.
+    /// False if only members that announce no schemas hold it back. They may be able to read it.
     pub(super) is_certain: bool,
 }
 
@@ -50,7 +50,7 @@ impl Assessment {
         let has_former_leader = peers.iter().any(|it| it.name == *leader && it.release.is_none());
         let is_outdated =
             |release: &Release| registered.iter().any(|it| release.misses(it).is_some());
-        // Whether a former build reads the registered schemas is unknown, so it gets no leadership that it lacks.
+        // A former build may be unable to read the registered schemas, so it counts only if it already leads.
         let former_builds_count = registered.is_empty() || has_former_leader;
         peers.retain(|peer| {
             peer.release.as_ref().map_or(former_builds_count, |it| !is_outdated(it))

@@ -1,4 +1,4 @@
-//! Lets the events of a changed schema pass once no older node holds it back.
+//! Holds back the events of a changed schema while an older node cannot read them.
 
 use std::fmt;
 use std::time::Duration;
@@ -17,12 +17,12 @@ use crate::race::unless;
 #[derive(Debug)]
 pub(crate) struct Unregistered<'a>(&'a Schema);
 
-/// Who wants to record the events, which decides what happens while their schema is held back.
+/// The source of the events. It decides what happens while their schema is held back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Writer {
     /// A command that the leader can run.
     Command,
-    /// A caller that no other node can serve for certain.
+    /// A call that no other node is known to be able to run.
     Caller,
     /// A send, a saga or a subscriber, which can wait.
     Job,
@@ -34,7 +34,7 @@ impl Releases {
         (schema.is_changed() && !self.is_registered(schema)).then_some(Unregistered(schema))
     }
 
-    /// Says that this node holds a schema back.
+    /// The health warnings for the schemas that this node holds back.
     pub(crate) fn warnings(&self, term: u64) -> Vec<String> {
         let assessment =
             self.assessment(term).filter(|_| self.has_unregistered() && self.outdated().is_none());
@@ -58,8 +58,8 @@ impl Committer {
     /// Ready once the handler of `call` may record events of these schemas.
     ///
     /// # Errors
-    /// `NotLeader` if the command runs again at the next leader, `UpgradePending` if it must run on an
-    /// [older node](Self::older_handler). It is not executed.
+    /// `NotLeader` if the command runs again at the next leader, `UpgradePending` if it must run on an [older
+    /// node](Self::older_handler). In both cases the command is not executed.
     pub(crate) fn admit_schemas<'a>(
         &'a self,
         call: &AdmittedCommand<'_>,
@@ -135,14 +135,14 @@ impl Committer {
                 (None, _) => {}
                 (Some(assessment), None) if assessment.has_former_leader => break false,
                 (Some(assessment), None) if assessment.asked_at >= since => break true,
-                // An older node may have started since, and a registration cannot be taken back.
+                // An older node may have started since the assessment, and a registration is irreversible.
                 (Some(_), None) => releases.wants_assessment.notify_one(),
                 // The leadership is being transferred.
                 (Some(assessment), Some(_))
                     if as_leader && assessment.failed_transfer.is_none() => {}
-                // Commands fail meanwhile: by waiting they would use up `limits.in_flight`.
+                // Only jobs wait. Waiting commands would use up `limits.in_flight`.
                 (_, Some(_)) if as_leader && writer == Writer::Job => {}
-                // A build that announces nothing may have been reading such events for long.
+                // A build that announces no schemas may already be able to read these events.
                 (_, Some(held)) if !held.is_certain && writer != Writer::Command => break false,
                 (_, Some(_)) if writer == Writer::Job => {}
                 (_, Some(held)) => return Err(held_back(held)),
@@ -160,7 +160,7 @@ impl Committer {
             return Ok(());
         }
         for schema in schemas {
-            // Whatever has become of the registration, the events are not recorded.
+            // The events are not recorded, even if the outcome of the registration is unknown.
             match self.deadlines.by(until, self.register(schema.0)).await {
                 Ok(Ok(())) => {}
                 Ok(Err(fault)) if fault.code() == FaultCode::InDoubt => {
@@ -191,13 +191,13 @@ impl Committer {
         Some((peer.name.clone(), Placement::Any))
     }
 
-    /// True if `peer` has announced that it runs commands also while it does not lead.
+    /// True if `peer` has announced that it also runs commands as a follower.
     pub(crate) fn takes_commands(&self, peer: &NodeName) -> bool {
         self.balance.as_ref().is_some_and(|balance| balance.directory.knows(peer))
     }
 
-    /// As [`check_release`](Self::check_release), but also for the events that this node has only just applied.
-    /// It belongs between the reads of a decision and its commit.
+    /// As [`check_release`](Self::check_release), but reads new registrations first. Call it between the reads of a
+    /// decision and its commit.
     pub(crate) async fn confirm_release(&self) -> Result<(), Fault> {
         self.releases.read_registrations(&*self.journal).await?;
         self.check_release()

@@ -24,9 +24,9 @@ pub(crate) fn is_registration(key: &StreamName) -> bool {
 pub(super) struct Registrations {
     pub(super) watch: Arc<RecordWatch>,
     changes: Mutex<Changes>,
-    /// One task reads the registrations for all that wait.
+    /// Lets one task read the registrations for all waiting tasks.
     reading: tokio::sync::Mutex<()>,
-    /// One task writes a registration for all that wait.
+    /// Lets one task write a registration for all waiting tasks.
     turn: tokio::sync::Mutex<()>,
 }
 
@@ -34,7 +34,7 @@ pub(super) struct Registrations {
 #[derive(Debug)]
 struct Changes {
     notified: u64,
-    /// How many of them had come when the last complete read began.
+    /// The value of `notified` when the last complete read began.
     read: u64,
 }
 
@@ -110,7 +110,7 @@ fn outdated(own: &Schema, newer: &Schema, at: Position) -> Fault {
 }
 
 impl Committer {
-    /// Records the registration of `schema`, unless it is there.
+    /// Records the registration of `schema`, unless it exists.
     pub(super) async fn register(&self, schema: &Schema) -> Result<(), Fault> {
         let releases = &self.releases;
         let Some(registrations) = &releases.registrations else { return Ok(()) };

@@ -3,10 +3,10 @@ use std::fmt;
 use catga_core::{Event, EventVisitor, StreamEvent, StreamPlace};
 use prost::Message;
 
-/// Past schemas are looked for up to this many versions above the current one.
+/// The search for past schemas goes this many versions above the current version.
 const PAST_VERSIONS_ABOVE: u32 = 64;
 
-/// And in this many versions altogether, since a version may be a date.
+/// The search also covers the versions below this. It cannot try all versions, since a version may be a date.
 const PAST_VERSIONS_MAX: u32 = 1024;
 
 /// The event types of a node, and the commands that may record them.
@@ -19,14 +19,14 @@ pub(crate) struct Release {
     pub(super) commands: Vec<String>,
 }
 
-/// One type of event. It is written with this name and version, and reads lower versions too.
+/// An event type. It is written with this name and version, and also reads lower versions.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub(super) struct Schema {
     #[prost(string, tag = "1")]
     pub(super) name: String,
     #[prost(uint32, tag = "2")]
     pub(super) version: u32,
-    /// What else it reads.
+    /// The former names and versions that it also reads.
     #[prost(message, repeated, tag = "3")]
     pub(super) past: Vec<PastSchema>,
 }
@@ -97,7 +97,7 @@ impl Release {
         self.schemas.iter().find(|own| own.name == newer.name || newer.succeeds(own))
     }
 
-    /// True if this release can run some of the commands of `other`, or that has none.
+    /// True if this release can run any command of `other`, or `other` has no commands.
     pub(super) fn stands_in_for(&self, other: &Self) -> bool {
         other.commands.is_empty() || other.commands.iter().any(|it| self.commands.contains(it))
     }

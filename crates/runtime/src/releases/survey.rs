@@ -1,4 +1,4 @@
-//! Asks the members for their schemas, and transfers the leadership to a node whose events all can read.
+//! Asks the members for their schemas, and transfers the leadership to a node whose events all members can read.
 
 use std::collections::BTreeMap;
 use std::future::pending;
@@ -18,16 +18,16 @@ use crate::{MemberState, MembershipChange, PeerCalls};
 
 const INTERVAL: Duration = Duration::from_millis(500);
 
-/// The interval while there is no assessment, for which commands may wait.
+/// The retry interval while there is no assessment. Commands may be waiting for one.
 const RETRY_WAIT: Duration = Duration::from_millis(50);
 
-/// How long a member that is connected may be silent before it no longer counts. It may be starting.
+/// How long a connected member may fail to answer before it is ignored. It may still be starting.
 const SILENCE_MAX: Duration = Duration::from_secs(5);
 
 /// How long a member has to take the leadership.
 const TRANSFER_WAIT: Duration = Duration::from_secs(5);
 
-/// The pause before a member is asked again is as long as it has been failing, up to this.
+/// The maximum backoff after a failed transfer. The backoff equals the time for which transfers have been failing.
 const TRANSFER_PAUSE_MAX: Duration = Duration::from_secs(30);
 
 struct FailedTransfer {
@@ -47,7 +47,7 @@ struct Survey<'a> {
 }
 
 impl Committer {
-    /// Why this node would transfer the leadership to another one, if it would.
+    /// Why this node should transfer the leadership; none if it can keep it.
     pub(crate) fn reason_to_yield(&self) -> Option<String> {
         if let Some(fault) = self.releases.outdated() {
             return Some(fault.message().to_owned());
@@ -88,7 +88,7 @@ impl Committer {
 }
 
 impl Survey<'_> {
-    /// Returns the time until the next round; none if only a new registration or a new leader calls for one.
+    /// Returns the time until the next round; none to wait for a new registration or a new leader.
     async fn round(&mut self) -> Option<Duration> {
         let Committer { releases, journal, .. } = self.committer;
         if let Err(fault) = releases.read_registrations(&**journal).await {
@@ -144,7 +144,7 @@ impl Survey<'_> {
             peers.push(SurveyedPeer { name: member.name, can_lead: member.has_vote, release });
         }
         self.silent_since = silent_since;
-        // A node that is cut off gets no answer, and must not conclude that the older nodes have stopped.
+        // A partitioned node gets no answers, and must not conclude that the older nodes have stopped.
         let is_complete = (leader == node || peers.iter().any(|peer| peer.name == *leader))
             && self.silent_since.values().all(|since| host.now() >= *since + SILENCE_MAX);
         let assessment = Assessment::of(&releases.own, &releases.lock().registered, peers, leader);
@@ -163,7 +163,7 @@ impl Survey<'_> {
         stand_ins.iter().all(is_overdue).then_some(failure)
     }
 
-    /// The stand-in whose turn it is; none while all wait for their next attempt.
+    /// The next stand-in to try; none while all are in backoff.
     fn successor<'p>(&self, stand_ins: &'p [SurveyedPeer]) -> Option<&'p SurveyedPeer> {
         let due = |peer: &SurveyedPeer| {
             self.failed.get(&peer.name).map_or(Duration::ZERO, |it| it.retry_at)
@@ -185,7 +185,7 @@ impl Survey<'_> {
         tracing::warn!(%to, why, error, "cannot transfer the leadership");
         let now = committer.host.now();
         let since = self.failed.get(to).map_or(began, |failed| failed.since);
-        // A transfer may delay commands, which an outdated leader does not run anyway.
+        // The backoff protects commands from delays, and an outdated leader runs no commands.
         let pause = match committer.releases.outdated() {
             Some(_) => INTERVAL,
             None => now.saturating_sub(since).clamp(INTERVAL, TRANSFER_PAUSE_MAX),

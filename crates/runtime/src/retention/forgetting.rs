@@ -1,4 +1,4 @@
-//! The leader's part: writes the marks from which on the journal leaves events out.
+//! The leader's part of retention: writes the marks before which the journal omits a stream's events.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -17,16 +17,16 @@ use crate::saga::event::ANSWERED;
 use crate::saga::saga_needing;
 use crate::subscription::streams_with_dead_letters;
 
-/// The most entries of one effect.
+/// The maximum number of entries in one effect.
 const BATCH: usize = 256;
 
-/// The most bytes of their names.
+/// The maximum total size of their keys.
 const BATCH_BYTES: usize = 256 << 10;
 
-/// How long an entry is held up before the health of the leader says so.
+/// How long an entry may be blocked before the leader reports a health warning.
 const WARN_AFTER: Duration = Duration::from_hours(7 * 24);
 
-/// What keeps events from being forgotten.
+/// The conditions that block retention.
 struct Holds {
     forgets_events: bool,
     members: Vec<(String, ReaderProgress)>,
@@ -43,8 +43,7 @@ struct Batch {
 }
 
 impl Retention {
-    /// Forgets what is due and not held up, with the `own` progress of this node. Returns the number of entries that
-    /// are held up.
+    /// Forgets the events of the due entries, given the `own` progress of this node. Returns how many are blocked.
     pub(super) async fn forget(
         &self,
         queues: &RetentionQueues,
@@ -91,7 +90,7 @@ impl Holds {
             let progress = ReaderProgress::reported_by(committer, member.name.as_str()).await?;
             members.push((member.name.to_string(), progress));
         }
-        // After the cursors: the effect that moves a cursor past a failed event records its dead letter.
+        // Read after the cursors: the effect that moves a cursor past a failed event also records its dead letter.
         let subscribers: BTreeSet<_> = members.iter().flat_map(|(_, it)| &it.subscribers).collect();
         let mut dead_letters = BTreeMap::new();
         for subscriber in subscribers {
@@ -125,7 +124,7 @@ impl Holds {
         })
     }
 
-    /// Removes some reports of nodes that are no members any more.
+    /// Removes up to one batch of reports from former members.
     async fn remove_former_reports(
         &self,
         journal: &dyn Journal,
@@ -155,7 +154,7 @@ impl Batch {
         Ok(())
     }
 
-    /// After a conflict the entries stay for the next round.
+    /// Commits the marks. After a conflict, the entries stay for the next round.
     async fn commit(self, committer: &Committer) -> Result<(), Fault> {
         let Self { mut writes, marks, .. } = self;
         let streams = marks.len();
@@ -164,7 +163,7 @@ impl Batch {
             let head = committer.journal.record(&key).await?;
             let former = head.as_ref().and_then(|head| KeptFrom::decode(&head.value));
             if former.is_none_or(|former| former.version < kept.version) {
-                // So that a mark never goes down, even by an effect of a former leader.
+                // The condition keeps a mark from moving back, even by an effect of a former leader.
                 writes.require(key, head.map(|head| head.offset));
                 writes.records.push(kept.write(&stream));
             }

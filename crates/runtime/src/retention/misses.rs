@@ -1,4 +1,4 @@
-//! Tells the operator when a reader that holds nothing up has missed events, since they were forgotten first.
+//! Reports readers that missed events because retention did not wait for them.
 
 use catga_core::{FaultCode, Offset, RecordedEvent, StreamName};
 use catga_journal::{Filter, Journal, KeptFrom};
@@ -22,7 +22,7 @@ struct Reader {
 pub(crate) struct MissCheck {
     misses: Misses,
     reader: Reader,
-    /// None before the first page. False while the reader is rebuilt from what is left, or catches up after a miss.
+    /// None before the first page. False while the reader rebuilds, or catches up after a miss.
     expects_all: Option<bool>,
 }
 
@@ -81,7 +81,7 @@ impl MissCheck {
             let kept = mark.and_then(|mark| KeptFrom::decode(&mark.value));
             upto = upto.min(kept.unwrap_or_default().offset);
         }
-        // What cannot be read may have such an event.
+        // A read error counts as a possible miss.
         let has_forgotten = journal.has_forgotten((after, upto), wants).await;
         if has_forgotten.unwrap_or_else(|fault| fault.code() != FaultCode::ShuttingDown) {
             self.expects_all = Some(false);

@@ -1,4 +1,4 @@
-//! How far the readers of each member are.
+//! The progress of each member's readers.
 
 use catga_core::{Fault, StreamName};
 use prost::Message;
@@ -10,16 +10,16 @@ use crate::commit::{Committer, Writes};
 /// The prefix of the records in which members report their progress to the leader.
 pub(super) const REPORTS: &str = "catga.agenda/progress/";
 
-/// What the views, tables and subscribers of a member have read and will not read again after a restart.
+/// The durable progress of a member's views, tables and subscribers.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct ReaderProgress {
-    /// The journal time of the check. It counts only for what was due by then: a later release may read everything again.
+    /// The journal time of the check. It covers only entries due by then: a later release may reread everything.
     #[prost(uint64, tag = "1")]
     pub(super) at_ms: u64,
     /// No reader needs an event up to this offset.
     #[prost(uint64, tag = "2")]
     pub(super) upto: u64,
-    /// The reader that needs the next event; empty if all have read what was due.
+    /// The slowest reader; empty if all readers have read the due events.
     #[prost(string, tag = "3")]
     pub(super) slowest: String,
     /// The subscribers that may have dead letters.
@@ -32,12 +32,12 @@ pub(super) fn report_key(node: &str) -> StreamName {
 }
 
 impl ReaderProgress {
-    /// The last report of `node`; one without progress if there is none.
+    /// The last report of `node`, or zero progress if it has not reported.
     pub(super) async fn reported_by(committer: &Committer, node: &str) -> Result<Self, Fault> {
         Ok(read(&*committer.journal, &report_key(node)).await?.unwrap_or_default().1)
     }
 
-    /// Records this as the report of this node, unless the last one says as much about `demand`.
+    /// Records this node's report, unless its last report is equal and already covers `demand`.
     pub(super) async fn report(&self, committer: &Committer, demand: Demand) -> Result<(), Fault> {
         let node = committer.node.as_str();
         let last = Self::reported_by(committer, node).await?;

@@ -1,4 +1,4 @@
-//! What waits to be forgotten: empty records with the keys `catga.agenda/forget/QUEUE/TIME/VERSION/STREAM`.
+//! The retention queues: empty records with the keys `catga.agenda/forget/QUEUE/TIME/VERSION/STREAM`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,24 +14,24 @@ use crate::race::yield_now;
 /// The prefix of both queues.
 pub(super) const QUEUES: &str = "catga.agenda/forget/";
 
-/// The entries that are read at once.
+/// The number of entries in one read.
 const PAGE: usize = 256;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RetentionQueue {
     /// Streams of aggregates, by the journal time at which they are due.
     Streams,
-    /// Sagas, by the journal time of their end. So the current `limits.ended_sagas` applies to all.
+    /// Sagas, by the journal time of their end, so that a changed `limits.ended_sagas` applies to all of them.
     Sagas,
 }
 
-/// A stream whose time has come.
+/// A queue entry: a stream with events to forget.
 #[derive(Debug)]
 pub(super) struct RetentionEntry {
     pub(super) queue: RetentionQueue,
     pub(super) key: StreamName,
     pub(super) stream: StreamName,
-    /// The version of the event that ends the stream or begins it again.
+    /// The version of the event that ends or restarts the stream.
     pub(super) version: u64,
     /// The offset of that event, and of this entry.
     pub(super) offset: Offset,
@@ -79,7 +79,7 @@ impl RetentionQueue {
     }
 }
 
-/// Remembers where each queue begins, since a read from its prefix would pass all deleted entries.
+/// Remembers the first key of each queue, since a read from its prefix would scan all deleted entries.
 pub(super) struct RetentionQueues([Front; 2]);
 
 struct Front {
@@ -116,7 +116,7 @@ impl RetentionQueues {
         Ok(first_ms.map(|ms| Duration::from_millis(ms.saturating_sub(now_ms))))
     }
 
-    /// The entries that are due at `until_ms`, from the first ones that [`next_due`](Self::next_due) has found.
+    /// The entries that are due at `until_ms`, starting at the keys that [`next_due`](Self::next_due) has found.
     pub(super) fn due<'a>(&self, committer: &'a Committer, until_ms: u64) -> DueEntries<'a> {
         let fronts = self.0.iter().filter_map(|front| Some((front.queue, front.key.clone()?)));
         DueEntries::new(committer, fronts.collect(), until_ms)
@@ -127,7 +127,7 @@ impl RetentionQueues {
 pub(super) struct DueEntries<'a> {
     committer: &'a Committer,
     until_ms: u64,
-    /// The queues that have more pages, each with the key from which it goes on.
+    /// The queues that have more pages, each with its next key.
     queues: Vec<(RetentionQueue, String)>,
     page: std::vec::IntoIter<RetentionEntry>,
 }

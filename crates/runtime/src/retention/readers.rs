@@ -9,7 +9,7 @@ use crate::projector::Projector;
 use crate::subscription::Subscription;
 use crate::tables::TableState;
 
-/// Everything on this node that follows the journal.
+/// The projectors, tables and subscriptions of this node.
 pub(crate) struct Readers {
     pub(crate) projectors: Vec<Projector>,
     pub(crate) tables: Vec<Arc<TableState>>,
@@ -17,7 +17,7 @@ pub(crate) struct Readers {
 }
 
 impl Readers {
-    /// Checks how much of `demand` they have read durably. Views write checkpoints for that.
+    /// Checks how much of `demand` the readers have read durably. Views write a checkpoint first.
     pub(super) async fn progress(
         &self,
         committer: &Committer,
