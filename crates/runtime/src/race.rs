@@ -10,7 +10,7 @@ pub(crate) fn unless<S: Future, F: Future>(stop: S, future: F) -> Unless<S, F> {
 }
 
 pin_project_lite::pin_project! {
-    /// The future of [`unless`]. That of an async function would have room for each argument twice.
+    /// The future of [`unless`]. An async function's future would store each argument twice.
     #[must_use = "futures do nothing unless polled"]
     pub(crate) struct Unless<S, F> {
         #[pin]

@@ -18,7 +18,7 @@ use crate::agenda::catalog::Catalog;
 
 pub(crate) const PREFIX: &str = "catga.schedule/";
 
-/// How late an occurrence may be with [`Missed::None`], and before the health of the node names it.
+/// The maximum delay of an occurrence with [`Missed::None`]. A longer delay also causes a health warning.
 pub(crate) const LATE_MAX_MS: u64 = 60_000;
 
 const NAME_BYTES_MAX: usize = 128;
@@ -47,7 +47,7 @@ pub struct Schedule {
     make: MakeCommand,
 }
 
-/// Which occurrences of a [`Schedule`] run late, after no node has led or while the former one was still running.
+/// Which occurrences of a [`Schedule`] run late, after a time without a leader or a slow previous occurrence.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Missed {
@@ -73,7 +73,7 @@ pub(crate) struct CheckedSchedule {
 pub(crate) struct ScheduleRecord {
     #[prost(string, tag = "1")]
     pub(crate) cron: String,
-    /// No occurrence up to this wall time runs any more.
+    /// The occurrences up to this wall time are sent or skipped.
     #[prost(uint64, tag = "2")]
     upto_ms: u64,
     /// The last occurrence that was sent.

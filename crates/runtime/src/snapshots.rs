@@ -1,7 +1,7 @@
-//! Snapshots of aggregates: the states of long streams in files, so that the first load after a start is short.
+//! Snapshots of aggregates: the states of long streams, stored in files to shorten the first load after a start.
 //!
-//! A snapshot belongs to the build that wrote it, so no changed fold meets an old state. Each stream has one of a fixed
-//! number of files, by its hash, and replaces what another stream has left there. Any file may be deleted at any time.
+//! Only the build that wrote a snapshot uses it, so a changed fold never gets an old state. Streams are hashed to a
+//! fixed number of files, and overwrite each other's snapshots on a collision. Any file may be deleted at any time.
 
 mod file;
 #[cfg(test)]
@@ -23,16 +23,16 @@ use tokio::sync::Semaphore;
 use self::file::SnapshotFile;
 use crate::named_files::NamedFiles;
 
-/// The events from one snapshot of a stream to the next.
+/// The number of events between two snapshots of a stream.
 const INTERVAL: u64 = 1000;
 
-/// The most files.
+/// The maximum number of files.
 const FILES: u64 = 4096;
 
-/// The most bytes of a state.
+/// The maximum size of an encoded state.
 const STATE_BYTES_MAX: usize = 1 << 20;
 
-/// The most streams whose last snapshot is remembered.
+/// The maximum number of streams whose last snapshot version is cached.
 const REMEMBERED: u64 = 4 * FILES;
 
 /// The snapshots of one node.
@@ -42,9 +42,9 @@ pub(crate) struct Snapshots {
     /// The hash of the executable. No snapshot is used until it is known.
     build: OnceLock<Option<u64>>,
     incarnation: u64,
-    /// The version of the last snapshot of each stream that was read, written or found unfit for one.
+    /// For each stream, the version of the last snapshot that was read or offered; zero if none was usable.
     versions: Cache<StreamName, u64, UnitWeighter, BuildHasherDefault<DefaultHasher>>,
-    /// One snapshot is written at a time. A later load offers the others again.
+    /// Limits writes to one at a time. A skipped snapshot is offered again by a later load.
     writer: Arc<Semaphore>,
 }
 
@@ -68,7 +68,7 @@ impl Snapshots {
         Some(self.host.spawn_thread("hash executable", Box::pin(hash)))
     }
 
-    /// Blocks at the first call.
+    /// Returns the hash of the executable. The first call blocks.
     fn hash_build(&self) -> Option<u64> {
         *self.build.get_or_init(|| self.host.executable_hash())
     }
@@ -138,7 +138,7 @@ impl Snapshots {
         drop(self.host.spawn_behind("snapshot", Box::pin(write)));
     }
 
-    /// Blocks.
+    /// Encodes and writes a snapshot. Blocks.
     async fn write(
         &self,
         stream: &StreamName,

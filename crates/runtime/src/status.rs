@@ -198,10 +198,10 @@ pub struct SubscriberStatus {
     pub each: Each,
     /// True if this node delivers its events.
     pub is_owner: bool,
-    /// The offset up to which events are processed. Only current on the owner, like the next three fields.
+    /// The offset up to which events are processed. This and the next three fields are current only on the owner.
     pub cursor: Offset,
-    /// The effects of the journal after the cursor; for an inbox of a topic, the messages that it knows to be
-    /// waiting. Zero except on the owner.
+    /// The number of effects after the cursor; for an inbox of a topic, the known backlog of messages. Zero except on
+    /// the owner.
     pub behind: u64,
     /// The number of dead letters.
     pub dead_letters: usize,
@@ -255,7 +255,7 @@ pub enum SubscriberState {
     /// It has stopped at the event after the cursor until `resume_subscriber` is called or, at the limit of
     /// dead letters, until some are retried or discarded. No event is lost.
     Paused {
-        /// Why.
+        /// The reason for the pause.
         error: String,
     },
 }

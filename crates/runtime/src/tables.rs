@@ -1,9 +1,8 @@
-//! Tables: projections into a database, in place of memory.
+//! Tables: projections into a database instead of memory.
 //!
-//! Each table has one [`projector`](self::projector) on a thread of its own, which writes, and some threads that run
-//! [queries]. On a simulated machine these are ordinary tasks, and the rows are in memory: a simulated disk has
-//! no files that a database could open. A restarted machine folds all events again, so that its rows are those
-//! of a real one.
+//! Each table has one [`folder`](self::folder), which writes on its own thread, and a few threads that run [queries].
+//! In a simulation these are ordinary tasks and the rows are in memory, since a database cannot open files on a
+//! simulated disk. A restarted simulated node therefore folds all events again to restore its rows.
 
 mod batch;
 mod opening;
@@ -29,7 +28,7 @@ use crate::retention::read_upto;
 pub(crate) use self::opening::open;
 pub(crate) use self::projector::TableProjector;
 
-/// How often a starting node logs how far its tables are.
+/// How often a starting node logs the progress of its tables.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 
 /// How long a stopping node waits until the databases are closed.
@@ -39,7 +38,7 @@ const CLOSE_WAIT: Duration = Duration::from_secs(10);
 #[derive(Debug, Default)]
 pub(crate) struct Tables(pub(crate) Vec<Arc<TableState>>);
 
-/// A [`TableProjection`] without its type.
+/// A type-erased [`TableProjection`].
 #[derive(Clone, Copy)]
 pub(crate) struct TableDefinition {
     pub(crate) name: &'static str,
@@ -52,7 +51,7 @@ pub(crate) struct TableDefinition {
 /// The state of one table on this node, shared by its projector and its readers.
 pub(crate) struct TableState {
     pub(crate) definition: TableDefinition,
-    /// The rows of everything up to here are committed, by this node or another one. Closed when the table has stopped.
+    /// The offset up to which rows are committed, by any node. Closed when the table has stopped.
     pub(crate) folded: Arc<Watermark>,
     /// The position in the database, after which the next start begins to fold. It is behind `folded` by effects
     /// that change no rows.
@@ -92,14 +91,14 @@ impl TableState {
         Offset(self.stored.load(Ordering::Acquire))
     }
 
-    /// The offset up to which the database has the rows of all events durably, or at least `needed`. Syncs it.
+    /// Syncs the database, and returns the offset up to which its rows are durable. The search stops at `needed`.
     pub(crate) async fn stored_upto(
         &self,
         needed: Offset,
         journal: &dyn Journal,
     ) -> Result<Offset, Fault> {
         let TableDefinition { events, .. } = self.definition;
-        // The position is stored rarely while events have no rows. It goes back if the database loses transactions.
+        // The stored position lags while events have no rows, and moves back if the database loses transactions.
         let folded = self.folded.get();
         let has_no_rows = |event: &RecordedEvent| {
             event.meta.position.offset <= folded && batch::has_no_rows(&self.definition, event)
@@ -123,7 +122,7 @@ impl TableState {
         self.stored.store(offset.0, Ordering::Release);
     }
 
-    /// Returns true if the reason is another one than before.
+    /// Returns true if the reason has changed.
     fn set_failing(&self, reason: Option<String>) -> bool {
         let mut failing = self.failing.lock().unwrap_or_else(PoisonError::into_inner);
         let is_new = *failing != reason;
@@ -173,8 +172,8 @@ impl ReadTable for TableState {
 }
 
 impl Tables {
-    /// Waits until all have folded everything up to `offset`, except those that have stopped. Logs how far they
-    /// are: filling a new version of a table may take minutes.
+    /// Waits until all running tables have folded up to `offset`. Logs their progress, since filling a new version of
+    /// a table may take minutes.
     pub(crate) async fn reach(&self, offset: Offset, host: &Arc<dyn Host>) {
         for table in &self.0 {
             while timeout(&**host, PROGRESS_INTERVAL, table.folded.reach(offset)).await.is_err() {
@@ -191,14 +190,14 @@ impl Tables {
         if stores.is_empty() {
             return;
         }
-        // On a thread, since a database writes all that it has to its file when it is closed.
+        // On a thread, since closing a database flushes it to its file.
         let close = host.spawn_thread("close tables", Box::pin(async move { drop(stores) }));
         if timeout(&**host, CLOSE_WAIT, close).await.is_err() {
             tracing::warn!("the tables were not closed within {CLOSE_WAIT:?}; no row is lost");
         }
     }
 
-    /// The status of each table, as of a projection.
+    /// The status of each table, in the form of a projection's status.
     pub(crate) fn status(&self, journal: &dyn Journal) -> impl Iterator<Item = ProjectionStatus> {
         let (applied, incarnation) = (journal.applied().get(), journal.incarnation());
         self.0.iter().map(move |table| {

@@ -1,4 +1,4 @@
-//! Where the time of commands goes, and the spans of commands and jobs. None of it runs on a node without a
+//! The stage timings of commands, and the spans of commands and jobs. They are disabled on a node without a
 //! [`NodeTracer`](catga_telemetry::NodeTracer).
 
 mod command_observer;

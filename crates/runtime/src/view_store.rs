@@ -24,7 +24,7 @@ const LAYOUT: u32 = 1;
 #[derive(Clone, Debug)]
 pub struct ViewStore(NamedFiles);
 
-/// What a checkpoint must belong to.
+/// Identifies the projection, its version and the journal of a checkpoint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct CheckpointKey {
     pub(crate) projection: &'static str,
@@ -79,8 +79,8 @@ impl ViewStore {
     }
 }
 
-/// Layout, version and the length of the name, 32-bit; the incarnation, 64-bit, all little-endian; the
-/// name; the state.
+/// Encodes, in little-endian: the layout (u32), the version (u32), the length of the name (u32), the incarnation
+/// (u64), the name and the state.
 fn encode(key: &CheckpointKey, state: &[u8]) -> Vec<u8> {
     let name = key.projection.as_bytes();
     let mut content = Vec::with_capacity(20 + name.len() + state.len());

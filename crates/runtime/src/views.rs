@@ -5,7 +5,7 @@ use catga_journal::Watermark;
 
 use crate::race::yield_now;
 
-/// The watermarks of the projections and tables that one service reads. One that is quarantined is not waited for.
+/// The watermarks of the projections and tables that one service reads. Waits skip quarantined views.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Views(Arc<[Arc<Watermark>]>);
 

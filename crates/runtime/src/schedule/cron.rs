@@ -7,7 +7,7 @@ use jiff::tz::{TimeZone, TimeZoneDatabase};
 /// A cron expression in a time zone.
 #[derive(Debug)]
 pub(super) struct Cron {
-    /// With single blanks and the zone.
+    /// The normalized expression: single spaces, followed by the zone.
     pub(super) text: String,
     pattern: croner::Cron,
     zone: TimeZone,
@@ -70,7 +70,7 @@ impl Cron {
         to: Timestamp,
         count: usize,
     ) -> Vec<Timestamp> {
-        // The window doubles, so that the work follows `count` and not the length of an outage.
+        // The window doubles, so that the work depends on `count` and not on the length of an outage.
         let mut window_ms = 1000;
         loop {
             let start = from.max(Timestamp::from_millis(to.as_millis().saturating_sub(window_ms)));

@@ -11,7 +11,7 @@ use crate::sends::{self, SendRecord};
 
 const MISSED_MAX: usize = 100;
 
-/// A record that is further ahead of the leader's clock was written by a wrong clock.
+/// A record more than this ahead of the leader's clock was written by a wrong clock.
 const AHEAD_MAX_MS: u64 = 3_600_000;
 
 impl CheckedSchedule {

@@ -2,9 +2,8 @@ use std::sync::atomic::{AtomicIsize, Ordering};
 
 use tokio::sync::Notify;
 
-/// The number of sends, as the leader estimates it between two censuses. Until the next one, it includes sends that
-/// were replaced or removed, and those of effects that did not count. It lacks those that were in flight
-/// during the last one.
+/// The leader's estimate of the number of sends between two censuses. It overcounts sends that were replaced, removed
+/// or not committed, and misses sends that were in flight during the last census.
 #[derive(Debug, Default)]
 pub(crate) struct SendCount {
     count: AtomicIsize,

@@ -78,7 +78,7 @@ impl Sends<'_> {
         Ok(SendStatus { payload, ..self.status(name, record) })
     }
 
-    /// Runs a send that has failed now, and retries it for another `limits.retry_period`.
+    /// Retries a failed send immediately, and then for another `limits.retry_period`.
     ///
     /// # Errors
     /// `not-found`, or `wrong-state` if no attempt has failed.

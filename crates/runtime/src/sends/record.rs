@@ -29,14 +29,14 @@ pub(crate) struct SendRecord {
     /// None for a dead letter.
     #[prost(message, optional, tag = "4")]
     pub(super) due: Option<Time>,
-    /// That of its pointer.
+    /// The nonce of its pointer.
     #[prost(fixed64, tag = "5")]
     nonce: u64,
     #[prost(message, required, tag = "6")]
     pub(crate) failures: Failures,
     #[prost(fixed64, tag = "7")]
     pub(crate) incarnation: u64,
-    /// The offset of the effect that has sent it; none if that wrote the record last.
+    /// The offset of the effect that created the send; none until a later effect rewrites the record.
     #[prost(uint64, optional, tag = "8")]
     pub(super) sent_at: Option<u64>,
 }
@@ -67,7 +67,7 @@ impl SendRecord {
         Some(JobKind::Send.pointer(self.due?, self.nonce, name))
     }
 
-    /// Writes the record with a new pointer, or as a dead letter if it is never `due`.
+    /// Writes the record with a new pointer, or as a dead letter if `due` is none.
     pub(crate) fn write(
         mut self,
         committer: &Committer,
@@ -82,7 +82,7 @@ impl SendRecord {
         }
     }
 
-    /// The writes that remove the send, on condition that its record is still the one of `offset`.
+    /// The writes that remove the send, on condition that its record is still at `offset`.
     pub(super) fn removal(&mut self, name: &str, offset: Offset) -> Writes {
         self.sent_at.get_or_insert(offset.0);
         let mut writes = Writes::default();

@@ -9,7 +9,7 @@ use crate::commit::{Committer, Writes};
 pub(crate) struct SendOrigin<'a> {
     pub(crate) context: &'a Context,
     pub(crate) id: MessageId,
-    /// Unique among all transactions that count.
+    /// Unique among all committed transactions.
     pub(crate) origin: String,
     /// True if a send or a saga runs it.
     pub(crate) is_job: bool,
@@ -24,7 +24,7 @@ impl Committer {
     ) -> Result<Writes, Fault> {
         self.check_agenda()?;
         let new = sends.iter().filter(|send| matches!(send, StagedSend::Send { .. })).count();
-        // A send may always leave a successor. Otherwise chains of sends would never end at the limit.
+        // A job may always add one send. Otherwise a chain of sends could not finish once the limit is reached.
         if !self.sends.has_room(new.saturating_sub(sender.is_job.into()), self.limits.sends) {
             let message = format!(
                 "{new} more sends would exceed the limit of {} that wait (`limits.sends`); try again later",
@@ -37,7 +37,7 @@ impl Committer {
         for (index, send) in sends.iter().enumerate() {
             match send {
                 StagedSend::Send { command, due, name } => {
-                    // After a restore, a handler may send something else.
+                    // The origin includes the payload's hash: after a restore, a handler may send another command.
                     let origin =
                         format!("{}/{index}/{:x}", sender.origin, payload_hash(&command.payload));
                     let command = command.into();

@@ -16,10 +16,10 @@ use crate::balance::Workload;
 use crate::commit::{JoinedJob, Writes, changed_meanwhile};
 use crate::saga;
 
-/// Runs the send of `mailbox` if its pointer is there, and removes the pointers of sends that it has replaced.
+/// Runs the send of `mailbox` if the mailbox has its current pointer, and removes stale pointers.
 pub(crate) async fn run(agenda: &Agenda, mailbox: &Mailbox) -> Result<(), Fault> {
     let pointers = mailbox.take();
-    // The decoder of a program may panic, and the pointers must not get lost.
+    // The program's decoder may panic, and the pointers must not be lost.
     let handled = CatchPanic::new(handle(agenda, &mailbox.job, &pointers)).await;
     let handled = handled.unwrap_or_else(|panic| Err(Fault::new(FaultCode::Panicked, panic)));
     handled.inspect_err(|_| mailbox.put(pointers))
@@ -30,7 +30,7 @@ async fn handle(agenda: &Agenda, name: &str, pointers: &[StreamName]) -> Result<
     if let Some((offset, mut record)) = read::<SendRecord>(journal, &key(name)).await?
         && record.pointer(name).is_some_and(|own| pointers.contains(&own))
     {
-        // Its owner gets the same pointers.
+        // The send's owner receives the same pointers.
         if !committer.owns(Workload::Sends(&record.command.name))
             || agenda.holds(record.incarnation).await?
         {
@@ -90,7 +90,7 @@ impl DueSend<'_> {
         let due = failures.add(&error, committer).then_some(failures.next_attempt);
         let attempts = failures.attempts;
         self.record.write(committer, send, due, &mut self.removal);
-        // After a conflict, the attempt has counted after all, or the send was replaced or removed.
+        // A conflict means that the attempt did commit, or that the send was replaced or removed.
         if committer.commit_writes(self.removal, &self.context).await?.is_some() {
             agenda.metrics.count_send("failed");
             match due {
@@ -110,7 +110,7 @@ impl DueSend<'_> {
     }
 
     /// Runs the command and removes the send. Returns the rejection, if there is one. Sets `postponed` after a failure
-    /// that does not count.
+    /// that does not count as an attempt.
     async fn attempt(&self, postponed: &mut Option<Duration>) -> Result<Option<String>, String> {
         let Self { agenda, record, context, removal, .. } = self;
         let (committer, command) = (&agenda.committer, &record.command);
@@ -140,7 +140,7 @@ impl DueSend<'_> {
                             .await
                         {
                             Ok(Ok(answer)) => Some(answer),
-                            // The handler has answered, and the answer is not recorded.
+                            // The handler has answered, and a send does not record the answer.
                             Ok(Err(AttemptError::Permanent(_))) => None,
                             Ok(Err(AttemptError::Transient(error))) => return Err(error),
                             Ok(Err(AttemptError::Postponed { error, wait })) => {
@@ -168,7 +168,7 @@ impl DueSend<'_> {
         })
     }
 
-    /// Retries the commit, so that a full disk does not run the handler again and again.
+    /// Retries the commit, so that a full disk does not rerun the handler.
     async fn commit(&self, writes: &Writes) -> Result<(), String> {
         let commit = || self.agenda.committer.commit_writes(writes.clone(), &self.context);
         let committed = self.agenda.retrying(("send", self.name), commit).await;

@@ -14,7 +14,7 @@ pub(super) struct SnapshotFile {
     pub(super) incarnation: u64,
     #[prost(string, tag = "3")]
     pub(super) stream: String,
-    /// Two aggregates may fold one stream. Only the build that wrote the name compares it.
+    /// The aggregate's type, since two aggregates may fold one stream. It is comparable only within one build.
     #[prost(string, tag = "4")]
     pub(super) type_name: String,
     #[prost(bytes = "bytes", tag = "5")]

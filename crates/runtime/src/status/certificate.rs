@@ -24,7 +24,7 @@ impl CertificateStatus {
         Self { valid_for, life, refused: None }
     }
 
-    /// Says why a newer certificate was rejected.
+    /// Sets the reason why a newer certificate was rejected.
     #[must_use]
     pub fn with_refused(mut self, why: impl Into<String>) -> Self {
         self.refused = Some(why.into());

@@ -2,11 +2,11 @@
 
 use crate::Node;
 
-/// Below this, health is degraded. A node that is busy writes as much within a minute.
+/// Health is degraded below this much free space. A busy node writes this much within a minute.
 const LOW_BYTES: u64 = 256 << 20;
 
 impl Node {
-    /// The free bytes for the data directory; none without one, or if its file system does not tell.
+    /// The free bytes for the data directory; none without one, or if its file system does not report them.
     pub(crate) fn free_disk_bytes(&self) -> Option<u64> {
         self.0.host.files().space(self.data_dir()?).ok()
     }

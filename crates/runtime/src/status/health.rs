@@ -55,7 +55,7 @@ impl Node {
         };
         let directory = &balance.directory;
         let mut warnings = Vec::from_iter(directory.saga_warning(&self.0.name, &leader));
-        // A leader that announces nothing may have any handler.
+        // A leader that announces no handlers may have any handler.
         if leader == self.0.name || directory.knows(&leader) {
             let missing = self.0.remote_commands.iter().filter(|it| !directory.has_handler(it));
             warnings.extend(missing.map(|command| {

@@ -1,4 +1,4 @@
-//! Which module has which parts of a node, for its health.
+//! Maps the parts of a node to their modules, for health reports.
 
 use std::collections::{BTreeSet, HashSet};
 
@@ -18,13 +18,13 @@ pub struct ModuleStatus {
 pub(crate) struct ModuleParts {
     pub(crate) name: &'static str,
     subscribers: BTreeSet<&'static str>,
-    /// Projections and tables. One that several modules read belongs to the first.
+    /// Projections and tables. If several modules read one, it belongs to the first module.
     projections: BTreeSet<&'static str>,
     dependencies: BTreeSet<&'static str>,
 }
 
 impl ModuleParts {
-    /// All subscribers and projections so far, and the other systems that were asked for since the last call.
+    /// Collects all subscribers and projections so far, and the dependencies requested since the last call.
     pub(crate) fn of(
         name: &'static str,
         subscribers: &HashSet<&'static str>,

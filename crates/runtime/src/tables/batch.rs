@@ -4,14 +4,13 @@ use catga_core::{Offset, Position, Quarantined, RecordedEvent, Statement, panic_
 
 use super::TableDefinition;
 
-/// The most events of one transaction, so that filling a table costs little more than its rows.
+/// The maximum number of events in one transaction. It is large, to amortize commits while a table is filled.
 pub(super) const EVENTS_MAX: usize = 8192;
 
-/// The most bytes of events of one transaction, unless one page has more.
+/// The maximum size of the events in one transaction. The last page may exceed it.
 const BYTES_MAX: usize = 8 << 20;
 
-/// The most effects of one transaction. Few may have events of the table, and the position of a transaction is where
-/// a start goes on.
+/// The maximum number of effects in one transaction. It bounds what a restart rereads if few have matching events.
 const OFFSETS_MAX: u64 = 100_000;
 
 /// The statements of consecutive effects, for one transaction.
@@ -47,8 +46,7 @@ impl StatementBatch {
             || self.stop.is_some()
     }
 
-    /// Folds `events`, which are all up to `upto`. After an event that cannot be folded, the batch ends with the
-    /// effect before it.
+    /// Folds `events`, a page that ends at `upto`. If an event cannot be folded, the batch ends before its effect.
     pub(super) fn fold(
         &mut self,
         definition: &TableDefinition,
@@ -87,7 +85,7 @@ impl StatementBatch {
         self.end_before(failed.unwrap_or(next), reason);
     }
 
-    /// Keeps the first half of the effects, to find the one that fails. Returns false if there is only one.
+    /// Keeps the first half of the effects, to bisect for the failing effect. Returns false if there is only one.
     pub(super) fn halve(&mut self) -> bool {
         let middle = self.positions.len() / 2;
         let offset = |index: usize| self.positions.get(index).map(|position| position.offset);
@@ -98,7 +96,7 @@ impl StatementBatch {
         if first == last {
             return false;
         }
-        // The effects up to the one in the middle, but never all.
+        // Keep the effects up to the middle statement, but always drop the last effect.
         let upto = if half == last { Offset(last.0 - 1) } else { half };
         self.keep_up_to(upto);
         self.stop = None;

@@ -10,11 +10,10 @@ use super::queries::Queries;
 use super::{TableProjector, TableState};
 use crate::{Limits, StartFault};
 
-/// What the thread that opens a database returns: the open one, and the position of its rows.
+/// An open database and the position of its rows.
 type OpenResult = Result<(Arc<dyn TableStore>, Offset), TableError>;
 
-/// Opens the database of each of `tables`, each on a thread of its own. Waits for one that cannot be opened now, as on
-/// a full disk.
+/// Opens the database of each of `tables` on its own thread. Retries transient errors, such as a full disk.
 ///
 /// # Errors
 /// A fault for each table that cannot be opened.
@@ -46,7 +45,7 @@ pub(crate) async fn open(
                 table.folded.advance(position);
                 table.set_stored(position);
                 let queries = Queries::new(table.definition.name, store.clone(), host, limits);
-                // Empty, since a table is opened once.
+                // Cannot fail, since a table is opened once.
                 let _ = table.queries.set(queries);
                 projectors.push(TableProjector::new(table.clone(), store));
             }
@@ -68,7 +67,7 @@ async fn open_when_possible(
     while !opened.is_closed() {
         match open_one(&*backend, place.clone()).await {
             Err(TableError::Unavailable(reason)) => {
-                // Once for each reason, since it may last.
+                // Log each reason once, since the failure may persist.
                 if reason != last {
                     tracing::warn!(
                         table = place.name,

@@ -12,30 +12,30 @@ use crate::race::yield_now;
 use crate::releases::Releases;
 use crate::retention::{MissCheck, Misses};
 
-/// The most events of one read from the journal.
+/// The maximum number of events in one read from the journal.
 const PAGE: usize = 1024;
 
-/// The effects without rows after which the position is stored all the same, so that a start reads no more.
+/// The number of effects without rows after which the position is stored anyway, to bound what a start rereads.
 const POSITION_GAP: u64 = 10_000;
 
-/// The wait before what failed for want of space, or because of another error that may end, is tried again.
+/// The delay before a retry after a transient error, such as a full disk.
 pub(super) const RETRY_WAIT: Duration = Duration::from_secs(1);
 
 /// How often the position in the database is read while there are no events. Another node may have moved it, and a
 /// database that was restored has an older one.
 const IDLE_POLL_INTERVAL: Duration = Duration::from_secs(10);
 
-/// How often a node reads the position in the database while another one folds.
+/// How often a standby reads the position in the database.
 const STANDBY_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// How long that position stands still before this node folds, unless its own callers wait.
+/// How long the position must be unchanged before a standby takes over. It does so at once if its callers wait.
 const TAKEOVER_WAIT: Duration = Duration::from_secs(1);
 
 /// Folds events into the rows of one table.
 ///
-/// Nodes may share the database. Each can fold, and the position in the database decides whose transaction counts. A
-/// node whose transaction has not counted is a standby from then on, and folds again when the position stands still, or
-/// when its callers wait for rows. So the leader folds, which answers commands.
+/// Nodes may share the database. Any node can fold, and the position in the database fences their transactions. A
+/// fenced node becomes a standby, and folds again when the position stalls or its callers wait for rows. So the leader
+/// usually folds, since it answers commands.
 pub(crate) struct TableProjector {
     table: Arc<TableState>,
     store: Arc<dyn TableStore>,
@@ -46,7 +46,7 @@ pub(crate) struct TableProjector {
     highest: Offset,
 }
 
-/// What became of a transaction.
+/// The outcome of a transaction.
 enum WriteOutcome {
     /// It is committed, or nothing had to be written.
     Committed,
@@ -105,7 +105,7 @@ impl TableProjector {
         }
     }
 
-    /// Folds what comes after `folded`: at once what there is, and a full batch if there is more.
+    /// Folds the available events after `folded`, up to one batch.
     async fn next_batch(
         &self,
         folded: Offset,
@@ -120,14 +120,14 @@ impl TableProjector {
         loop {
             match releases.page(journal, batch.upto, &filter, PAGE).await {
                 Ok(page) => {
-                    // Events without rows are forgotten although the stored position is before them.
+                    // Retention may forget events without rows after the stored position, so they are no miss.
                     let wants = |event: &RecordedEvent| {
                         filter.wants(&event.name) && !has_no_rows(definition, event)
                     };
                     check.selected_page(journal, (batch.upto, page.upto), None, &wants).await;
                     batch.fold(definition, &page.events, page.upto);
                 }
-                // What was read is written first.
+                // Write the pages that were read before reporting the error.
                 Err(_) if batch.upto > folded => return Ok(batch),
                 Err(fault) => return Err(fault),
             }
@@ -138,7 +138,7 @@ impl TableProjector {
         }
     }
 
-    /// Writes `batch`, unless another node does. Returns the offset after which to go on; none if the table has stopped.
+    /// Writes `batch`, unless another node does. Returns the offset to continue after; none if the table has stopped.
     async fn write(
         &mut self,
         mut batch: StatementBatch,
@@ -174,7 +174,7 @@ impl TableProjector {
         None
     }
 
-    /// Waits while the position in the database stands still, and returns the next one. None if this node shall fold.
+    /// Waits until the position in the database changes, and returns it; none if this node must take over.
     async fn wait_as_standby(&self, host: &Arc<dyn Host>) -> Option<Offset> {
         let since = host.now();
         loop {
@@ -191,7 +191,7 @@ impl TableProjector {
         }
     }
 
-    /// Goes on after `position`, which the database has.
+    /// Continues after `position`, which was read from the database.
     fn move_to(&mut self, position: Offset) -> Offset {
         let stored = self.table.stored();
         if position < stored {
@@ -215,7 +215,7 @@ impl TableProjector {
         let stored = self.table.stored();
         !batch.statements.is_empty()
             || batch.upto.0 >= stored.0 + POSITION_GAP
-            // Queries wait until it is there again.
+            // Queries wait until the database is back at its highest position.
             || stored < self.highest
     }
 
@@ -240,7 +240,7 @@ impl TableProjector {
                     self.table.set_failing(None);
                     return WriteOutcome::Committed;
                 }
-                // A constraint that is checked at the end, by which no statement can be named.
+                // A deferred constraint failed at the commit, which does not identify the statement.
                 Err(TableError::Statement { .. }) if batch.halve() => {
                     return WriteOutcome::Shortened;
                 }
@@ -269,7 +269,7 @@ impl TableProjector {
 
     fn retry(&self, reason: String) -> WriteOutcome {
         let table = self.table.definition.name;
-        // Once for each reason, since it may last.
+        // Log each reason once, since the failure may persist.
         if self.table.set_failing(Some(reason.clone())) {
             tracing::warn!(table, reason, "cannot write a table; retrying each second");
         }

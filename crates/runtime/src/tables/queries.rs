@@ -10,17 +10,17 @@ use crate::Limits;
 use crate::mutex::lock;
 use crate::node::shutting_down;
 
-/// The queries of one table that run at once, each on its own thread.
+/// The maximum number of concurrent queries of one table, each on its own thread.
 const THREADS: usize = 4;
 
-/// The most queries of one table that wait for a thread.
+/// The maximum number of queries of one table that wait for a thread.
 const WAITING_MAX: usize = 1024;
 
-/// Runs the queries of one table on threads that may block, which start when they are needed and then stay.
+/// Runs the queries of one table on blocking threads, which are started on demand and then reused.
 pub(super) struct Queries {
     table: &'static str,
     host: Arc<dyn Host>,
-    /// The most time of a query, with its wait for a thread.
+    /// The timeout of a query, including its wait for a thread.
     time_max: Duration,
     /// One permit for each thread that may be used.
     permits: Arc<Semaphore>,
@@ -35,18 +35,18 @@ struct Shared {
     idle: Vec<mpsc::Sender<Job>>,
 }
 
-/// One query on its way to a thread.
+/// A query that is sent to a thread.
 struct Job {
     query: TableQuery,
     cancelled: Cancelled,
     store: Arc<dyn TableStore>,
     result: oneshot::Sender<Result<RowSet, TableError>>,
-    /// The sender of the thread, which is idle again after the query.
+    /// The thread's own sender, which it returns to `idle` after the query.
     thread: mpsc::Sender<Job>,
     permit: OwnedSemaphorePermit,
 }
 
-/// Ends a query whose caller has gone.
+/// Cancels a query when its caller drops the future.
 struct CancelOnDrop(Cancelled);
 
 impl Drop for CancelOnDrop {

@@ -85,7 +85,7 @@ impl CommandObserver {
         spans
     }
 
-    /// The spans that a peer has not kept. Only their durations are known, so they are centred in the wait for them.
+    /// Builds the spans that a peer has not exported. Only their durations are known, so they are centred in the wait.
     fn peer_spans(
         &self,
         parent: OpenSpan,

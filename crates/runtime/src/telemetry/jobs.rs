@@ -3,7 +3,7 @@ use std::time::Duration;
 use catga_core::TraceContext;
 use catga_telemetry::{NodeTracer, Span, Work};
 
-/// The span of an attempt at a delivery or a step that ends now; none if it is not kept.
+/// The span of a delivery attempt or a step attempt that ends now; none if it is not sampled.
 pub(crate) fn job_span(
     tracer: &NodeTracer,
     name: &str,

@@ -3,7 +3,7 @@ use std::time::Duration;
 
 use catga_journal::EntryTimes;
 
-/// What a command does or waits for, in the order in which it does so.
+/// The stages of a command, in order.
 ///
 /// The numbers are positions in the responses to peers, so a new stage needs a new field there.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -93,8 +93,8 @@ impl StageClock {
         Self { stages: Stages::default(), current: Stage::Admit, since_us: now.as_micros() as u64 }
     }
 
-    /// Ends the current stage at `now`. An earlier stage begins another attempt, and the time of the former one
-    /// becomes [`Stage::Retry`].
+    /// Ends the current stage at `now`. Entering an earlier stage starts a new attempt, and moves the time of the
+    /// previous attempt to [`Stage::Retry`].
     pub(super) fn enter(&mut self, stage: Stage, now: Duration) {
         let now_us = self.since_us.max(now.as_micros() as u64);
         self.stages.0[self.current as usize] += now_us - self.since_us;

@@ -18,7 +18,7 @@ pub(crate) struct Stopwatch {
     started: Duration,
     /// None without a collector.
     span: Option<OpenSpan>,
-    /// Used by one task, which holds it by shared references.
+    /// Never contended: one task uses it, through shared references.
     state: Mutex<State>,
 }
 
@@ -92,7 +92,7 @@ impl Stopwatch {
         self.lock().peer = stages.map(|stages| (peer.clone(), stages));
     }
 
-    /// The command begins a saga. It has no stages then, and may wait for long.
+    /// Marks the command as a saga, which has no stages and may take long.
     pub(crate) fn set_saga(&self) {
         self.lock().is_saga = true;
     }
@@ -109,7 +109,7 @@ impl Stopwatch {
     /// Ends the command of a peer, and adds its stages to the response.
     pub(crate) fn finish_for_peer(&self, response: &mut ForwardResponse, id: MessageId) {
         match response {
-            // The peer has asked again for a command that took long, and the first request reports it.
+            // The peer has repeated its request for a slow command. The first request reports the command.
             ForwardResponse::Completed(_) if !self.lock().has_run => self.lock().is_reported = true,
             ForwardResponse::Completed(answer) => {
                 let is_rejected = answer.outcome.refused;
