@@ -21,7 +21,7 @@ pub fn operator_token() -> Result<Option<String>, String> {
         .to_owned())
 }
 
-/// Where a command has found a token.
+/// The source of an admin token.
 pub(crate) enum TokenSource {
     /// `ADMIN_TOKEN`, or its setting.
     Variable,

@@ -6,7 +6,7 @@ use clap::builder::StyledStr;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{ArgMatches, Parser};
 
-/// The options that many commands have, each with a value as an example.
+/// The options that many subcommands have, each with an example value.
 const OF_COMMANDS: [(&str, &str); 3] =
     [("-o", "json"), ("--output", "json"), ("--at", "localhost:5001")];
 

@@ -89,8 +89,8 @@ pub(crate) fn list(dir: &Path, output: Output) -> Done {
     Ok(backups.values().all(Result::is_ok))
 }
 
-/// Creates the data directory `into` of a new node from a backup, and prints how to start the node. `to` is the
-/// kind of the servers that get the journal.
+/// Creates the data directory `into` of a new node from a backup, and prints how to start the node. `to` names the
+/// kind of servers that store the restored journal.
 pub(crate) async fn restore(
     program: &Program,
     (from, which): (&Path, Which),

@@ -46,23 +46,23 @@ pub enum Command {
         #[command(flatten)]
         output: Output,
     },
-    /// Show the dead letters of a subscriber, the events that it could not process, and deliver them again.
+    /// Show, retry and discard the dead letters of a subscriber: the events that it could not process.
     Letters {
         /// The name of the subscriber.
         subscriber: String,
-        /// The node that is asked; any of them.
+        /// The address of any node of the cluster.
         #[arg(long, global = true, default_value = "http://localhost:5001")]
         at: String,
         /// The format of the result.
         #[command(flatten)]
         output: Output,
-        /// What is done; their causes are counted by default.
+        /// What to do; the default is to count the dead letters by cause.
         #[command(subcommand)]
         command: Option<LettersCommand>,
     },
     /// Show, cancel and repair sagas, or check that this program can continue them.
     Sagas {
-        /// The node that is asked.
+        /// The node to ask.
         #[command(flatten)]
         target: Target,
         /// What to do.
@@ -71,7 +71,7 @@ pub enum Command {
     },
     /// Show, retry and discard the sends that have not run.
     Sends {
-        /// The node that is asked.
+        /// The node to ask.
         #[command(flatten)]
         target: Target,
         /// What to do.
@@ -80,7 +80,7 @@ pub enum Command {
     },
     /// List the schedules, or remove one of a former release.
     Schedules {
-        /// The node that is asked.
+        /// The node to ask.
         #[command(flatten)]
         target: Target,
         /// What to do.
@@ -89,13 +89,13 @@ pub enum Command {
     },
     /// Erase the personal data of people.
     People {
-        /// The node that does it; for `rotate` the leader.
+        /// The address of any node of the cluster; for `rotate`, of the leader.
         #[arg(long, global = true, default_value = "http://localhost:5001")]
         at: String,
         /// The format of the result.
         #[command(flatten)]
         output: Output,
-        /// What is done.
+        /// What to do.
         #[command(subcommand)]
         command: PeopleCommand,
     },
@@ -138,8 +138,8 @@ pub enum Command {
         /// The backup to restore: `latest`, or a number that `backups` shows.
         #[arg(long, default_value = "latest")]
         which: Which,
-        /// Make it the journal on the servers that the variables of the nodes name, such as Nats__Url or
-        /// Postgres__Connection, and Catga__App. This ends their current journal, whose nodes stop.
+        /// Restore the journal to the servers that the nodes' variables name, such as Nats__Url or
+        /// Postgres__Connection, and Catga__App. This ends the current journal on those servers and stops its nodes.
         #[arg(long, value_parser = ["nats", "postgres"], ignore_case = true)]
         to: Option<String>,
         /// The format of the result.
@@ -150,7 +150,7 @@ pub enum Command {
     ///
     /// They repeat what they did after the backup. Do not resume a copy for tests.
     Resume {
-        /// The node that is asked.
+        /// The node to ask.
         #[command(flatten)]
         target: Target,
     },
@@ -167,18 +167,18 @@ pub enum Command {
         /// The directory [default: DATA_DIR].
         dir: Option<PathBuf>,
     },
-    /// Print what a node had read and its store had lost when the node stopped, one line of JSON for each effect.
+    /// Print the effects that a stopped node had read but its store has lost, one line of JSON for each.
     LostEntries {
         /// The directory of the node [default: DATA_DIR].
         dir: Option<PathBuf>,
     },
     /// Check that this program can read all recorded events, or take samples of them for its tests.
     Events {
-        /// What is done.
+        /// What to do.
         #[command(subcommand)]
         command: EventsCommand,
     },
-    /// Make a CA and certificates for nodes, to try TLS out: for development alone.
+    /// Create a CA and node certificates to try out TLS, for development only.
     ///
     /// They are valid for 30 days. The key of the CA is deleted unless `--keep-ca-key` is set. In production,
     /// use certificates of your own CA.
@@ -234,9 +234,9 @@ impl Command {
     /// Runs the command for `program`. Errors are written to standard error.
     ///
     /// # Cancel safety
-    /// Dropping the future leaves open whether a node has done what was requested.
+    /// After dropping the future, a node may or may not have executed the request.
     pub fn run(self, program: &Program) -> Pin<Box<dyn Future<Output = ExitCode> + '_>> {
-        // Boxed, so that this crate compiles it, and not each program again.
+        // Boxed, so that it is compiled once in this crate and not in each program.
         Box::pin(async move {
             let done = self.perform(program).await;
             if program.report(done) { ExitCode::SUCCESS } else { ExitCode::FAILURE }

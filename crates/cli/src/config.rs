@@ -20,8 +20,8 @@ static VARIABLES: Mutex<Option<Environment>> = Mutex::new(None);
 pub enum ConfigCommand {
     /// Check the configuration, and show each value with its origin. Secrets are hidden.
     ///
-    /// Run it with the environment and the working directory of the node. A setting that no source sets has the value
-    /// that the program gives to its builder, or else the built-in one.
+    /// Run it with the environment and the working directory of the node. An unset setting has the value from the
+    /// program's builder, or else the built-in default.
     Print {
         /// The format of the result.
         #[command(flatten)]
@@ -30,7 +30,7 @@ pub enum ConfigCommand {
 }
 
 impl Program {
-    /// Names the loader of the program's configuration, so that `config print` checks and shows its sections and values.
+    /// Sets the loader of the program's configuration, which `config print` checks and shows.
     ///
     /// ```no_run
     /// # async fn example() -> catga::Result<()> {

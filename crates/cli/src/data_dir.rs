@@ -15,7 +15,7 @@ pub(crate) fn data_dirs() -> Result<PathBuf, VariableError> {
     Ok(config::variables().path("DATA_DIR")?.unwrap_or_else(|| DATA.into()))
 }
 
-/// The data directory `given`, or that of the node which the environment describes.
+/// The data directory `given`, or else the directory of the node that the environment describes.
 pub(crate) fn data_dir(given: Option<PathBuf>) -> Result<PathBuf, VariableError> {
     let variables = config::variables();
     if let Some(dir) = given.map_or_else(|| variables.path("DATA_DIR"), |dir| Ok(Some(dir)))? {
@@ -28,7 +28,7 @@ pub(crate) fn data_dir(given: Option<PathBuf>) -> Result<PathBuf, VariableError>
     let others = fs::read_dir(DATA).into_iter().flatten().flatten().map(|entry| entry.path());
     let mut nodes = others.filter(|dir| dir.join("identity").exists());
     match (first.exists(), nodes.next(), nodes.next()) {
-        // The only node that has its data there.
+        // Exactly one node has a directory under `data`.
         (false, Some(only), None) => Ok(only),
         _ => Ok(first),
     }

@@ -56,7 +56,7 @@ pub(crate) async fn run(program: &Program, arguments: Enroll) -> Done {
     let call = Call::post(JoinRequest::PATH, request.command());
     let answer = NodeApi::new(&at, TIMEOUT).await?.send(&call).await?;
     let answer = match expect(answer, StatusCode::OK) {
-        // The id of a program with one of its own cannot be wrong.
+        // A cluster id that the program has set itself cannot be wrong.
         Err(why) if program.cluster.is_none() && why == EnrolmentError::NotSigned.to_string() => {
             Err(format!(
                 "{why}; it was signed for the cluster `{cluster}`: set CLUSTER_ID as on the nodes"
@@ -79,8 +79,7 @@ pub(crate) async fn run(program: &Program, arguments: Enroll) -> Done {
     Ok(true)
 }
 
-/// The request for a certificate. Its key is written to `key` first, or read from there after an attempt without a
-/// response.
+/// Builds the request for a certificate. Writes a new key to `key`, or reuses the key of an earlier attempt.
 fn request(
     token: &JoinToken,
     cluster: &str,

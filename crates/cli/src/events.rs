@@ -1,4 +1,4 @@
-//! Whether a program can read a history, and samples of its events for tests.
+//! Checks that a program can read a history, and samples its events for tests.
 
 use std::collections::BTreeSet;
 use std::io::{self, BufWriter, Write};
@@ -12,12 +12,11 @@ use crate::data_dir::data_dir;
 use crate::output::table;
 use crate::{Done, Output, OutputFormat, Program};
 
-/// What is done with recorded events.
+/// The commands for recorded events.
 #[derive(Debug, Subcommand)]
 #[non_exhaustive]
 pub enum EventsCommand {
-    /// Read every event with the types of this program, and name those that it cannot read. The exit code is 1 if
-    /// there are any.
+    /// Read every event with the types of this program, and list the unreadable events. If any, the exit code is 1.
     Check {
         /// A data directory that no node uses, or a directory of backups [default: DATA_DIR].
         #[arg(value_name = "DIR|BACKUP_DIR")]
@@ -25,16 +24,15 @@ pub enum EventsCommand {
         /// Which backup: `latest`, the default, or a number that `backups` shows.
         #[arg(long)]
         which: Option<Which>,
-        /// Instead, name each projection and table that would differ if it were folded without the earlier events
-        /// of the streams that have ended or begun again. The exit code is 1 unless all are the same.
+        /// Instead, list each projection and table that would differ if rebuilt without the earlier events of ended or
+        /// restarted streams. The exit code is 1 unless all are the same.
         #[arg(long)]
         without_ended: bool,
         /// The format of the result.
         #[command(flatten)]
         output: Output,
     },
-    /// Write one event of each name and version to a file, with which the tests of the program check that it can
-    /// still read them.
+    /// Write one event of each name and version to a file, so that tests can check that the program reads them.
     ///
     /// Existing files are kept. The files contain real data: look at them before you commit them.
     Sample {
@@ -94,7 +92,7 @@ fn check(dir: &Path, which: Option<Which>, readers: &EventReaders, output: Outpu
         Ok(())
     });
     let check = match checked {
-        // The reader of standard output has seen enough, but the events are unreadable all the same.
+        // The reader has closed the pipe, but an unreadable event was found, so the check fails.
         Err(error) if is_broken_pipe(error.io()) => return Ok(false),
         checked => checked?,
     };

@@ -1,4 +1,4 @@
-//! The events that a subscriber could not process.
+//! Shows, retries and discards the dead letters of a subscriber.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -19,32 +19,32 @@ use crate::{Done, Output};
 /// How long a node may take to answer.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The wait between two looks at the dead letters that are retried.
+/// The interval at which retried dead letters are polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// How long a retry may take: all attempts of one event with the waits between them.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// What is done with the dead letters.
+/// The commands for dead letters.
 #[derive(Clone, Debug, Subcommand)]
 #[non_exhaustive]
 pub enum LettersCommand {
-    /// Count them by their causes; the default.
+    /// Count the dead letters by cause; the default.
     Causes,
-    /// Show each of them.
+    /// List the dead letters.
     List,
-    /// Deliver them again: one alone first, and then the others. Stops when one fails again.
+    /// Retry dead letters: one first, and then the rest. Stops when one fails again.
     Retry {
         /// Only these events, as `list` shows them.
         events: Vec<String>,
-        /// Only those whose cause contains this text.
+        /// Only the dead letters whose cause contains this text.
         #[arg(long, conflicts_with = "events")]
         cause: Option<String>,
-        /// How many a second.
+        /// The maximum number of retries per second.
         #[arg(long, default_value = "10", value_parser = clap::value_parser!(u32).range(1..=1000))]
         rate: u32,
     },
-    /// Discard them. The events that wait behind them are delivered.
+    /// Discard dead letters. The events that wait behind them are then delivered.
     Discard {
         /// The events, as `list` shows them.
         #[arg(required = true)]
@@ -107,7 +107,7 @@ struct Queue<'a> {
     data_dirs: &'a Path,
 }
 
-/// How a dead letter is after a retry.
+/// The state of a dead letter after a retry request.
 #[derive(Debug, PartialEq)]
 enum Retried {
     Waiting,
@@ -141,7 +141,7 @@ impl Queue<'_> {
         for (number, letter) in letters.into_iter().enumerate() {
             self.change(Call::post(format!("{}/{}/retry", self.path, letter.event), &())).await?;
             waiting.push(letter);
-            // The first one alone, to see whether the cause is gone.
+            // Wait for the first retry alone, to see whether the cause is gone.
             let room = if number == 0 { 0 } else { rate as usize };
             failed = self.settle(&mut waiting, &mut delivered, room).await?;
             if failed.is_some() {
@@ -199,7 +199,7 @@ impl Queue<'_> {
     }
 }
 
-/// Compares a dead letter, as it was before its retry, with those there are now.
+/// Derives the state of a retry from the dead letter before it and the current dead letters.
 fn state(letter: &DeadLetter, now: &[DeadLetter]) -> Retried {
     match now.iter().find(|now| now.event == letter.event) {
         None => Retried::Delivered,
@@ -208,7 +208,7 @@ fn state(letter: &DeadLetter, now: &[DeadLetter]) -> Retried {
     }
 }
 
-/// The letters of `events`, or those of `cause`, or all.
+/// Selects the dead letters by `events`, else by `cause`, else all of them.
 fn choose(
     letters: &[DeadLetter],
     events: &[String],

@@ -45,7 +45,7 @@ impl NodeApi {
             RequestError::NotConnected(error) if is_not_tls(&error) => {
                 format!("{}: the server there does not use TLS; use http:// in place of https://", self.at)
             }
-            // How rustls reports a failed handshake.
+            // rustls reports a failed handshake as `InvalidData`.
             RequestError::NotConnected(error) if error.kind() == io::ErrorKind::InvalidData => format!(
                 "{}: {error}; check that the node serves HTTPS, and set SSL_CERT_FILE to the file of its CA",
                 self.at
@@ -80,7 +80,7 @@ impl NodeApi {
         answer.json().ok_or_else(|| rejection(&answer))
     }
 
-    /// The response to `/cluster/status`, and whether it has needed the admin token, as a server with callers does.
+    /// The response to `/cluster/status`, and whether it required the admin token, as on a server with authentication.
     pub(crate) async fn read_status(&mut self) -> Result<(Answer, bool), String> {
         let call = Call::get("/cluster/status");
         let answer = self.send(&call).await?;

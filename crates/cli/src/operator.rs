@@ -18,7 +18,7 @@ use crate::node::{NodeApi, expect};
 use crate::output::{printable, quoted, table_of};
 use crate::{Done, Output};
 
-/// Longer than the deadlines of a node for a read and a write.
+/// The request timeout. It exceeds a node's deadlines for a read and a write.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The node that a command asks, and the format of the result.
@@ -34,10 +34,10 @@ pub struct Target {
 /// The part of a list that is shown.
 #[derive(Debug, Args)]
 pub struct Paging {
-    /// Where to begin, as the former page says.
+    /// Where to begin, as printed after the previous page.
     #[arg(long, allow_hyphen_values = true)]
     from: Option<String>,
-    /// The most items.
+    /// The maximum number of items.
     #[arg(long, default_value = "100", value_parser = clap::value_parser!(u16).range(1..=1000))]
     limit: u16,
 }
@@ -110,7 +110,7 @@ impl Operator {
     }
 }
 
-/// A segment of a path, or the value of a parameter.
+/// Percent-encodes a path segment or a query value.
 pub(crate) fn encoded(text: &str) -> impl Display {
     utf8_percent_encode(text, NON_ALPHANUMERIC)
 }

@@ -1,4 +1,4 @@
-//! Personal data that is erased.
+//! Erases personal data, and rotates its keys.
 
 use std::path::Path;
 use std::time::Duration;

@@ -75,7 +75,7 @@ impl Program {
         Self { name, cluster: None, readers: None, rehearser: None, loader: None, command }
     }
 
-    /// Names the types with which the program reads its events, for the command `events check`.
+    /// Sets the types with which the program reads its events, for the command `events check`.
     ///
     /// ```no_run
     /// # use catga::prelude::*;
@@ -103,8 +103,8 @@ impl Program {
         self
     }
 
-    /// Names the services of the program, for the command `sagas check`. That command replaces the backend and the
-    /// name of the builder. It constructs the services, and runs no step, send, schedule or subscriber.
+    /// Sets the builder with the program's services, for the command `sagas check`. That command replaces the backend
+    /// and the name of the builder. It constructs the services, and runs no step, send, schedule or subscriber.
     ///
     /// ```no_run
     /// fn builder() -> catga::Builder {
@@ -151,7 +151,7 @@ impl Program {
     /// Runs the command in the arguments of the process.
     ///
     /// # Cancel safety
-    /// Dropping the future leaves open whether a node has done what was requested.
+    /// After dropping the future, a node may or may not have executed the request.
     pub async fn run(&self) -> ExitCode {
         if self.perform().await { ExitCode::SUCCESS } else { ExitCode::FAILURE }
     }
@@ -159,7 +159,7 @@ impl Program {
     /// Does the same as the function [`run_operator_command`], for this program.
     ///
     /// # Cancel safety
-    /// As of [`run`](Self::run).
+    /// The same as for [`run`](Self::run).
     pub async fn run_operator_command(&self) {
         let Some(first) = env::args_os().nth(1) else { return };
         let names_command = |command: &clap::Command| command.get_name() == first;
@@ -170,7 +170,7 @@ impl Program {
     }
 
     fn perform(&self) -> Pin<Box<dyn Future<Output = bool> + '_>> {
-        // Boxed, so that this crate compiles it, and not each program again.
+        // Boxed, so that it is compiled once in this crate and not in each program.
         Box::pin(async {
             let done = match parse_arguments::<Arguments>().command {
                 AnyCommand::Operator(command) => command.perform(self).await,
@@ -183,7 +183,7 @@ impl Program {
         })
     }
 
-    /// Writes an error to standard error; true if there is none.
+    /// Writes any error to standard error. Returns true if the command has succeeded.
     pub(crate) fn report(&self, done: Done) -> bool {
         done.unwrap_or_else(|error| {
             // The reader of standard output, such as `head`, has closed the pipe.
@@ -223,7 +223,7 @@ fn is_broken_pipe(error: &(dyn Error + 'static)) -> bool {
 /// ```
 ///
 /// # Cancel safety
-/// As of [`Program::run`].
+/// The same as for [`Program::run`].
 pub async fn run_operator_command() {
     Program::from_env().run_operator_command().await;
 }

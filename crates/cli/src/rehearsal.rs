@@ -1,4 +1,4 @@
-//! Whether a program can continue the sagas and sends of a backup.
+//! Checks that a program can continue the sagas and sends of a backup.
 
 use std::fmt;
 use std::path::PathBuf;

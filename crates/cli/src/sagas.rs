@@ -17,20 +17,20 @@ use crate::operator::{Operator, Page, Paging, Target, encoded};
 use crate::output::{lines_of, table_of};
 use crate::{Done, Program, rehearsal};
 
-/// What is done with sagas.
+/// The commands for sagas.
 #[derive(Debug, Subcommand)]
 #[non_exhaustive]
 pub enum SagasCommand {
     /// List the sagas that have not ended.
     List {
-        /// Only those that are `running`, `waiting`, `paused`, `compensating` or `stuck`.
+        /// Only the sagas in this state: `running`, `waiting`, `paused`, `compensating` or `stuck`.
         #[arg(long)]
         state: Option<String>,
         /// The page.
         #[command(flatten)]
         paging: Paging,
     },
-    /// Show the state, the steps and the answer of a saga, also of one that has ended.
+    /// Show the state, the steps and the answer of a saga, even after it has ended.
     Status(SagaName),
     /// Stop a saga that has not answered, and compensate its steps.
     Cancel {
@@ -43,12 +43,12 @@ pub enum SagasCommand {
     },
     /// Let a paused or stuck saga try again.
     Retry(Selection),
-    /// Go on without what blocks a saga.
+    /// Skip the step or the compensation that blocks a saga.
     ///
     /// A stuck compensation never runs. A failing step ends with the fault `step-timed-out`. A command whose input
     /// has changed runs in addition to the recorded one.
     Skip(Selection),
-    /// Let a recorded step stand for the one with another input that a new release asks for.
+    /// Accept a new release's changed input or name as a match for the recorded step.
     Accept(Selection),
     /// Run another command in place of the compensation at which a saga is stuck.
     Replace {
@@ -99,7 +99,7 @@ pub struct Selection {
     /// Its key, as `list` shows it.
     #[arg(required_unless_present = "all_paused", value_parser = NonEmptyStringValueParser::new())]
     key: Option<String>,
-    /// All paused sagas of the command; with --principal only those of that caller.
+    /// All paused sagas of the command; with --principal, only that caller's sagas.
     #[arg(long, conflicts_with = "key")]
     all_paused: bool,
     /// The caller to whom the key belongs, if `list` shows one.
@@ -194,7 +194,7 @@ impl Selection {
         target.change(saga.call(request), &format!("recorded `{request}` for {saga}")).await
     }
 
-    /// Goes on after a saga to which the request does not apply, and stops at any other error.
+    /// Repairs all paused sagas. Skips a saga to which the request does not apply, and stops at other errors.
     async fn repair_all(&self, request: &str, target: &Target) -> Done {
         let mut node = target.connect().await?;
         let sagas = self.paused(&mut node).await?;

@@ -1,4 +1,4 @@
-//! The schedules that a leader has recorded.
+//! Lists and removes recorded schedules.
 
 use clap::Subcommand;
 use clap::builder::NonEmptyStringValueParser;
@@ -7,11 +7,11 @@ use crate::Done;
 use crate::client::Call;
 use crate::operator::{Target, encoded};
 
-/// What is done with schedules.
+/// The commands for schedules.
 #[derive(Debug, Subcommand)]
 #[non_exhaustive]
 pub enum SchedulesCommand {
-    /// List the schedules. One that the node does not have has no next occurrence.
+    /// List the schedules. A schedule that the node's program lacks shows no next occurrence.
     List,
     /// Remove a schedule that the program does not have any more.
     Remove {

@@ -1,4 +1,4 @@
-//! The sends that have not run.
+//! Shows, retries and discards the sends that have not run.
 
 use clap::Subcommand;
 use clap::builder::NonEmptyStringValueParser;
@@ -8,13 +8,13 @@ use crate::client::Call;
 use crate::operator::{Paging, Target, encoded};
 use crate::output::lines_of;
 
-/// What is done with sends.
+/// The commands for sends.
 #[derive(Debug, Subcommand)]
 #[non_exhaustive]
 pub enum SendsCommand {
     /// List the sends that wait, and the dead letters, which are never due.
     List {
-        /// Only those that are not retried any more.
+        /// Only the dead letters, which are no longer retried.
         #[arg(long)]
         dead_letters: bool,
         /// The page.
@@ -27,7 +27,7 @@ pub enum SendsCommand {
         #[arg(value_parser = NonEmptyStringValueParser::new())]
         name: String,
     },
-    /// Run a send that has failed now.
+    /// Retry a failed send immediately.
     Retry {
         /// Its name, as `list` shows it.
         #[arg(value_parser = NonEmptyStringValueParser::new())]

@@ -43,7 +43,7 @@ impl Status {
     /// a credential gets `ADMIN_TOKEN`.
     ///
     /// # Cancel safety
-    /// Nothing is lost.
+    /// Cancel safe: the request only reads.
     pub async fn of(address: SocketAddr) -> Option<Self> {
         let mut client = Client::new(vec![address]).timeout(STATUS_TIMEOUT);
         let call = Call::get("/cluster/status");
