@@ -5,7 +5,7 @@ use percent_encoding::{AsciiSet, CONTROLS, percent_decode_str, utf8_percent_enco
 
 use crate::BrokerMessage;
 
-/// What a value is escaped for where headers are lines of text, as in the HTTP binding of CloudEvents.
+/// The characters that are percent-encoded in text headers, as in the HTTP binding of CloudEvents.
 const ESCAPED: &AsciiSet = &CONTROLS.add(b' ').add(b'"').add(b'%');
 
 const CONTENT_TYPE: &str = "content-type";
@@ -15,7 +15,7 @@ const DATA_CONTENT_TYPE: &str = "datacontenttype";
 /// [CloudEvents binding](https://github.com/cloudevents/spec/tree/main/cloudevents/bindings).
 #[derive(Clone, Copy, Debug)]
 pub struct Binding {
-    /// The prefixes of attributes. The first one is written.
+    /// The prefixes of attribute headers. All are accepted, and the first is used for writing.
     prefixes: &'static [&'static str],
     /// The header of the id; none if the broker has fields for the id and the content type.
     id: Option<&'static str>,

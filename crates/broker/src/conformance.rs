@@ -19,7 +19,7 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(60);
 const KEYS: usize = 8;
 const ROUNDS: usize = 4;
 
-/// A destination, and the source that gets its messages. Both are empty.
+/// An empty destination and the source that receives its messages.
 pub struct Subject<'h> {
     host: &'h dyn Host,
     destination: Box<dyn Destination>,
@@ -28,7 +28,7 @@ pub struct Subject<'h> {
 }
 
 impl<'h> Subject<'h> {
-    /// The messages of the suite have the route `checked`.
+    /// Creates a subject. The messages of the suite have the route `checked`.
     pub fn new(
         host: &'h dyn Host,
         destination: impl Destination,
@@ -37,7 +37,7 @@ impl<'h> Subject<'h> {
         Self { host, destination: Box::new(destination), source: source.into(), too_large: None }
     }
 
-    /// Also checks that a body of so many bytes is rejected.
+    /// Also checks that a body of this size is rejected.
     #[must_use]
     pub fn with_too_large(self, bytes: usize) -> Self {
         Self { too_large: Some(bytes), ..self }
@@ -49,7 +49,7 @@ impl<'h> Subject<'h> {
             .unwrap_or_else(|_| panic!("{rule}: timed out"))
     }
 
-    /// Publishes as an outbox does, again after an outage. Returns the ids of the rejected messages.
+    /// Publishes as an outbox does, with retries after an outage. Returns the ids of the rejected messages.
     async fn publish(&self, mut messages: Vec<BrokerMessage>) -> Vec<String> {
         let (mut rejected, mut outage) = (Vec::new(), None);
         for _ in 0..3 {
@@ -101,7 +101,7 @@ pub async fn suite(subject: &Subject<'_>) {
 }
 
 fn message(key: usize, round: usize) -> BrokerMessage {
-    // With what NATS does not allow in a subject or a header.
+    // Includes characters that NATS does not allow in a subject or a header.
     let (id, key) = (format!("{key}-{round}"), format!("kéy {key}.*>%2F"));
     let attributes = [("id", &*id), ("subject", &key), ("type", "checked"), ("note", " a\r\n\"b")];
     BrokerMessage {
@@ -140,7 +140,7 @@ async fn check_queue(subject: &Subject<'_>, queue: &dyn Queue, count: usize) -> 
         let delivery = subject.within("queue 1", deliveries.next()).await;
         let delivery = delivery.expect("queue 1: it goes on").expect("queue 1");
         if received.contains(&delivery.message) {
-            // The broker's time for an acknowledgement may be short.
+            // A redelivery: the broker's acknowledgement timeout may be short.
             continue;
         }
         received.push(delivery.message);

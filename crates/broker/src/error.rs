@@ -1,8 +1,8 @@
 use std::fmt;
 
-/// The broker cannot be used now, whatever the message: it is down, refuses the user, or lacks the queue.
+/// The broker is unavailable for all messages: it is down, rejects the credentials, or lacks the queue.
 ///
-/// A bridge connects again until that ends. The text is shown to operators, and never has a password.
+/// A bridge reconnects until the broker is available. The text is shown to operators, and never has a password.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct Unavailable(String);
@@ -14,7 +14,7 @@ impl Unavailable {
         Self(reason.to_string())
     }
 
-    /// The error of a read from the offset `from` of a partition whose next message gets the lower offset `end`.
+    /// The error for a read at the offset `from`, which is beyond the partition's next offset `end`.
     #[cold]
     pub fn beyond_end(partition: impl fmt::Display, from: u64, end: u64) -> Self {
         Self(format!(

@@ -11,7 +11,7 @@ pub use self::queue::MemoryQueue;
 pub use self::topic::MemoryTopic;
 use crate::{BrokerMessage, PublishError, Publisher, Unavailable};
 
-/// The most bytes of a body, as Kafka and NATS have it by default.
+/// The maximum size of a body, which is the default of Kafka and NATS.
 const BODY_BYTES_MAX: usize = 1 << 20;
 
 /// A broker in memory, for tests of bridges. It keeps all messages. Clones are the same broker.
@@ -108,8 +108,8 @@ impl Connection {
         Ok(())
     }
 
-    /// Waits for the first message from the index `from` on that is not acknowledged. Returns its index, and how
-    /// many follow it.
+    /// Waits for the first unacknowledged message at or after the index `from`. Returns its index, the message, and
+    /// the number of later messages.
     async fn next(&self, from: usize) -> Result<(usize, BrokerMessage, usize), Unavailable> {
         let mut changes = self.broker.0.subscribe();
         loop {

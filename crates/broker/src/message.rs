@@ -16,8 +16,8 @@ use serde::de::DeserializeOwned;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct BrokerMessage {
-    /// The same in each repetition of the message. In a received message it is the attribute `id`, or else the
-    /// broker's own field for it.
+    /// The id, which is the same in each redelivery. In a received message it is the attribute `id`, or else the
+    /// broker's own id field.
     pub id: Option<String>,
     /// Messages with the same key are published in order. It is the key in Kafka, and the end of the subject in NATS.
     /// In a received message it is the key in Kafka, or else the attribute `subject`.
@@ -45,7 +45,7 @@ impl BrokerMessage {
         self.attributes.get(name).map(String::as_str)
     }
 
-    /// The header `name`, in any case.
+    /// The header `name`, ignoring case.
     pub fn header(&self, name: &str) -> Option<&str> {
         let found = self.headers.iter().find(|(header, _)| header.eq_ignore_ascii_case(name));
         found.map(|(_, value)| value.as_str())
@@ -54,7 +54,7 @@ impl BrokerMessage {
     /// Decodes the body as JSON, which may begin with a byte-order mark.
     ///
     /// # Errors
-    /// When the body is no `T`.
+    /// When the body does not decode as `T`.
     pub fn json<T: DeserializeOwned>(&self) -> serde_json::Result<T> {
         serde_json::from_slice(self.body.strip_prefix(b"\xef\xbb\xbf").unwrap_or(&self.body))
     }

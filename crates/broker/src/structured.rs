@@ -12,7 +12,7 @@ impl BrokerMessage {
         media_type(self.content_type.as_deref()).starts_with("application/cloudevents")
     }
 
-    /// The same CloudEvent in binary mode; none unless this is a valid one in structured mode and in JSON.
+    /// Converts a valid structured-mode JSON CloudEvent to binary mode; none for any other message.
     pub fn to_binary_mode(&self) -> Option<Self> {
         if media_type(self.content_type.as_deref()) != "application/cloudevents+json" {
             return None;
@@ -42,7 +42,7 @@ impl BrokerMessage {
     }
 }
 
-/// Without parameters, in lower case.
+/// The content type without parameters, in lower case.
 fn media_type(content_type: Option<&str>) -> String {
     content_type.and_then(|text| text.split(';').next()).unwrap_or_default().trim().to_lowercase()
 }
