@@ -1,10 +1,10 @@
 //! Bootstrap of a cluster: its first members agree on the initial membership.
 //!
-//! Each member introduces itself to all others. When all have answered, are new and were given the
-//! same members, the one with the lowest name writes the [initial membership](InitialMembership)
-//! and has the others write it. It initializes the cluster once that is durable on all of them. So
-//! a node that is in its own initial membership is a voter, whatever happened since. A node that
-//! finds a cluster whose initial membership does not contain it joins that cluster.
+//! Each member introduces itself to all others. When all have answered, are new and have the same configured members,
+//! the member with the lowest name writes the [initial membership](InitialMembership) and replicates it. It
+//! initializes the cluster once that is durable on all members. So a node that is in its own initial membership may
+//! assume that it is a voter. A node that finds a cluster whose initial membership does not contain it joins that
+//! cluster.
 //!
 //! A voter that lost its data has another id under the same name. It is rejected: its acknowledged
 //! entries are gone, and its vote could elect a leader that lacks them.

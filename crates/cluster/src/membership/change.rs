@@ -1,9 +1,9 @@
 //! Membership changes that an operator requests: promote a learner, remove a member, transfer the
 //! leadership.
 //!
-//! Any node accepts the request and repeats it until it is done. The leader makes one step for each
-//! request and keeps no state, so a new leader can continue at once. A change of voters takes two
-//! entries, of which the first is committed by majorities of both the old and the new voters.
+//! Any node accepts the request and retries it until the change is complete. The leader makes one step for each
+//! request and keeps no state, so a new leader can continue at once. A change of voters takes two entries, of which
+//! the first is committed by majorities of both the old and the new voters.
 
 #[cfg(test)]
 mod fuzz;
@@ -42,8 +42,8 @@ struct Attempts {
 }
 
 impl MembershipChanger {
-    /// Makes `change` through the leader. Gives up after `timeout`, or when `no_quorum` gives a
-    /// reason why there can be no leader.
+    /// Makes `change` through the leader. Gives up after `timeout`, or when `no_quorum` reports
+    /// that the quorum is lost.
     ///
     /// # Errors
     /// See [`MembershipError`].
@@ -81,7 +81,7 @@ impl MembershipChanger {
         Err(MembershipError::Unfinished(Fault::new(code, message)))
     }
 
-    /// Attempts the next step of `change`; none if another one must follow.
+    /// Attempts the next step of `change`; none if another attempt is needed.
     async fn attempt(
         &self,
         change: &MembershipChange,
@@ -140,7 +140,7 @@ impl RaftLog {
         change: &'a MembershipChange,
         timeout: Duration,
     ) -> BoxFuture<'a, Result<(), MembershipError>> {
-        // Boxed, so that this crate compiles it, and not each program again.
+        // Boxed, so that it is compiled once here instead of in each application.
         Box::pin(async move {
             self.membership_changer().make(host, change, timeout, || self.unavailable()).await
         })

@@ -28,11 +28,10 @@ use crate::raft::leadership::leadership_confirmed;
 use crate::storage::disk_space::DiskSpace;
 use crate::{Address, LogId, Node, NodeId, Peer, Raft, Rt, Serve, Topic, TypeConfig};
 
-/// A learner that lacks more entries gets no vote yet: while it catches up, the others must be a
-/// quorum without it.
+/// The maximum lag, in entries, at which a learner is promoted. A lagging voter could stall the quorum.
 const LAG_MAX: u64 = 1024;
 
-/// Answers join requests, and adds the nodes where this one leads.
+/// Answers join requests. On the leader, it also adds the joining nodes.
 #[derive(Clone)]
 pub(crate) struct JoinHandler {
     raft: Raft,
@@ -69,7 +68,7 @@ impl JoinHandler {
         Ok(JoinAnswer::Retry)
     }
 
-    /// Makes one step according to `metrics`, which may be those of a deposed leader.
+    /// Makes one step according to `metrics`, which are stale if this leader was deposed.
     async fn step(
         &self,
         metrics: &RaftMetrics<TypeConfig>,
@@ -122,7 +121,7 @@ impl JoinHandler {
             None if was_member && self.may_be_committed(member_since).await? => {
                 return Ok(JoinAnswer::Removed);
             }
-            // Known members may have the address of another for a while, when both move.
+            // Only new nodes are checked: two members that both move may briefly have the same address.
             None => match members.nodes().find(|(_, other)| other.address == address) {
                 Some((_, other)) => {
                     return Ok(JoinAnswer::AddressTaken { owner: other.name.to_string() });
@@ -184,7 +183,7 @@ impl JoinHandler {
         (self.engine)().map_or(0, |engine| engine.supported)
     }
 
-    /// The log id of the membership in the local log; none if there is none.
+    /// The log id of the membership in the local log, if there is one.
     pub(crate) fn membership_log_id(&self) -> Option<LogId> {
         let metrics = self.raft.server_metrics();
         let metrics = metrics.borrow_watched();
@@ -200,8 +199,8 @@ impl JoinHandler {
     }
 }
 
-/// The last index of member `id` and that of its leader, if it lags too far behind for a vote. A
-/// member that the leader never reached lags entirely: as a voter it could block the quorum.
+/// The matched index of member `id` and the leader's last index, if the member lags too far to be promoted. A member
+/// that the leader never reached counts as lagging: as a voter it could block the quorum.
 pub(crate) fn lag(metrics: &RaftMetrics<TypeConfig>, id: NodeId) -> Option<(u64, u64)> {
     let last = metrics.last_log_index.unwrap_or_default();
     let has = metrics.replication.as_ref().and_then(|all| all.get(&id).cloned()).flatten();

@@ -25,8 +25,8 @@ use crate::{
 
 /// A node that its peers can reach; its journal is not open yet.
 ///
-/// Pass the peers' connections to [`transport`](Self::transport). The node stops with the last
-/// clone of that and of the journal.
+/// Pass the peers' connections to [`transport`](Self::transport). The node stops when the last
+/// clones of the transport and of the journal are dropped.
 pub struct Member {
     host: Arc<dyn Host>,
     options: MemberOptions,
@@ -49,7 +49,7 @@ impl Member {
         host: Arc<dyn Host>,
         options: MemberOptions,
     ) -> BoxFuture<'static, Result<Self, Fault>> {
-        // Boxed, so that this crate compiles it, and not each program again.
+        // Boxed, so that it is compiled once here instead of in each application.
         Box::pin(async move {
             run_on_thread(&host.clone(), Self::prepare_on_this_thread(host, options)).await
         })
@@ -104,8 +104,8 @@ impl Member {
         &self.dir
     }
 
-    /// Sets the handler of the topic [`Application`](crate::Topic::Application), once. Earlier
-    /// requests were rejected.
+    /// Sets the handler of the topic [`Application`](crate::Topic::Application), once. Requests are
+    /// rejected until then.
     pub fn serve(&self, handler: Arc<dyn Serve>) {
         self.router.set_application(handler);
     }
@@ -116,7 +116,7 @@ impl Member {
     /// The node may still be catching up when this returns.
     ///
     /// # Errors
-    /// When the data cannot be used, or as [`BootstrapError`](crate::BootstrapError) says.
+    /// When the data cannot be used, or on a [`BootstrapError`](crate::BootstrapError).
     ///
     /// # Cancel safety
     /// Dropping the future stops the node. An adopted initial membership stays.
@@ -135,7 +135,7 @@ impl Member {
             self.transport.connect_to(&options.members);
         }
         if has_log && self.bootstrap.initial().is_none() {
-            // It ran alone so far. As its only member it can now be joined.
+            // The node ran without peers so far. It becomes a cluster of one, which other nodes can join.
             let incarnation = dir.identity().incarnation;
             let (cluster, own) = (&options.cluster, &options.address);
             let version = options.data.replica.engine_version_max;
@@ -179,7 +179,7 @@ impl Member {
         Ok(replica)
     }
 
-    /// Joins the cluster with the log that is open here.
+    /// Joins the cluster with the opened log, and starts the membership monitor.
     async fn join(
         &self,
         replica: &Arc<Replica<RaftLog>>,
@@ -243,8 +243,8 @@ impl Member {
         joined
     }
 
-    /// Waits until a leader has added this node to the cluster. A node that belongs to it already (`has_log`)
-    /// waits without a limit: the others may need it.
+    /// Waits until a leader has added this node to the cluster. A former member (`has_log`) waits
+    /// without a timeout: the quorum may need its vote.
     async fn join_others(&self, join_client: &mut JoinClient, has_log: bool) -> Result<(), Fault> {
         let options = &self.options;
         tracing::info!(cluster = options.cluster, "joining the cluster");
@@ -270,7 +270,7 @@ impl Member {
     }
 }
 
-/// The local secret, if peers may prove it. It is generated only if no other secret was configured.
+/// The local secret, if peers may authenticate with it. It is generated only if no other secret was configured.
 fn local_secret(host: &dyn Host, options: &MemberOptions) -> Result<Option<Secret>, Fault> {
     let Some(local) = &options.local_secret else { return Ok(None) };
     let found = match &options.secret {

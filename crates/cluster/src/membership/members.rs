@@ -16,7 +16,7 @@ impl RaftLog {
         let members = metrics.membership_config.membership();
         // Without a quorum, no leader is confirmed.
         let has_quorum = !self.quorum.is_lost();
-        // Only the leader knows how far the others are.
+        // Only the leader knows the replication progress.
         let lags = |id: NodeId| metrics.replication.is_some() && lag(&metrics, id).is_some();
         let mut all: Vec<MemberStatus> = members
             .nodes()
@@ -33,7 +33,7 @@ impl RaftLog {
                 };
                 let leads = metrics.current_leader == Some(*id) && has_quorum;
                 let status = MemberStatus::new(node.name.clone(), state, leads)
-                    // A build that reports none supports the first.
+                    // A build that reports no engine version supports only the first version.
                     .with_engine_version(node.version.max(EngineVersions::FIRST))
                     .with_endpoint(format!("http://{address}"));
                 let is_voter = members.voter_ids().any(|voter| voter == *id);

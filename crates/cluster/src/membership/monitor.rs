@@ -21,8 +21,8 @@ use crate::{DataDir, Raft, Rt};
 /// How often a node asks the leader.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// After so many checks in a row with a full disk, a leader transfers its leadership. By then each
-/// other node has reported whether it has space.
+/// A leader transfers its leadership after this many consecutive checks with a full disk. By then
+/// every other node has reported whether it has space.
 const FULL_DISK_CHECKS: u32 = 3;
 
 /// Monitors the membership of one node.

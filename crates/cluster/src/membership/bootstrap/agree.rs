@@ -24,10 +24,10 @@ const LOG_INTERVAL: Duration = Duration::from_secs(5);
 /// How long a member may reject this node: its former process may still hold the port for a moment.
 const REJECTED_MAX: Duration = Duration::from_secs(3);
 
-/// Takes part in the bootstrap until this node has the initial membership. The node that
-/// initializes the cluster also waits until all others have it. A node whose `own` address is not
-/// among the members waits for them to bootstrap. Waits up to `wait_max` for missing members, but
-/// not at all if this node `has_log`: they had the initial membership by then.
+/// Takes part in the bootstrap until this node has the initial membership. The node that initializes the cluster also
+/// waits until all others have it. A node whose `own` address is not among the members waits for them to bootstrap.
+/// Waits up to `wait_max` for missing members, but not at all if this node `has_log`: all members stored the initial
+/// membership before the log began.
 ///
 /// # Errors
 /// See [`BootstrapError`].
@@ -130,7 +130,7 @@ fn add(
     }
 }
 
-/// Sends the introduction to the member at `address`; returns its own.
+/// Sends the introduction to the member at `address`; returns that member's introduction.
 async fn introduce(
     peers: &dyn Peers,
     address: &str,
@@ -154,7 +154,7 @@ async fn introduce(
     }
 }
 
-/// Has all other members write the initial membership; returns those that have not.
+/// Sends the initial membership to all other members; returns the members that have not stored it.
 async fn replicate(peers: &dyn Peers, initial: &InitialMembership) -> Vec<MissingMember> {
     let message = messages::adopt(initial);
     let others = initial.members.values().skip(1).map(|member| {
@@ -180,7 +180,7 @@ async fn replicate(peers: &dyn Peers, initial: &InitialMembership) -> Vec<Missin
 struct MissingMember {
     address: String,
     why: String,
-    /// It is up, and the connection was rejected.
+    /// The member is up, but the handshake was rejected.
     rejected: bool,
 }
 

@@ -30,11 +30,11 @@ pub struct InitialMembership {
 pub struct FirstMember {
     /// Its Raft id.
     pub id: NodeId,
-    /// Its data directory.
+    /// The id of its data directory.
     pub store: StoreId,
     /// Its address.
     pub address: String,
-    /// The newest engine version that it supported then.
+    /// The newest engine version that it supported at the bootstrap.
     pub version: u32,
 }
 

@@ -3,7 +3,7 @@ use bytes::Bytes;
 use super::initial_membership::{InitialMembership, InitialMembershipRecord};
 use crate::transport::wire::{self, MessageKind, WireError};
 
-/// The introduction of a node, which asks for that of its receiver.
+/// A node's bootstrap state. The receiver answers with its own introduction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Introduction {
     /// The configured members, sorted.

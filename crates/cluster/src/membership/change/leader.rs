@@ -30,7 +30,7 @@ impl MembershipChanger {
         }
     }
 
-    /// Makes one step according to `metrics`, which may be those of a deposed leader.
+    /// Makes one step according to `metrics`, which are stale if this leader was deposed.
     async fn step_with(
         &self,
         metrics: &RaftMetrics<TypeConfig>,
@@ -69,7 +69,7 @@ impl MembershipChanger {
                 let why = format!("{name} is not a voter and cannot lead: promote it first");
                 return StepOutcome::Rejected { why };
             }
-            // It would transfer the leadership again, to any other member.
+            // A leader with a full disk would transfer the leadership away again.
             MembershipChange::Lead(name) if self.full_peers.contains(id) => {
                 let why = format!("the disk of {name} is full: free some space there first");
                 return StepOutcome::Rejected { why };
@@ -109,7 +109,7 @@ impl MembershipChanger {
         }
     }
 
-    /// Why the cluster needs the voter `id`, if it does.
+    /// Why the voter `id` cannot be removed; none if it can.
     fn reason_to_keep(
         &self,
         metrics: &RaftMetrics<TypeConfig>,
@@ -147,8 +147,7 @@ impl MembershipChanger {
         LeadershipTransfer { raft: &self.raft, peers: &*self.peers, timeout: self.transfer_timeout }
     }
 
-    /// Transfers the leadership to a voter with disk space, if there is one, since this node has
-    /// none.
+    /// Transfers the leadership to a voter with disk space, if there is one. Called when the local disk is full.
     pub(crate) async fn yield_leadership(&self) {
         match self.leadership_transfer().run(|id| !self.full_peers.contains(id)).await {
             Ok(TransferOutcome::Transferred(to)) => {

@@ -1,4 +1,4 @@
-//! Requests to join the cluster, and later to learn whether this node is still a member.
+//! Sends join requests: first to join the cluster, later to check that this node is still a member.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -14,9 +14,8 @@ use crate::{Address, BootstrapError, LogId, Peer, PeerTransport, Peers, Recipien
 /// How long a node may take to answer if there is no link to it yet.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// How long to wait for an answer of a leader among the members in the log, before this node also
-/// asks the configured addresses. Longer than an election and the first contact with the new
-/// leader.
+/// How long the membership may stay unconfirmed before this node also asks the configured
+/// addresses. Longer than an election and the first contact with the new leader.
 const LEADER_SILENCE_MAX: Duration = Duration::from_secs(4);
 
 /// The role of a node that has joined.
@@ -38,23 +37,23 @@ pub(crate) struct JoinClient {
     /// The configured addresses of other nodes.
     configured: BTreeSet<Address>,
     handler: JoinHandler,
-    /// The addresses that this node keeps links to, and asks.
+    /// The addresses that this node keeps links to and sends its requests to.
     linked: BTreeSet<Address>,
     requests: usize,
     leader: Option<Address>,
     /// When a leader last confirmed the membership, or when this client started.
     confirmed_at: Duration,
-    /// When a leader last made a step for this node, or when it began to ask.
+    /// When a leader last made a step for this node, or when `join` was called.
     progress_at: Duration,
-    /// This node is or was a member: a leader that does not know it has removed it.
+    /// True if this node is or was a member. If the leader does not know it, it was removed.
     was_member: bool,
-    /// The log id of the membership that its own log has; none once a leader confirmed it.
+    /// The log id of the membership in the local log; none once a leader confirmed it.
     member_since: Option<LogId>,
 }
 
 impl JoinClient {
-    /// Creates the client of the node `me` at `address`, which was `configured` with other
-    /// addresses and has links to `linked`. It may be an `initial_member` of the cluster.
+    /// Creates the client of node `me` at `address`. `configured` are the addresses to fall back
+    /// on, and `linked` are the addresses that already have links.
     pub(crate) fn new(
         host: Arc<dyn Host>,
         transport: PeerTransport,
@@ -97,12 +96,12 @@ impl JoinClient {
         self.linked = wanted;
     }
 
-    /// The current members and the leader that was named last. Without an answer from them, also
-    /// the configured addresses: this node may have been removed, and all members it knows may be
-    /// gone.
+    /// The addresses to link to: the current members and the last reported leader. While the
+    /// membership is unconfirmed, also the configured addresses: this node may have been removed,
+    /// and all members that it knows may be gone.
     ///
-    /// A connection to a configured address stays while the stored address of a member has none:
-    /// that member may have moved there, and has not stored its new address yet.
+    /// Connections to configured addresses are kept while a member is unreachable at its stored
+    /// address: the member may have moved to one of them.
     fn wanted_links(&self) -> BTreeSet<Address> {
         let mut wanted = self.handler.member_addresses();
         let is_connected = |address: &Address| {
@@ -221,9 +220,8 @@ impl JoinClient {
         JoinAnswer::read(answer).map_err(|error| error.to_string())
     }
 
-    /// The node to ask next; none for this node itself. This is the leader that was named last;
-    /// otherwise, by turns, the leader that this node knows and one of the linked addresses. A
-    /// removed node does not learn of later leaders.
+    /// The node to ask next; none for this node itself. Prefers the last reported leader. Otherwise alternates between
+    /// Raft's leader and the linked addresses, since a removed node does not learn of later leaders.
     fn next_recipient(&mut self) -> Option<Recipient> {
         if self.handler.leads() && !self.is_unconfirmed() {
             return None;

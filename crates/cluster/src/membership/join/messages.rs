@@ -11,7 +11,7 @@ pub(super) struct JoinRequest {
     pub(super) address: String,
     /// The incarnation of its journal; 0 from a build that does not send it.
     pub(super) incarnation: u64,
-    /// The node was a member, or its log says so.
+    /// True if a leader has confirmed the node's membership, or its stored data lists it as a member.
     pub(super) was_member: bool,
     /// The log id of the membership in its log; none once a leader confirmed it.
     pub(super) member_since: Option<LogId>,
@@ -24,7 +24,7 @@ pub(super) struct JoinRequest {
 /// The answer to a join request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum JoinAnswer {
-    /// The node is not the leader; the leader's address, if it knows one.
+    /// The receiver is not the leader. `leader` is the leader's address, or empty if unknown.
     NotLeader { leader: String },
     /// A step was made; request the next one.
     Retry,

@@ -20,14 +20,14 @@ pub struct MemberOptions {
     /// The secret of members that all run on this machine, if no other secret is set. See
     /// [`TransportOptions::local_secret`].
     pub local_secret: Option<LocalSecret>,
-    /// Whether members may go back to a build that cannot prove the local secret.
+    /// Whether members may be rolled back to a build that cannot prove the local secret.
     pub keeps_way_back: bool,
     /// The certificates of this node and its peers.
     #[cfg(feature = "tls")]
     pub tls: Option<crate::Tls>,
     /// Whether links start as an HTTP upgrade; see [`TransportOptions::upgrade`].
     pub upgrade: bool,
-    /// A follower campaigns after one to two of these without a heartbeat.
+    /// A follower campaigns after one to two election timeouts without a heartbeat.
     pub election_timeout: Duration,
     /// How often a leader sends heartbeats.
     pub heartbeat_interval: Duration,

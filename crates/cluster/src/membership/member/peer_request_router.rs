@@ -9,7 +9,7 @@ use crate::membership::join::JoinHandler;
 use crate::transport::wire::MessageKind;
 use crate::{Peer, Serve, Topic};
 
-/// Routes each request of a peer to its handler, once that is ready.
+/// Routes each request of a peer to its handler, once the handler is set.
 pub(super) struct PeerRequestRouter {
     bootstrap: Bootstrap,
     log: OnceLock<LogHandlers>,
