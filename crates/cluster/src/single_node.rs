@@ -15,8 +15,8 @@ pub use self::log::SingleNodeLog;
 use crate::storage::open::{open_journal, run_on_thread};
 use crate::{BootstrapError, DataDir, DataOptions, InitialMembership, Node, Options, Peer};
 
-/// How long a start may take until the node leads and has applied its log: many times what the log
-/// after a checkpoint needs. The first entry of its term may wait for disk space.
+/// How long a start may take until the node leads and has applied its log: many times the replay
+/// time after a checkpoint. The first entry of its term may wait for disk space.
 const START_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The journal of a single node, and its directory.
@@ -25,14 +25,14 @@ const START_TIMEOUT: Duration = Duration::from_secs(120);
 pub struct SingleNode {
     /// The journal with its log.
     pub replica: Arc<Replica<SingleNodeLog>>,
-    /// The same as a trait object. A program that converts it itself compiles all of its code again.
+    /// `replica` as a trait object. Converting it in the application would compile all of the journal's code again.
     pub journal: Arc<dyn Journal>,
     /// The data directory.
     pub dir: DataDir,
 }
 
-/// Opens the journal of a single node. Its files are those of a Raft cluster of one voter, so other
-/// nodes can join after a restart as a [`Member`](crate::Member).
+/// Opens the journal of a single node. It writes the same files as a Raft cluster of one voter, so
+/// other nodes can join once it is restarted as a [`Member`](crate::Member).
 ///
 /// When this returns, the node leads and has applied all acknowledged entries.
 ///
@@ -45,7 +45,7 @@ pub fn open_single_node(
     host: Arc<dyn Host>,
     options: DataOptions,
 ) -> BoxFuture<'static, Result<SingleNode, Fault>> {
-    // Boxed, so that this crate compiles it, and not each program again.
+    // Boxed, so that it is compiled once here instead of in each application.
     Box::pin(async move { run_on_thread(&host.clone(), open_on_this_thread(host, options)).await })
 }
 
@@ -59,7 +59,7 @@ async fn open_on_this_thread(
     let initial = InitialMembership::read(&*dir.files(), &dir.initial_membership())
         .map_err(BootstrapError::from);
     let incarnation = match initial.inspect_err(|_| dir.release())? {
-        // A node that replaces the first one has its name, and an empty log.
+        // A replacement of the first member has the same name, but another id and an empty log.
         Some(initial) if initial.members.len() > 1 || !initial.is_initialized_by(&me) => {
             let names: Vec<_> = initial.members.keys().map(ToString::to_string).collect();
             dir.release();

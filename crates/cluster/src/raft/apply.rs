@@ -45,8 +45,7 @@ impl ApplierThread {
         self.ask(Call::Snapshot).await?
     }
 
-    /// Installs a snapshot, unless the applier already holds more: it may have kept its state over
-    /// a restart.
+    /// Installs a snapshot, unless the applier is already ahead of it: its state may have survived a restart.
     pub(crate) async fn install(&self, snapshot: LogSnapshot) -> io::Result<()> {
         self.ask(|answer| Call::Install(snapshot, answer)).await?
     }

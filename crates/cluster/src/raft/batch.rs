@@ -40,10 +40,10 @@ impl ApplyBatch {
         self.entries.len() >= ENTRIES_MAX || self.bytes >= BYTES_MAX
     }
 
-    /// Applies the entries that the applier does not hold yet, then answers the callers.
+    /// Applies the entries that are not applied yet, then answers the callers.
     ///
-    /// After a restart an applier may hold more than the last snapshot. The entries replayed below
-    /// that point are the same, since they were committed.
+    /// After a restart an applier may be ahead of the last snapshot. Replayed entries up to its
+    /// position are skipped: they were committed, so they have not changed.
     pub(crate) fn apply(&mut self, applier: &mut dyn Applier) -> io::Result<()> {
         let applied = applier.applied();
         let new = self.entries.partition_point(|delivered| Some(delivered.index) <= applied);
@@ -52,7 +52,7 @@ impl ApplyBatch {
         }
         self.entries.clear();
         self.bytes = 0;
-        // Only now: an entry is delivered before it is acknowledged.
+        // An entry must be applied before it is acknowledged.
         for answer in self.answers.drain(..) {
             answer.send(());
         }
@@ -60,8 +60,7 @@ impl ApplyBatch {
     }
 }
 
-/// The index of an entry as appliers know it. For committed entries it has the same order as the
-/// whole log id.
+/// Converts a log id to the applier's index. Both order committed entries in the same way.
 pub(crate) fn log_index(id: &LogId) -> LogIndex {
     LogIndex { term: id.leader_id.term, index: id.index }
 }

@@ -33,7 +33,7 @@ pub(crate) fn raft_config(options: &Options) -> Result<Config, ConfigError> {
         heartbeat_interval: millis(options.heartbeat_interval),
         election_timeout_min: election,
         election_timeout_max: election.saturating_mul(2),
-        // The storage bounds the bytes of an append; this bounds the table of its entries.
+        // The storage bounds the bytes of an append; this bounds the number of its entries.
         max_payload_entries: 1024,
         // A limit on progress, not on the whole transfer.
         install_snapshot_timeout: millis(options.snapshot_timeout),
@@ -42,11 +42,10 @@ pub(crate) fn raft_config(options: &Options) -> Result<Config, ConfigError> {
         // A restarted leader must not resume its old term: it may have lost unflushed entries that
         // are committed elsewhere, and would reuse their indexes.
         enable_leader_restore: Some(Failpoint::LeaderRestore.is_active()),
-        // A follower that has lost durable entries gets them again while the leader has them. The
-        // network reports it; see `lost_entries`.
+        // A follower that has lost durable entries gets them again if the leader still has them.
+        // The loss is logged; see `lost_entries`.
         allow_log_reversion: Some(true),
-        // The longest wait of a node that came back until it gets entries; the default is ten times
-        // this.
+        // The longest delay before replication to a returning node resumes; the default is ten times this.
         backoff: "20ms".to_owned(),
         // Only `Log::trim` purges the log, and it makes the required snapshot first.
         snapshot_policy: SnapshotPolicy::Never,

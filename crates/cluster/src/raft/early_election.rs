@@ -43,8 +43,7 @@ fn leader_address(metrics: &RaftServerMetrics<TypeConfig>) -> Option<Address> {
     Some(node.address.as_str().into())
 }
 
-/// True if the peer is gone as far as this node can see. A link that is still connecting says
-/// nothing.
+/// True if the peer is gone as far as this node can see. A link that is still connecting does not count.
 fn is_down(link: &LinkState) -> bool {
     matches!(link, LinkState::Crashed | LinkState::ShutDown | LinkState::Unresponsive)
 }

@@ -1,4 +1,4 @@
-//! Openraft's errors as those of a [`Log`](catga_journal::Log).
+//! Converts openraft's errors to the errors of a [`Log`](catga_journal::Log).
 
 use catga_core::{Fault, FaultCode};
 use catga_journal::{AppendError, AppendRejection};

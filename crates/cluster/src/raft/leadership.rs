@@ -1,4 +1,4 @@
-//! Whether this node leads: as openraft reports it, as a quorum confirms it, and until it ends.
+//! Reads this node's leadership from openraft, confirms it with a quorum, and detects its loss.
 
 use std::future::pending;
 use std::time::Duration;
@@ -66,7 +66,7 @@ impl LeadershipLoss {
         Self { metrics, leader_id }
     }
 
-    /// Ends when the node has led since [`watch`](Self::watch) and no longer does.
+    /// Waits until the node loses a leadership that it held at or after [`watch`](Self::watch).
     pub(crate) async fn wait(mut self) {
         loop {
             if self.metrics.changed().await.is_err() {

@@ -24,7 +24,7 @@ pub enum TransferOutcome {
 impl RaftLog {
     /// Transfers the leadership to the voter with the longest log, and waits until it leads. Does
     /// nothing if this node is not the leader. Appends on this node fail meanwhile, or are in
-    /// doubt. For a node that is about to stop: it spares the cluster an election timeout.
+    /// doubt. Call it before a node stops: it saves the cluster an election timeout.
     ///
     /// # Errors
     /// When no other voter is reachable or none took over in time. This node may still lead, or
@@ -33,7 +33,7 @@ impl RaftLog {
     /// # Cancel safety
     /// After dropping the future, either node may lead.
     pub fn transfer_leadership(&self) -> BoxFuture<'_, Result<TransferOutcome, Fault>> {
-        // Boxed, so that this crate compiles it, and not each program again.
+        // Boxed, so that it is compiled once here instead of in each application.
         Box::pin(async {
             let timeout = self.options.answer_timeout;
             let transfer = LeadershipTransfer { raft: &self.raft, peers: &*self.peers, timeout };
@@ -46,7 +46,7 @@ impl RaftLog {
 pub(crate) struct LeadershipTransfer<'a> {
     pub(crate) raft: &'a Raft,
     pub(crate) peers: &'a dyn Peers,
-    /// How long the new leader may take.
+    /// How long the successor may take to become the leader.
     pub(crate) timeout: Duration,
 }
 
@@ -84,8 +84,7 @@ impl LeadershipTransfer<'_> {
         }
     }
 
-    /// The reachable, `eligible` voter that matches most of this leader's log; of equals the one
-    /// with the lowest id.
+    /// The reachable, `eligible` voter with the highest matched log id; the lowest node id breaks a tie.
     fn best_voter(
         &self,
         metrics: &RaftMetrics<TypeConfig>,

@@ -42,8 +42,8 @@ pub struct RaftLog {
     snapshot_transfer: Arc<dyn SnapshotTransfer>,
     repair: Option<Arc<HistoryRepair>>,
     pub(crate) options: Options,
-    /// One permit for each pending append. Without one, appends are rejected, so that a leader
-    /// without a quorum does not collect entries.
+    /// One permit for each pending append. Further appends are rejected, so that a leader without a
+    /// quorum does not accumulate entries.
     permits: Semaphore,
     pub(crate) stopped: AtomicBool,
     disk_space: DiskSpace,
@@ -69,7 +69,7 @@ pub enum OpenError {
 }
 
 impl RaftLog {
-    /// Starts node `options.id` from what `store` holds.
+    /// Starts node `options.id` from the state in `store`.
     ///
     /// Raft runs on one thread, shared only with the transport. It delivers to `applier` the
     /// entries that the applier lacks. It reaches the other nodes through `peers`, and their
@@ -116,7 +116,7 @@ impl RaftLog {
                 let started = tasks.0.scope(Rt::seeded(seed, start)).await;
                 let runs = started.is_ok();
                 if opened.send(started).is_ok() && runs {
-                    // openraft's tasks run on this thread until then.
+                    // openraft's tasks run on this thread until the log stops.
                     let _ = end.await;
                 }
             }
@@ -213,8 +213,7 @@ impl RaftLog {
             .blocks_quorum(metrics.membership_config.membership().get_joint_config())
     }
 
-    /// A single voter need not wait for an election timeout, and does not resume its old term
-    /// either.
+    /// Starts an election at once if this node is the only voter. A restarted leader never resumes its old term.
     async fn elect_if_only_voter(&self) -> Result<(), Fatal<TypeConfig>> {
         if self.voters().await?.iter().eq([&self.options.id]) {
             self.raft.trigger().elect(false).await?;
@@ -232,7 +231,7 @@ impl RaftLog {
         Fault::new(FaultCode::LogUnavailable, format!("the log has stopped: {error}"))
     }
 
-    /// Waits until Raft fails; the reason. Waits forever if the log was stopped on purpose.
+    /// Waits until Raft fails, and returns the reason. Waits forever if the log was stopped on purpose.
     async fn core_failed(&self) -> Fault {
         let mut metrics = self.raft.server_metrics();
         loop {

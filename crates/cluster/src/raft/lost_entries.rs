@@ -14,8 +14,8 @@ use crate::{LogId, Raft, TypeConfig, Vote};
 pub(crate) struct FollowerAck(Option<(Vote, LogId)>);
 
 impl FollowerAck {
-    /// Notes the `answer` to an append of the entries after `prev`, up to `last`. True if it shows that the follower
-    /// lacks an entry that it has acknowledged.
+    /// Records the `answer` to an append of the entries after `prev`, up to `last`. True if it
+    /// shows that the follower lacks an entry that it has acknowledged.
     pub(crate) fn is_contradicted_by(
         &mut self,
         answer: &AppendEntriesResponse<TypeConfig>,
@@ -33,8 +33,8 @@ impl FollowerAck {
     }
 }
 
-/// Checks that the leader's log has what this node has applied. openraft would replace the entries, and the state
-/// of this node would differ from the others'.
+/// Checks that the leader's log agrees with the entries that this node has applied. Otherwise
+/// openraft would replace them, and this node's state would diverge.
 ///
 /// # Errors
 /// When `request` proves that the leader's log has other entries.

@@ -35,7 +35,7 @@ pub(crate) struct PeerNetwork {
     pub(crate) me: NodeId,
     pub(crate) peers: Arc<dyn Peers>,
     pub(crate) snapshot_transfer: Arc<dyn SnapshotTransfer>,
-    /// The least time that a peer gets to flush entries before they are sent again.
+    /// The minimum time that a peer gets to flush entries before they are sent again.
     pub(crate) append_timeout: Duration,
     pub(crate) full_peers: PeersWithoutSpace,
     pub(crate) own_log: OwnLog,
@@ -96,7 +96,7 @@ impl PeerClient {
         );
     }
 
-    /// Sends an append, after those of earlier calls.
+    /// Sends an append. Appends are sent in call order.
     fn send_append(
         &self,
         request: &AppendEntriesRequest<TypeConfig>,
@@ -120,7 +120,8 @@ impl PeerClient {
         })
     }
 
-    /// The answer for openraft. Outcomes must be passed in the order of their appends.
+    /// Checks an outcome and converts it to openraft's response. Outcomes must be passed in the
+    /// order of their appends.
     fn check_outcome(
         &mut self,
         sent: &SentAppend,
@@ -174,7 +175,7 @@ impl PeerClient {
 /// The outcome of an append that was sent.
 type PendingOutcome = BoxFuture<'static, Result<AppendOutcome, RPCError<TypeConfig>>>;
 
-/// What the answer to an append refers to.
+/// The vote and the log range of an append, kept to check its answer.
 struct SentAppend {
     vote: Vote,
     prev: Option<LogId>,

@@ -16,8 +16,8 @@ use crate::{FifoWatch, Raft, Receiver, Rt, Sender};
 /// takes two or three, and a few more after split votes.
 const GRACE_IN_TIMEOUTS: u32 = 10;
 
-/// The least grace period: on a busy machine elections take longer than their timeouts, and
-/// commands that wait for one succeed.
+/// The minimum grace period: on a busy machine elections outlast their timeouts, and commands that
+/// wait for the election still succeed.
 const GRACE_MIN: Duration = Duration::from_secs(5);
 
 /// The number of checks per grace period.
@@ -54,7 +54,7 @@ impl QuorumMonitor {
         self.is_lost.clone()
     }
 
-    /// `leadership`, in which a node without a quorum names no leader.
+    /// Returns `leadership`, with the leader cleared while the quorum is lost.
     pub(crate) fn confirmed(&self, leadership: Leadership) -> Leadership {
         if !self.is_lost() {
             return leadership;
@@ -92,7 +92,7 @@ async fn run_checks(raft: Raft, reads: ReadIndexer, grace: Duration, sender: Sen
         };
         let start = Now::now();
         if election.is_some() && election != elected {
-            // Known before the first check succeeds, so that no command is rejected meanwhile.
+            // An election proves a quorum, so commands need not be rejected until the next check succeeds.
             checks.confirmed(started.elapsed());
             publish(false);
             elected = election;

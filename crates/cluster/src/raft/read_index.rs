@@ -50,7 +50,7 @@ impl ReadIndexer {
         reads
     }
 
-    /// An index that covers everything acknowledged before the call, once this node has applied it.
+    /// Returns an index that covers all entries acknowledged before the call. Waits until this node has applied it.
     pub(crate) async fn read_index(&self) -> Result<LogIndex, Fault> {
         let deadline = Now::now() + self.answer_timeout;
         let mut changes = self.raft.server_metrics();
@@ -58,7 +58,7 @@ impl ReadIndexer {
             let led = own_vote(&changes.borrow_and_update());
             let attempt = async {
                 match led {
-                    // It retries itself for as long as a lease may take to be renewed.
+                    // `confirm` retries on its own while the lease may still be renewed.
                     Some(_) => self.confirm().await.map(|read| read.log_id),
                     None => self.ask().await,
                 }
@@ -107,7 +107,7 @@ impl ReadIndexer {
         .await
     }
 
-    /// A deliberate bug: what this node has applied, without asking a quorum.
+    /// A deliberate bug: returns the last applied log id without confirming it with a quorum.
     fn failpoint(&self) -> Option<ReadIndex> {
         if !Failpoint::ReadIndexUnconfirmed.is_active() {
             return None;
@@ -153,7 +153,7 @@ struct LeaderQueries {
 
 impl LeaderQueries {
     /// Sends one request at a time. A caller that arrives meanwhile waits for the next one, since
-    /// the pending one may not cover what was acknowledged before its call.
+    /// the pending request may miss entries that were acknowledged before the call.
     async fn run(self, mut queue: mpsc::Receiver<Waiter>) {
         let mut waiters = Vec::new();
         let mut previous = None;

@@ -11,16 +11,15 @@ type Inner = DeterministicRng<TokioRuntime>;
 
 /// The runtime of openraft: tokio, made deterministic.
 ///
-/// Random numbers follow from the seed of [`seeded`](Self::seeded), and tasks that wait are woken
-/// in FIFO order. So one seed decides a whole run on a paused clock, and production runs the same
-/// code.
+/// Random numbers derive from the seed of [`seeded`](Self::seeded), and tasks that wait are woken in FIFO order. So
+/// one seed decides a whole run on a paused clock, and production runs the same code.
 ///
 /// Spawn tasks and open logs inside [`seeded`](Self::seeded) only; tasks inherit the seed.
 #[derive(Debug)]
 pub struct Rt(Inner);
 
 impl Rt {
-    /// Runs `future` with random numbers that follow from `seed`.
+    /// Runs `future` with random numbers derived from `seed`.
     pub fn seeded<F: Future>(seed: u64, future: F) -> impl Future<Output = F::Output> {
         Inner::scope(seed, future)
     }

@@ -26,7 +26,7 @@ use crate::{NodeId, Peer, Peers, Raft, Rt, Serve, StorageContext, Topic, TypeCon
 #[derive(Clone)]
 pub(crate) struct RaftRequestHandler(Arc<RaftRequestContext>);
 
-/// What the handler needs.
+/// The dependencies of the handler.
 pub(crate) struct RaftRequestContext {
     pub(crate) raft: Raft,
     pub(crate) me: NodeId,
@@ -96,8 +96,8 @@ impl Serve for RaftRequestHandler {
     }
 }
 
-/// Runs `serving` up to its first wait, by which an append is in the queue of Raft. The leader sends
-/// appends without waiting for answers, and only the calls of `serve` keep their order.
+/// Polls `serving` once, which puts an append into Raft's queue. The leader pipelines appends, and
+/// the transport keeps their order only up to the call of `serve`.
 fn begin(
     serving: BoxFuture<'static, Result<Bytes, String>>,
 ) -> BoxFuture<'static, Result<Bytes, String>> {
@@ -119,8 +119,7 @@ impl RaftRequestContext {
             self.rejected.send_replace(Some(fault));
             return Err(why);
         }
-        // The remaining space is reserved for votes. The leader and the commit index are accepted
-        // all the same.
+        // The remaining space is reserved for votes. The leader's vote and commit index are still accepted.
         let is_full = !request.entries.is_empty() && self.storage.is_full();
         if is_full {
             request.entries.clear();

@@ -25,7 +25,7 @@ pub(crate) struct RunningRaft {
     pub(crate) full_peers: PeersWithoutSpace,
 }
 
-/// The least time that a follower's report of a full disk is valid: it is repeated once a second.
+/// The minimum lifetime of a follower's report of a full disk. The report is repeated once a second.
 const FULL_PEER_TTL_MIN: Duration = Duration::from_secs(3);
 
 /// Starts Raft and the tasks beside it on the current thread.
@@ -39,7 +39,7 @@ pub(crate) async fn start<S: RaftLogStorage<TypeConfig>>(
     storage: Arc<dyn StorageContext>,
 ) -> Result<RunningRaft, Fatal<TypeConfig>> {
     let me = options.id;
-    // Longer than a follower with a full disk takes to report it again in answer to entries.
+    // Longer than the interval at which a follower with a full disk rejects appends.
     let full_peers = PeersWithoutSpace::new((2 * options.election_timeout).max(FULL_PEER_TTL_MIN));
     let own_log = OwnLog::default();
     let network = PeerNetwork {

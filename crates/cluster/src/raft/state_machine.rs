@@ -110,9 +110,8 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         meta: &SnapshotMetaOf<TypeConfig>,
         snapshot: LogSnapshot,
     ) -> Result<(), io::Error> {
-        // The log below the snapshot is purged once this returns. The applier comes first: where it
-        // keeps its own state, the snapshot only names that state, which must exist after a crash
-        // in between.
+        // The log below the snapshot is purged once this returns. The applier installs before the snapshot is saved:
+        // the snapshot may only refer to the applier's own state, which must therefore be durable first.
         self.applier.install(snapshot.clone()).await?;
         let stored = self.snapshots.load().await?;
         if stored.is_none_or(|stored| stored.meta.last_log_id < meta.last_log_id) {

@@ -57,8 +57,8 @@ impl Tasks {
 
     /// Adds `future` to the group; it must be spawned at once.
     ///
-    /// Returns the output of `future`, unless the machine stops it. Then the process is dead: this
-    /// task and all others of the group are aborted.
+    /// Returns the output of `future`. If the host stops it, the process counts as crashed, and all
+    /// tasks of the group are aborted.
     pub(crate) fn enter<F>(&self, future: F) -> impl Future<Output = F::Output> + Send + use<F>
     where
         F: Future + Send + 'static,
@@ -67,7 +67,7 @@ impl Tasks {
         let tasks = self.clone();
         let future = async move { tasks.scope(future).await };
         let tasks = self.clone();
-        // Before the task is spawned, so that a crash in between stops it too.
+        // The host adopts the task before it is spawned, so that a crash in between stops it too.
         let task = match &self.0.host {
             None => GroupTask::Plain(future),
             Some(host) => {

@@ -9,7 +9,7 @@ use openraft_rt::{OptionalSend, OptionalSync, Watch, WatchReceiver, WatchSender}
 
 /// A watch channel that wakes its waiters in FIFO order.
 ///
-/// That of tokio wakes them in a random order, which our seed cannot control.
+/// tokio's channel wakes them in a random order, which our seed cannot control.
 #[derive(Debug)]
 pub struct FifoWatch;
 

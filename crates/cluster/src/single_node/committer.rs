@@ -19,7 +19,7 @@ use crate::raft::batch::log_index;
 use crate::raft::records::id_of;
 use crate::{Entry, LogId, LogStorage, Membership, Node, NodeId, Store, TypeConfig, Vote};
 
-/// The most requests whose entries share a sync.
+/// The maximum number of requests per sync.
 const REQUESTS_MAX: usize = 1024;
 
 /// Why the log of a single node was not opened.
@@ -44,7 +44,7 @@ pub(super) enum CommitterRequest {
     Stop(oneshot::Sender<()>),
 }
 
-/// What the loop tells the callers of the log.
+/// The status that the loop publishes to the callers of the log.
 #[derive(Debug, Default)]
 pub(super) struct CommitterStatus {
     applied: Mutex<Option<LogId>>,
@@ -167,7 +167,7 @@ impl Committer {
         EntryOf::<TypeConfig> { log_id, payload }
     }
 
-    /// Applies `delivered`, which are the program's entries up to the last of the log.
+    /// Applies `delivered`, the application's entries up to the end of the log.
     fn apply(&mut self, delivered: &[Delivered]) -> Result<(), Fault> {
         if !delivered.is_empty() {
             self.applier.apply(delivered)?;
@@ -176,8 +176,8 @@ impl Committer {
         Ok(())
     }
 
-    /// Serves the queue until it is stopped, has no senders, or a request has failed. The callers that are not
-    /// answered then are in doubt.
+    /// Serves the queue until it is stopped, has no senders, or a request has failed. Unanswered
+    /// appends are then in doubt.
     pub(super) async fn run(mut self, mut queue: mpsc::Receiver<CommitterRequest>) {
         let (mut requests, mut delivered, mut answers) = (Vec::new(), Vec::new(), Vec::new());
         let mut stops = Vec::new();

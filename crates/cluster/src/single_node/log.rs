@@ -20,8 +20,7 @@ use crate::{LogProgress, LogStorage, Node, Options, Snapshot, Store};
 
 /// The log of a node without peers. It leads from its start to its stop.
 ///
-/// One thread writes, syncs, applies and answers each entry. [`RaftLog`](crate::RaftLog) opens the same files, and
-/// the other way round.
+/// One thread writes, syncs, applies and answers each entry. [`RaftLog`](crate::RaftLog) uses the same file format.
 pub struct SingleNodeLog {
     host: Arc<dyn Host>,
     options: Options,
@@ -35,8 +34,8 @@ pub struct SingleNodeLog {
 }
 
 impl SingleNodeLog {
-    /// Starts `node` from what `store` holds, and delivers to `applier` the entries that it lacks. Of `options`, the
-    /// id and the limits of appends apply.
+    /// Starts `node` from the state in `store`, and delivers to `applier` the entries that it
+    /// lacks. Of `options`, the id and the limits of appends apply.
     ///
     /// # Errors
     /// See [`SingleNodeError`]. The caller closes the store then.
@@ -170,7 +169,7 @@ impl Log for SingleNodeLog {
             self.snapshot_upto(index).await?;
             self.store.log.clone().purge(last).await.map_err(stopped)
         };
-        // The log then stays longer until the next trim.
+        // After a failure, the next trim purges these entries too.
         if let Err(fault) = purged.await {
             tracing::debug!(%fault, ?upto, "the log was not trimmed");
         }
@@ -218,7 +217,7 @@ impl Log for SingleNodeLog {
 }
 
 impl Drop for SingleNodeLog {
-    /// The loop ends with its queue, and must not wait for disk space until then.
+    /// The loop ends once its queue is drained, so its writes must not wait for disk space.
     fn drop(&mut self) {
         self.store.context.stop_waiting();
     }

@@ -41,8 +41,8 @@ pub(super) enum ElectionAction {
     Transfer { vote: Vote, successor: NodeId },
 }
 
-/// Decides from the reports of the other voters whether the leader is lost, and who succeeds it.
-/// Times count from a fixed moment.
+/// Decides from the reports of the other voters whether the leader is lost, and which voter
+/// succeeds it. Times are measured from a fixed instant.
 #[derive(Debug)]
 pub(super) struct Agreement {
     me: NodeId,
@@ -133,7 +133,7 @@ impl Agreement {
     }
 
     /// The successor, once a quorum has lost the leader: the voter with the longest log, since the
-    /// others would not vote for one with less.
+    /// others would not vote for a shorter log.
     fn successor(&self, leader: &FollowedLeader, last: Option<LogId>) -> Option<NodeId> {
         let agree = |node: &&NodeId| **node == self.me || self.lost.contains_key(*node);
         let quorum = |set: &BTreeSet<NodeId>| set.iter().filter(agree).count() > set.len() / 2;

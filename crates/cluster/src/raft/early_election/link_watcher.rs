@@ -19,8 +19,8 @@ use crate::{
     Address, LinkState, NodeId, Peers, Raft, Receiver, Recipient, Rt, Topic, TypeConfig, Vote,
 };
 
-/// How long a voter may take to answer. It is asked again long before, so this bounds the number of
-/// pending calls.
+/// How long a voter may take to answer. The request is repeated much sooner, so this only bounds
+/// the number of pending calls.
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(30);
 
 /// Watches the links of node `me` to all members until Raft stops. Resumes replication at once to a
@@ -107,7 +107,7 @@ impl LinkWatcher {
         self.changes = FuturesUnordered::new();
         for (id, address) in &self.links {
             let mut link = self.peers.link(address);
-            // Its current state must be seen too.
+            // Handles the link's current state as a change too.
             link.mark_changed();
             self.changes.push(changed(*id, link));
         }
@@ -122,7 +122,7 @@ impl LinkWatcher {
         }
     }
 
-    /// Runs the actions that are due; returns when the next one is.
+    /// Runs the actions that are due; returns the time of the next action.
     async fn act(
         &mut self,
         metrics: &mut Receiver<RaftServerMetrics<TypeConfig>>,
@@ -176,7 +176,7 @@ impl LinkWatcher {
         }));
     }
 
-    /// Has `successor` campaign, and ends the old leader's lease on this node.
+    /// Tells `successor` to campaign, and ends the old leader's lease on this node.
     fn transfer(&self, vote: Vote, successor: NodeId) {
         tracing::info!(%vote, successor, "a quorum has lost the leader: early election");
         let request = TransferLeaderRequest::new(vote, successor, None);

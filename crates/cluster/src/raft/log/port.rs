@@ -113,7 +113,7 @@ impl Log for RaftLog {
     }
 
     async fn trim(&self, upto: LogIndex) {
-        // The log then stays longer until the next trim.
+        // After a failure, the next trim purges these entries too.
         if let Err(error) = self.purge(upto).await {
             tracing::debug!(%error, ?upto, "the log was not trimmed");
         }

@@ -20,13 +20,13 @@ use crate::{LogId, Raft, Receiver, TypeConfig};
 /// The most appends in flight to one follower.
 const APPENDS_MAX: usize = 8;
 
-/// No append is sent behind so many bytes of entries. Its timeout would run while it waits for a
-/// slow link, and forwarded commands would wait behind it.
+/// No further append is sent while this many bytes of entries are in flight. Its timeout would run
+/// while it waits for a slow link, and forwarded commands would queue behind it.
 const BYTES_MAX: usize = 256 << 10;
 
 pub(super) type StreamAnswer = Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>;
 
-/// The end of the log of this node. Raft is created after its network.
+/// Watches the last log id of this node. Set late, since Raft is created after its network.
 #[derive(Clone, Default)]
 pub(crate) struct OwnLog(Arc<OnceLock<Receiver<RaftDataMetrics<TypeConfig>>>>);
 
@@ -46,8 +46,8 @@ impl OwnLog {
     }
 }
 
-/// The answers to `requests`. They end with the first that is no success, and openraft begins a new
-/// stream after the last acknowledged entry.
+/// Streams the answers to `requests`. The stream ends at the first failure; openraft then begins a
+/// new stream after the last acknowledged entry.
 pub(super) fn answers<S>(
     client: &mut PeerClient,
     requests: S,
@@ -77,7 +77,7 @@ struct Pipeline<'a, S> {
     has_requests: bool,
     /// Until the first success, one append is in flight: the follower may be down or full.
     has_succeeded: bool,
-    /// Oldest first, as `outcomes`.
+    /// Oldest first, in the order of `outcomes`.
     in_flight: VecDeque<InFlight>,
     outcomes: FuturesOrdered<PendingOutcome>,
 }
@@ -85,7 +85,7 @@ struct Pipeline<'a, S> {
 struct InFlight {
     sent: SentAppend,
     bytes: usize,
-    /// True if it was sent before the one before was answered.
+    /// True if it was sent before the previous append was answered.
     is_pipelined: bool,
 }
 
@@ -96,8 +96,8 @@ impl<S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Pipeline<'_, S>
             let behind = self.in_flight.back().map(|newest| newest.sent.last);
             let is_naive = Failpoint::ReadConfirmedByEarlierAppend.is_active();
             let (own_log, requests) = (&self.client.own_log, &mut self.requests);
-            // openraft makes a request of each new commit index. Behind other appends, that can
-            // wait for the next entries, which carry it too.
+            // openraft creates a request for each new commit index. While appends are in flight,
+            // that request is deferred: the next entries carry the commit index too.
             let request = async move {
                 if let Some(last) = behind.filter(|_| !is_naive) {
                     own_log.grown_beyond(last).await;
@@ -117,9 +117,9 @@ impl<S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Pipeline<'_, S>
                 else => return None,
             };
             let answer = self.answer(outcome)?;
-            // openraft takes a success for an answer to all requests that end at its entry, and
-            // confirms reads by the time of the last. So it must not see one before that request
-            // is answered: the follower may have had another leader by then.
+            // openraft attributes a success to all requests that end at the same entry, and
+            // confirms reads by the send time of the last one. So the success is withheld until
+            // that last request is answered: the follower may have changed leaders in between.
             let is_repeated = self.in_flight.front().is_some_and(|next| !next.sent.has_entries());
             if !is_repeated || is_naive {
                 return Some(answer);
@@ -140,7 +140,7 @@ impl<S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Pipeline<'_, S>
         });
         let (sent, is_pipelined) = (SentAppend::of(request), !self.in_flight.is_empty());
         self.in_flight.push_back(InFlight { sent, bytes: bytes.sum(), is_pipelined });
-        // Behind others, it waits for the sync that is in progress at the follower, and then for its own.
+        // A pipelined append waits for two syncs at the follower: the running sync and its own.
         let timeout = self.client.append_timeout(&self.option) * if is_pipelined { 2 } else { 1 };
         self.outcomes.push_back(self.client.send_append(request, timeout));
     }
@@ -151,8 +151,8 @@ impl<S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Pipeline<'_, S>
         outcome: Result<AppendOutcome, RPCError<TypeConfig>>,
     ) -> Option<StreamAnswer> {
         let InFlight { sent, is_pipelined, .. } = self.in_flight.pop_front()?;
-        // A follower of a former release may handle an append before the one ahead of it. Its
-        // conflict would count as a loss of entries. A real one shows again in the next stream.
+        // A follower of an older release may handle appends out of order. The resulting conflict
+        // would be reported as lost entries. A real conflict recurs in the next stream.
         let is_conflict = matches!(&outcome, Ok(AppendOutcome::Processed(it)) if it.is_conflict());
         if is_conflict && is_pipelined {
             return None;

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-/// The quorum counts as lost only after this many failed checks: a suspended process made none
-/// meanwhile.
+/// The quorum counts as lost only after this many failed checks: elapsed time is not enough, since
+/// the process may have been suspended.
 const FAILED_CHECKS: u32 = 3;
 
-/// The results of the checks so far. Times count from a fixed moment.
+/// The results of the checks so far. Times are measured from a fixed instant.
 #[derive(Debug, Default)]
 pub(super) struct QuorumChecks {
     /// None until the first quorum, for which a starting node waits without a limit.
