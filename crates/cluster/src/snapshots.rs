@@ -32,7 +32,7 @@ use crate::{NodeId, Options, Peers, Recipient, Snapshot, Vote};
 ///
 /// # Contract
 /// 1. A snapshot is installed whole and unchanged, or not at all.
-/// 2. A transfer that was interrupted resumes from what the receiver has kept.
+/// 2. A transfer that was interrupted resumes after the data that the receiver has kept.
 /// 3. The receiver keeps a bounded amount of data, of one snapshot at a time.
 pub(crate) trait SnapshotTransfer: Send + Sync + 'static {
     /// Sends `snapshot` in the name of the leader of `vote`, until the receiver has installed it;

@@ -11,7 +11,7 @@ use crate::{Snapshot, TypeConfig, Vote};
 pub(super) struct SnapshotAssembly {
     /// Larger snapshots are rejected.
     bytes_max: u64,
-    /// One at a time: a committed vote has one leader, and that sends one snapshot.
+    /// One at a time: a committed vote has one leader, and that leader sends one snapshot.
     partial: Option<Partial>,
 }
 
@@ -26,7 +26,7 @@ struct Partial {
     complete: Option<Bytes>,
 }
 
-/// Identifies a snapshot: equal ones are assembled together, whichever node sends the parts.
+/// Identifies a snapshot. Parts with equal keys are assembled together, even from different senders.
 #[derive(Clone, Debug, PartialEq)]
 struct SnapshotKey {
     meta: SnapshotMetaOf<TypeConfig>,
@@ -96,7 +96,7 @@ impl Partial {
         self.complete.as_ref().map_or(self.bytes.len(), Bytes::len) as u64
     }
 
-    /// Ignores all but the next part: others are late or duplicates, and the answer names the next.
+    /// Appends `part` if it is the next one. Other parts are ignored; the answer tells the sender where to continue.
     fn push(&mut self, part: &SnapshotPart) {
         if part.offset == self.received() && self.complete.is_none() {
             self.bytes.extend_from_slice(&part.bytes);

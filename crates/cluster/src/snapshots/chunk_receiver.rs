@@ -13,7 +13,7 @@ use crate::{NodeId, Snapshot, TypeConfig, Vote};
 /// for the disk, and continues when a caller is dropped. Dropping it stops the thread.
 pub(super) struct ChunkReceiver {
     requests: mpsc::Sender<ReceiveRequest>,
-    /// Never locked.
+    /// Never locked: it only makes the receiver `Sync`.
     task: Mutex<Task>,
 }
 
@@ -68,7 +68,7 @@ impl ChunkReceiver {
         Self { requests, task }
     }
 
-    /// Passes a request on; false if the receiver is busy.
+    /// Queues a request; false if the receiver is busy.
     pub(super) fn send(&self, request: ReceiveRequest) -> Result<bool, String> {
         match self.requests.try_send(request) {
             Ok(()) => Ok(true),

@@ -18,9 +18,8 @@ const REPEATS_MAX: u32 = 4;
 
 /// Transfers snapshots that consist of files: the receiver requests the chunks that it lacks.
 ///
-/// One chunk is in flight at a time, and files are read and written on threads of their own. A
-/// receiver that needs longer than the timeout of an answer replies that it is busy, and is asked
-/// again.
+/// One chunk is in flight at a time, and files are read and written on threads of their own. A slow
+/// receiver replies that it is busy before the request times out, and the sender asks again.
 pub(crate) struct ChunkedTransfer {
     host: Arc<dyn Host>,
     pieces: Arc<dyn SnapshotChunks>,
@@ -101,7 +100,7 @@ impl SnapshotTransfer for ChunkedTransfer {
                 last = Some(answer);
                 request = match answer {
                     SnapshotChunkResponse::Done(vote) => return Ok(vote),
-                    // Without a limit: the receiver is alive.
+                    // Retried without a limit: the receiver is alive.
                     SnapshotChunkResponse::Busy => {
                         host.sleep(timeout / 50).await;
                         wire::encode_snapshot_chunk(&chunk_at(Default::default()))
@@ -110,7 +109,7 @@ impl SnapshotTransfer for ChunkedTransfer {
                     SnapshotChunkResponse::Unknown => offer.clone(),
                     SnapshotChunkResponse::Wanted(at) => {
                         if at.piece == sent.piece && at.offset < sent.offset {
-                            // It arrived corrupted: in transit, or already read so from disk.
+                            // The chunk was corrupted, in transit or on the local disk.
                             reader.check(at.piece).await?;
                         }
                         let bytes = reader.read(at, chunk_bytes).await?;

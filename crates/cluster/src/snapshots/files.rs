@@ -54,7 +54,7 @@ pub enum SnapshotError {
     /// A file or the directory cannot be read.
     #[error(transparent)]
     File(#[from] SegmentError),
-    /// The applier has less than the oldest snapshot from which the log continues.
+    /// The applier is behind the oldest snapshot from which the log continues.
     #[error(
         "the oldest snapshot in {} from which the log continues covers entry {}, but no readable \
          checkpoint of the journal reaches that far (`verify` shows which is corrupted). No file \
@@ -89,9 +89,9 @@ impl From<SnapshotError> for Fault {
 }
 
 impl SnapshotFiles {
-    /// Opens the snapshots in `dir`. Selects the newest one that is covered by what the applier
-    /// `holds`. If the newest checkpoint cannot be read, that is an older snapshot, from which the
-    /// log is applied again; so it must cover all `purged` entries.
+    /// Opens the snapshots in `dir`. Selects the newest snapshot that is not ahead of `holds`, the
+    /// applier's position. If the newest checkpoint is unreadable, that is an older snapshot, and
+    /// the log is replayed from there. So the snapshot must cover all `purged` entries.
     ///
     /// # Errors
     /// See [`SnapshotError`].
@@ -197,7 +197,7 @@ impl Inner {
         let bytes = record.encode_to_vec();
         loop {
             match write_whole(&*self.files, &path, FileKind::Snapshot, index, &bytes).await {
-                // Until then the log is not purged, and commands are rejected if the disk is full.
+                // Until the write succeeds the log is not purged, and commands are rejected if the disk is full.
                 Err(error) if error.is_temporary() && !self.is_stopping.load(Ordering::Relaxed) => {
                     tracing::warn!(%error, "cannot write a snapshot: waiting for disk space");
                     self.host.sleep(FULL_DISK_RETRY).await;

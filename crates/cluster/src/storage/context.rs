@@ -15,11 +15,11 @@ pub struct Store<S> {
     pub log: S,
     /// The newest snapshot.
     pub snapshots: Arc<dyn SnapshotStore>,
-    /// The state of the disk below both.
+    /// The state of the disk that holds the log and the snapshots.
     pub context: Arc<dyn StorageContext>,
 }
 
-/// What a Raft log needs from its storage beside openraft's traits.
+/// The storage operations that a Raft log needs in addition to openraft's traits.
 pub trait StorageContext: Send + Sync + 'static {
     /// True while the disk is full. Appends are rejected before openraft sees them: the remaining
     /// space is for votes and pending writes.
@@ -63,7 +63,7 @@ pub trait StorageContext: Send + Sync + 'static {
     /// When the log failed.
     fn flushed(&self) -> BoxFuture<'_, io::Result<()>>;
 
-    /// Waits until the log can no longer be written, although no write may have noticed that yet; the reason.
+    /// Waits until the log can no longer be written, even if no write is pending, and returns the reason.
     fn ended(&self) -> BoxFuture<'_, io::Error> {
         Box::pin(std::future::pending())
     }
@@ -78,7 +78,7 @@ pub trait StorageContext: Send + Sync + 'static {
 const STALL: Duration = Duration::from_secs(2);
 
 impl dyn StorageContext {
-    /// What an operator should know about the storage, if anything.
+    /// Why the storage is degraded, for operators; none if it is healthy.
     pub(crate) fn degraded(&self) -> Option<String> {
         if let Some((_, why)) = self.blocked() {
             return Some(why.to_owned());
@@ -91,7 +91,7 @@ impl dyn StorageContext {
         })
     }
 
-    /// Why the storage takes no entries at present, for callers and for operators.
+    /// Why the storage rejects entries at present: the rejection for callers, and a text for operators.
     pub(crate) fn blocked(&self) -> Option<(AppendRejection, &'static str)> {
         if self.is_full() {
             let why = "the disk is full: it has no room for the next log segment. This node stores no \

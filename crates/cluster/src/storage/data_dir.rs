@@ -223,8 +223,8 @@ impl DataDir {
     }
 }
 
-/// Data in `dir` without an identity, or in the subdirectory called `name`: several nodes on one
-/// machine may keep their data that way.
+/// Finds node data in `dir`, which has no identity, or in its subdirectory `name`: nodes that share
+/// a machine may each have a subdirectory.
 fn data_without_identity(
     files: &dyn Files,
     dir: &Path,

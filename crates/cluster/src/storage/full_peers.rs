@@ -34,7 +34,7 @@ impl PeersWithoutSpace {
         }
     }
 
-    /// Records that `follower` has stored entries.
+    /// Records that `follower` has disk space again.
     pub(crate) fn remove(&self, follower: NodeId) {
         if self.lock().remove(&follower).is_some() {
             tracing::info!(follower, "a follower has disk space again");
@@ -46,7 +46,7 @@ impl PeersWithoutSpace {
         self.lock().get(&follower).is_some_and(|at| at.elapsed() < self.ttl)
     }
 
-    /// True if there are no recent reports. Removes expired ones, also those of former members.
+    /// True if there are no recent reports. Removes expired ones, including the reports of former members.
     pub(crate) fn is_empty(&self) -> bool {
         let mut reports = self.lock();
         reports.retain(|_, at| at.elapsed() < self.ttl);

@@ -76,7 +76,7 @@ struct Inner {
     host: Arc<dyn Host>,
     dir: PathBuf,
     shared: Arc<LogShared>,
-    /// Processed in order. Bounded by what openraft has in flight.
+    /// Processed in order. Bounded by openraft's writes in flight.
     jobs: mpsc::UnboundedSender<WriteJob>,
     /// Taken by [`LogStorage::spawn_beside_writer`].
     beside_writer: Mutex<Option<oneshot::Sender<BoxFuture<'static, ()>>>>,
@@ -189,8 +189,8 @@ impl LogStorage {
         Ok(Self(Arc::new(Inner { host: Arc::clone(host), dir, shared, jobs, beside_writer })))
     }
 
-    /// Runs `task` on the thread of the writer, so that its writes wake no other thread. Drops it if the writer has
-    /// ended, or has such a task already.
+    /// Runs `task` on the thread of the writer, so that its writes wake no other thread. Drops it
+    /// if the writer has ended, or on a second call.
     pub(crate) fn spawn_beside_writer(&self, task: BoxFuture<'static, ()>) {
         let sender = self.0.beside_writer.lock().unwrap_or_else(PoisonError::into_inner).take();
         drop(sender.map(|sender| sender.send(task)));
@@ -240,7 +240,7 @@ impl LogStorage {
         self.0.shared.slow_syncs.last()
     }
 
-    /// How long the writer has been working without a pause or an answer; zero if it is idle.
+    /// How long the writer has been working on its current batch; zero if it is idle.
     pub fn busy_time(&self) -> Duration {
         let since = *self.0.shared.busy_since.lock().unwrap_or_else(PoisonError::into_inner);
         since.map_or(Duration::ZERO, |since| self.0.host.now().saturating_sub(since))
@@ -266,7 +266,7 @@ impl LogStorage {
         wait.await.map_err(|_| io::Error::other("the log stopped before it was flushed"))?
     }
 
-    /// Waits until the writer has failed or stopped; the reason.
+    /// Waits until the writer has failed or stopped, and returns the reason.
     pub async fn ended(&self) -> io::Error {
         self.0.jobs.closed().await;
         self.ended_error()
@@ -371,8 +371,8 @@ impl RaftLogStorage<TypeConfig> for LogStorage {
         self.send(WriteJob::Append(new, WriteWaiter::Append(flushed)))
     }
 
-    /// Returns when the truncation is synced. openraft may install a snapshot next. It rejects a start at which the
-    /// snapshot has a newer term and a lower index than the last entry of the log.
+    /// Returns when the truncation is synced. openraft may install a snapshot next. openraft fails
+    /// to start if the snapshot has a newer term and a lower index than the last entry of the log.
     async fn truncate_after(&mut self, kept: Option<LogId>) -> Result<(), io::Error> {
         self.lock().truncate_after(kept.map(|kept| kept.index));
         self.send(WriteJob::Truncate(kept.map(|kept| kept.index)))?;

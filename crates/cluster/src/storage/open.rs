@@ -45,7 +45,7 @@ impl DataOptions {
 
 /// `replica` as a journal.
 ///
-/// A program that converts it itself compiles all of its code again.
+/// Converting it in the application would compile all of the journal's code again.
 #[inline(never)]
 pub fn journal_of(replica: &Arc<Replica<RaftLog>>) -> Arc<dyn Journal> {
     Arc::clone(replica) as Arc<dyn Journal>

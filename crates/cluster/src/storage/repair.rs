@@ -13,7 +13,7 @@ use tokio::sync::oneshot;
 use crate::transport::wire::{self, HistoryRequest};
 use crate::{Options, Peers, Raft, Recipient, Topic};
 
-/// How long to wait after no node had a segment.
+/// How long to wait before retrying a segment that no peer could supply.
 const RETRY_AFTER: Duration = Duration::from_millis(500);
 
 /// Repairs the history of a node, and serves parts of it to other nodes.
@@ -187,7 +187,7 @@ impl RepairTask {
         wire::decode_history_response(answer).map_err(|error| corrupt(error.to_string()))
     }
 
-    /// The other members, starting with the leader, which has the most.
+    /// The other members, starting with the leader, which has the longest history.
     fn others(&self) -> Vec<Recipient> {
         let metrics = self.raft.server_metrics();
         let metrics = metrics.borrow_watched();

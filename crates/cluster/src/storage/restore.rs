@@ -54,9 +54,8 @@ pub enum RestoreError {
 /// Blocks the current thread.
 ///
 /// # Errors
-/// When the directory contains data of a node, which is left unchanged; or when an I/O operation
-/// fails or the backup has changed. Then the partial data cannot be used, and a node that is
-/// started on it reports so.
+/// When the directory contains data of a node, which is left unchanged; or when an I/O operation fails or the backup
+/// has changed. Then the partial data cannot be used, and a node fails to start on it.
 ///
 /// # Cancel safety
 /// Dropping the future leaves a directory on which no node can start.
@@ -66,7 +65,7 @@ pub fn restore<'a>(
     dir: &'a Path,
     name: &'a NodeName,
 ) -> BoxFuture<'a, Result<Identity, RestoreError>> {
-    // Boxed, so that this crate compiles it, and not each program again.
+    // Boxed, so that it is compiled once here instead of in each application.
     Box::pin(restore_into(host, backup, dir, name))
 }
 
@@ -81,7 +80,7 @@ async fn restore_into(
     let data = restoring.data();
     let (files, incarnation) = (data.files(), data.identity().incarnation);
     if !erased.is_empty() {
-        // The node erases them again when it starts.
+        // The node erases these people's data again when it starts.
         erased.write(&*files, data.path()).await.map_err(BackupError::from)?;
     }
     let snapshot = backup.restore(&files, &data.journal(), incarnation).await?;

@@ -33,7 +33,7 @@ impl DataDir {
     }
 }
 
-/// Replaces the "File exists" of an attempt to create `dir` by its cause, if that is a link.
+/// Replaces the "File exists" error of creating `dir` with a clearer error, if a dangling link caused it.
 pub(super) fn explain(dir: &Path, error: io::Error) -> io::Error {
     match error.kind() {
         io::ErrorKind::AlreadyExists => check_links(dir).err().unwrap_or(error),

@@ -1,5 +1,5 @@
-//! Recognizes the data of a node in a directory, among other files such as backups, tokens, and
-//! those of file systems and tools.
+//! Recognizes the data of a node in a directory, among unrelated files such as backups, tokens and
+//! file system metadata.
 
 use std::io;
 use std::path::Path;
@@ -58,7 +58,7 @@ fn names_in(files: &dyn Files, dir: &Path) -> io::Result<Vec<String>> {
     }
 }
 
-/// True if `name` is that of a view or cursor, with the extension `end`.
+/// True if `name` is the file name of a view or cursor, with the extension `end`.
 pub(super) fn is_named(name: &str, end: &str) -> bool {
     name.ends_with(end) && !name.starts_with('.')
 }

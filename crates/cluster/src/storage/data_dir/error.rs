@@ -57,7 +57,7 @@ pub enum DataDirError {
         /// The data that was found.
         other: String,
     },
-    /// It was to be inspected, and contains no data of a node.
+    /// The directory to inspect contains no data of a node.
     #[error(
         "{} is not a data directory: it has no file `identity`; specify that of a node, such as \
          data/node1",

@@ -8,8 +8,8 @@ use prost::Message;
 
 use crate::{NodeId, StoreId};
 
-/// The version of the layout of the data directory. Raise it when a build cannot read what an older
-/// one wrote, or the reverse.
+/// The version of the layout of the data directory. Raise it when a build cannot read the files of
+/// an older build, or the reverse.
 const LAYOUT: u64 = 1;
 
 /// The node that a data directory belongs to. Generated with the directory; only `has_log` changes.

@@ -12,7 +12,7 @@ use crate::InitialMembership;
 use crate::snapshots::files::{verify_log_continues, verify_snapshots};
 use crate::storage::log::{read_entries, verify_expecting};
 
-/// A read-only view of a data directory that no node uses meanwhile.
+/// A read-only view of a data directory that no node is using.
 #[derive(Debug)]
 pub struct Inspection {
     files: Arc<dyn Files>,
@@ -90,7 +90,7 @@ impl Inspection {
         reports
     }
 
-    /// Reports what is missing altogether.
+    /// Reports if the whole log or all checkpoints are missing.
     fn verify_missing(&self, had_log: bool, has_snapshots: bool) -> Vec<FileReport> {
         let missing = |part: &str, what: &str| {
             FileReport::new(self.dir.join(part), Err::<String, _>(what.to_owned()))
@@ -138,7 +138,7 @@ impl Inspection {
         }
     }
 
-    /// Passes every effect in the journal to `each`, in order, until that returns false.
+    /// Passes every effect in the journal to `each`, in order, until `each` returns false.
     ///
     /// # Errors
     /// When something is corrupt.

@@ -51,7 +51,7 @@ impl RestoringDir {
         Ok(Self(data))
     }
 
-    /// The directory as it will be.
+    /// The directory that is being restored.
     pub(crate) fn data(&self) -> &DataDir {
         &self.0
     }

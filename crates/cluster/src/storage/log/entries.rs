@@ -84,16 +84,14 @@ impl Entries {
         self.segments.remove(&number);
     }
 
-    /// While reading a log: the oldest remaining entry has this index. The purge record comes
-    /// later.
+    /// During replay: sets the index of the oldest remaining entry, since the purge record comes later.
     pub(super) fn start_at(&mut self, index: u64) {
         if self.slots.is_empty() && index > self.first {
             (self.first, self.cached_from) = (index, index);
         }
     }
 
-    /// While reading a log without its oldest segments: a truncation reached below their end, and
-    /// the next entry has this index.
+    /// During replay: moves the start back to `index`, after a truncation that reached into deleted segments.
     pub(super) fn restart_below(&mut self, index: u64) {
         if self.slots.is_empty() && index < self.first {
             (self.first, self.cached_from) = (index, index);

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use catga_core::{Fault, FaultCode};
 use catga_journal::segment::SegmentError;
 
-/// What to do about a corrupt file without which a node does not start.
+/// The advice to the operator when a corrupt file prevents the start.
 pub(crate) const CORRUPT_REMEDY: &str =
     "No file was changed. Restore the data directory from a backup, or replace the node";
 

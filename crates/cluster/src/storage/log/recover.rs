@@ -15,8 +15,8 @@ use super::writer::LogWriter;
 use super::{StorageError, StorageOptions, reserve, segments};
 use crate::raft::batch::log_index;
 
-/// The most bytes of the recovered entries that stay cached. A checkpoint covers most of them, and an idle node would
-/// never evict them.
+/// The maximum bytes of recovered entries that stay cached. A checkpoint covers most of them, and
+/// an idle node would never evict them.
 const RECOVERED_CACHE_BYTES: usize = 1 << 20;
 
 /// A recovered log.
@@ -121,12 +121,12 @@ fn free_space(error: &SegmentError, files: &dyn Files, dir: &Path) -> bool {
     error.is_full() && reserve::release(files, dir)
 }
 
-/// Makes the end of a segment durable as it was read.
+/// Truncates an incomplete last write, and makes the scanned records durable.
 async fn write_end(writer: &mut SegmentWriter, read: &ScannedSegment) -> Result<(), SegmentError> {
     if matches!(read.tail, Tail::Torn { .. }) {
         writer.cut()?;
     }
-    // It was read from the page cache and may not be on disk.
+    // The records were read from the page cache and may not be on disk.
     writer.write_again(read.synced.max(read.reader.start()))?;
     writer.sync().await
 }

@@ -12,7 +12,7 @@ use super::records::{
 };
 use super::{StorageError, segments};
 
-/// The finding about a segment that has lost its end.
+/// The error text for a truncated segment file.
 pub(super) const CUT_SHORT: &str = "the file was cut short, for example by an interrupted copy, and may have lost acknowledged entries";
 
 /// A segment that was read completely.
@@ -24,9 +24,10 @@ pub(super) struct ScannedSegment {
     pub(super) frames: u64,
     first: Option<u64>,
     pub(super) last: Option<u64>,
-    /// It records that the next segment exists.
+    /// True if the segment records that its successor exists.
     pub(super) has_next: bool,
-    /// The file ends among its records. No crash does that: its length is durable before the first one.
+    /// True if the file is truncated within its records. A crash cannot cause that: the file's
+    /// length is durable before the first record is written.
     pub(super) is_cut_short: bool,
 }
 
@@ -40,8 +41,8 @@ impl ScannedSegment {
         }
     }
 
-    /// True if a crash while the log was created may have left this file: the head of the first segment, without
-    /// its space.
+    /// True if a crash while the log was created may have left this file: the first segment has its
+    /// head, but its space is not allocated.
     pub(super) fn may_be_unfinished(&self) -> bool {
         self.is_cut_short && self.frames == 0 && self.reader.head().note == 1
     }
@@ -90,7 +91,7 @@ impl Replay {
         Self { entries: Entries::new(cached_bytes), state: HardState::default() }
     }
 
-    /// The range of missing entries. Removes the purged ones.
+    /// Drops the purged entries, and returns the range of entries that are missing after them.
     pub(super) fn lost_entries(&mut self) -> Option<(u64, u64)> {
         self.entries.vote = self.state.vote;
         if let Some(purged) = self.state.purged {
@@ -101,12 +102,13 @@ impl Replay {
         (first > from && first < end).then(|| (from, first - 1))
     }
 
-    /// The segment before `first`, the oldest one that was read, if the log still needs it.
+    /// The number of the segment before `first`, if the log still needs it. `first` is the oldest
+    /// segment that was read.
     pub(super) fn missing_before(&mut self, first: u64) -> Option<u64> {
         let is_needed = match self.state {
             HardState { oldest: Some(oldest), .. } => oldest < first,
             HardState { purged: None, .. } => first > 1,
-            // Older builds do not record it, but missing entries show it.
+            // Older builds do not record the oldest segment, so it is inferred from missing entries.
             _ => self.lost_entries().is_some(),
         };
         first.checked_sub(1).filter(|_| is_needed)

@@ -1,9 +1,8 @@
 //! Reserved disk space that is released step by step when a node must write to a full disk.
 //!
-//! Writes within a segment need no new space, except for copy-on-write files and quotas: btrfs
-//! rejects every write once the limit of a subvolume is reached, but still deletes files (Linux,
-//! "btrfs: allow unlink to exceed subvolume quota"). So the node can still store accepted entries,
-//! and the vote without which its log cannot be read.
+//! Writes within a segment need no new space, except for copy-on-write files and quotas: btrfs rejects every write
+//! once the limit of a subvolume is reached, but still deletes files (Linux, "btrfs: allow unlink to exceed subvolume
+//! quota"). So the node can still store accepted entries, and the vote that it needs to start.
 
 use std::path::{Path, PathBuf};
 

@@ -8,7 +8,7 @@ use catga_journal::segment::{FileKind, Head, SegmentError, SegmentWriter};
 
 use super::StorageOptions;
 
-/// The most bytes that the first records of a new segment take.
+/// The maximum size of the first records of a new segment.
 pub(super) const ROLL_BYTES: usize = 1024;
 
 pub(super) fn segment_path(dir: &Path, number: u64) -> PathBuf {
@@ -16,7 +16,7 @@ pub(super) fn segment_path(dir: &Path, number: u64) -> PathBuf {
 }
 
 /// Creates a segment with space for a record of `len` bytes; durable when this returns. Replaces a
-/// spare segment, or what a failed attempt left behind.
+/// spare segment, or the file of a failed attempt.
 pub(super) async fn create(
     host: &dyn Host,
     files: &dyn Files,

@@ -4,14 +4,14 @@ use std::path::Path;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-/// A sync counts for each of these times that it reaches.
+/// A sync is counted in every threshold that it reaches.
 const THRESHOLDS: [Duration; 3] =
     [Duration::from_millis(10), Duration::from_millis(100), Duration::from_secs(1)];
 
 /// Shorter syncs are not logged: some disks need 10 ms for each.
 const LOGGED_MIN: Duration = THRESHOLDS[1];
 
-/// The least time between two lines.
+/// The minimum time between two warnings.
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The slow syncs since the log was opened.
@@ -24,12 +24,12 @@ struct State {
     last: Duration,
     counts: [u64; THRESHOLDS.len()],
     logged_at: Option<Duration>,
-    /// The syncs since the last line that would have been logged without its interval.
+    /// The number of warnings suppressed since the last one.
     suppressed: u64,
 }
 
 impl SlowSyncs {
-    /// Notes a write and sync of the file at `path` from `start` to `end`.
+    /// Records a write and sync of the file at `path` from `start` to `end`.
     pub(super) fn record(&self, path: &Path, start: Duration, end: Duration) {
         let took = end.saturating_sub(start);
         let mut state = self.lock();

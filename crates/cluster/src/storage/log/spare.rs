@@ -3,8 +3,8 @@
 //! Allocating a file only reserves its blocks. The first write to each block changes the metadata
 //! of the file, and its sync commits the journal of the file system: on ext4 it takes twice as long.
 //!
-//! Purged segments are not used again instead, although that would save the writes. Their old
-//! frames would look like an incomplete write, which each start would have to report and erase.
+//! Purged segments are not recycled, although that would save the writes. Their old frames would
+//! look like an incomplete write, which each start would have to report and erase.
 
 use std::io;
 use std::path::Path;
@@ -19,11 +19,11 @@ use tokio::sync::oneshot::error::TryRecvError;
 /// The first block has the head, and is never written again.
 const BLOCK_BYTES: u64 = 4096;
 
-/// The zeros begin when the log has grown by this fraction of a segment. So an idle or small node
-/// writes none, however often it starts.
+/// Zero-filling begins when the log has grown by this fraction of a segment. So an idle or small
+/// node writes no zeros, however often it starts.
 const BEGIN_FRACTION: u64 = 4;
 
-/// The number of syncs for one segment. The log's own syncs, and a roll, wait for one of them at most.
+/// A segment is zero-filled in this many synced steps. A log sync or a roll waits for one step at most.
 const STEPS: u64 = 64;
 
 /// The next segment. Its head and its name are durable.
@@ -31,7 +31,7 @@ const STEPS: u64 = 64;
 pub(super) struct SpareSegment {
     segment: SegmentWriter,
     bytes: u64,
-    /// The end of the current segment at which the zeros begin; none once they have.
+    /// The offset in the current segment at which zero-filling begins; none once it has begun.
     begin_at: Option<u64>,
     zeroing: Option<Zeroing>,
 }
@@ -45,7 +45,7 @@ struct Zeroing {
 }
 
 impl SpareSegment {
-    /// A new `segment` of `bytes`, while the current one ends at `log_end`.
+    /// Wraps a new `segment` of size `bytes`. `log_end` is the end of the current segment.
     pub(super) fn new(segment: SegmentWriter, bytes: u64, log_end: u64) -> Self {
         let begin_at = (bytes > BLOCK_BYTES).then_some(log_end + bytes / BEGIN_FRACTION);
         Self { segment, bytes, begin_at, zeroing: None }
@@ -55,7 +55,7 @@ impl SpareSegment {
         self.segment.reader().path()
     }
 
-    /// Begins to write the zeros if the current segment has grown enough: it ends at `log_end`.
+    /// Begins zero-filling if `log_end`, the end of the current segment, has advanced far enough.
     pub(super) fn zero_when_due(&mut self, host: &dyn Host, files: &dyn Files, log_end: u64) {
         if self.begin_at.take_if(|at| log_end >= *at).is_none() {
             return;
@@ -73,8 +73,8 @@ impl SpareSegment {
         self.zeroing = Some(Zeroing { running, ended });
     }
 
-    /// Stops the zeros, and waits until no write or sync of them is in progress: a later one would
-    /// erase records. None if one has failed, which leaves the state of the file unknown.
+    /// Stops zero-filling and waits for its last write and sync, since a late write would erase
+    /// records. None if zero-filling failed, which leaves the state of the file unknown.
     pub(super) async fn finish(self) -> Option<SegmentWriter> {
         let Self { segment, zeroing, .. } = self;
         let Some(Zeroing { running, ended }) = zeroing else { return Some(segment) };

@@ -65,8 +65,8 @@ pub(super) fn survey(
 }
 
 impl SegmentSurvey {
-    /// Fails if a segment or entry that the log needs is missing, before `first`, the first segment
-    /// after the last gap, or after the last one.
+    /// Fails if a needed segment or entry is missing before `first` or after the last segment.
+    /// `first` is the first segment after the last gap.
     pub(super) fn check(
         &self,
         dir: &Path,
@@ -93,9 +93,9 @@ impl SegmentSurvey {
         Ok(())
     }
 
-    /// True if the newest segment is a spare one. Its head may be incomplete, but nothing follows
-    /// it. It says nothing about the previous segment, which may be unsealed, or have a seal that
-    /// was never synced. A segment that the previous one refers to was complete by then.
+    /// True if the newest segment is a spare: it has no records, and its head may be incomplete.
+    /// The segment before a spare may be unsealed, or have an unsynced seal. A segment that its
+    /// predecessor refers to was complete, so it is never a spare.
     pub(super) fn is_spare(
         &self,
         files: &dyn Files,

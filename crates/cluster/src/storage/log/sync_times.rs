@@ -3,7 +3,7 @@ use std::ops::RangeInclusive;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-/// How many syncs are remembered. A command asks as soon as its entry is applied.
+/// How many syncs are remembered. A command looks up its sync time as soon as its entry is applied.
 const SYNCS_MAX: usize = 256;
 
 /// When the latest entries were synced, in the order of their indexes.

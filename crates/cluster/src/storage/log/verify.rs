@@ -14,7 +14,7 @@ pub fn verify_log(files: &dyn Files, dir: &Path) -> Vec<FileReport> {
     verify_expecting(files, dir, false)
 }
 
-/// As [`verify_log`]. If the log `existed`, its first segment cannot be an unused one.
+/// As [`verify_log`]. If the log `existed`, its first segment cannot be a spare.
 pub(crate) fn verify_expecting(files: &dyn Files, dir: &Path, existed: bool) -> Vec<FileReport> {
     let numbers = match numbers(files, dir) {
         Ok(numbers) => numbers,

@@ -22,11 +22,11 @@ use super::spare::SpareSegment;
 use super::{FULL_DISK_RETRY, LogShared, StorageOptions, reserve};
 use crate::{LogId, TypeConfig, Vote};
 
-/// The most jobs in one write.
+/// The maximum number of jobs in one write.
 const JOBS_MAX: usize = 1024;
 
-/// After this idle time the synced position is written to the file. Otherwise each batch records
-/// that of the previous ones.
+/// After this idle time the synced position is written to the file. Under load, each batch records
+/// the synced position of the previous batches.
 const IDLE_TIMEOUT: Duration = Duration::from_millis(50);
 
 /// How often to check that the segment file still exists: writes to a deleted file succeed, and are
@@ -159,8 +159,7 @@ impl LogWriter {
         }
     }
 
-    /// Writes the synced position to the file, durably. If the disk is full, the next records do
-    /// so.
+    /// Writes the synced position to the file, durably. If the disk is full, this is left to the next batch.
     async fn mark(&mut self) -> Result<(), SegmentError> {
         let marked = match self.segment.mark() {
             Ok(()) => self.segment.sync().await,
@@ -181,8 +180,7 @@ impl LogWriter {
             match committed {
                 Err(error) if shared.should_retry(&error) => {
                     self.is_reserved = false;
-                    // The space of the next segment is used first: commands are rejected without
-                    // one.
+                    // Frees the spare segment before the reserve: without a spare, new commands are rejected.
                     if let Some(spare) = self.spare.take() {
                         let path = spare.path().to_owned();
                         // An open file keeps its space.

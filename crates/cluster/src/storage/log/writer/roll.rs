@@ -24,9 +24,8 @@ impl LogWriter {
                 self.create_when_possible(len, shared).await?
             }
         };
-        // The next segment is durable, so a later start can report it as missing. This one must be
-        // synced before the next gets records, since a start that finds those trusts that this one
-        // is complete.
+        // The next segment is durable, so a later start can report it as missing. The current segment must be synced
+        // before the next gets records: recovery then assumes that it is complete.
         self.segment.seal();
         self.segment.note_next();
         self.commit(shared).await?;
@@ -109,7 +108,7 @@ impl LogWriter {
             let number = *number;
             let path = segment_path(&self.dir, number);
             if let Err(error) = self.files.remove(&path) {
-                // The next start reads it and removes it.
+                // The next start removes the file.
                 tracing::warn!(path = %path.display(), %error, "cannot remove a purged log segment");
                 return;
             }
