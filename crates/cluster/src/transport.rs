@@ -4,9 +4,9 @@
 //! come back on it, so two nodes have two connections.
 //!
 //! A connection starts with an HTTP [upgrade], [TLS](tls) and a [handshake], and carries
-//! [frames](frame) from then on. Outgoing messages wait in a [send queue](send_queue) with three [lanes](lane), from
-//! which the writer fills a [batch] whenever the stream takes more. A [reassembler] joins incoming
-//! fragments. A [keepalive] detects a peer that stops responding.
+//! [frames](frame) from then on. Outgoing messages wait in a [send queue](send_queue) with three
+//! [lanes](lane), from which the writer fills a [batch] whenever the stream is writable. A
+//! [reassembler] joins incoming fragments. A [keepalive] detects a peer that stops responding.
 //!
 //! One task reads and writes a connection and, for an outbound one, dials it again. Each incoming request
 //! has a task of its own. [`TransportShared::spawn`](shared::TransportShared::spawn) starts all of them.

@@ -27,14 +27,14 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_secs(60);
 /// A lookup that takes longer has waited for a name server that does not respond.
 const SLOW_LOOKUP: Duration = Duration::from_secs(1);
 
-/// The pause between lookups of a name with known addresses, and of one without.
+/// The pause between lookups: `REFRESH_PAUSE` if the name has known addresses, `RETRY_PAUSE` if not.
 const REFRESH_PAUSE: Duration = Duration::from_secs(5);
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// Resolves the name of a peer, and connects to its addresses.
 ///
-/// Lookups run in the background, because they may take much longer than a connection attempt. An attempt
-/// uses the known addresses, first the one that worked last, and waits for a lookup only if none is known.
+/// Lookups run in the background, because they may take much longer than a connection attempt. An attempt uses the
+/// known addresses, starting with the last working address, and waits for a lookup only if none is known.
 pub(super) struct PeerAddresses {
     name: Address,
     host: Arc<dyn Host>,
@@ -74,7 +74,7 @@ impl PeerAddresses {
     /// by [`ATTEMPT_DELAY`].
     ///
     /// # Errors
-    /// The error of the address that was tried first, which is the one that worked last.
+    /// The error of the first address tried, which is the last working address.
     ///
     /// # Cancel safety
     /// Dropping the future drops the connections. The lookup continues.
@@ -147,9 +147,8 @@ impl PeerAddresses {
         });
     }
 
-    /// Completes when the name no longer resolves to `at`, where a peer that advertises the address
-    /// `advertised` is connected. Never completes if that is this name: the connection then leads to the right
-    /// peer, whatever the name servers say.
+    /// Completes when the name no longer resolves to `at`, the connected address. Never completes if the peer's
+    /// `advertised` address equals the name: the connection then leads to the right peer, regardless of DNS.
     ///
     /// # Cancel safety
     /// Dropping the future has no effect.

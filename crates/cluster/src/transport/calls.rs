@@ -26,7 +26,7 @@ pub(super) struct PendingCalls {
     last_peer: Option<NodeId>,
     /// Why new requests are rejected.
     closed: Option<String>,
-    /// Notified when no request is in flight. Set while no request is started.
+    /// Set while draining. Notified when no request is in flight.
     drained: Option<Arc<Notify>>,
 }
 
@@ -201,7 +201,7 @@ impl PendingCalls {
         self.last_peer
     }
 
-    /// The numbers of requests that are not started, and that wait for a response.
+    /// The number of queued requests, and the number of requests that wait for a response.
     pub(super) fn counts(&self) -> (usize, usize) {
         let waiting = self.send_queue.waiting();
         (waiting, self.pending.len() - waiting)

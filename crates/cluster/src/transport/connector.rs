@@ -66,7 +66,7 @@ pub(super) async fn maintain(shared: Arc<TransportShared>, link: Arc<OutboundLin
                 failures.disconnected(context.host.now() - started);
                 was_lost = matches!(reason, DisconnectReason::ConnectionLost(_));
                 if reason == DisconnectReason::PeerShutdown {
-                    // The state of the peer is known, so that an immediate attempt is useless.
+                    // The peer has announced its shutdown, so an immediate attempt is useless.
                     failures.failed();
                 }
             }
@@ -107,8 +107,7 @@ async fn run_connection(
     reason
 }
 
-/// Checks whether the process of a peer has ended although the next regular attempt is delayed: an election
-/// may depend on the result.
+/// Checks at once, without the backoff, whether the peer's process has ended: an early election may depend on it.
 async fn probe_after_loss(link: &OutboundLink) {
     if let Err(error) = link.addresses.connect().await {
         link.connect_failed(&error);

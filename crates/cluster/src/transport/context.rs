@@ -14,7 +14,7 @@ pub(super) struct TransportContext {
     /// thread of its own.
     pub(super) application: Arc<dyn Host>,
     pub(super) options: TransportOptions,
-    /// Deadlines of calls. Few calls reach theirs, so that one timer for all is cheaper.
+    /// Deadlines of calls. Few calls time out, so one shared timer is cheaper.
     pub(super) deadlines: Arc<Deadlines>,
     pub(super) proofs: MemberProofs,
 }

@@ -8,7 +8,7 @@ use crate::Topic;
 /// flags, a zero, the request's number (u64), and the CRC32C of all that and the payload.
 pub(super) const HEADER_BYTES: usize = 20;
 
-/// Limits the payload of a frame, and thereby how long an urgent frame waits for one that is being sent.
+/// Limits the payload of a frame, and thereby how long an urgent frame waits behind a frame that is being sent.
 pub(super) const PAYLOAD_MAX: usize = 64 << 10;
 
 const CHECKED: usize = 16;

@@ -5,10 +5,10 @@
 //! where [none is required](super::required_proof). Instead of any of these, an end may send the reason
 //! why it rejects the other.
 //!
-//! A proof covers the role of its sender and both hellos with their nonces. So neither a recorded proof nor
-//! one that is reflected to its sender is valid. The acceptor proves last, so that a client without the
-//! secret gets nothing to test guesses with. Its proof includes the id of its data directory: some
-//! [members](super::member_proofs) that cannot prove anything are recognized by that id and their name.
+//! A proof covers the role of its sender and both hellos with their nonces. So replayed and reflected proofs are
+//! invalid. The acceptor proves last, so that a client without the secret gets nothing to test guesses with. Its proof
+//! includes the id of its data directory: some [members](super::member_proofs) that cannot prove anything are
+//! recognized by that id and their name.
 //!
 //! Mutual [TLS](super::tls), if configured, encrypts the stream between the upgrade and the handshake. A
 //! hello is then accepted only if the certificate names the same node.
@@ -37,7 +37,7 @@ const TLS_LAST: u8 = 0x17;
 
 const REASON_BYTES: usize = 1 << 10;
 
-/// Input of a rejected peer that is discarded, so that the peer can read the reason.
+/// How much input of a rejected peer is read and discarded, so that the peer can read the reason.
 const DISCARD_BYTES: usize = 64 << 10;
 
 /// Why a handshake failed.
@@ -122,7 +122,7 @@ enum Abort {
     /// This node rejects the peer and has to send it the reason.
     Reject(String),
     RejectedByPeer(String),
-    /// One end rejects the other, and the stream no longer carries a reason.
+    /// One end rejects the other, and the stream can no longer carry the reason.
     RejectSilently(String),
     ShuttingDown,
     Failed(String),
@@ -207,7 +207,8 @@ where
     Ok(PeerIdentity { peer, address: peer_hello.address.as_str().into(), protocol })
 }
 
-/// Verifies the proof that the sender of `hello` has given for `transcript`. `role` is this node's.
+/// Verifies the proof that the sender of `hello` has given for `transcript`. `role` is this node's
+/// side of the connection.
 fn verify_proof(
     secret: Option<&Secret>,
     required: RequiredProof,

@@ -114,8 +114,7 @@ impl Hello {
     ) -> Result<RequiredProof, String> {
         let name = &self.name;
         let (has_secret, peer_has_secret) = (options.secret.is_some(), self.secret);
-        // A node with a version without local secrets learns the store id before the proof, so that it must
-        // be a member.
+        // A peer whose protocol predates local secrets learns the store id before any proof, so it must be a member.
         let proves_local = self.local_secret && protocol.has_local_secret();
         match (has_secret, peer_has_secret) {
             (true, true) => Ok(RequiredProof::Secret),
@@ -137,7 +136,7 @@ impl Hello {
     /// The identity of the sender, if it can be a peer of a node with `options`.
     ///
     /// # Errors
-    /// Why not. Both nodes log it.
+    /// Why the sender is rejected. Both nodes log it.
     pub(super) fn peer(&self, options: &TransportOptions) -> Result<Peer, String> {
         let me = &options.me;
         let store = <[u8; 16]>::try_from(&*self.store);

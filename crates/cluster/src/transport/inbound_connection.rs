@@ -42,7 +42,7 @@ pub(super) struct InboundConnection {
 }
 
 struct Responses {
-    /// Their permits limit them.
+    /// Bounded by the permits of the responses.
     send_queue: SendQueue<RequestPermit>,
     next: u64,
     is_closed: bool,
@@ -152,7 +152,7 @@ impl InboundConnection {
         let queued_bytes_max = self.shared.context.options.in_flight_bytes;
         let mut reassembler = Reassembler::new(self.request_max());
         let mut newest = [0; LANES];
-        // Requests that wait for a free handler, so that urgent ones behind them can be read.
+        // Requests that wait for a free handler, queued so that urgent requests behind them can be read.
         let mut queue = VecDeque::<ReceivedMessage>::new();
         let mut queued_bytes = 0;
         loop {

@@ -24,7 +24,7 @@ pub(super) struct Keepalive {
     /// task writes and reads them.
     sent_us: AtomicU64,
     received_us: AtomicU64,
-    /// This node does not read at present, so that silence says nothing about the peer.
+    /// True while this node does not read. The keepalive timeout is suspended then.
     is_reading_paused: AtomicBool,
     control: Mutex<Control>,
     /// Wakes the writer.
@@ -162,8 +162,8 @@ impl Keepalive {
 
     /// Sends pings while nothing else is sent, and completes when the peer stops responding.
     ///
-    /// A timer that fires late means that this process was suspended. The peer is then judged one timer
-    /// later, after the input that arrived meanwhile was read.
+    /// A timer that fires late means that this process was suspended. The timeout is then deferred
+    /// once, so that the input that arrived meanwhile is read first.
     pub(super) async fn watch(&self) -> DisconnectReason {
         let (interval, timeout) = {
             let options = &self.context.options;

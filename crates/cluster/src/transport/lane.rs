@@ -17,11 +17,11 @@ pub(super) const LANES: usize = 3;
 /// more urgent lane is always sent first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Lane {
-    /// Leadership depends on these.
+    /// Votes, heartbeats and other messages that leadership depends on.
     Urgent,
-    /// Callers wait for these.
+    /// Appends, reads and other messages that callers wait for.
     Main,
-    /// These may take long.
+    /// Snapshot and history transfers, which may take long.
     Bulk,
 }
 

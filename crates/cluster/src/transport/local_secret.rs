@@ -95,7 +95,7 @@ impl LocalSecret {
         let mut tried = Vec::new();
         for dir in &self.dirs {
             let existing = dir.ancestors().find(|part| part.symlink_metadata().is_ok());
-            // With the dot it fails for anything but a directory.
+            // The trailing dot makes the check fail for anything but a directory.
             match access(existing.unwrap_or(dir).join("."), Access::WRITE_OK | Access::EXEC_OK) {
                 Ok(()) => return Ok(()),
                 Err(error) => tried.push(format!("{}: {error}", dir.display())),

@@ -37,7 +37,7 @@ struct State {
     allows_downgrade: bool,
     /// Members that have proved the secret, as stored on disk.
     saved: BTreeSet<NodeId>,
-    /// Other peers that have proved it.
+    /// Peers that have proved the secret and are not stored on disk.
     proved: BTreeMap<NodeId, Peer>,
 }
 
@@ -105,7 +105,7 @@ impl MemberProofs {
                 Ok(()) => {
                     tracing::debug!(node = %name, "a member has proved the secret and must do so from now on")
                 }
-                // The record stays in memory, and the next process of this node makes it again.
+                // The record stays in memory, and is made again after a restart.
                 Err(error) => tracing::warn!(
                     node = %name, %error,
                     "cannot store that a member has proved the secret: free disk space or repair the disk"

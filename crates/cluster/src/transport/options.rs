@@ -19,17 +19,17 @@ pub struct TransportOptions {
     pub address: Address,
     /// The protocol version to offer.
     pub protocol: Protocol,
-    /// The secret that peers must know. Without it, a local secret and TLS, every client that reaches the
-    /// address and knows the cluster's id is accepted as a peer.
+    /// The secret that peers must know. If there is no secret, no local secret and no TLS, every
+    /// client that reaches the address and knows the cluster's id is accepted as a peer.
     pub secret: Option<Secret>,
-    /// The secret that all nodes of this user on this machine share. Peers must prove it if `secret` is not
-    /// set. If it is, members without it may prove the local one instead.
+    /// The secret that all nodes of this user on this machine share. Peers must prove it if `secret` is not set. If
+    /// `secret` is set, members that lack it may prove the local secret instead.
     pub local_secret: Option<Secret>,
     pub(super) tls: Option<Arc<Credentials>>,
     /// A ping is sent after this time without other output.
     pub keepalive_interval: Duration,
-    /// A peer that sends nothing for this time is considered unresponsive: several keepalives and the
-    /// network delay.
+    /// A peer that sends nothing for this time is considered unresponsive. It must cover several
+    /// keepalive intervals and the network delay.
     pub keepalive_timeout: Duration,
     /// Limits a request and a response, in bytes. All nodes must have the same limit.
     pub max_request: usize,

@@ -76,7 +76,7 @@ impl OutboundLink {
         }
         let until = self.context.host.now() + within;
         match self.budget.reserve(Lane::of(topic), bytes) {
-            // Enqueued before the first poll, so that the order is that of the calls.
+            // Enqueued before the first poll, so that requests keep the order of the calls.
             Reservation::Granted(permit) => match self.enqueue(recipient, topic, request, permit) {
                 Ok(call) => Box::pin(call.response(until)),
                 Err(error) => Box::pin(std::future::ready(Err(error))),
@@ -155,8 +155,8 @@ impl OutboundLink {
         self.set_state(LinkState::Up(identity.peer.clone()));
     }
 
-    /// Handles the end of the connection. If `reason` does not tell whether the node still runs, the next
-    /// attempt to connect does.
+    /// Handles the end of the connection. If `reason` does not show whether the peer still runs,
+    /// the next connection attempt sets the state.
     pub(super) fn disconnected(&self, reason: &DisconnectReason) {
         match reason {
             DisconnectReason::PeerShutdown => self.set_state(LinkState::ShutDown),
@@ -198,7 +198,7 @@ impl OutboundLink {
         }
     }
 
-    /// The peer has dialled this node, so that an attempt to connect should succeed.
+    /// Redials at once if the link is down: the peer has just dialled this node, so it is probably reachable.
     pub(super) fn peer_is_reachable(&self) {
         if self.lock().keepalive().is_none() {
             self.redial.notify_one();

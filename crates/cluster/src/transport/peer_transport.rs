@@ -63,7 +63,7 @@ impl PeerTransport {
         self.0.shared.context.options.tls.as_ref()
     }
 
-    /// Sets the handler of peers' requests. Earlier requests fail, and a second handler is ignored.
+    /// Sets the handler of peers' requests. Requests fail until then, and a second handler is ignored.
     pub fn serve(&self, handler: Arc<dyn Serve>) {
         if self.0.shared.handler.set(handler).is_err() {
             tracing::error!("ignoring a second handler of peers' requests");
@@ -101,7 +101,7 @@ impl PeerTransport {
     /// # Cancel safety
     /// Dropping the future drops the connection.
     pub fn accept(&self, connection: Connection) -> BoxFuture<'_, ()> {
-        // Boxed, so that this crate compiles it, and not each program again.
+        // Boxed, so that it is compiled once here instead of in each application.
         Box::pin(self.accept_here(connection))
     }
 
@@ -128,7 +128,7 @@ impl PeerTransport {
     /// # Cancel safety
     /// Dropping the future stops accepting. Open connections continue.
     pub fn listen(&self, listener: Listener) -> BoxFuture<'_, ()> {
-        // Boxed, so that this crate compiles it, and not each program again.
+        // Boxed, so that it is compiled once here instead of in each application.
         Box::pin(self.listen_here(listener))
     }
 
@@ -164,7 +164,7 @@ impl PeerTransport {
     /// # Cancel safety
     /// Dropping the future may leave connections open. It may be called again.
     pub fn shut_down(&self) -> BoxFuture<'_, ()> {
-        // Boxed, so that this crate compiles it, and not each program again.
+        // Boxed, so that it is compiled once here instead of in each application.
         Box::pin(self.shut_down_here())
     }
 
@@ -189,7 +189,7 @@ impl PeerTransport {
         }
     }
 
-    /// The sizes and limits of the tables.
+    /// The fill levels of the transport's links, connections and request queues.
     pub fn held(&self) -> Vec<FillLevel> {
         let shared = &self.0.shared;
         let stats = self.stats();
@@ -239,7 +239,7 @@ impl Peers for PeerTransport {
     fn link(&self, address: &Address) -> watch::Receiver<LinkState> {
         match self.0.shared.link(address) {
             Some(link) => link.watch(),
-            // The limit of links is reached, so that the state never changes.
+            // The limit of links is reached, so the state never changes.
             None => watch::channel(LinkState::Connecting).1,
         }
     }
@@ -250,9 +250,9 @@ impl Inner {
         Arc::clone(&self.shared.context.options.address)
     }
 
-    /// The link for a request: to the recipient's address or, if another node or none is connected there, to
-    /// the address where the recipient is. Without that, members that all have new addresses could not elect
-    /// the leader that records the addresses.
+    /// The link for a request. Prefers the recipient's address, but uses another link if the
+    /// recipient's id is connected only there. Otherwise members that have all moved could not
+    /// elect a leader to record their new addresses.
     fn link_for(&self, to: &Recipient) -> Result<Arc<OutboundLink>, &'static str> {
         let by_address = self.maintain(&to.address);
         let Some(id) = to.id else { return by_address };

@@ -16,7 +16,8 @@ pub type Address = Arc<str>;
 ///
 /// # Contract
 /// 1. A request reaches its handler at most once and unchanged, and a response reaches its request.
-/// 2. [`PeerError::NotSent`] proves that no handler saw the request. After any other error, one may have.
+/// 2. [`PeerError::NotSent`] proves that no handler saw the request. After any other error, a
+///    handler may have seen it.
 /// 3. Requests of one lane to one node are handled in the order of the calls. Responses may arrive in any
 ///    order. An urgent request does not wait behind a long one.
 /// 4. Queues are bounded: a call waits for capacity until its timeout.
@@ -114,6 +115,6 @@ pub enum LinkState {
     ShutDown,
     /// The node sent nothing for longer than the timeout.
     Unresponsive,
-    /// The node rejected this one, or this one rejected the node, for this reason.
+    /// One of the two nodes rejected the other, for this reason.
     Rejected(String),
 }

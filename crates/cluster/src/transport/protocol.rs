@@ -28,7 +28,7 @@ impl Protocol {
         self.minor >= 1
     }
 
-    /// The version that nodes with this one and `other` use.
+    /// The version negotiated between `self` and `other`; none if the major versions differ.
     pub(super) fn common(self, other: Self) -> Option<Self> {
         let minor = self.minor.min(other.minor);
         (self.major == other.major).then_some(Self { major: self.major, minor })

@@ -53,8 +53,8 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         }
     }
 
-    /// Consumes `expected`. If the input differs, returns it as soon as it does, and consumes nothing.
-    /// Cancel safe like [`next`](Self::next).
+    /// Consumes `expected`. At the first differing byte, returns the buffered input and consumes
+    /// nothing. Cancel safe like [`next`](Self::next).
     pub(super) async fn mismatch(&mut self, expected: &[u8]) -> Result<Option<&[u8]>, ReadError> {
         loop {
             let compared = self.buffer.len().min(expected.len());

@@ -55,7 +55,7 @@ impl Reassembler {
             return Ok(Some(ReceivedMessage { header, topic, payload }));
         }
         if payload.is_empty() {
-            // An endless stream of them would never reach the length limit.
+            // An endless stream of empty fragments would never reach the length limit.
             return Err(format!("an empty fragment of message {}", header.number));
         }
         let (_, bytes) = lane.get_or_insert_with(|| (header, BytesMut::new()));

@@ -12,7 +12,7 @@ use super::tls::KeyChanges;
 /// The pause between attempts to find the link idle.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// After so many attempts a connection is replaced although requests are in flight. They fail.
+/// After this many attempts a connection is replaced even with requests in flight, which then fail.
 const ATTEMPTS: u32 = 60;
 
 /// Completes when the connection of `link` must be replaced because it is old or the TLS keys have
@@ -39,8 +39,8 @@ pub(super) async fn until_expired(
     until_idle(context, link).await;
 }
 
-/// Completes when the name of `link` no longer resolves to `address`, where a peer that advertises the
-/// address `advertised` was connected. Requests are treated as by [`until_expired`].
+/// Completes when the name of `link` no longer resolves to the connected `address`. `advertised` is
+/// the address in the peer's hello. Requests are treated as by [`until_expired`].
 ///
 /// # Cancel safety
 /// As for [`until_expired`].
@@ -56,7 +56,7 @@ pub(super) async fn until_moved(
 /// Stops starting requests and waits, up to a limit, until none is in flight.
 async fn until_idle(context: &TransportContext, link: &OutboundLink) {
     for _ in 0..ATTEMPTS {
-        // Held back longer, requests such as heartbeats would be missed.
+        // A longer drain would delay heartbeats too much.
         if timeout(&*context.host, context.options.keepalive_interval, link.drain()).await.is_ok() {
             return;
         }

@@ -21,12 +21,12 @@ impl RequiredProof {
     /// Checks whether `peer` may connect with this proof.
     ///
     /// # Errors
-    /// Why not.
+    /// Why the peer is rejected.
     pub(super) fn authorize(self, peer: &Peer, proofs: &MemberProofs) -> Result<(), String> {
         let name = &peer.name;
         match self {
             Self::None | Self::Secret | Self::LocalSecret => Ok(()),
-            // So that a secret can be configured on one member after the other.
+            // Allows a secret to be rolled out one member at a time.
             Self::LocalInsteadOfSecret { .. } if proofs.is_member(peer) => Ok(()),
             Self::LocalInsteadOfSecret { peer_has_secret } => {
                 Err(secret_missing(name.as_str(), peer_has_secret))

@@ -109,7 +109,7 @@ impl ConnectionSide {
         }
     }
 
-    /// Labels have one length, so that no other label and transcript give the same bytes.
+    /// Both labels have the same length, so that no other label and transcript give the same bytes.
     fn label(self) -> &'static [u8; 17] {
         match self {
             Self::Dialler => b"catga link dial 1",

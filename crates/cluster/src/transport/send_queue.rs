@@ -11,7 +11,7 @@ use super::lane::{LANES, Lane};
 #[derive(Debug)]
 pub(super) struct SendQueue<P> {
     lanes: [Queue<P>; LANES],
-    /// No message is started.
+    /// While true, no new message is started.
     paused: bool,
 }
 
@@ -19,7 +19,7 @@ pub(super) struct SendQueue<P> {
 struct Queue<P> {
     /// The message of which some fragments are sent.
     started: Option<OutgoingMessage<P>>,
-    /// By position in the order.
+    /// Keyed by send position.
     waiting: BTreeMap<u64, OutgoingMessage<P>>,
 }
 
@@ -85,7 +85,7 @@ impl<P> SendQueue<P> {
                 };
                 queue.started = message.next_fragment(batch);
                 if lane == Lane::Bulk.index() {
-                    // So that an urgent message waits for one fragment, not for four.
+                    // Ends the batch, so that an urgent message waits for one bulk fragment instead of a full batch.
                     return;
                 }
             }

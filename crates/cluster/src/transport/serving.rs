@@ -35,7 +35,7 @@ pub(super) struct RequestPermit {
 }
 
 impl RequestLimiter {
-    /// True if [`acquire`](Self::acquire) is allowed. Only one task acquires, so that it stays true.
+    /// True if [`acquire`](Self::acquire) is allowed. Only one task acquires, so the result stays valid.
     pub(super) fn has_capacity(&self, lane: Lane) -> bool {
         let max = if lane == Lane::Urgent { URGENT_MAX } else { CONCURRENT_MAX };
         self.count(lane).load(Ordering::Acquire) < max

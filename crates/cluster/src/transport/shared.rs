@@ -98,7 +98,7 @@ impl TransportShared {
     pub(super) fn unlink(&self, address: &Address, why: &str) {
         let mut table = self.lock();
         let Some(link) = table.links.get(address).cloned() else { return };
-        // The next use of the link needs the result of a slow lookup.
+        // A link with a running lookup is kept, since its next use needs the result.
         if !link.is_watched() && !link.addresses.is_resolving() {
             table.links.remove(address);
         }

@@ -24,7 +24,7 @@ pub struct LinkStats {
     pub received_bytes: u64,
     /// Frames that were received.
     pub received_frames: u64,
-    /// Requests that are not started.
+    /// Requests that are still queued.
     pub waiting: usize,
     /// Requests that are sent at least partly and have no response.
     pub unanswered: usize,

@@ -202,7 +202,7 @@ fn decode_fields<R: prost::Message + Default>(
 fn encode_head(bytes: &mut BytesMut, kind: MessageKind, record: &impl prost::Message) {
     bytes.put_u8(kind as u8);
     bytes.put_u8(VERSION);
-    // At most a few fields of fixed size and a membership, so that the cast is lossless.
+    // At most a few fields of fixed size and a membership, so the cast is lossless.
     bytes.put_u32_le(record.encoded_len() as u32);
     encode_fields(bytes, record);
 }

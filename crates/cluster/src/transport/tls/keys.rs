@@ -157,8 +157,8 @@ impl Verifiers {
         self.dialler.verify_server_cert(own, intermediates, &name, &[], now).map(|_| ())
     }
 
-    /// The start and end of the certificate's validity. They are taken from the verifier's errors for the
-    /// first and last possible time, so that peers use the same parser.
+    /// The start and end of the certificate's validity. They are taken from the verifier's errors
+    /// for the first and last possible time, so that they come from the parser that peers use.
     fn validity(&self, parts: &ParsedFiles, tls: &Tls) -> Result<[Duration; 2], String> {
         let at = |s| self.verify_server(parts, UnixTime::since_unix_epoch(Duration::from_secs(s)));
         let not_before = match at(0) {

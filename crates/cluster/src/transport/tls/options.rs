@@ -1,7 +1,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// Configures mutual TLS between nodes: the certificate of this one, and the CAs that its peers must have.
+/// Configures mutual TLS between nodes: this node's certificate, and the CAs that sign the certificates of its peers.
 ///
 /// The certificate must contain the SAN URI `catga://{cluster id}/node/{node name}`, which
 /// [`certificate_name`](super::certificate_name) formats, and no other URI of that scheme. It must allow

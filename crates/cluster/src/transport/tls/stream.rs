@@ -16,7 +16,7 @@ use crate::transport::handshake::HandshakeError;
 /// Bytes per read, also before the peer is authenticated.
 const READ_BYTES: usize = 16 << 10;
 
-/// Input of a rejected peer that is discarded, so that the peer can read the alert.
+/// How much input of a rejected peer is read and discarded, so that the peer can read the alert.
 const DISCARD_BYTES: u64 = 64 << 10;
 
 const DISCARD_TIMEOUT: Duration = Duration::from_millis(100);

@@ -14,7 +14,7 @@ struct RequestRecord {
     vote: Option<VoteRecord>,
     #[prost(message, optional, tag = "2")]
     last: Option<LogIdRecord>,
-    /// The leader is lost or has asked for the election, so that its lease can be ignored.
+    /// The leader is lost or has asked for the election, so its lease can be ignored.
     #[prost(bool, tag = "3")]
     transfer: bool,
 }
