@@ -5,13 +5,13 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::Duration;
 
-/// The most bytes that wait to be written: some thousand log lines.
+/// The capacity of the queue: a few thousand log lines.
 const QUEUE_BYTES: usize = 1 << 20;
 
 /// The delay before a retry after `WouldBlock`.
 const PAUSE: Duration = Duration::from_millis(10);
 
-/// The lines that the writers of this process have dropped.
+/// The number of lines that the writers of this process have dropped.
 static LOST_LINES: AtomicU64 = AtomicU64::new(0);
 
 /// Writes to a stream from its own thread, so that a write here neither blocks nor fails.
@@ -182,7 +182,7 @@ struct Output<W> {
 }
 
 impl<W: Write> Output<W> {
-    /// Writes `text`, after which `dropped` lines were dropped.
+    /// Writes `text`, and reports the `dropped` lines that followed it.
     fn write(&mut self, text: &[u8], dropped: u64) {
         self.report_missing();
         let written = self.write_some(text);

@@ -1,7 +1,7 @@
 use std::time::Duration;
 
-/// The delays between the attempts at something that fails: each is twice as long as the one before, up to a
-/// limit. Up to half of a delay is left out at random, so that nodes do not retry in step.
+/// Exponential backoff with jitter: each delay doubles, up to a limit. Jitter shortens a delay by
+/// up to half, so that nodes do not retry in lockstep.
 ///
 /// ```
 /// use std::time::Duration;
@@ -26,14 +26,14 @@ impl Backoff {
         Self { min, max }
     }
 
-    /// The delay after the first failure and so many `repeated` ones, by a number from
+    /// The delay after `repeated + 1` consecutive failures. `random` sets the jitter; take it from
     /// [`Host::random`](crate::Host::random).
     pub fn delay(self, repeated: u32, random: u64) -> Duration {
         let share = (random >> 32) as f64 / f64::from(u32::MAX);
         self.longest(repeated).mul_f64(1.0 - share / 2.0)
     }
 
-    /// The same delay with nothing left out.
+    /// The delay after `repeated + 1` consecutive failures, without jitter.
     pub fn longest(self, repeated: u32) -> Duration {
         self.min.saturating_mul(1_u32.checked_shl(repeated).unwrap_or(u32::MAX)).min(self.max)
     }

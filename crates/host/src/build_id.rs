@@ -8,7 +8,8 @@ use xxhash_rust::xxh3::Xxh3;
 /// Linkers put the build id of ELF and the UUID of Mach-O near the beginning of an executable.
 const HEAD_BYTES: u64 = 64 << 10;
 
-/// Hashes the length, the modification time and the beginning of the executable. All of it would delay each start.
+/// Hashes the length, the modification time and the beginning of the executable. Hashing the whole
+/// file would delay each start.
 pub(crate) fn current() -> Option<u64> {
     static ID: LazyLock<Option<u64>> = LazyLock::new(|| read().ok());
     *ID

@@ -11,8 +11,8 @@ const GRANULARITY: Duration = Duration::from_millis(1);
 
 /// Deadlines of many futures, watched by one task with one timer.
 ///
-/// Nearly all futures end long before their deadline, so a timer for each would be started and cancelled
-/// for nothing. Here each registers its deadline in a table; the watcher sleeps until the earliest one and
+/// Nearly all futures end long before their deadline, so a timer for each would be wasted. Instead,
+/// each future registers its deadline in a table; the watcher sleeps until the earliest one and
 /// then sweeps the whole table, which is rare.
 ///
 /// If the watcher ends, as it does with its node, each future gets its own timer.
@@ -23,11 +23,10 @@ pub struct Deadlines {
 
 #[derive(Default)]
 struct Table {
-    /// As many as were ever in use at once; the callers bound that.
+    /// Grows to the peak number of concurrent deadlines, which the callers bound.
     slots: Vec<DeadlineSlot>,
     free: Vec<usize>,
-    /// No deadline is earlier. It may belong to a future that has ended, because removing one does not
-    /// update it.
+    /// A lower bound of all deadlines. It may be stale, because removing a deadline does not update it.
     next: Option<Duration>,
     watcher: Option<Waker>,
     /// True once the watcher has ended.
@@ -57,7 +56,7 @@ impl Deadlines {
         ByDeadline { future, wait: Wait { deadlines: self, until, state: WaitState::New } }
     }
 
-    /// Watches until it is dropped.
+    /// Expires deadlines until the returned future is dropped.
     pub fn watch(self: Arc<Self>) -> impl Future<Output = ()> + Send + 'static {
         Watch { deadlines: self, timer: None, not_before: Duration::ZERO }
     }
@@ -84,7 +83,7 @@ impl Deadlines {
         }
         table.next = next;
         drop(table);
-        // In the order of separate timers.
+        // Wakes in deadline order, as separate timers would.
         due.sort_by_key(|(until, _)| *until);
         due.into_iter().for_each(|(_, waker)| waker.wake());
     }

@@ -87,17 +87,16 @@ fn sync_dir(dir: &Path) -> io::Result<()> {
     fs::File::open(dir)?.sync_all()
 }
 
-/// Errors of file systems that cannot reserve space. Only on Linux are the first two the same.
+/// Errors of file systems that cannot reserve space. The first two are equal on Linux only.
 const UNSUPPORTED: [Errno; 3] = [Errno::NOTSUP, Errno::OPNOTSUPP, Errno::NOSYS];
 
 #[derive(Debug)]
 struct DiskFile(fs::File);
 
 impl DiskFile {
-    /// Disables copy-on-write on btrfs, which the empty file must be for. Otherwise each write needs a new
-    /// block, and fails on a full disk in spite of `fallocate` (btrfs(5), `nodatacow`; systemd-journald
-    /// does the same). The file then has no checksums. Other file systems reject the flag, and do not need
-    /// it or cannot help.
+    /// Disables copy-on-write on btrfs; the file must still be empty. With copy-on-write, each write needs a new
+    /// block, and fails on a full disk in spite of `fallocate` (btrfs(5), `nodatacow`; systemd-journald does the
+    /// same). The file then has no checksums. Other file systems reject the flag, which is ignored.
     fn disable_copy_on_write(&self) {
         #[cfg(target_os = "linux")]
         if let Ok(flags) = rustix::fs::ioctl_getflags(&self.0) {
@@ -141,8 +140,8 @@ impl File for DiskFile {
         }
         // A signal may interrupt the call (fallocate(2), EINTR).
         match retry_on_intr(|| fallocate(&self.0, FallocateFlags::empty(), 0, len)) {
-            // ext2, ext3, NFS and others: writing zeros reserves the space. Nothing is written if the space
-            // is too small even with the share of root, because the caller keeps retrying.
+            // ext2, ext3, NFS and others: writing zeros reserves the space. Fails without writing if even the blocks
+            // reserved for root would not suffice, because the caller keeps retrying.
             Err(error) if UNSUPPORTED.contains(&error) => match fstatvfs(&self.0)? {
                 free if free.f_bfree.saturating_mul(free.f_frsize) < len.saturating_sub(has) => {
                     Err(Errno::NOSPC.into())

@@ -70,7 +70,7 @@ impl Environment {
         self.find(name).is_some_and(|value| !trimmed(&value.to_string_lossy()).is_empty())
     }
 
-    /// True if the variable exists, also with a blank value. A configuration gives an empty list in this way.
+    /// True if the variable exists, also with a blank value. A blank value configures an empty list.
     pub fn contains(&self, name: &str) -> bool {
         self.find(name).is_some()
     }
@@ -89,7 +89,7 @@ impl Environment {
         match trimmed(&value) {
             "" => Ok(None),
             quoted if quoted.starts_with(QUOTES) => wrong(quoted.to_owned(), IN_QUOTES),
-            // A directory of that name may have data.
+            // An existing path is accepted: it may hold data.
             text if has_comment(text) && !Path::new(text).exists() => {
                 wrong(text.to_owned(), HAS_COMMENT)
             }
@@ -134,8 +134,8 @@ impl Environment {
         Ok(Some(secret.to_owned()))
     }
 
-    /// A secret with the blanks and quotes around it. It is for a secret that several programs prove to
-    /// each other: all of them must use the same bytes.
+    /// A secret verbatim, including surrounding blanks and quotes. Use it when several programs
+    /// must derive proofs from the same bytes.
     ///
     /// # Errors
     /// When it is blank or not Unicode. The error does not contain it.

@@ -11,7 +11,8 @@ pub(crate) fn limit() -> Option<u64> {
     getrlimit(Resource::Fsize).current
 }
 
-/// Lets a write beyond the limit fail with `EFBIG`. By default its SIGXFSZ ends the process (setrlimit(2)).
+/// Makes a write beyond the limit fail with `EFBIG`. By default it raises SIGXFSZ, which ends the
+/// process (setrlimit(2)).
 pub(crate) fn survive_signal() {
     if limit().is_some()
         && let Err(error) = install_handler()

@@ -18,9 +18,9 @@ use crate::BoxFuture;
 /// 3. A created, renamed or removed name survives a power loss once a [`sync_dir`](Self::sync_dir) of its
 ///    directory that began after the change has succeeded. Before that, either the old or the new state may
 ///    be found.
-/// 4. After a failed sync, the earlier writes may or may not survive, and another sync does not change
-///    that: a program that has promised durability must stop. Only after an error for want of space may it
-///    write everything since the last successful sync again, from memory, which counts as new writes.
+/// 4. After a failed sync, the earlier writes may or may not survive, and another sync does not change that: a program
+///    that has promised durability must stop. Only after an out-of-space error may it write everything since the last
+///    successful sync again, from memory, which counts as new writes.
 /// 5. A rename replaces the target atomically.
 pub trait Files: fmt::Debug + Send + Sync + 'static {
     /// Opens a file.
@@ -67,7 +67,7 @@ pub trait Files: fmt::Debug + Send + Sync + 'static {
     /// `WouldBlock` when the lock is held.
     fn lock(&self, path: &Path) -> io::Result<Lock>;
 
-    /// The path at which a library that opens files by itself finds `path`; none in a simulation.
+    /// The operating system's path for `path`, for libraries that open files themselves; none in a simulation.
     fn real_path(&self, path: &Path) -> Option<PathBuf> {
         let _ = path;
         None
@@ -108,9 +108,8 @@ pub trait File: fmt::Debug + Send + Sync + 'static {
     /// Those of the operating system, such as `StorageFull`; a part may have been written.
     fn write_at(&self, data: &[u8], offset: u64) -> io::Result<()>;
 
-    /// Makes the file at least `len` bytes long and reserves space for all of it. Writes within it then do
-    /// not fail for want of space, unless the file system has a snapshot of the file, a quota or no way to
-    /// reserve. New bytes are zero.
+    /// Makes the file at least `len` bytes long and reserves space for all of it. Writes within it then do not run out
+    /// of space, unless the file system has a snapshot of the file, a quota or no way to reserve. New bytes are zero.
     ///
     /// # Errors
     /// Those of the operating system, such as `StorageFull`.

@@ -28,9 +28,8 @@ pub trait Host: fmt::Debug + Send + Sync + 'static {
         self.spawn_thread(name, task)
     }
 
-    /// The same machine with its own thread, which runs all tasks that are spawned on the returned host.
-    /// Tasks that often wake each other are faster on one thread. None of them may block. The thread ends
-    /// with the returned host.
+    /// Returns a host for the same machine that runs all its tasks on one dedicated thread. Tasks that often wake each
+    /// other are faster on one thread. None of them may block. The thread ends with the returned host.
     ///
     /// None if a thread has no advantage, as in a simulation.
     fn thread(&self, name: &'static str) -> Option<Arc<dyn Host>> {
@@ -38,8 +37,8 @@ pub trait Host: fmt::Debug + Send + Sync + 'static {
         None
     }
 
-    /// Ties a task to this machine that is spawned by other means than [`spawn`](Self::spawn), such as by a
-    /// library on one of its threads. In a simulation, the task then ends and pauses with the machine.
+    /// Ties a task to this machine when it is not started by [`spawn`](Self::spawn), for example
+    /// when a library spawns it. In a simulation, the task then ends and pauses with the machine.
     fn adopt(&self, task: BoxFuture<'static, ()>) -> BoxFuture<'static, ()> {
         task
     }
@@ -50,12 +49,12 @@ pub trait Host: fmt::Debug + Send + Sync + 'static {
     /// Wall-clock time in milliseconds since the Unix epoch.
     fn wall_ms(&self) -> u64;
 
-    /// The same time as precisely as the machine has it, for traces.
+    /// Wall-clock time since the Unix epoch at full precision, for traces.
     fn wall_time(&self) -> Duration {
         Duration::from_millis(self.wall_ms())
     }
 
-    /// Ends after `duration`.
+    /// Completes after `duration`.
     fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()>;
 
     /// A uniformly random number.
@@ -64,8 +63,8 @@ pub trait Host: fmt::Debug + Send + Sync + 'static {
     /// Listens for connections on `address`.
     fn listen(&self, address: SocketAddr) -> BoxFuture<'static, io::Result<Listener>>;
 
-    /// Resolves `address`, which is `host:port`, to addresses for [`connect`](Self::connect), in the order
-    /// in which to try them. A silent name server delays it by 5 s or more.
+    /// Resolves `address`, which is `host:port`, to addresses for [`connect`](Self::connect), in
+    /// the order in which to try them. An unresponsive name server delays it by 5 s or more.
     ///
     /// The default returns `address` itself.
     ///

@@ -1,7 +1,7 @@
 //! The port to the machine: tasks, clocks, network, files and randomness.
 //!
-//! A node reaches the outside world only through [`Host`], so that a simulation can control everything by
-//! one seed. [`TokioHost`] is the real machine.
+//! A node reaches the outside world only through [`Host`], so that a simulation can control
+//! everything with one seed. [`TokioHost`] is the real machine.
 //!
 //! This crate does not depend on messages or journals.
 

@@ -32,9 +32,9 @@ pub struct MachineNeeds {
 pub struct MachineCheck {
     /// The subject: `open files`, `file system`, `room`, `clock`, `names`, `log`.
     pub about: &'static str,
-    /// Whether a node can run like this.
+    /// How serious the finding is.
     pub severity: Severity,
-    /// The state, and what to do if it is not good.
+    /// The finding, and the remedy if there is a problem.
     pub found: String,
 }
 

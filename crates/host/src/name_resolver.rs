@@ -6,14 +6,14 @@ use std::thread;
 
 use tokio::sync::oneshot;
 
-/// The most concurrent lookups: each occupies a thread while `getaddrinfo` runs.
+/// The maximum number of concurrent lookups: each occupies a thread while `getaddrinfo` runs.
 const LOOKUPS_MAX: usize = 64;
 
 /// Resolves names through the operating system, on a bounded number of threads.
 ///
-/// `getaddrinfo` blocks, cannot be cancelled, and takes 5 s for each silent name server (resolv.conf(5)).
-/// So each name has one lookup at a time, on its own thread, and all callers share the result. Neither the
-/// runtime nor the end of the process waits for the thread.
+/// `getaddrinfo` blocks, cannot be cancelled, and takes 5 s for each unresponsive name server
+/// (resolv.conf(5)). So each name has one lookup at a time, on its own thread, and all callers
+/// share the result. Neither the runtime nor the end of the process waits for the thread.
 pub(crate) struct NameResolver {
     getaddrinfo: fn(&str) -> io::Result<Vec<SocketAddr>>,
     /// The callers that wait for each name. Not locked during a lookup.

@@ -30,7 +30,7 @@ pub trait Accept: Send + Sync + 'static {
 pub struct Listener(Box<dyn Accept>);
 
 impl Listener {
-    /// A listener of a host.
+    /// Wraps a host's implementation of a listener.
     pub fn new(accept: impl Accept) -> Self {
         Self(Box::new(accept))
     }
@@ -70,17 +70,17 @@ enum Stream {
 }
 
 impl Connection {
-    /// A connection of a host.
+    /// Wraps a host's stream.
     pub fn new(stream: impl Duplex) -> Self {
         Self(Stream::Other(Box::new(stream)))
     }
 
-    /// A connection of the operating system.
+    /// Wraps a TCP stream.
     pub(crate) fn tcp(stream: TcpStream) -> Self {
         Self(Stream::Tcp(stream))
     }
 
-    /// Registers the connection with the current runtime, so that wake-ups take no detour through the
+    /// Registers the connection with the current runtime, so that wake-ups do not go through the
     /// runtime that accepted it. The connection of a simulation stays as it is.
     ///
     /// # Errors

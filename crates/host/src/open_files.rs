@@ -1,6 +1,6 @@
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-/// The most that macOS accepts if the hard limit is unlimited (setrlimit(2), `OPEN_MAX`).
+/// The highest soft limit that macOS accepts if the hard limit is unlimited (setrlimit(2), `OPEN_MAX`).
 const OPEN_MAX: u64 = 10_240;
 
 /// Raises the soft limit of open files to the hard limit. The soft limit is only for programs that use

@@ -42,7 +42,7 @@ pub enum TaskEnd {
 }
 
 impl Task {
-    /// A task of a host.
+    /// Wraps a host's task handle.
     pub fn new(handle: impl TaskHandle + 'static) -> Self {
         Self(Box::new(handle))
     }

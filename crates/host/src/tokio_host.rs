@@ -25,13 +25,13 @@ use crate::{
 pub struct TokioHost {
     runtime: Handle,
     start: Instant,
-    /// Ends the thread of the runtime when the last clone is dropped; None if the runtime is not its own.
+    /// Ends the thread of the runtime when the last clone is dropped; None if the host does not own the runtime.
     _thread: Option<Arc<oneshot::Sender<()>>>,
 }
 
 impl TokioHost {
-    /// The host of the current tokio runtime. It raises the limit of open files to the hard limit, and keeps a limit
-    /// of the size of files from ending the process.
+    /// The host of the current tokio runtime. It raises the limit of open files to the hard limit,
+    /// and handles SIGXFSZ, so that a file size limit does not end the process.
     ///
     /// # Panics
     /// Outside a tokio runtime.
@@ -57,7 +57,7 @@ impl Host for TokioHost {
         run_on_thread(name, task, lower_priority)
     }
 
-    /// Unlike that of [`spawn_thread`](Self::spawn_thread), the runtime of the thread has I/O.
+    /// The thread's runtime has I/O, unlike the runtime of [`spawn_thread`](Self::spawn_thread).
     fn thread(&self, name: &'static str) -> Option<Arc<dyn Host>> {
         let runtime = Builder::new_current_thread().enable_all().build();
         let runtime = runtime.inspect_err(|error| log_no_thread(name, error)).ok()?;
@@ -110,7 +110,7 @@ impl Host for TokioHost {
     fn connect(&self, address: &str) -> BoxFuture<'static, io::Result<Connection>> {
         let address = address.to_owned();
         Box::pin(async move {
-            // Not by tokio, which could occupy hundreds of threads with `getaddrinfo`.
+            // Avoids tokio's resolver, which could occupy hundreds of threads with `getaddrinfo`.
             let found = SYSTEM_RESOLVER.resolve(&address).await?;
             let stream = TcpStream::connect(&found[..]).await?;
             // As for accepted connections.
@@ -195,8 +195,8 @@ impl Accept for TcpAccept {
     fn accept(&self) -> BoxFuture<'_, io::Result<(Connection, SocketAddr)>> {
         Box::pin(async {
             let (stream, peer) = self.0.accept().await?;
-            // Messages are small, and the other end waits for them. It fails only if the client has gone, which is
-            // no error of the listener.
+            // Messages are small, and the other end waits for them. The call fails only if the
+            // client has disconnected, which is not an error of the listener.
             let _ = stream.set_nodelay(true);
             Ok((Connection::tcp(stream), peer))
         })
@@ -241,8 +241,8 @@ fn run_on_thread(
     Task::new(ThreadTask { abort: Mutex::new(Some(abort)), end })
 }
 
-/// Lowers the priority of the thread, where threads have their own: it gets a third of the processor time
-/// of others.
+/// Lowers the priority of the current thread, on Linux only. It then gets a third of the processor
+/// time of other threads.
 fn lower_priority() {
     #[cfg(target_os = "linux")]
     if let Err(error) = rustix::process::nice(5) {

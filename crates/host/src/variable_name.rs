@@ -1,4 +1,4 @@
-//! Compares the names of environment variables as people misspell them.
+//! Normalizes the names of environment variables, to detect misspelled names.
 
 /// `name` without the blanks, byte-order marks and other invisible characters around it.
 ///

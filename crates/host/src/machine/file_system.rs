@@ -52,7 +52,7 @@ fn evaluate(mount: &Mount) -> (Severity, String) {
     (Severity::Warning, format!("{on}: {warning}"))
 }
 
-/// The mount that has the existing directory `dir`.
+/// The mount that contains the existing directory `dir`.
 fn mount_of(dir: &Path, mounts: &str) -> Option<Mount> {
     let mounts = mounts.lines().filter_map(read);
     // The later of two mounts at one path hides the other.

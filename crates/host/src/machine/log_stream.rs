@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use super::{MachineCheck, Severity, existing};
 
-/// Reports where standard error goes, which has the log of a node.
+/// Reports the destination of standard error, to which a node logs.
 pub(super) fn check(dir: &Path) -> MachineCheck {
     let stream = io::stderr().as_fd().try_clone_to_owned().map(File::from);
     let (severity, found) = match stream.and_then(|stream| stream.metadata()) {

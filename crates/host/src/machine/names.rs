@@ -7,7 +7,7 @@ use tokio::time::timeout;
 use super::{MachineCheck, Severity};
 use crate::name_resolver::SYSTEM_RESOLVER;
 
-/// Two silent name servers, each asked twice for 5 s (resolv.conf(5), `timeout` and `attempts`).
+/// Two unresponsive name servers, each asked twice for 5 s (resolv.conf(5), `timeout` and `attempts`).
 const LOOKUP_WAIT: Duration = Duration::from_secs(20);
 
 /// A working name server answers sooner.
@@ -23,7 +23,7 @@ pub(super) async fn check(peers: Vec<String>) -> MachineCheck {
     for peer in peers.into_iter().filter(is_name) {
         lookups.spawn(async move {
             let start = Instant::now();
-            // Not by tokio, because dropping a runtime waits for its lookups.
+            // Avoids tokio's resolver, because dropping a runtime waits for its lookups.
             let found = match timeout(LOOKUP_WAIT, SYSTEM_RESOLVER.resolve(&peer)).await {
                 Ok(Ok(addresses)) if addresses.is_empty() => Err("no address".to_owned()),
                 Ok(Ok(_)) => Ok(()),

@@ -5,7 +5,7 @@ use super::{MachineCheck, Severity};
 /// Below this, a server accepts fewer connections than it could.
 const ENOUGH: u64 = 8192;
 
-/// Below this, the log, the history and the connections to peers have none to spare.
+/// The minimum that the log, the history and the connections to peers need.
 const LEAST: u64 = 256;
 
 pub(super) fn check() -> MachineCheck {
