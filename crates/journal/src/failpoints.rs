@@ -23,7 +23,7 @@ pub enum Failpoint {
     LeaderRestore,
     /// A read index is returned without a quorum's confirmation of the leader.
     ReadIndexUnconfirmed,
-    /// The answer to an append confirms the leader as of a later request without entries.
+    /// The response to an earlier append counts as the response to a later heartbeat, and confirms the leader.
     ReadConfirmedByEarlierAppend,
     /// A snapshot lacks the ids and keys that have counted.
     DedupNotInSnapshot,
@@ -37,7 +37,7 @@ pub enum Failpoint {
     AnswersSwapped,
     /// Effects are proposed without their conditions.
     ConditionsDropped,
-    /// Entries keep waiting for answered callers although these do not return.
+    /// The batcher keeps waiting for answered callers after such waits have timed out.
     WaitNeverGivenUp,
     /// A removed member is told that it is still a member.
     RemovedBelongs,
@@ -61,13 +61,13 @@ pub enum Failpoint {
     CursorBeforeDelivery,
     /// The name lookup of a peer counts against the connection timeout.
     LookupInConnect,
-    /// An answer that is not recorded does not wait for the effect from whose state it was made.
+    /// An unrecorded answer is returned before the effect whose state it read has a verdict.
     UndecidedStateAnswered,
-    /// The state that an effect leaves is cached although the effect did not count.
+    /// The state after an effect is cached although the effect did not count.
     UncountedStateCached,
     /// A step of a saga begins before its plan is recorded.
     StepBeforePlan,
-    /// Steps are compensated in the order of their begins.
+    /// Steps are compensated in start order instead of in reverse.
     CompensationInOrder,
     /// The compensation of a command with a `Tx` is sent once more.
     TxCompensatedTwice,
@@ -91,15 +91,15 @@ pub enum Failpoint {
     WakeUpsMerged,
     /// A pointer that is written below the cursor of its scanner is missed.
     PointerBelowCursor,
-    /// A send takes effect although another of its name has replaced it meanwhile.
+    /// A send takes effect although a newer send with the same name has replaced it.
     ReplacedSendRuns,
-    /// A record of a tape follows the record before it, even a void one.
+    /// A tape record is chained to the preceding record, even if that record is void.
     ChainOverVoidRecords,
-    /// A restarted node leads by the claim of its former process.
+    /// A restarted node uses the leadership claim of its previous process.
     ClaimOutlivesProcess,
-    /// A leader that finds another record at its place writes its entries again at once.
+    /// A leader that finds another record at its write position immediately writes its entries again.
     WriteOnAfterMismatch,
-    /// A restart that resumes reading before the place of its state delivers the entries in between again.
+    /// A node that resumes reading before its applied position delivers the entries in between again.
     ResumeAtEarlierPlace,
     /// A node compares only its last record with the tape.
     LastRecordCompared,
@@ -107,11 +107,11 @@ pub enum Failpoint {
     ClaimWithoutAsking,
     /// A record that was delivered on its acknowledgement is not compared when it is read.
     EarlyDeliveryUncompared,
-    /// The parts of an abandoned attempt stay in front of the next entry.
+    /// The parts of an abandoned write are prepended to the next entry.
     PartsJoinedAcrossRewrite,
-    /// A deposed leader rejects its pending entries although the store may lose the claim.
+    /// A deposed leader rejects its pending entries although the store may lose the new leader's claim.
     RejectionByLostClaim,
-    /// A node takes the genesis record from the tape, where a cut may have removed it.
+    /// A node takes the genesis record from the tape, where trimming may have removed it.
     BirthOnlyOnTape,
 }
 
@@ -140,7 +140,8 @@ impl Failpoint {
         Self::BirthOnlyOnTape,
     ];
 
-    /// The failpoints that the simulator can inject. The tests of `catga-cluster` detect those in neither list.
+    /// The failpoints that the simulator can inject. The tests of `catga-cluster` detect the failpoints that are in
+    /// neither list.
     pub const ALL: [Self; 40] = [
         Self::AckBeforeSync,
         Self::VoteAroundAppends,

@@ -1,4 +1,4 @@
-//! The names that programs may still use.
+//! Deprecated aliases of renamed types.
 
 /// The former name of [`CheckpointStatus`](crate::CheckpointStatus).
 #[deprecated(note = "renamed to `CheckpointStatus`")]

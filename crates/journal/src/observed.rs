@@ -8,7 +8,7 @@ use crate::{Delivered, LogIndex};
 
 /// Observes the replicas of a thread.
 pub trait Observer: Send + Sync {
-    /// The replica of `node` has applied an entry. `is_own` says that it has proposed the entry.
+    /// The replica of `node` has applied an entry. `is_own` is true if this replica proposed the entry.
     fn applied(&self, node: &NodeName, entry: &Delivered, is_own: bool);
 
     /// The replica of `node` writes a checkpoint with `engine`, up to the entry at `index`.

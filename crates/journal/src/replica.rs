@@ -71,7 +71,7 @@ pub struct Replica<L> {
     queue: mpsc::Sender<QueuedEffect>,
     /// Stops the batcher; taken by the first shutdown.
     stop: Mutex<Option<oneshot::Sender<()>>>,
-    /// At 1 once the batcher has stopped.
+    /// Advances to 1 once the batcher has stopped.
     ended: Arc<Watermark>,
     checkpointer: Checkpointer,
     maintenance: MaintenanceTasks,
@@ -88,7 +88,7 @@ impl<L: Log> Replica<L> {
     /// When `open_log` fails, or the last checkpoint cannot be read.
     ///
     /// # Cancel safety
-    /// Dropping the future drops what `open_log` has opened so far.
+    /// Dropping the future drops the partially opened log.
     pub async fn open<F>(
         host: Arc<dyn Host>,
         options: ReplicaOptions,
@@ -97,7 +97,7 @@ impl<L: Log> Replica<L> {
     where
         F: Future<Output = Result<L, Fault>>,
     {
-        // Boxed, since this large future ends early.
+        // Boxed, so that this large, short-lived future does not enlarge the enclosing one.
         let opened = Box::pin(disk::open(&host, &options)).await?;
         let shared = Arc::new(ReplicaShared::new(&host, &options, opened));
         shared.check_engine_version(shared.engine_version())?;

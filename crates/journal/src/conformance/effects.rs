@@ -1,4 +1,4 @@
-//! Hand-made effects.
+//! Builds effects for the checks.
 
 use bytes::Bytes;
 use catga_core::{

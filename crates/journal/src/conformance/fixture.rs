@@ -123,7 +123,7 @@ impl<H: LogHarness> Fixture<H> {
         self.ledger.judge(&self.recorder, self.nodes())
     }
 
-    /// Waits until `condition` holds; else rule `guarantee` is violated.
+    /// Waits until `condition` holds; a timeout violates rule `guarantee`.
     pub(super) async fn until(
         &self,
         guarantee: u8,

@@ -19,7 +19,7 @@ use crate::{Journal, Log, Role};
 ///    again.
 /// 2. Methods return once the fault is injected or removed, not once the nodes have recovered. The
 ///    suite waits for that, at most [`patience`](Self::patience).
-/// 3. A method without a declared ability is never called.
+/// 3. The suite calls a fault method only if the harness declares its ability.
 /// 4. Dropping the harness stops everything that it started.
 pub trait LogHarness {
     /// The log under test.
@@ -28,7 +28,7 @@ pub trait LogHarness {
     /// The number of nodes, including crashed ones. All of them vote.
     fn nodes(&self) -> usize;
 
-    /// The clock and the tasks of the suite; those of the nodes, if these are simulated.
+    /// The clock and the tasks of the suite; simulated nodes use the same host.
     fn host(&self) -> Arc<dyn Host>;
 
     /// The faults that the harness can inject; none by default.
@@ -116,13 +116,13 @@ async fn unannounced(node: usize) {
 
 /// A journal under test, and the faults that the journal suite can inject.
 ///
-/// Every check gets a new harness, not yet opened. A method that is not supported says so by its
-/// return value, and the check is reported as not applicable.
+/// Every check gets a new harness, not yet opened. A method that is not supported returns none or false, and the check
+/// is reported as not applicable.
 pub trait JournalHarness {
     /// The clock of the journal.
     fn host(&self) -> Arc<dyn Host>;
 
-    /// The time limit, on the host's clock, for anything that must happen.
+    /// The time limit, on the host's clock, for each wait of a check.
     fn patience(&self) -> Duration {
         Duration::from_secs(10)
     }

@@ -91,8 +91,7 @@ pub async fn journal_3_a_verdict_comes_after_own_apply<H: JournalHarness>(mut ha
     PASSED
 }
 
-/// Commits that race with a shutdown all complete. One that failed as *not executed* left no
-/// effect.
+/// Commits that race with a shutdown all complete. A commit that failed as *not executed* left no effect.
 pub async fn journal_5_a_commit_without_a_verdict_says_what_is_known<H: JournalHarness>(
     mut harness: H,
 ) -> Check {

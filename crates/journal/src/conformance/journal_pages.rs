@@ -8,8 +8,7 @@ use super::report::ensure;
 use super::{Check, JournalHarness, Violation, read_all};
 use crate::{Filter, Page};
 
-/// Pages of the journal and of its streams, in both directions and from any offset, are what a list of all
-/// events has there.
+/// Pages of the journal and of its streams, in both directions and from any offset, match the list of all events.
 pub async fn journal_4_pages_in_both_directions_agree<H: JournalHarness>(mut harness: H) -> Check {
     const COMMITS: u64 = 700;
     let fault = |fault| Violation::new(4, fault);

@@ -11,7 +11,7 @@ use super::report::ensure;
 use super::{Check, JournalHarness, Violation};
 use crate::Journal;
 
-/// Ranges of records are what a sorted map has there, also after restarts, and a watch reports each write.
+/// Range reads of records match a sorted map, also after restarts. A watch reports each write.
 pub async fn journal_7_ranges_of_records_are_sorted_and_watched<H: JournalHarness>(
     mut harness: H,
 ) -> Check {

@@ -28,7 +28,7 @@ pub(super) enum AppendResult {
 }
 
 impl Ledger {
-    /// Creates a unique entry, of `length` bytes if these suffice.
+    /// Creates a unique entry, of `length` bytes, but at least 8.
     pub(super) fn entry(&self, length: usize) -> Bytes {
         let mut appends = self.lock();
         let number = appends.answers.len() as u64;

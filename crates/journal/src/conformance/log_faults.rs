@@ -26,7 +26,7 @@ pub async fn log_faults<H: LogHarness>(harness: H, seed: u64) -> Check {
     }
     let mut fixture = Fixture::open(harness).await?;
     let mut random = Random::new(seed);
-    // Bounded by one violation per client, which ends the client.
+    // Each client sends at most one violation and then stops.
     let (violations, mut found) = mpsc::channel(CLIENTS);
     let mut clients = Vec::new();
     for _ in 0..CLIENTS {
@@ -170,7 +170,7 @@ impl<L: Log> RandomClient<L> {
                 }
             }
             if Offset(self.ledger.acknowledged()) == Offset(before) {
-                // Wait before a retry after a rejection or a doubt.
+                // Wait before a retry after a rejection or an append in doubt.
                 self.host.sleep(PAUSE).await;
             }
         }

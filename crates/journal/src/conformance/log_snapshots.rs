@@ -43,7 +43,7 @@ pub async fn log_9_trimming_drops_only_what_restarts_can_do_without<H: LogHarnes
             if let (Some(log), Some(upto)) = (fixture.harness.log(node), upto) {
                 log.trim(upto).await;
             }
-            // Once without entries after the checkpoint, and below with some.
+            // The first restart has no entries after the checkpoint. The restart below has some.
             if crash {
                 fixture.crash(node).await;
                 fixture.restart(node).await;

@@ -35,7 +35,7 @@ struct ApplierRun {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct State {
     entries: Vec<Delivered>,
-    /// May be greater than the last entry: a snapshot can end with an internal record of the log.
+    /// May exceed the index of the last entry: a snapshot can end with an internal record of the log.
     applied: Option<LogIndex>,
 }
 

@@ -3,7 +3,7 @@ use std::fmt;
 /// The result of a check without a violation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Finding {
-    /// The rule was kept, as far as the check went.
+    /// The check found no violation.
     Kept,
     /// The check needs an ability that the harness does not have.
     NotApplicable(&'static str),

@@ -1,11 +1,11 @@
-//! The reads of a [`Journal`] that has no faster ones of its own.
+//! Default implementations of the page reads of a [`Journal`].
 
 use catga_core::{Fault, Offset, RecordedEvent, StreamName};
 use catga_host::BoxFuture;
 
 use crate::{Filter, Journal, PAGE_BYTES, Page};
 
-/// The offsets that are read at once to return their events newest first.
+/// The number of offsets that a backward page reads forward and then reverses.
 const BLOCK: u64 = 512;
 
 pub(super) fn page_before<'a, J: Journal + ?Sized>(
@@ -58,7 +58,7 @@ pub(super) fn stream_page_before<'a, J: Journal + ?Sized>(
     })
 }
 
-/// Takes whole effects until they fill a page. `end` is what was scanned if all events fit.
+/// Takes whole effects until they fill a page. If all events fit, the page ends at `end`.
 fn page(events: impl Iterator<Item = RecordedEvent>, limit: usize, end: Offset) -> Page {
     let mut page = Page { events: Vec::new(), upto: end };
     let mut bytes = 0;

@@ -2,11 +2,11 @@ use std::time::Duration;
 
 use crate::LogIndex;
 
-/// When an entry passed the journal of the node that proposed it, on the clock of its host.
+/// When an entry was appended and delivered on the proposing node, by that host's clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct EntryTimes {
-    /// Its place in the log.
+    /// Its position in the log.
     pub index: LogIndex,
     /// When it was passed to the log.
     pub appended: Duration,

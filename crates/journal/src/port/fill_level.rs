@@ -1,6 +1,6 @@
 /// The number of items in a bounded table or queue.
 ///
-/// After load, each count must return to its former value. One that does not is a leak.
+/// After load, each count must return to its former value. Otherwise the table leaks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FillLevel {
     /// The name of the items in metrics.

@@ -40,7 +40,7 @@ pub trait Journal: fmt::Debug + Send + Sync + 'static {
     fn commit(&self, effect: Effect) -> Pending;
 
     /// As [`commit`](Self::commit), but rejects `effect` with `NotLeader` if it would be appended in another term than
-    /// `term`. Its handler has not seen what the leaders of the terms in between have acknowledged.
+    /// `term`. In that case its handler may have missed effects that other leaders acknowledged.
     fn commit_in_term(&self, effect: Effect, term: u64) -> Pending {
         let _ = term;
         self.commit(effect)
@@ -95,7 +95,8 @@ pub trait Journal: fmt::Debug + Send + Sync + 'static {
     /// The applied offset of this node, as a watermark to wait on.
     fn applied(&self) -> &Watermark;
 
-    /// Called before an applied offset is stored outside the journal; see [`Log::sync_applied`](crate::Log::sync_applied).
+    /// Called before an applied offset is stored outside the journal; see
+    /// [`Log::sync_applied`](crate::Log::sync_applied).
     ///
     /// # Errors
     /// When storage failed.
@@ -109,8 +110,8 @@ pub trait Journal: fmt::Debug + Send + Sync + 'static {
     /// When they cannot be read.
     fn stream<'a>(&'a self, stream: &'a StreamName) -> BoxFuture<'a, Result<StreamSlice, Fault>>;
 
-    /// Reads the events of a stream after its version `after`, oldest first. The cost does not grow with the
-    /// events up to there. The first event has a later version than `after + 1` if the ones before it are forgotten.
+    /// Reads the events of a stream after its version `after`, oldest first. The cost does not depend on the number of
+    /// skipped events. The first event has a later version than `after + 1` if the ones before it are forgotten.
     ///
     /// # Errors
     /// When they cannot be read.
@@ -166,9 +167,9 @@ pub trait Journal: fmt::Debug + Send + Sync + 'static {
         None
     }
 
-    /// Reads about `limit` events after `after` that match `filter`, up to the applied offset. The
-    /// events of one effect are never split over pages. A page ends early with the effect by which
-    /// its payloads reach [`PAGE_BYTES`](crate::PAGE_BYTES).
+    /// Reads about `limit` events after `after` that match `filter`, up to the applied offset. The events of one
+    /// effect are never split over pages. A page ends early, after a whole effect, once its payloads reach
+    /// [`PAGE_BYTES`](crate::PAGE_BYTES).
     ///
     /// # Errors
     /// When they cannot be read.
@@ -223,14 +224,15 @@ pub trait Journal: fmt::Debug + Send + Sync + 'static {
         default_reads::stream_page_before(self, stream, before, limit)
     }
 
-    /// Returns an offset from `after` on, such that no event after `after` and up to that offset matches `search`. The work
-    /// of a call is bounded, so another call may skip more.
+    /// Returns an offset at or above `after`, such that no event in `(after, offset]` matches `search`. The work of a
+    /// call is bounded, so another call may skip more.
     fn skip_after(&self, after: Offset, search: &Search) -> Offset {
         let _ = search;
         after
     }
 
-    /// As [`skip_after`](Self::skip_after), backwards: no event from the returned offset on and before `before` matches.
+    /// As [`skip_after`](Self::skip_after), backwards: no event at or above the returned offset and below `before`
+    /// matches.
     fn skip_before(&self, before: Offset, search: &Search) -> Offset {
         let _ = search;
         before
@@ -241,8 +243,8 @@ pub trait Journal: fmt::Debug + Send + Sync + 'static {
         Offset::ZERO
     }
 
-    /// True if an event in `(after, upto]` is forgotten for which `wants` is true. An event that a compaction has removed
-    /// counts as wanted. Reads all effects up to the first such event.
+    /// True if `wants` accepts a forgotten event in `(after, upto]`. An event that a compaction has removed counts as
+    /// wanted. Reads all effects up to the first such event.
     ///
     /// # Errors
     /// When they cannot be read.
@@ -254,11 +256,11 @@ pub trait Journal: fmt::Debug + Send + Sync + 'static {
         Box::pin(std::future::ready(Ok(false)))
     }
 
-    /// Examines the sealed segment of the history that follows the offset `after`. None if there is no such segment, or if
-    /// nothing is forgotten after that offset.
+    /// Examines the sealed segment of the history that follows the offset `after`. None if there is no such segment,
+    /// or if nothing is forgotten after that offset.
     ///
-    /// The caller commits the records of the result. Each node then rewrites the segment without its forgotten events, and
-    /// without the answers that no retry can ask for.
+    /// The caller commits the records of the result. Each node then rewrites the segment without its forgotten events,
+    /// and without the answers that no retry can ask for.
     ///
     /// # Errors
     /// When the segment cannot be read.
@@ -321,7 +323,7 @@ pub trait Journal: fmt::Debug + Send + Sync + 'static {
         CheckpointStatus::default()
     }
 
-    /// Sets [`Committed::times`](crate::Committed::times) from now on, if the journal can.
+    /// Sets [`Committed::times`](crate::Committed::times) from now on, if the journal supports it.
     fn time_entries(&self) {}
 
     /// See [`Log::synced_at`](crate::Log::synced_at).

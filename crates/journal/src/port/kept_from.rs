@@ -2,14 +2,15 @@ use bytes::{Buf, Bytes};
 use catga_core::{Offset, StreamName};
 use catga_engine::RecordWrite;
 
-/// The prefix of the keys of the marks.
+/// The key prefix of the records that store a `KeptFrom` mark.
 pub(crate) const FORGOTTEN: &str = "catga.forgotten/";
 
 /// The first event of a stream that is kept. The events before it are forgotten.
 ///
 /// The mark is a record. From the effect that writes it on, no read of a [`Journal`](crate::Journal) returns the
-/// forgotten events. Write a mark only while [`FORGETS_EVENTS`](catga_engine::FORGETS_EVENTS) or a later engine version
-/// is active, and never lower or delete one: a [compaction](crate::Journal::plan_compaction) may have removed the events.
+/// forgotten events. Write a mark only while [`FORGETS_EVENTS`](catga_engine::FORGETS_EVENTS) or a later engine
+/// version is active, and never lower or delete one: a [compaction](crate::Journal::plan_compaction) may have removed
+/// the events.
 ///
 /// ```
 /// use catga_core::{Offset, StreamName};

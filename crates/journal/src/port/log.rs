@@ -23,10 +23,10 @@ use crate::{LogIndex, LogSnapshot, Repairable, SnapshotChunks};
 ///    or never. A log that loses its leadership completes all pending appends within bounded time.
 /// 6. *Apply before acknowledge.* Where the node has an applier, it has applied the entry when
 ///    `append` returns `Ok`.
-/// 7. *Read index.* The result of [`read_index`](Self::read_index) is at or above the index of
-///    every entry acknowledged anywhere before the call, and is returned only while leadership is
-///    confirmed. Where the node has an applier, it has applied every entry up to it: only the log
-///    knows which of its internal records, which are never delivered, lie below.
+/// 7. *Read index.* The result of [`read_index`](Self::read_index) is at or above the index of every entry
+///    acknowledged anywhere before the call, and is returned only while leadership is confirmed. Where the node has an
+///    applier, it has applied every entry up to it. The log must wait for that itself, since the applier never sees
+///    the log's internal records.
 /// 8. *Snapshots.* An applier that installed a snapshot gets exactly the entries after it.
 /// 9. *Trimming* drops only entries at or below the given index that no restart of this node needs.
 pub trait Log: Send + Sync + 'static {
@@ -75,7 +75,7 @@ pub trait Log: Send + Sync + 'static {
     /// Allows the log to drop entries at or below `upto`, which a durable snapshot covers.
     fn trim(&self, upto: LogIndex) -> impl Future<Output = ()> + Send;
 
-    /// Records durably how far this node has applied, if the log may lose applied entries. The next start then notices
+    /// Records durably how far this node has applied, if the log may lose applied entries. The next start then detects
     /// such a loss. Blocks.
     ///
     /// # Errors
@@ -107,8 +107,8 @@ pub trait Log: Send + Sync + 'static {
         None
     }
 
-    /// Rising thresholds, each with the number of syncs since the start that took at least as long. Empty if the
-    /// log is not on the disk of this node.
+    /// A histogram of the syncs since the start: ascending thresholds, each with the number of syncs that took at
+    /// least that long. Empty if the log is not on the disk of this node.
     fn slow_syncs(&self) -> Vec<(std::time::Duration, u64)> {
         Vec::new()
     }
@@ -160,15 +160,15 @@ pub trait Applier: Send + 'static {
     /// at the latest.
     ///
     /// # Cancel safety
-    /// Dropping the future leaves either the former or the new state; a restart finds out which.
+    /// Dropping the future leaves either the former or the new state; a restart recovers one of them.
     fn install(&mut self, snapshot: LogSnapshot) -> BoxFuture<'_, Result<(), Fault>>;
 
-    /// Transfers the pieces of the snapshots, where a snapshot only lists them.
+    /// The chunk transfer for snapshots that only list their files; none if a snapshot contains the whole state.
     fn pieces(&self) -> Option<Arc<dyn SnapshotChunks>> {
         None
     }
 
-    /// Repairs the applier's history from other nodes, where they have it too.
+    /// Repairs the applier's history from the copies on other nodes; none if repair is not supported.
     fn repairable(&self) -> Option<Arc<dyn Repairable>> {
         None
     }
@@ -234,7 +234,7 @@ impl fmt::Debug for PendingSnapshot {
 pub enum AppendError {
     /// The entry is not in the log and never will be.
     Refused(AppendRejection),
-    /// The entry may be in the log. Says what happened.
+    /// The entry may be in the log. Contains the cause.
     InDoubt(String),
 }
 
@@ -262,9 +262,9 @@ pub enum AppendRejection {
     Full,
     /// The disks of so many other nodes are full that no quorum can store the entry.
     PeersFull,
-    /// The server that stores the log cannot be reached, or takes no entries. Says why.
+    /// The server that stores the log cannot be reached, or takes no entries. Contains the cause.
     Unavailable(String),
-    /// The server that stores the log is full. Says which one.
+    /// The server that stores the log is full. The message names the server.
     ServerFull(String),
 }
 

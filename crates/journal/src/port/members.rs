@@ -1,4 +1,4 @@
-//! The members of a cluster, as the log that orders its entries and the runtime name them.
+//! Cluster membership types that the log and the runtime share.
 
 use std::fmt;
 
@@ -15,7 +15,7 @@ pub struct MemberStatus {
     pub endpoint: Option<String>,
     /// Whether the member is reachable and up to date.
     pub state: MemberState,
-    /// True if it leads.
+    /// True if the member is the leader.
     pub is_leader: bool,
     /// True for a voter, false for a learner.
     pub has_vote: bool,
@@ -127,10 +127,10 @@ pub enum MembershipError {
 /// Why a request has no response.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PeerError {
-    /// No handler has seen the request, and none will, for this reason.
+    /// The request was not handled and never will be. Contains the cause.
     #[error("the request was not sent: {0}")]
     NotSent(String),
-    /// The request may have been handled, or may still be. Says why that is unknown.
+    /// The request may have been handled, or may still be. Contains the cause.
     #[error("no response: {0}")]
     Unknown(String),
     /// No response arrived in time. The request may have been handled, or may still be.

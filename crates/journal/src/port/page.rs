@@ -1,6 +1,6 @@
 use catga_core::{Offset, RecordedEvent};
 
-/// The bytes of payloads by which a page ends, whatever its limit.
+/// A page ends once its payloads reach this size in bytes, even below its event limit.
 pub const PAGE_BYTES: usize = 1 << 20;
 
 /// A page of events, in order.

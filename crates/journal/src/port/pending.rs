@@ -16,7 +16,7 @@ use super::entry_times::EntryTimes;
 pub struct Committed {
     /// The engine's decision.
     pub verdict: Verdict,
-    /// The offset applied when it was made.
+    /// The applied offset at the time of the verdict.
     pub applied: Offset,
     /// The times of the effect's entry, after [`Journal::time_entries`](crate::Journal::time_entries).
     pub times: Option<Arc<EntryTimes>>,
@@ -35,7 +35,7 @@ pub struct Pending(VerdictSource);
 
 /// Where the verdict comes from.
 enum VerdictSource {
-    /// The applier, without an allocation.
+    /// A channel from the applier, which avoids boxing a future.
     Channel(oneshot::Receiver<Result<Committed, Fault>>),
     Future(BoxFuture<'static, Result<Committed, Fault>>),
 }
@@ -77,7 +77,7 @@ impl fmt::Debug for Pending {
     }
 }
 
-/// The sender was dropped.
+/// The fault of a commit whose verdict sender was dropped.
 #[cold]
 fn lost() -> Fault {
     let message = "the journal stopped before it returned a verdict; retry with the same id to \

@@ -4,8 +4,8 @@ use catga_host::BoxFuture;
 
 use crate::LogSnapshot;
 
-/// Transfers an applier's snapshots in chunks. Such a snapshot is a manifest that lists files, its
-/// pieces. A log sends the pieces first, in chunks of any size.
+/// Transfers an applier's snapshots in chunks. Such a snapshot is a manifest that lists files, called pieces. A log
+/// sends the pieces first, in chunks of any size.
 ///
 /// The methods block on the disk, so call them on a thread that may block.
 ///
@@ -23,7 +23,7 @@ pub trait SnapshotChunks: Send + Sync + 'static {
     /// Opens the pieces of a snapshot that this applier made or installed.
     ///
     /// # Errors
-    /// When they were removed, as after newer snapshots.
+    /// When the pieces were removed, for example after newer snapshots.
     fn open(&self, snapshot: &LogSnapshot) -> Result<Box<dyn Outgoing>, Fault>;
 
     /// Starts or resumes receiving the pieces of a snapshot from the node with the number `source`.

@@ -13,7 +13,7 @@ pub struct RecordPage {
     pub next: Option<String>,
 }
 
-/// Reports changes of some records to one task; see [`Journal::watch_records`](crate::Journal::watch_records).
+/// Notifies one task of changes to the watched records; see [`Journal::watch_records`](crate::Journal::watch_records).
 ///
 /// ```
 /// let watch = catga_journal::RecordWatch::default();

@@ -2,8 +2,8 @@ use std::sync::Arc;
 
 use catga_core::Tag;
 
-/// What a reader looks for, so that a journal can [skip](crate::Journal::skip_after) the parts of the history that do not
-/// have it.
+/// The search criteria of a reader, so that a journal can [skip](crate::Journal::skip_after) the parts of the history
+/// without a match.
 ///
 /// ```
 /// let mut search = catga_journal::Search::default();

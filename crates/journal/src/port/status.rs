@@ -5,7 +5,7 @@ use catga_engine::FIRST_ENGINE_VERSION;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct EngineVersions {
-    /// The version in force as of the applied offset.
+    /// The active version as of the applied offset.
     pub active: u32,
     /// The newest version that this node supports.
     pub supported: u32,

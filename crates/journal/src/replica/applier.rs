@@ -63,7 +63,7 @@ impl ReplicaApplier {
         // On failure the senders are dropped, which reports the commits as in doubt.
         let applied = self.decide(entry, delivered, is_own)?;
         observed::show(|observer| observer.applied(&shared.node, delivered, is_own));
-        // First the watermark and then the waiters, so that projections start before callers query
+        // The watermark advances before the waiters are completed, so that projections start before callers query
         // them.
         shared.applied.advance(applied);
         proposals::send_verdicts(senders, &self.outcome.verdicts, applied, times.as_ref());
@@ -83,7 +83,7 @@ impl ReplicaApplier {
         let mut state = self.shared.write()?;
         let state = &mut *state;
         if state.index >= Some(delivered.index) {
-            // Going on would make this node diverge from the others.
+            // Continuing would make this node diverge from the others.
             let (index, last) = (delivered.index, state.index);
             let message = format!("the log delivered {index:?} after {last:?}");
             return Err(Fault::internal(message));

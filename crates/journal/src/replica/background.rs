@@ -12,7 +12,7 @@ use super::faults;
 use super::pieces::disk;
 use super::shared::ReplicaShared;
 
-/// Runs `work` on a thread of low priority, where it may block. It calls [`ReplicaDisk::check_open`] often.
+/// Runs `work` on a low-priority thread, where it may block. `work` must call [`ReplicaDisk::check_open`] often.
 pub(super) async fn behind<T: Send + 'static>(
     shared: &Arc<ReplicaShared>,
     name: &'static str,
@@ -39,7 +39,7 @@ pub(super) async fn behind<T: Send + 'static>(
 }
 
 impl ReplicaDisk {
-    /// Fails once background work shall end.
+    /// Fails once the replica is shutting down.
     pub(super) fn check_open(&self) -> Result<(), Fault> {
         if self.is_closing.load(Ordering::Relaxed) { Err(faults::shutting_down()) } else { Ok(()) }
     }

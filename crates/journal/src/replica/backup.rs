@@ -17,14 +17,13 @@ use crate::storage::checkpoint::backups::BackupOrigin;
 use crate::storage::checkpoint::{Manifest, OutgoingPieces};
 use crate::{Backup, BackupError, Backups, Log};
 
-/// How often a backup is attempted when a piece turns out to be corrupt, or changed because it was
-/// repaired.
+/// The maximum number of attempts. A backup is retried if a piece is corrupt or a repair has changed it.
 const ATTEMPTS: u32 = 5;
 
 /// The time for a repair from another node before the next attempt.
 const REPAIR_TIME: Duration = Duration::from_secs(1);
 
-/// Starts a backup of everything up to `from` at least. Only the end of the replica cancels it.
+/// Starts a backup of everything up to `from` at least. Only a shutdown of the replica cancels it.
 pub(super) fn backup<L: Log>(
     log: &Arc<L>,
     shared: &Arc<ReplicaShared>,
@@ -81,10 +80,10 @@ impl<L: Log> BackupSource<L> {
         }
     }
 
-    /// Makes a checkpoint, which waits while the disk of the node is full.
+    /// Makes a checkpoint.
     ///
     /// # Errors
-    /// Also when it would have to wait.
+    /// When the checkpoint fails or is blocked, for example by a full disk.
     async fn make_checkpoint(&self) -> Result<(), BackupError> {
         let Some(log) = self.log.upgrade() else { return Err(faults::shutting_down().into()) };
         let mut snapshot = pin!(log.snapshot());

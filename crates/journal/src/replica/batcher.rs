@@ -30,11 +30,11 @@ pub(super) struct QueuedEffect {
 
 /// Groups pending effects into entries, and appends these in order.
 ///
-/// Each entry takes all effects that are pending, after a short wait for [callers that were just
-/// answered](ReturningCallers). A runtime may run the task woken last first, so the first effect
-/// would always go alone. Therefore the batcher yields once to tasks that are about to commit, as
-/// long as that adds effects. It ends once it was stopped or the queue has no senders, and every
-/// append has returned.
+/// Each entry takes all effects that are pending, after a short wait for
+/// [callers that were just answered](ReturningCallers). A runtime may run the task woken last first, so the first
+/// effect would always get an entry of its own. Therefore the batcher yields once to tasks that are about to commit,
+/// as long as that adds effects. The batcher exits once it was stopped or the queue has no senders, and every append
+/// has returned.
 pub(super) struct Batcher<L> {
     shared: Arc<ReplicaShared>,
     log: Arc<L>,
@@ -124,7 +124,7 @@ impl<L: Log> Batcher<L> {
         }
     }
 
-    /// Runs until the end, and then raises `ended` to 1, also when aborted or after a panic.
+    /// Runs the batcher, and then advances `ended` to 1, also when aborted or after a panic.
     pub(super) async fn run(mut self, ended: Arc<Watermark>) {
         let _end = EndOnDrop(Arc::clone(&self.shared), ended);
         poll_fn(|cx| self.poll(cx)).await;
@@ -225,8 +225,8 @@ impl<L: Log> Batcher<L> {
         }
     }
 
-    /// Rejects the effects of other terms. This node may have lost and won the leadership since their handlers ran, and
-    /// conditions do not cover what a handler has read from a view.
+    /// Rejects the effects of other terms. This node may have lost and regained leadership since their handlers ran,
+    /// and conditions do not cover what a handler has read from a view.
     fn reject_other_terms(&mut self) {
         let term = self.log.term();
         for queued in self.waiting.extract_if(.., |it| it.term.is_some_and(|own| own != term)) {
@@ -296,7 +296,7 @@ impl<L: Log> Batcher<L> {
             bytes += encoded_size(&queued.effect);
             bytes <= self.options.batch_bytes_max
         });
-        // An oversized effect goes alone, and the log decides on it.
+        // An oversized effect gets an entry of its own, which the log accepts or rejects.
         fits.count().max(1)
     }
 

@@ -1,5 +1,4 @@
-//! Checkpoints. The applied state is frozen under the lock, which is short, and written in the
-//! background.
+//! Checkpoints. The applied state is frozen under a briefly held lock, and written in the background.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,7 +29,7 @@ struct CheckpointJob {
     engine: Engine<MemoryState>,
     index: LogIndex,
     offset: Offset,
-    /// The applied bytes when it began.
+    /// The total of applied bytes when the checkpoint began.
     bytes: u64,
 }
 
@@ -172,7 +171,7 @@ async fn write_layers(
     Ok((new, manifest))
 }
 
-/// The last offset of the stream below the layers that are still to be written.
+/// The offset of the stream's last event in `layers`, or else in `durable`; zero if there is none.
 fn last_offset_below(
     layers: &[FrozenLayer],
     durable: &DurableState,

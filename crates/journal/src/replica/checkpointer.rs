@@ -76,8 +76,7 @@ async fn run<L: Log>(log: Weak<L>, shared: Weak<ReplicaShared>, host: Arc<dyn Ho
             tracing::warn!(node = %shared.node, %fault, "checkpoint failed; retrying");
             host.sleep(Duration::from_secs(1)).await;
         } else if shared.disk.as_ref().is_some_and(|disk| disk.due_in() == Some(Duration::ZERO)) {
-            // The log does not know yet that the due entries were applied: its last snapshot covers
-            // all that it knows of.
+            // The log's applied index still lags behind the applier, so the log considered its last snapshot current.
             host.sleep(LOG_DELAY).await;
         }
         let trim = shared.disk.as_ref().and_then(super::disk::ReplicaDisk::trim_to);

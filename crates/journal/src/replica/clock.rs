@@ -7,8 +7,8 @@ use catga_host::Host;
 
 /// Measures the time between entries, from which the journal's own clock is derived.
 ///
-/// Time counts from the last entry that this node proposed or applied. Journal time must never run
-/// ahead of real time, so a new leader does not count again what others have counted.
+/// Time counts from the last entry that this node proposed or applied. Journal time must never run ahead of real time,
+/// so a new leader does not count time that earlier leaders have counted.
 #[derive(Debug)]
 pub(super) struct EntryClock {
     host: Arc<dyn Host>,
@@ -22,14 +22,14 @@ struct ClockState {
     counted: Duration,
     /// The journal time at `counted`, with the entries of this node that are not applied yet.
     time_ms: u64,
-    /// The number of entries and snapshots of other nodes.
+    /// Incremented for each entry or snapshot from another node.
     generation: u64,
 }
 
 /// The times of an entry.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Stamp {
-    /// What the entry adds to the journal time.
+    /// The milliseconds that the entry adds to the journal time.
     pub(super) elapsed_ms: u64,
     pub(super) wall: Timestamp,
     generation: u64,
@@ -61,7 +61,8 @@ impl EntryClock {
         Stamp { elapsed_ms, wall, generation: state.generation }
     }
 
-    /// Leaves the time of a rejected entry to the next one, unless another node has counted it meanwhile.
+    /// Carries the elapsed time of a rejected entry over to the next entry, unless another node has counted it
+    /// meanwhile.
     pub(super) fn entry_rejected(&self, stamp: Stamp) {
         let mut state = self.lock();
         if state.generation == stamp.generation {
@@ -87,7 +88,7 @@ impl EntryClock {
         self.host.wall_ms()
     }
 
-    /// Notes an entry or a snapshot of another node, which has counted the time up to now: `time_ms`.
+    /// Resets the clock to the journal time `time_ms` after an entry or a snapshot from another node.
     pub(super) fn entry_applied(&self, time_ms: u64) {
         let mut state = self.lock();
         state.counted = self.host.now().max(state.counted);

@@ -1,4 +1,4 @@
-//! Decides what a compaction removes from a segment. The leader does that for all nodes.
+//! Plans the compaction of a segment. The leader plans for all nodes.
 
 use std::sync::Arc;
 
@@ -17,13 +17,13 @@ use crate::storage::compaction::{CompactionPlan, CompactionRequest, Removal};
 use crate::storage::record::Record;
 use crate::storage::rolling_hash::extend_hash;
 
-/// How long answers are kept at least. No idempotency key is remembered for longer.
+/// The minimum retention of answers. No idempotency key is remembered for longer.
 const ANSWERS_KEPT_MS: u64 = 30 * 24 * 60 * 60 * 1000;
 
-/// The records that are read to estimate how much of a segment is forgotten, within about 3 %.
+/// The number of records sampled to estimate how much of a segment is forgotten, within about 3 %.
 const SAMPLES: u64 = 256;
 
-/// A segment is compacted once forgetting frees one of so many bytes.
+/// A segment is compacted once that frees at least `1 / FREED_PART` of its bytes.
 const FREED_PART: usize = 5;
 
 /// See [`Journal::plan_compaction`](crate::Journal::plan_compaction).
@@ -60,7 +60,7 @@ impl<'a> Planner<'a> {
         })?;
         // The journal's wall time never goes back, so one wrong clock could have put it years ahead.
         let now_ms = wall.as_millis().min(disk.host.wall_ms());
-        // Records do not have the keys of former engine versions, so any answer may belong to one.
+        // Records lack the idempotency keys of older engine versions. While such a key is live, all answers are kept.
         let from_ms = if former_keys > 0 { 0 } else { now_ms.saturating_sub(ANSWERS_KEPT_MS) };
         let (durable, answers_from) = (durable_state(shared)?, Timestamp::from_millis(from_ms));
         Ok(Self { shared, disk, durable, time_ms, answers_from })
@@ -72,7 +72,7 @@ impl<'a> Planner<'a> {
         let mut compaction = Compaction { first, last, ..Compaction::default() };
         let key = CompactionRequest::key(sealed.first);
         let requested = reads::record(self.shared, &key)?.map(|head| head.offset);
-        // A plan must contain the last one, which this node knows only from a segment that has it.
+        // A new plan must include the removals of the previous one, so this node must have applied that plan first.
         if requested.unwrap_or_default().0 != sealed.generation {
             return Ok(Some(compaction));
         }
@@ -80,7 +80,7 @@ impl<'a> Planner<'a> {
             Ok(true) => self.plan(&sealed).map(Some),
             other => other.map(|_| None),
         };
-        // A corrupt segment does not hold up those after it.
+        // A corrupt segment does not block the compaction of later segments.
         let planned = planned.or_else(|fault| match fault.code() {
             FaultCode::Unreadable | FaultCode::HistoryDamaged => {
                 tracing::warn!(node = %self.shared.node, %first, %fault, "cannot compact a history segment");
@@ -104,7 +104,8 @@ impl<'a> Planner<'a> {
     fn is_worthwhile(&self, sealed: &SealedSegment) -> Result<bool, Fault> {
         let (mut all, mut freed, samples) = (0, 0, SAMPLES.min(sealed.count()));
         for sample in 0..samples {
-            // A random record of each stretch, since even steps could match a pattern of the records.
+            // Samples one random record per interval, since a fixed stride could coincide with a pattern in the
+            // records.
             let [from, to] = [sample, sample + 1].map(|end| end * sealed.count() / samples);
             let offset = Offset(sealed.first + from + self.disk.host.random() % (to - from));
             let bytes = self.durable.archive.read(offset).map_err(|e| self.durable.fault(e))?;
@@ -134,7 +135,7 @@ impl<'a> Planner<'a> {
 
     fn removal(&self, offset: Offset, record: &Record) -> Result<Removal, Fault> {
         let effect = &record.effect;
-        // Those that are not in the record any more stay removed.
+        // Events that an earlier compaction removed stay removed.
         let mut events = vec![true; record.original_events()];
         for (index, (event, link)) in effect.events.iter().zip(&record.links).enumerate() {
             let mark =

@@ -1,6 +1,6 @@
 //! Rewrites the segments of this node for which the journal has a compaction request.
 //!
-//! The requests are records, so a node that was down, or has installed a snapshot, finds them as any other. A rewritten
+//! The requests are records, so a node that was down, or has installed a snapshot, still finds them. A rewritten
 //! segment is durable with the next checkpoint. Its former file is removed once no checkpoint lists it.
 
 use std::sync::{Arc, Weak};
@@ -21,7 +21,7 @@ use crate::storage::compaction::{CompactionPlan, CompactionRequest, REQUESTS};
 use crate::storage::record::Record;
 use crate::storage::segment::SegmentError;
 
-/// The segments that are rewritten between two checkpoints. Each needs disk space beside its former file.
+/// The maximum number of segments rewritten between two checkpoints. Each needs disk space beside its former file.
 const SEGMENTS_PER_ROUND: usize = 2;
 
 /// The pause between two rounds while former files remain, or a request cannot be carried out yet.
@@ -30,7 +30,7 @@ const ROUND_INTERVAL: Duration = Duration::from_secs(10);
 /// The pauses after failures. The first is short, since peers soon repair a corrupt segment.
 const RETRY: Backoff = Backoff::new(Duration::from_secs(5), Duration::from_secs(300));
 
-/// The requests that are read at a time.
+/// The number of requests read per page.
 const PAGE: usize = 1000;
 
 pub(super) async fn run<L: Log>(log: Weak<L>, shared: Arc<ReplicaShared>) {
@@ -61,7 +61,7 @@ pub(super) async fn run<L: Log>(log: Weak<L>, shared: Arc<ReplicaShared>) {
     }
 }
 
-/// Finds an unusable archive at the start, and not years later at the first compaction.
+/// Detects an unusable archive directory at startup instead of years later at the first compaction.
 async fn check_archive(shared: &Arc<ReplicaShared>) -> Result<(), Fault> {
     behind(shared, "archive-check", |shared, disk| {
         Box::pin(async {
@@ -89,7 +89,8 @@ async fn round<L: Log>(
     }
     let due = due_requests(shared)?;
     let (mut rewrote, mut failure) = (0, None);
-    // On Raft, a checkpoint needs a new entry. Until then no more space is taken.
+    // On Raft, a checkpoint needs a new entry. No segment is rewritten until the earlier rewrites are checkpointed, to
+    // bound disk use.
     let may_rewrite = is_checkpointed(shared, disk)?;
     for (request, generation) in due.iter().copied().filter(|_| may_rewrite) {
         let rewritten = behind(shared, "compaction", move |shared, disk| {
@@ -97,7 +98,7 @@ async fn round<L: Log>(
         });
         match rewritten.await {
             Ok(done) => rewrote += usize::from(done),
-            // A corrupt segment does not hold up the others.
+            // A corrupt segment does not block the others.
             Err(fault) if fault.code() == FaultCode::Unreadable => failure = Some(fault),
             Err(fault) => return Err(fault),
         }
@@ -121,7 +122,7 @@ async fn round<L: Log>(
         log.snapshot().await?;
     }
     let _guard = disk.write_lock.lock().await;
-    // For the files that were pinned at the last checkpoint.
+    // Removes the files that were still pinned at the last checkpoint.
     disk.checkpoints.remove_others(&durable_state(shared)?);
     match failure {
         _ if rewrote > 0 => Ok(Round::Rewrote),
@@ -176,7 +177,7 @@ async fn compact(
     let path = source.name().path(&disk.checkpoints.history_dir());
     if let Some(archived) = &disk.archived {
         let copied = archived.add(shared.incarnation, &source, &path, shared.node.as_str()).await;
-        // If the source is corrupt, that starts its repair.
+        // If the source is corrupt, the scrub starts its repair.
         copied.inspect_err(|_| _ = archive.scrub(source.first - 1)).map_err(storage_fault)?;
     }
     let mut plan = CompactionPlan::decode(&plan.value);
@@ -235,12 +236,13 @@ async fn replace(
     Ok(true)
 }
 
-/// False while a checkpoint from before the request of `generation` is pending: it may lack the marks of the removed events.
+/// False while a checkpoint from before the request of `generation` is pending: it may lack the marks of the removed
+/// events.
 pub(super) fn may_replace(shared: &ReplicaShared, generation: u64) -> Result<bool, Fault> {
     shared.read(|state| state.frozen.iter().all(|history| history.offset().0 >= generation))
 }
 
-/// The later generation that is requested for a sealed segment, with the length of the present one.
+/// The requested newer generation of a sealed segment, if any. Its `length` is that of the current file.
 pub(super) fn requested(shared: &ReplicaShared, own: &SealedSegment) -> Option<SealedSegment> {
     let head = reads::record(shared, &CompactionRequest::key(own.first)).ok()??;
     let (request, generation) = (CompactionRequest::decode(&head.value)?, head.offset.0);

@@ -1,4 +1,4 @@
-//! What the compactor reports to the status of a replica.
+//! The compactor's progress and last error, for the status of a replica.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};

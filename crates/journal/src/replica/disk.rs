@@ -48,7 +48,7 @@ pub(super) struct ReplicaDisk {
     pub(super) finished: Watermark,
     /// Held shared by the background work on the history, which must end before another replica opens the directory.
     pub(super) maintenance: tokio::sync::RwLock<()>,
-    /// Set when that work shall end.
+    /// Set to stop the background work.
     pub(super) is_closing: AtomicBool,
     pub(super) compactor: CompactorStatus,
     pub(super) summaries: Summaries,
@@ -267,8 +267,8 @@ impl ReplicaDisk {
         self.newest.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The index to trim the log to: that of a checkpoint with a newer one after it, and with at
-    /// least the configured number of bytes applied since.
+    /// The index to trim the log to: that of the newest checkpoint that has a successor and is at least
+    /// `log_kept_bytes` behind the applied entries.
     pub(super) fn trim_to(&self) -> Option<LogIndex> {
         let mut progress = self.lock();
         let kept = self.options.pace.log_kept_bytes as u64;

@@ -79,7 +79,7 @@ impl EffectWaiters {
         self.count.load(Ordering::Acquire)
     }
 
-    /// The fast path for nearly every entry.
+    /// Lock-free, since the applier calls it for every entry.
     pub(super) fn is_empty(&self) -> bool {
         self.count.load(Ordering::Acquire) == 0
     }

@@ -1,4 +1,4 @@
-//! Finds out whether a range of the history had events that reads now leave out.
+//! Checks whether a range of the history contains forgotten events.
 
 use catga_core::{Fault, Offset, RecordedEvent};
 
@@ -7,7 +7,7 @@ use super::shared::ReplicaShared;
 use crate::Filter;
 use crate::storage::checkpoint::{DurableState, decode};
 
-/// The events that are read at once.
+/// The number of events read per page.
 const PAGE: u64 = 1000;
 
 /// See [`Journal::has_forgotten`](crate::Journal::has_forgotten).
@@ -25,7 +25,7 @@ pub(super) async fn any(
         if without_forgotten(shared, page)?.events.len() < stored {
             return Ok(true);
         }
-        // After the page, since a compaction may have ended before that was read.
+        // Checked after the page is read, since a compaction may have removed events just before that read.
         if let Some(durable) = shared.read(|state| state.durable.clone())?
             && has_removed_events(&durable, after, end)?
         {

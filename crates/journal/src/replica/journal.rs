@@ -35,7 +35,8 @@ impl<L: Log> Journal for Replica<L> {
     }
 
     fn lookup(&self, id: MessageId, key: Option<&IdempotencyKey>, payload_hash: u64) -> Lookup {
-        // A stopped replica or an unreadable index cannot tell whether a command is new. `Expired` says that.
+        // A stopped replica or an unreadable index cannot tell whether a command is new. `Expired` means that the
+        // outcome is unknown.
         commands::lookup(&self.shared, id, key, payload_hash).unwrap_or(Lookup::Expired)
     }
 
@@ -310,8 +311,7 @@ impl<L: Log> Journal for Replica<L> {
         Box::pin(backup::backup(&self.log, &self.shared, into, from))
     }
 
-    /// Effects in the queue are rejected. The log completes pending appends, and those that it
-    /// cannot decide end in doubt.
+    /// Effects in the queue are rejected. The log completes pending appends, in doubt if their outcome is unknown.
     fn shutdown(&self) -> BoxFuture<'_, ()> {
         let stop = self.stop.lock().unwrap_or_else(PoisonError::into_inner).take();
         if let Some(stop) = stop {

@@ -9,7 +9,7 @@ use super::shared::ReplicaShared;
 use super::{compactor, summarizer};
 use crate::Log;
 
-/// The tasks that wait for such work.
+/// The compactor and summarizer tasks.
 #[derive(Debug)]
 pub(super) struct MaintenanceTasks(Mutex<Vec<Task>>, Arc<ReplicaShared>);
 
@@ -28,7 +28,7 @@ impl MaintenanceTasks {
         Self(Mutex::new(tasks), Arc::clone(shared))
     }
 
-    /// Stops the tasks, and waits until the work that they began has ended.
+    /// Stops the tasks, and waits until their background work has finished.
     pub(super) async fn stop(&self) {
         self.abort();
         if let Some(disk) = &self.1.disk {

@@ -28,7 +28,7 @@ pub struct ReplicaOptions {
     pub queue_wait: Duration,
     /// The maximum number of effects in an entry.
     pub batch_effects_max: usize,
-    /// The maximum payload of an entry in bytes. A larger effect goes alone.
+    /// The maximum payload of an entry in bytes. A larger effect gets an entry of its own.
     pub batch_bytes_max: usize,
     /// The maximum number of pending appends.
     pub appends_in_flight_max: usize,
@@ -141,10 +141,10 @@ impl ReplicaOptions {
             // A third of a second at full throughput: a longer queue would only add latency.
             queue_capacity: 8192,
             queue_wait: Duration::from_secs(1),
-            // Larger entries gain nothing per effect, and delay those behind them.
+            // Larger entries gain nothing per effect, and delay later entries.
             batch_effects_max: 256,
             batch_bytes_max: 256 * 1024,
-            // Hides one round trip behind another. More would only make batches smaller.
+            // Overlaps the round trips of appends. More would only make batches smaller.
             appends_in_flight_max: 4,
             doubtful_max: 4096,
             disk: None,

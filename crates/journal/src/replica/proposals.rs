@@ -103,7 +103,7 @@ impl Proposals {
         reject_all(pending.into_iter().flat_map(|pending| pending.proposal.senders), fault);
     }
 
-    /// Keeps the commits of an entry in doubt waiting, `max` commits in total at most.
+    /// Marks an entry as in doubt, and keeps its commits pending. Beyond `max` such commits, the oldest fail.
     pub(super) fn keep_in_doubt(&self, proposal_id: ProposalId, max: usize) {
         let mut queue = self.lock();
         if queue.ended {
@@ -111,7 +111,7 @@ impl Proposals {
             return self.reject(proposal_id, &faults::in_doubt("the append ended in doubt"));
         }
         let (mut count, mut bytes) = (0, 0);
-        // Proposals whose callers are gone are dropped. Doubts are rare, so a full scan is cheap.
+        // Proposals whose callers are gone are dropped. Appends rarely end in doubt, so a full scan is cheap.
         queue.proposals.retain_mut(|pending| {
             pending.doubtful |= pending.proposal_id == proposal_id;
             let waited_for = pending.proposal.senders.iter().any(|sender| !sender.is_closed());

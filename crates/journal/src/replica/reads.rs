@@ -111,7 +111,7 @@ pub(super) fn page(
     without_forgotten(shared, stored_page(shared, after, filter, limit)?)
 }
 
-/// A page with the forgotten events that no compaction has removed.
+/// Reads a page as it is stored, including forgotten events that are not compacted yet.
 pub(super) fn stored_page(
     shared: &ReplicaShared,
     after: Offset,

@@ -5,7 +5,7 @@ use catga_engine::RecordWrite;
 
 use crate::RecordWatch;
 
-/// The fewest new watches between two sweeps for dropped ones.
+/// The minimum number of new watches between two sweeps for dropped ones.
 const SWEEP_MIN: usize = 64;
 
 /// The watches of records, by the key or prefix that they watch.

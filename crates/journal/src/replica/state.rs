@@ -12,12 +12,12 @@ use crate::storage::history::History;
 #[derive(Debug)]
 pub(super) struct ReplicaState {
     pub(super) engine: Engine<Heads>,
-    /// The effects since the last checkpoint began, or all.
+    /// The effects since the last checkpoint began; all effects for a replica in memory.
     pub(super) history: History,
     /// The effects that pending checkpoints write, oldest first.
     pub(super) frozen: Vec<Arc<History>>,
     pub(super) frozen_memtables: Vec<Arc<Memtable>>,
-    /// The effects below; none for a replica in memory.
+    /// The state on disk; none for a replica in memory.
     pub(super) durable: Option<DurableState>,
     /// The log index of the last applied entry.
     pub(super) index: Option<LogIndex>,

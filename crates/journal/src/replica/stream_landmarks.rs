@@ -6,20 +6,19 @@ use catga_core::{Offset, StreamName};
 use quick_cache::Weighter;
 use quick_cache::sync::{Cache, DefaultLifecycle};
 
-/// Effects in the middle of long streams, from which their events are read back.
+/// Caches landmarks: offsets within long streams, from which a backward read can start.
 ///
-/// An event knows only the one before it. Without landmarks, each page from the beginning of a stream would
-/// pass all events after it. They follow from the history, which never changes, so one that is lost costs
-/// time alone.
+/// An event links only to its predecessor. Without landmarks, each page near the start of a stream would traverse all
+/// later events. Landmarks are derived from the history, so an eviction only costs time.
 pub(super) struct StreamLandmarks(Cache<StreamName, Arc<[Offset]>, Bytes, Hasher>);
 
 /// The maximum size of all landmarks: those of some 400 million events.
 const BYTES_MAX: u64 = 8 << 20;
 
-/// What a stream takes besides its landmarks.
+/// The cache overhead per stream, in bytes.
 const STREAM_BYTES: u64 = 256;
 
-/// Not randomized, since a simulated run is decided by its seed.
+/// Not randomized, so that simulations are deterministic.
 type Hasher = BuildHasherDefault<DefaultHasher>;
 
 #[derive(Clone)]

@@ -72,7 +72,7 @@ pub(super) async fn page_before(
         return Ok(Page { events: Vec::new(), upto: Offset(1) });
     }
     let mut walk = StreamWalk::new(stream, (before_kept(kept), last), PageStart::Newest, limit);
-    // A reader that continues has read the stream's event at one of these offsets.
+    // If this page continues an earlier one, one of these offsets has an event of the stream.
     let mut is_found = false;
     for known in [before, last] {
         if !is_found && known > Offset::ZERO && known < applied {
@@ -132,7 +132,8 @@ fn turn(
     }
 }
 
-/// Continues the walk in one history in memory. Below it, the walk continues at the last event there.
+/// Continues the walk in one history in memory. If that is exhausted, sets `from` to the stream's last event in the
+/// next older layer.
 fn in_history(history: &History, walk: &mut StreamWalk<'_>, from: &mut WalkFrom) -> WalkEnd {
     if matches!(*from, WalkFrom::Effect(offset) if offset <= history.base()) {
         return WalkEnd::Below;

@@ -1,4 +1,4 @@
-//! Summarizes the history behind the checkpoints.
+//! Builds the summaries of the checkpointed history.
 
 use std::sync::Arc;
 
@@ -11,7 +11,8 @@ use super::shared::{ReplicaShared, durable_state};
 use crate::storage::checkpoint::{decode, storage_fault};
 use crate::storage::summaries::SummaryBuilder;
 
-/// The change in the size of the history for which a thread is started. A smaller history is scanned in milliseconds.
+/// The minimum change in the size of the history that starts a background run. A smaller history is scanned in
+/// milliseconds.
 const BYTES_MIN: u64 = 2 << 20;
 
 pub(super) async fn run(shared: Arc<ReplicaShared>) {

@@ -1,9 +1,8 @@
 //! The archive: one record per effect, by offset. A [rewrite] removes forgotten events from the records.
 //!
-//! Records are stored in segment files. A segment is sealed when its records reach a fixed size, so
-//! all nodes have the same segments. A sealed segment ends with the [locations] of its records.
-//! Those of the tail segment, which still grows, are in memory. So memory grows with the number of
-//! segments and not with that of records.
+//! Records are stored in segment files. A segment is sealed when its records reach a fixed size, so all nodes have the
+//! same segments. A sealed segment ends with the [locations] of its records. The locations for the tail segment, which
+//! still grows, are in memory. So memory grows with the number of segments and not with that of records.
 //!
 //! An archive is an immutable value: appending returns a new one, and the old one stays readable.
 //! The checkpoint that holds its [manifest] decides which one is current.
@@ -55,11 +54,9 @@ const LOCATIONS: FrameKind = FrameKind(FrameKind::OWNER.0 + 1);
 
 #[derive(Clone, Debug)]
 pub(crate) struct ArchiveOptions {
-    /// A segment is sealed with the record by which its frames reach this size. The same on all
-    /// nodes.
+    /// A segment is sealed once its record frames reach this size. The same on all nodes.
     pub(crate) segment_bytes: u64,
-    /// Where corrupt segments are reported for repair. Without it, an archive with a segment that
-    /// turns out to be corrupt on opening is not opened.
+    /// Where corrupt segments are reported for repair. If none, a corrupt segment makes opening the archive fail.
     pub(crate) corrupt_segments: Option<Arc<CorruptSegments>>,
 }
 
@@ -193,7 +190,8 @@ impl Archive {
     }
 }
 
-/// The size of a record of `len` bytes for sealing. It depends on the record alone.
+/// The bytes that a record of length `len` counts towards the segment size. Independent of batching, so equal on all
+/// nodes.
 fn record_bytes(len: usize) -> u64 {
     frame_bytes(len)
 }

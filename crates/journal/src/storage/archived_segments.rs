@@ -32,7 +32,7 @@ pub struct ArchivedSegments {
     dir: PathBuf,
 }
 
-/// The name of a file: these numbers in hexadecimal. It is all that a reader needs to verify the file.
+/// The parts of a file name, written in hexadecimal. They suffice to verify the file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct ArchivedName {
     incarnation: u64,
@@ -67,8 +67,9 @@ impl ArchivedSegments {
         self.names().unwrap_or_default().is_empty()
     }
 
-    /// Passes the effects of all segments to `each`, forgotten events included, until that returns false. They come in the
-    /// order of their offsets, one incarnation after the other. Segments that were never compacted are not there.
+    /// Passes the effects of all segments to `each`, forgotten events included, until that returns false. They come in
+    /// the order of their offsets, one incarnation after the other. Segments that were never compacted are not in this
+    /// directory.
     ///
     /// # Errors
     /// When a file cannot be read, or is corrupt. The effects before the error are correct.
@@ -115,8 +116,8 @@ impl ArchivedSegments {
         created.map_err(|error| SegmentError::io(&path, error))
     }
 
-    /// Copies `sealed`, which is at `from`, unless an intact copy of the same or an earlier generation is there. The copy is
-    /// verified and durable on return.
+    /// Copies `sealed`, which is at `from`, unless an intact copy of the same or an earlier generation is there. The
+    /// copy is verified and durable on return.
     pub(crate) async fn add(
         &self,
         incarnation: u64,

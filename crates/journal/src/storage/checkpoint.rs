@@ -48,11 +48,10 @@ pub(crate) use self::staging::Staging;
 pub(crate) use self::store::CheckpointStore;
 pub use self::verify::{FileReport, verify_history};
 
-/// The maximum number of events or effects that one call reads from the newest back: each record may take a
-/// read of its own.
+/// The maximum number of events or effects that one call reads backwards, since each record may need a disk read.
 const RECORDS_MAX: usize = 2048;
 
-/// All effects up to some offset, and the heads that they left.
+/// All effects up to some offset, and the resulting heads.
 #[derive(Clone, Debug)]
 pub(crate) struct DurableState {
     pub(crate) archive: Archive,
@@ -145,8 +144,8 @@ impl DurableState {
         Ok(page)
     }
 
-    /// See [`Journal::page_before`](crate::Journal::page_before); `last` is the first effect to read, and
-    /// in this state.
+    /// See [`Journal::page_before`](crate::Journal::page_before); `last` is the first effect to read, and must be in
+    /// this state.
     pub(crate) fn page_back(
         &self,
         incarnation: u64,
@@ -196,7 +195,7 @@ impl DurableState {
                 return Ok(WalkEnd::Paused(offset));
             }
             let bytes = self.read_back(&mut reader, offset)?;
-            // A link has led here, so a single event is that of the stream, and need not be decoded.
+            // A stream link led to this record, so its only event belongs to the stream and need not be decoded.
             if !walk.wants(offset)
                 && from != WalkFrom::Effect(offset)
                 && let Some(link) = Record::single_link(&bytes).filter(|it| it.previous < offset)
@@ -239,7 +238,7 @@ impl DurableState {
     #[cold]
     pub(crate) fn fault(&self, error: SegmentError) -> Fault {
         if error.is_loss() && self.archive.corrupt_segments().is_some() {
-            // The segment was logged. Callers need not know about files.
+            // The corrupt segment is already logged, so the fault omits the path.
             let message = "a part of the history is corrupt on this node, which requests it from \
                            another node; retry later";
             return Fault::new(FaultCode::HistoryDamaged, message);
@@ -265,7 +264,7 @@ impl DurableState {
 }
 
 impl Memtable {
-    /// Adds the heads that a record left.
+    /// Updates the heads with a record.
     fn add_record(&mut self, offset: Offset, record: &Record) {
         let effect = &record.effect;
         for (event, place) in effect.events.iter().zip(&record.links) {

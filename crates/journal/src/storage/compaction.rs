@@ -1,8 +1,8 @@
 //! Compaction of the history: what is removed from a sealed segment, and how nodes agree on it.
 //!
-//! The leader decides, and writes two records. The [`CompactionRequest`] names the segment and the hash that it will have. The
-//! [`CompactionPlan`] has a bit for each answer and each event of the original segment. So the result depends on the plan alone: not on
-//! a clock, on later marks, or on the generation from which a node starts.
+//! The leader plans the compaction and writes two records. The [`CompactionRequest`] names the segment and the hash
+//! that it will have. The [`CompactionPlan`] has a bit for each answer and each event of the original segment. So the
+//! result depends on the plan alone: not on a clock, on later marks, or on the generation from which a node starts.
 
 use bytes::{Buf, Bytes};
 use catga_core::{Offset, StreamName};
@@ -12,7 +12,7 @@ use crate::storage::record::Record;
 /// The prefix of the keys of all requests.
 pub(crate) const REQUESTS: &str = "catga.compaction/";
 
-/// The generation that a sealed segment shall have. The offset of this record is the number of the generation.
+/// Requests a new generation of a sealed segment. The offset of this record is the number of the generation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct CompactionRequest {
     pub(crate) first: u64,
@@ -43,7 +43,7 @@ impl CompactionRequest {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Removal {
     pub(crate) answer: bool,
-    /// For each event that the effect had originally.
+    /// One flag per original event of the effect; true removes the event.
     pub(crate) events: Vec<bool>,
 }
 

@@ -1,5 +1,5 @@
-//! The heads of streams, records, tags and idempotency keys, by which the engine decides: recent changes in
-//! memtables, all others in the index on disk.
+//! The heads of streams, records, tags and idempotency keys, which the engine reads for its verdicts. Recent changes
+//! are in memtables, all others in the index on disk.
 
 mod format;
 mod key_expiry;
@@ -30,7 +30,7 @@ pub(crate) use self::memtable::Memtable;
 /// entry are [prefetched](Self::prefetch). A replica in memory has no index and prefetches nothing.
 #[derive(Debug, Default)]
 pub(crate) struct Heads {
-    /// The changes since the last checkpoint began, or all.
+    /// The changes since the last checkpoint began; all heads for a replica in memory.
     pub(crate) memtable: Memtable,
     older: Option<OlderLayers>,
     prefetched: Prefetched,
@@ -52,7 +52,7 @@ struct Prefetched {
     streams: BTreeMap<StreamName, Option<StreamHead>>,
     records: BTreeMap<StreamName, Option<RecordHead>>,
     tags: BTreeMap<Tag, Option<Offset>>,
-    /// Only those that the index has.
+    /// Only the keys found in the index.
     keys: BTreeMap<IdempotencyKey, KeyHead>,
 }
 
@@ -96,7 +96,8 @@ impl Heads {
         self.older.as_ref().map(|older| &older.index)
     }
 
-    /// Adds the idempotency keys that stay in memory until they expire to `others`, as of `time_ms`.
+    /// Adds the counts of the idempotency keys in memory, as of `time_ms`, to `others`. Keys of a replica on disk do
+    /// not count.
     pub(crate) fn count_keys(&self, time_ms: u64, others: RememberedKeys) -> RememberedKeys {
         self.key_expiry.count(time_ms, others)
     }

@@ -30,7 +30,7 @@ use crate::storage::record::{Record, StreamLink, add_metadata};
 #[derive(Debug)]
 pub(crate) struct History {
     incarnation: u64,
-    /// The last effect before this history; zero if it is complete.
+    /// The last effect before this history; zero if the history starts at offset 1.
     base: Offset,
     /// By offset, starting after the base.
     effects: ChunkedList<StoredEffect>,
@@ -211,8 +211,8 @@ impl History {
         Some(self.effects.get(self.index_of(offset)?)?.digest)
     }
 
-    /// Adds the events of one stream after its version `after` to `events`, newest first. True if this history
-    /// has them all.
+    /// Adds the events of one stream after its version `after` to `events`, newest first. True if no older layer needs
+    /// to be read.
     pub(crate) fn read_stream_backwards(
         &self,
         stream: &StreamName,

@@ -65,16 +65,16 @@ impl TableFingerprint {
 /// A key and its new value; none to delete it.
 pub(crate) type KeyChange = (Bytes, Option<Bytes>);
 
-/// Says whether a key and its value have expired, so that a merge drops them. That may uncover an older value of the key,
-/// which must have expired too.
+/// Returns whether a key and its value have expired, so that a merge drops them. That may uncover an older value of
+/// the key, which must have expired too.
 pub(crate) type IsExpired<'a> = &'a (dyn Fn(&[u8], &[u8]) -> bool + Sync);
 
 /// The limits on the work of compactions.
 #[derive(Clone, Copy, Debug)]
 struct Options {
-    /// The bytes that any change may merge, however small it is.
+    /// The minimum merge budget of a change, in bytes.
     merge_bytes_min: u64,
-    /// The bytes that a change may merge, as a multiple of its own size.
+    /// The merge budget of a change, as a multiple of its size.
     merge_factor: u64,
     /// The upper bound of the lowest tier.
     tier_bytes: u64,
@@ -82,8 +82,8 @@ struct Options {
 
 impl Default for Options {
     fn default() -> Self {
-        // What a disk writes in less than the second between two checkpoints; four times a batch of
-        // the usual size.
+        // A disk writes the minimum budget in less than the second between two checkpoints. It is four times the size
+        // of a usual batch.
         Self { merge_bytes_min: 64 << 20, merge_factor: 8, tier_bytes: 16 << 20 }
     }
 }
@@ -155,7 +155,7 @@ impl Index {
         self.with_changes_expiring(changes, &|_, _| false).await
     }
 
-    /// As [`with_changes`](Self::with_changes); the merges drop what has expired.
+    /// As [`with_changes`](Self::with_changes); merges also drop expired keys.
     pub(crate) async fn with_changes_expiring(
         &self,
         changes: Vec<KeyChange>,

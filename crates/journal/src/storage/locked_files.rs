@@ -9,7 +9,7 @@ use catga_host::{BoxFuture, File, Files, Lock, Open};
 #[derive(Debug)]
 pub struct LockedFiles {
     files: Arc<dyn Files>,
-    /// None once the node has stopped in order.
+    /// None after a clean shutdown.
     lock: Mutex<Option<Lock>>,
 }
 

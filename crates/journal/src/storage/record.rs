@@ -1,11 +1,12 @@
 //! A record of the archive: one effect.
 //!
-//! Layout, numbers little-endian: the number of events; for each event its version and the offset
-//! of the stream's previous event; the effect, encoded as an entry. The attempt and the records of
-//! the effect are included, so the index can be rebuilt from the archive alone. So is an idempotency key that the index
-//! holds; the elapsed time of the entry is then the journal time at which the key expires.
+//! Layout, numbers little-endian: the number of events; for each event its version and the offset of the stream's
+//! previous event; the effect, encoded as an entry. The attempt and the records of the effect are included, so the
+//! index can be rebuilt from the archive alone. An idempotency key that the index holds is included too; the entry's
+//! `elapsed_ms` then stores the journal time at which the key expires.
 //!
-//! If a compaction has removed something, the highest bit of the number of events is set, and [`RemovedParts`] follows it.
+//! If a compaction has removed something, the highest bit of the number of events is set, and [`RemovedParts`] follows
+//! it.
 
 mod removed;
 

@@ -4,9 +4,9 @@
 //! sequence position and its position in the file. So truncated, corrupt, misplaced and stale
 //! frames are all detected.
 //!
-//! A [`SegmentWriter`] writes frames in batches. The first frame of each batch says how far the
-//! file was synced before. [`Scan`] uses that to tell an incomplete last write, which was never
-//! acknowledged and is truncated at startup, from corruption of synced data, which is reported.
+//! A [`SegmentWriter`] writes frames in batches. The first frame of each batch records the synced length of the file.
+//! [`Scan`] uses that to tell an incomplete last write, which was never acknowledged and is truncated at startup, from
+//! corruption of synced data, which is reported.
 
 mod error;
 mod frame;

@@ -1,4 +1,4 @@
-//! One page of a stream, gathered from its newest event back: that is how events are linked.
+//! Collects one page of a stream by following the links from newer to older events.
 
 use std::collections::VecDeque;
 
@@ -6,7 +6,7 @@ use catga_core::{Offset, RecordedEvent, StreamName};
 
 use crate::PAGE_BYTES;
 
-/// The events between two landmarks.
+/// The number of events between two landmarks.
 const LANDMARK_EVENTS: usize = 512;
 
 /// Gathers the events of one stream in a range of offsets. Its memory is bounded by a page, however
@@ -14,7 +14,7 @@ const LANDMARK_EVENTS: usize = 512;
 #[derive(Debug)]
 pub(crate) struct StreamWalk<'a> {
     pub(crate) stream: &'a StreamName,
-    /// The range: after the first offset, up to the second.
+    /// The range of offsets is `(after, upto]`.
     pub(crate) after: Offset,
     pub(crate) upto: Offset,
     /// Which events to keep if there are more than a page.
@@ -27,7 +27,7 @@ pub(crate) struct StreamWalk<'a> {
     /// Effects that later walks can start from, newest first.
     pub(crate) landmarks: Vec<Offset>,
     since_landmark: usize,
-    /// The events that were passed, wanted or not.
+    /// The number of events visited, whether collected or not.
     pub(crate) passed: usize,
     /// True if the walk may stop gathering, and only find its [`restart`](Self::restart).
     pub(crate) may_skim: bool,
@@ -62,7 +62,7 @@ pub(crate) enum WalkFrom {
 pub(crate) enum WalkEnd {
     /// The page is complete.
     Complete,
-    /// The walk was long enough for one turn, and continues at this effect.
+    /// The walk has used the budget of one turn, and resumes at this effect.
     Paused(Offset),
     /// This part has no earlier events of the stream.
     Below,
@@ -98,15 +98,15 @@ impl<'a> StreamWalk<'a> {
         offset > self.after && offset <= self.upto && self.restart().is_none()
     }
 
-    /// Some once the walk skims: it has passed more than a page of the oldest events needs, and gathers no more. Another
-    /// walk from this landmark then gathers the page.
+    /// The landmark from which a second walk collects the page. Some once this walk has visited more events than the
+    /// page needs; it then collects no more events and only records landmarks.
     pub(crate) fn restart(&self) -> Option<Offset> {
         let below = self.limit.div_ceil(LANDMARK_EVENTS);
         self.landmarks.iter().rev().nth(below).copied().filter(|_| self.may_skim)
     }
 
-    /// Passes the effect at `offset`, which has `count` events of the stream. `events` are these, newest
-    /// first, if the walk [`wants`](Self::wants) them. Returns false once the page is complete.
+    /// Visits the effect at `offset`, which has `count` events of the stream. `events` contains them, newest first, if
+    /// the walk [`wants`](Self::wants) them. Returns false once the page is complete.
     pub(crate) fn pass(
         &mut self,
         offset: Offset,
@@ -116,8 +116,8 @@ impl<'a> StreamWalk<'a> {
         if offset <= self.after {
             return false;
         }
-        // Landmarks stay far apart, since a page ends at the next one. So there is none beside that at which the walk
-        // began, and none in a page from the end of a stream that grows, which begins elsewhere each time.
+        // A page ends at the next landmark, so landmarks must stay far apart. The first effect of a walk is therefore
+        // skipped. So are the effects of a newest-first page, whose start moves as the stream grows.
         let is_first = self.passed == 0;
         if !is_first && (self.start == PageStart::Oldest || offset > self.upto) {
             self.since_landmark += count;
@@ -153,7 +153,7 @@ impl<'a> StreamWalk<'a> {
         }
     }
 
-    /// True if the page is full without so many events and bytes.
+    /// True if the page would still be full after removing `events` events and `bytes` bytes.
     fn is_full(&self, events: usize, bytes: usize) -> bool {
         self.events - events >= self.limit || self.bytes - bytes >= PAGE_BYTES
     }

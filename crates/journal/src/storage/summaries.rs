@@ -1,4 +1,4 @@
-//! Summaries of the history, by which a reader skips the effects that cannot have what it searches.
+//! Summaries of the history, which let a search skip effects that cannot match.
 //!
 //! They are derived: each node writes its own, no backup has them, and any of them may be deleted at any time.
 
@@ -27,7 +27,7 @@ pub(crate) struct Summaries {
     incarnation: u64,
     /// The last offset of each file, by its first. Listed at the first use, so that a start does not wait for it.
     ranges: OnceLock<Mutex<BTreeMap<u64, u64>>>,
-    /// The summary that was read last: a reader asks it again after each page.
+    /// The summary that was read last: a reader queries it again after each page.
     recent: Mutex<Option<Arc<Summary>>>,
 }
 
@@ -73,7 +73,7 @@ impl Summaries {
         Ok(())
     }
 
-    /// The summary that covers `offset`, if there is one and it can be of use.
+    /// The summary that covers `offset`, unless there is none or `search` matches all events.
     fn with(&self, offset: u64, search: &Search) -> Option<Arc<Summary>> {
         if search.is_for_all() {
             return None;
@@ -100,7 +100,7 @@ impl Summaries {
         let summary = summary.filter(|summary| (summary.first(), summary.last()) == (first, last));
         if summary.is_none() {
             tracing::warn!(path = %path.display(), "cannot read a summary of the history; building it again");
-            // If it remains, a new summary replaces it or the next start finds it again.
+            // If the removal fails, a new summary replaces the file, or the next start detects it again.
             let _ = self.files.remove(&path);
             self.ranges().remove(&first);
         }

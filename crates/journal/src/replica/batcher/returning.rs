@@ -1,12 +1,12 @@
-//! Holds the next entry back for the callers that were just answered.
+//! Delays the next entry until the callers that were just answered have committed again.
 //!
 //! Callers that send a command as soon as they have the last answer return within microseconds of
 //! each other. Without a wait the first ones get small entries of their own, and each entry costs a
 //! sync and a round of consensus. Two groups of such callers would take turns forever, each waiting
 //! for the sync of the other, so the entry also waits for the callers of the appends in flight.
 //!
-//! Callers that do not wait for answers gain nothing. So a wait that expires suspends all waiting,
-//! for longer each time.
+//! Callers that do not wait for answers gain nothing. So a wait that times out suspends waiting, with exponential
+//! backoff.
 
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
@@ -16,7 +16,7 @@ use catga_host::{BoxFuture, Host};
 
 use crate::failpoints::Failpoint;
 
-/// Fewer callers are not waited for: their entries are cheap, and overlap in the log.
+/// The minimum number of callers to wait for. The entries of fewer callers are cheap, and overlap in the log.
 const CALLERS_MIN: usize = 4;
 
 /// Groups are merged up to this size. Larger ones keep the processor busy during each other's sync.
@@ -25,23 +25,23 @@ const MERGED_MAX: usize = 128;
 /// The longest wait for callers after their answer. No wait is longer than the last append took.
 const WAIT_MAX: Duration = Duration::from_millis(2);
 
-/// The number of entries that do not wait after a wait has expired. It grows by [`PAUSE_FACTOR`].
+/// The number of entries that are proposed without a wait after a wait has timed out. It grows by [`PAUSE_FACTOR`].
 const PAUSE_MIN: u32 = 64;
 const PAUSE_MAX: u32 = 16_384;
 const PAUSE_FACTOR: u32 = 4;
 
-/// So many successful waits save about the time that an expired one costs: the timer of the host may
-/// be a millisecond late. After them, the next pause is the shortest again.
+/// The number of successful waits that resets the backoff. They save about as much time as one timeout costs, since
+/// the host's timer may be a millisecond late.
 const SUCCESSES_MIN: u32 = 32;
 
 /// Counts the answered callers that have not committed again.
 pub(super) struct ReturningCallers {
     host: Arc<dyn Host>,
-    /// The answers so far.
+    /// The total number of answered effects.
     answered: u64,
-    /// The answers that no effect has followed yet.
+    /// The number of answered callers that have not committed again.
     missing: usize,
-    /// True if `missing` has reached [`CALLERS_MIN`] since an entry found it zero.
+    /// True if `missing` has reached [`CALLERS_MIN`] since it was last zero at a proposal.
     are_many: bool,
     answered_at: Duration,
     /// How long the last append took; zero for a log that appends at once.
@@ -99,7 +99,7 @@ impl ReturningCallers {
         self.missing = self.missing.saturating_sub(arrived);
     }
 
-    /// Ready when the `waiting` effects should be proposed, behind `in_flight` others.
+    /// Ready when the `waiting` effects should be proposed. `in_flight` is the number of effects in pending appends.
     pub(super) fn poll_returned(
         &mut self,
         cx: &mut Context<'_>,
@@ -122,7 +122,7 @@ impl ReturningCallers {
                 self.expire();
                 return Poll::Ready(());
             }
-            // Each answer moves the deadline. A timer that ends too soon is replaced when it does.
+            // Each answer moves the deadline. A timer for an earlier deadline is replaced when it fires.
             self.timer.take_if(|(end, _)| *end <= now || *end > deadline);
             let start = || (deadline, self.host.sleep(deadline - now));
             let (end, timer) = self.timer.get_or_insert_with(start);
@@ -145,7 +145,7 @@ impl ReturningCallers {
         }
     }
 
-    /// Stops expecting the missing callers, and pauses if an entry has waited for them in vain.
+    /// Stops expecting the missing callers, and backs off if a wait for them has timed out.
     fn expire(&mut self) {
         self.forget();
         if self.timer.take().is_none() || Failpoint::WaitNeverGivenUp.is_active() {

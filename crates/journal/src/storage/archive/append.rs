@@ -100,8 +100,8 @@ impl Appender {
         Ok(())
     }
 
-    /// Frees the disk space of a failed attempt, which the log may need. On an error the next
-    /// attempt does it.
+    /// Frees the disk space of a failed attempt, which the log may need. Errors are ignored, since the next attempt
+    /// cleans up too.
     fn free_space(self, before: &Archive) {
         let dir = &before.dir;
         for name in self.created {

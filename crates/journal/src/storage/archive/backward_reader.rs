@@ -1,4 +1,4 @@
-//! Reads records from newer to older ones, with one read for many if they are close to each other.
+//! Reads records from newer to older ones, and coalesces the reads of nearby records.
 
 use bytes::Bytes;
 use catga_core::Offset;
@@ -7,14 +7,15 @@ use super::Archive;
 use super::segment_verifier::record;
 use crate::storage::segment::{SegmentError, SegmentReader};
 
-/// Two records are close if their starts are at most so many bytes apart. Copying more costs as much as another read.
+/// Two records are close if their starts are at most this many bytes apart. Copying more costs as much as another
+/// read.
 const CLOSE_BYTES: u64 = 4 << 10;
 
-/// The most bytes that are read in front of a record.
+/// The maximum read-ahead, in bytes before a record.
 const WINDOW_BYTES: u64 = 64 << 10;
 
-/// Reads as many bytes in front of a record as the close records before it took. So the reads of a dense stream double
-/// in size, and those of a sparse one have only the record.
+/// Reads backwards with adaptive read-ahead, as large as the current run of close records. The reads of a dense stream
+/// double in size. A sparse stream gets no read-ahead.
 #[derive(Debug)]
 pub(crate) struct BackwardReader<'a> {
     archive: &'a Archive,
@@ -31,7 +32,7 @@ struct Window {
     bytes: Bytes,
     /// The start of the record that was read last.
     last: u64,
-    /// The start of the first one of the close records that were read up to there.
+    /// The start of the first record read in the current run of close records.
     run_start: u64,
 }
 

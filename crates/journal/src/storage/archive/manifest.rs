@@ -64,7 +64,8 @@ impl ArchiveManifest {
         (compacted.next().is_none() && manifest.is_dense()).then_some(manifest)
     }
 
-    /// Takes the lengths of the files that `other` has too, since a repair may have changed them.
+    /// Copies the tail state and the lengths of shared segment files from `other`, since a repair may have changed
+    /// them.
     pub(crate) fn update_lengths(&mut self, other: &Self) {
         for (own, other) in self.sealed.iter_mut().zip(&other.sealed) {
             if own.name() == other.name() {

@@ -13,7 +13,7 @@ pub(super) struct RecordIter {
     next: u64,
     /// The open segment, and the offset of its last record.
     segment: Option<(SegmentReader, Scan, u64)>,
-    /// Nothing follows an error, since the missing records would go unnoticed.
+    /// Ends the iteration after an error, so that no record is skipped silently.
     failed: bool,
 }
 
@@ -77,8 +77,8 @@ impl Iterator for RecordIter {
     }
 }
 
-/// Passes the records `first` to `last` of one segment file to `each`, until that returns false, which this
-/// returns too. `hash` is the expected hash over them, which is verified after the last one.
+/// Passes the records `first` to `last` of one segment file to `each`. Stops and returns false if `each` returns
+/// false. Verifies the records against `hash` after the last one.
 pub(crate) fn read_segment(
     reader: &SegmentReader,
     (first, last): (u64, u64),

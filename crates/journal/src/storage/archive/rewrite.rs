@@ -1,6 +1,7 @@
 //! Replaces a sealed segment by a later generation, whose records are smaller.
 //!
-//! Each generation is a file of its own. So the former one stays valid for the checkpoints and readers that know it.
+//! Each generation is a file of its own. So the former one stays valid for the checkpoints and readers that reference
+//! it.
 
 use std::io;
 use std::path::PathBuf;
@@ -65,29 +66,29 @@ impl Archive {
                 Ok(RewrittenSegment { sealed, path })
             }
             Err(error) => {
-                // The first error is returned. A start removes the file too.
+                // Returns the original error. If the removal fails, the next startup removes the file.
                 let _ = files.remove(&path);
                 Err(error)
             }
         }
     }
 
-    /// Gives the file its name, durably, and returns the archive that has it. No other segment may be installed or
-    /// removed meanwhile.
+    /// Renames the file durably to its final name, and returns the archive with the new generation. No other segment
+    /// may be installed or removed meanwhile.
     pub(crate) async fn install(&self, rewritten: &RewrittenSegment) -> Result<Self, SegmentError> {
         let (dir, RewrittenSegment { sealed, path }) = (&self.dir, rewritten);
         let renamed = dir.files.rename(path, &dir.path(sealed.name()));
         renamed.map_err(|error| SegmentError::io(path, error))?;
         let synced = dir.files.sync_dir(&dir.path).await;
         synced.map_err(|error| SegmentError::io(&dir.path, error))?;
-        // A report of corruption concerned the former file.
+        // Any reported corruption was in the replaced file.
         self.corrupt_segments().inspect(|corrupt| corrupt.mark_repaired(sealed.first));
         Ok(self.with_generation(*sealed))
     }
 
     /// Removes a file that was not installed.
     pub(crate) fn discard(&self, rewritten: &RewrittenSegment) {
-        // A start removes the file too.
+        // If the removal fails, the next startup removes the file.
         let _ = self.dir.files.remove(&rewritten.path);
     }
 

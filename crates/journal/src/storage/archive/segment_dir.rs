@@ -26,12 +26,12 @@ const LOCATION_FRAMES_CACHED: usize = 1024;
 pub(crate) struct SegmentName {
     /// The offset of its first record.
     pub(crate) first: u64,
-    /// The offset of the effect that asked for its last compaction; zero for the original.
+    /// The offset of the effect that requested its last compaction; zero for the original.
     pub(crate) generation: u64,
 }
 
 impl SegmentName {
-    /// The segment as it is appended.
+    /// The name of a segment that was never compacted.
     pub(crate) fn original(first: u64) -> Self {
         Self { first, generation: 0 }
     }
@@ -51,7 +51,7 @@ impl SegmentName {
     }
 }
 
-/// The directory of the segments, which all values of an archive share.
+/// The directory of the segments, shared by all versions of an archive.
 #[derive(Debug)]
 pub(super) struct SegmentDir {
     pub(super) files: Arc<dyn Files>,
@@ -63,7 +63,7 @@ pub(super) struct SegmentDir {
     locations: Cache<(SegmentName, u64), Bytes, UnitWeighter, Hasher>,
 }
 
-/// Not randomized, since a simulated run is decided by its seed.
+/// Not randomized, so that simulations are deterministic.
 type Hasher = BuildHasherDefault<DefaultHasher>;
 
 impl SegmentDir {
@@ -89,8 +89,8 @@ impl SegmentDir {
         Ok(reader)
     }
 
-    /// Reports the segment with the first offset `first` for repair, if `error` means that it is
-    /// lost and repair is enabled; false if not.
+    /// Reports the segment with the first offset `first` for repair, if `error` means data loss and repair is enabled.
+    /// Returns true if it was reported.
     pub(super) fn report_if_corrupt(&self, first: u64, error: &SegmentError) -> bool {
         let corrupt_segments = self.options.corrupt_segments.as_ref().filter(|_| error.is_loss());
         corrupt_segments.map(|corrupt| corrupt.report(first, error)).is_some()

@@ -16,7 +16,7 @@ pub(super) struct TailSegment {
     pub(super) end: u64,
     /// The hash over its records.
     pub(super) hash: u64,
-    /// The size of its records for sealing.
+    /// The size of its record frames, which decides when it is sealed.
     pub(super) record_bytes: u64,
     pub(super) locations: RecordLocations,
     pub(super) reader: Option<SegmentReader>,

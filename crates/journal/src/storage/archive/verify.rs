@@ -13,14 +13,14 @@ use super::{ArchiveManifest, ArchiveOptions, SealedSegment};
 use crate::storage::plural::counted_noun;
 use crate::storage::segment::SegmentError;
 
-/// The segments in a directory, with what checkpoints say of them.
+/// The segments in a directory, with the checkpoints' references to them.
 #[derive(Debug)]
 pub(crate) struct ReferencedSegments {
     dir: SegmentDir,
     segments: BTreeMap<SegmentName, Vec<SegmentReference>>,
 }
 
-/// A segment as one checkpoint knows it.
+/// One checkpoint's reference to a segment.
 #[derive(Clone, Copy, Debug)]
 struct SegmentReference {
     last: u64,

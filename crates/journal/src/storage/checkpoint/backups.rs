@@ -151,8 +151,8 @@ impl Backups {
     /// Verifies every byte of one backup.
     ///
     /// # Errors
-    /// When the backup does not exist, or any of its files is missing or corrupt; the error lists
-    /// them all. Also when the list of erased people lacks some who were erased after the backup.
+    /// When the backup does not exist, or any of its files is missing or corrupt; the error lists them all. Also when
+    /// the list of erased people lacks people who were erased after the backup.
     pub fn whole(&self, files: &Arc<dyn Files>, which: Which) -> Result<WholeBackup, BackupError> {
         WholeBackup::read(BackupStore::open(files, &self.dir)?, which)
     }

@@ -99,7 +99,8 @@ impl IncomingPieces {
         }
     }
 
-    /// Receives a corrupt part again: at first only after its last verified frame.
+    /// Requests a corrupt part again: the first retry resumes after the last verified frame, and later ones start
+    /// over.
     async fn retry(&mut self, part: PartialPiece, error: SegmentError) -> Result<(), Fault> {
         self.failed_attempts += 1;
         tracing::warn!(

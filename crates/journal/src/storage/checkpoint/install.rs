@@ -22,7 +22,7 @@ use crate::storage::archive::{self, Archive, SealedSegment, SegmentName, TailSta
 use crate::storage::index::{Index, TableFingerprint, TableName, table_check, table_path};
 use crate::storage::segment::SegmentError;
 
-/// The pieces that were installed already, by their names as pieces.
+/// The pieces that were installed already, by piece name.
 #[derive(Debug, Default)]
 pub(crate) struct InstalledPieces {
     tables: BTreeMap<String, TableName>,

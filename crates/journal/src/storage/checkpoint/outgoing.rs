@@ -17,9 +17,9 @@ use crate::{LogSnapshot, Outgoing, PieceOffset};
 
 /// The pieces of a checkpoint that is being sent.
 ///
-/// The files are kept open, so they stay readable when a compaction or a newer checkpoint removes
-/// them. These are the tables of the index, about twenty for a large one, and three more. Sealed
-/// segments are pinned instead, and opened one at a time.
+/// The files are kept open, so they stay readable when a compaction or a newer checkpoint removes them. These are the
+/// tables of the index (about twenty for a large index), the tail segment and the checkpoint file. Sealed segments are
+/// pinned instead, and opened one at a time.
 #[derive(Debug)]
 pub(crate) struct OutgoingPieces {
     checkpoints: CheckpointStore,

@@ -22,8 +22,8 @@ pub(super) struct PartialPiece {
     check: PieceCheck,
 }
 
-/// Verifies a piece. Segments and tables are verified while they are received, so that the end of a
-/// large one does not take long.
+/// Verifies a piece. Segments and tables are verified while they are received, so that a large piece needs no long
+/// check at the end.
 #[derive(Debug)]
 pub(super) enum PieceCheck {
     Segment(Box<Segment>),

@@ -149,8 +149,7 @@ impl Staging {
         Ok(())
     }
 
-    /// Removes all pieces, unless the incoming snapshot is newer than `index`. Otherwise the
-    /// replica has caught up without it.
+    /// Removes all pieces if the replica, now at `index`, has caught up with the incoming snapshot.
     pub(crate) async fn clear_unless_newer(&self, index: LogIndex) {
         let _guard = self.exclusive.lock().await;
         if self.lock().offered > Some(index) {

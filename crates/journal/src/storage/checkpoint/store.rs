@@ -82,9 +82,8 @@ impl CheckpointStore {
         self.dir.join("index")
     }
 
-    /// Creates the directories, and returns the state of a replica without a checkpoint. Syncs the
-    /// directories: a crashed process may have left entries that are not durable, and the log is
-    /// trimmed because these files exist.
+    /// Creates the directories, and returns the state of a replica without a checkpoint. Syncs the directories: a
+    /// crashed process may have left entries that are not durable, and trimming the log relies on these files.
     pub(crate) async fn empty(&self) -> Result<DurableState, SegmentError> {
         for dir in [self.history_dir(), self.index_dir()] {
             let made = self.files.create_dir(&dir).await;
@@ -260,8 +259,8 @@ impl CheckpointStore {
         self.segment_pin.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Pins those of `tables`, and of the pinned ones, that are `wanted` and still exist. Returns
-    /// the pinned tables.
+    /// Adds `tables` to the pinned tables, and unpins all that are not `wanted` or no longer exist. Returns the pinned
+    /// tables.
     pub(super) fn pin(
         &self,
         tables: Vec<TableFingerprint>,

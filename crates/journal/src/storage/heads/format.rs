@@ -85,8 +85,8 @@ pub(super) fn forgotten_upto(index: &Index) -> Result<Offset, SegmentError> {
     value.try_get_u64_le().map(Offset).map_err(|_| index.foreign("invalid offset of the marks"))
 }
 
-/// An idempotency key in the index: half of its SHA-256. Callers choose keys, so a weaker hash would let one caller
-/// reach the key of another.
+/// An idempotency key in the index: the first half of its SHA-256. Callers choose keys, so a weaker hash would let one
+/// caller forge a collision with another caller's key.
 pub(super) fn hashed_key(key: &IdempotencyKey) -> Bytes {
     let scope = Sha256::new().chain_update((key.scope.len() as u64).to_le_bytes());
     let hash = scope.chain_update(&key.scope).chain_update(&key.key).finalize();

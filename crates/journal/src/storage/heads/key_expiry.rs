@@ -4,7 +4,7 @@ use std::sync::Arc;
 use catga_core::Offset;
 use catga_engine::{IdempotencyKey, KeyHead, MemoryState, RememberedKeys, State};
 
-/// The most expired keys that one entry removes, to bound its cost. An entry adds no more.
+/// The maximum number of expired keys that one entry removes, to bound its cost. An entry adds at most as many keys.
 const REMOVED_PER_ENTRY: usize = 256;
 
 /// The idempotency keys of a replica in memory, in the order in which they expire. On disk, merges of the index remove
@@ -35,7 +35,7 @@ impl KeyExpiry {
         }
     }
 
-    /// Adds these keys, as of `time_ms`, to `others`. Only the expired keys that the next entry removes count as such.
+    /// Adds the key counts as of `time_ms` to `others`. Counts at most as many expired keys as the next entry removes.
     pub(super) fn count(&self, time_ms: u64, others: RememberedKeys) -> RememberedKeys {
         let Some(((next_ms, _), _)) = self.0.first_key_value() else { return others };
         let expired = self.0.keys().take_while(|(expires_ms, _)| *expires_ms <= time_ms);

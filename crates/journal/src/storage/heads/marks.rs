@@ -1,4 +1,4 @@
-//! Looks up from which event on streams are kept.
+//! Looks up the marks of streams. A mark names the first event that is not forgotten.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use super::{Heads, RecordLookup, record_head};
 use crate::KeptFrom;
 use crate::storage::segment::SegmentError;
 
-/// The mark of a stream as of one moment. It is taken under the lock of the heads, and read without it.
+/// A pending lookup of a stream's mark. It begins under the lock of the heads, and reads the index without it.
 pub(crate) struct MarkLookup(Option<(StreamName, RecordLookup)>);
 
 impl Heads {
@@ -55,7 +55,7 @@ impl MarkLookups {
         Self(lookups)
     }
 
-    /// Removes the forgotten ones of these events.
+    /// Removes the forgotten events from `events`.
     pub(crate) fn remove_forgotten(
         self,
         events: &mut Vec<RecordedEvent>,

@@ -15,7 +15,7 @@ use crate::storage::index::KeyChange;
 #[derive(Debug, Default)]
 pub(crate) struct Memtable {
     pub(crate) state: MemoryState,
-    /// The keys of the changed records, in order. Those that `state` lacks are deleted, and hide older values.
+    /// The keys of the changed records, in order. A key that `state` lacks is a tombstone, which hides older values.
     pub(super) record_keys: BTreeSet<StreamName>,
     /// The greatest offset of all marks, also of those in older layers. No later effect has a forgotten event.
     pub(super) forgotten_upto: Offset,
@@ -30,7 +30,7 @@ impl Memtable {
         Self { state, record_keys, forgotten_upto }
     }
 
-    /// Returns this memtable, and leaves the empty one that follows it.
+    /// Replaces this memtable by an empty one with the same `forgotten_upto`, and returns the old one.
     pub(crate) fn take(&mut self) -> Self {
         let next = Self { forgotten_upto: self.forgotten_upto, ..Self::default() };
         std::mem::replace(self, next)
@@ -49,7 +49,7 @@ impl Memtable {
         if let Some((_, kept)) = head.as_ref().and_then(|it| KeptFrom::of_record(key, &it.value)) {
             self.forgotten_upto = self.forgotten_upto.max(kept.offset);
         }
-        // The search among the keys costs more than this lookup, and a saga writes its record for each step.
+        // An insert into `record_keys` costs more than this lookup, and a saga writes its record for each step.
         if self.state.get_record(key).is_none() {
             self.record_keys.insert(key.clone());
         }

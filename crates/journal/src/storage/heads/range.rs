@@ -11,7 +11,7 @@ use crate::RecordPage;
 use crate::storage::index::Index;
 use crate::storage::segment::SegmentError;
 
-/// A page of records while the layers are added to it, newest first.
+/// Builds a page of records by merging the layers, newest first.
 pub(crate) struct RecordRange<'a> {
     prefix: &'a str,
     from: StreamName,

@@ -14,7 +14,7 @@ impl History {
         let mut start = self.events_end(after);
         let first = start;
         let mut page = Page {
-            // Most readers want nearly all events, or are nearly at the end.
+            // Most readers match nearly all events or have almost caught up, so little capacity is wasted.
             events: Vec::with_capacity((self.events.len() - start).min(limit)),
             // A reader ahead of this node keeps its offset.
             upto: after,
@@ -37,7 +37,7 @@ impl History {
         page
     }
 
-    /// See [`Journal::page_before`](crate::Journal::page_before); `last` is the first effect to read, and in
+    /// See [`Journal::page_before`](crate::Journal::page_before); `last` is the first effect to read, and must be in
     /// this history.
     pub(crate) fn page_back(&self, last: Offset, filter: &Filter, limit: usize) -> Page {
         let mut page = Page { events: Vec::new(), upto: last.next() };

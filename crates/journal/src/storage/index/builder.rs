@@ -10,8 +10,8 @@ use crate::storage::segment::{
     FileKind, Head, SYNC_BYTES, SegmentError, SegmentWriter, frame_bytes,
 };
 
-/// A block ends with the change by which it reaches this size: small enough to be read for one key,
-/// and large enough that the first keys of all blocks fit into memory.
+/// A block ends once it reaches this size: small enough to be read for one key, and large enough that the first keys
+/// of all blocks fit into memory.
 const BLOCK_BYTES: usize = 16 << 10;
 
 /// The smallest size that can be allocated for a new file.
@@ -90,7 +90,7 @@ impl TableBuilder {
         self.blocks_end - self.writer.end() >= SYNC_BYTES
     }
 
-    /// Makes durable what was added so far.
+    /// Writes and syncs the finished blocks.
     pub(super) async fn sync(&mut self) -> Result<(), SegmentError> {
         self.writer.write()?;
         self.writer.sync().await

@@ -1,10 +1,10 @@
 //! Adds changes to an index, with a bounded amount of compaction.
 //!
-//! A checkpoint waits for this while memory fills. So each change writes its own table, and then
-//! merges due tables that fit into its [`budget`], eight times its own size or 64 MiB. The
-//! rest of the budget, at least four times the change, goes into one large merge, which continues
-//! with the next change. Each change is rewritten about once per tier, and there are six tiers, so
-//! the compaction keeps up with the changes. A large merge that a crash interrupts starts over.
+//! Compaction delays the checkpoint, and the memtable grows meanwhile. So each change writes its own table, and then
+//! merges due tables that fit into its [`budget`], eight times its own size or 64 MiB. The rest of the budget, at
+//! least four times the change, goes into one large merge, which continues with the next change. Each change is
+//! rewritten about once per tier, and there are six tiers, so the compaction keeps up with the changes. A large merge
+//! that a crash interrupts starts over.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -85,7 +85,7 @@ async fn merge(
 ) -> Result<(), SegmentError> {
     let mut budget = budget(dir, bytes);
     loop {
-        // Its inputs are gone if it belongs to a change that never became part of a checkpoint.
+        // A paused merge is stale if it belongs to a change that never became part of a checkpoint.
         if let Some(stale) = paused.take_if(|merge| find_inputs(tables, merge.inputs()).is_none()) {
             stale.discard(dir);
         }
@@ -155,7 +155,7 @@ fn find_inputs(tables: &[Arc<Table>], inputs: &[Arc<Table>]) -> Option<Range<usi
 
 /// True if a merge of `bytes` bytes leaves as much free space for the log.
 fn has_room(dir: &TableDir, bytes: u64) -> bool {
-    // Without the free space, a full disk is found by a failing write.
+    // If the free space is unknown, a failing write detects a full disk.
     let space = dir.files.space(&dir.path).unwrap_or(u64::MAX);
     space >= bytes.saturating_mul(2)
 }

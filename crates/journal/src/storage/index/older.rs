@@ -1,7 +1,7 @@
-//! Decides which deletions a new table needs.
+//! Decides which tombstones a new table needs.
 //!
-//! A range read passes each deletion, and most records of the agenda live briefly. So a table keeps only the deletions
-//! that hide a value. Filters alone would keep about one in a hundred of the others for each older table.
+//! A range read scans every tombstone, and most agenda records are short-lived. So a table keeps only the tombstones
+//! that hide a value. Bloom filters alone would keep about 1% of the others per older table.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use super::{block, bloom_filter};
 /// The tables below a new one, newest first.
 pub(super) struct OlderTables<'a> {
     tables: &'a [Arc<Table>],
-    /// The last block that was read of each table. Keys in ascending order so read no block twice.
+    /// The last block that was read of each table. Lookups in ascending key order therefore read each block once.
     blocks: Vec<Option<(usize, Bytes)>>,
 }
 
@@ -24,7 +24,7 @@ impl<'a> OlderTables<'a> {
 
     /// False if a lookup in these tables finds no value of `key`.
     ///
-    /// True also if a block cannot be read: one deletion more is always correct.
+    /// True also if a block cannot be read: an extra tombstone is harmless.
     pub(super) fn may_have_value(&mut self, key: &[u8]) -> bool {
         let hash = bloom_filter::hash(key);
         for (table, last) in self.tables.iter().zip(&mut self.blocks) {

@@ -9,7 +9,7 @@ use crate::storage::segment::SegmentError;
 #[derive(Debug, Default)]
 pub(crate) struct TableRange {
     pub(crate) changes: Vec<KeyChange>,
-    /// The key after them; none if the table has no more in the range.
+    /// The next key; none if the table has no more in the range.
     pub(crate) unread: Option<Bytes>,
 }
 

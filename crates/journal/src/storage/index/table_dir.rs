@@ -18,7 +18,7 @@ pub(crate) fn table_path(dir: &Path, name: TableName) -> PathBuf {
     dir.join(format!("{:016x}{EXTENSION}", name.0))
 }
 
-/// The directory of the tables, which all values of an index share.
+/// The directory of the tables, shared by all versions of an index.
 #[derive(Debug)]
 pub(super) struct TableDir {
     pub(super) files: Arc<dyn Files>,

@@ -1,10 +1,9 @@
 //! Selects the tables to merge.
 //!
-//! Tables are assigned to tiers by size, each reaching to four times the size of the one below. A
-//! table counts as of the highest tier among it and all newer tables, so the tables of a tier are
-//! adjacent in age. Four tables of a tier are merged into one, mostly of the next tier. So a fully
-//! compacted index has at most three tables per tier, and each change is rewritten about once per
-//! tier.
+//! Tables are assigned to tiers by size, each with four times the size limit of the tier below. A table belongs to the
+//! highest tier among itself and all newer tables, so the tables of a tier are adjacent in age. Four tables of a tier
+//! are merged into one, mostly of the next tier. So a fully compacted index has at most three tables per tier, and
+//! each change is rewritten about once per tier.
 
 use std::ops::Range;
 use std::sync::Arc;

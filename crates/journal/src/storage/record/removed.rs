@@ -1,7 +1,7 @@
 //! What compactions have removed from a record.
 //!
-//! Layout, numbers 32-bit little-endian: one byte, 1 if the answer is removed; the number of removed events, and the index
-//! of each; the number of their tags, and each after its length.
+//! Layout, numbers 32-bit little-endian: one byte, 1 if the answer is removed; the number of removed events, and the
+//! index of each; the number of their tags, and each after its length.
 
 use bytes::{Buf, BufMut, Bytes};
 use catga_core::{AttemptId, Offset, Tag};
@@ -27,7 +27,7 @@ impl RemovedParts {
 
     /// The index that the remaining event number `index` had in its effect.
     pub(crate) fn original_index(&self, index: usize) -> u32 {
-        // `events[place] - place` events remain before the removed one at `place`.
+        // `events[place] - place` is the number of remaining events before the removed event at `place`.
         let (mut low, mut high) = (0, self.events.len());
         while low < high {
             let middle = low + (high - low) / 2;
@@ -77,10 +77,10 @@ impl Record {
         self.links.len() + self.removed.events.len()
     }
 
-    /// Removes the events whose original indexes are true in `events`, and the answer if `answer` is true. The record is at
-    /// `offset`.
+    /// Removes the events whose original indexes are true in `events`, and the answer if `answer` is true. The record
+    /// is at `offset`.
     ///
-    /// The result is the same for the original record and for one from which a part of this was removed before.
+    /// The result is the same whether or not an earlier compaction has removed a subset of these parts.
     pub(crate) fn remove(&mut self, offset: Offset, events: &[bool], answer: bool) {
         let before = self.removed.clone();
         let former = std::mem::take(&mut self.effect.events).into_iter();

@@ -13,9 +13,9 @@ pub const PAYLOAD_MAX: usize = 256 << 20;
 pub struct FrameKind(pub u32);
 
 impl FrameKind {
-    /// Starts a batch. The payload says how far the file was synced before.
+    /// Starts a batch. The payload is the synced length of the file.
     pub(super) const BATCH: Self = Self(1);
-    /// Says how far the file is synced.
+    /// Records the synced length of the file.
     pub(super) const MARK: Self = Self(2);
     /// The last frame of a sealed file.
     pub(super) const SEAL: Self = Self(3);

@@ -9,8 +9,7 @@ use super::head::{HEAD_BYTES, HeadError};
 use super::{FileKind, Frame, FrameKind, Head, Scan, SegmentError};
 use crate::failpoints::Failpoint;
 
-/// Up to this size a frame is read without asking for the length of the file, which is another
-/// system call.
+/// Frames up to this size are read without checking the file length first, which saves a system call.
 const UNASKED_BYTES: usize = 64 << 10;
 
 /// Reads a segment file.

@@ -112,8 +112,8 @@ impl Scan {
         self.synced
     }
 
-    /// True if the scan was stopped by the end of the file, within a frame or where another could
-    /// follow. A file that was allocated in advance always has room for its seal, so it was cut short.
+    /// True if the scan hit the end of the file, within a frame or before the next frame header. A preallocated file
+    /// always has room for its seal, so for such a file this means truncation.
     pub fn ran_out(&self) -> bool {
         self.ran_out
     }
@@ -171,7 +171,7 @@ impl Scan {
         if self.ahead.len() < whole {
             let len = self.len()?;
             if self.at + whole as u64 > len {
-                // A torn write may garble the length of its first frame, which is one of the format's own.
+                // A torn write may garble the length of its first frame, which is an internal frame.
                 self.ran_out = head.kind >= FrameKind::OWNER.0 || head.len <= 8;
                 return Ok(None);
             }

@@ -17,7 +17,7 @@ const SLOTS: [u64; 2] = [SLOT_BYTES, 2 * SLOT_BYTES];
 /// The maximum size of a record.
 const RECORD_MAX: usize = SLOT_BYTES as usize - FRAME_BYTES;
 
-/// A small record that changes often: it is overwritten in place, and synced only now and then.
+/// A small record that changes often: it is overwritten in place, and synced only occasionally.
 ///
 /// The file has two slots. The slot with the last synced record is not overwritten before the other
 /// one is synced. So the record survives a power failure as of the last sync or later, and a crash

@@ -34,7 +34,7 @@ pub struct SegmentWriter {
     unsynced: Vec<u8>,
     /// The end of the range after the last frame that this process has zeroed.
     zeroed_to: u64,
-    /// True if the last sync failed, so that the data written since the one before may be lost.
+    /// True if the last sync failed, so that the data written since the last successful sync may be lost.
     is_in_doubt: bool,
 }
 
@@ -230,9 +230,8 @@ impl SegmentWriter {
         Ok(())
     }
 
-    /// Zeroes the file after its last frame, so that parts of old frames cannot become part of a
-    /// new batch. The caller syncs the file. If that fails for want of space, this may be called
-    /// again.
+    /// Zeroes the file after its last frame, so that parts of old frames cannot become part of a new batch. The caller
+    /// syncs the file. If that fails because the disk is full, this may be called again.
     ///
     /// # Errors
     /// On an I/O error.

@@ -1,6 +1,7 @@
 //! One summary: a range of effects in blocks, each with a Bloom filter of its names, tags and correlation ids.
 //!
-//! Layout, numbers 64-bit little-endian: the first offset; for each block its last offset, and its filter after the length.
+//! Layout, numbers 64-bit little-endian: the first offset; for each block its last offset, and its filter after the
+//! length.
 
 use bytes::{Buf, BufMut};
 use catga_core::{Offset, payload_hash};
@@ -9,13 +10,14 @@ use crate::Search;
 use crate::storage::index::bloom_filter::BloomFilter;
 use crate::storage::record::Record;
 
-/// A block ends with the effect by which it has so many events, or effects without any. A reader scans it in a millisecond.
+/// A block ends once it has this many events; an effect without events counts as one. A reader scans a block in a
+/// millisecond.
 const BLOCK_EVENTS: usize = 2048;
 
-/// The blocks of a summary. Readers scan the effects after the last complete one.
+/// The number of blocks per summary. Readers scan the effects after the last complete summary.
 const BLOCKS: usize = 32;
 
-/// A filter has room for at least so many terms. A block with few names then has almost no false positives.
+/// The minimum capacity of a filter, in terms. A block with few names then has almost no false positives.
 const TERMS_MIN: u64 = 256;
 
 #[derive(Debug, PartialEq, Eq)]

@@ -25,7 +25,7 @@ pub(crate) struct BackupOrigin {
 /// Returns an error once the backup is cancelled.
 pub(crate) type CancelCheck<'a> = &'a (dyn Fn() -> Result<(), Fault> + Send + Sync);
 
-/// The pieces that earlier backups have left.
+/// The pieces stored by earlier backups.
 #[derive(Default)]
 struct ExistingPieces {
     /// The pieces of complete backups, by their names in snapshots.
@@ -77,7 +77,7 @@ impl BackupStore {
         self.files.sync_dir(&dir).await.map_err(io)?;
         let BackupOrigin { cluster, node, at } = origin.clone();
         let number = self.numbers()?.last().map_or(1, |last| last + 1);
-        // First, so that a complete backup has the list.
+        // Written before the manifest, so that every complete backup has the list.
         let erased = self.erased.clone().merge_into(&*self.files, &self.dir).await?;
         let (incarnation, manifest) = (manifest.incarnation, manifest.clone());
         let backup_manifest =
@@ -88,7 +88,7 @@ impl BackupStore {
         Ok(backup_manifest)
     }
 
-    /// Lists the existing pieces. Those of an unreadable manifest are treated as orphans.
+    /// Lists the existing pieces. The pieces of an unreadable manifest are treated as orphans.
     fn existing(&self) -> Result<ExistingPieces, SegmentError> {
         let mut existing = ExistingPieces::default();
         for number in self.numbers()? {
@@ -186,7 +186,7 @@ impl BackupStore {
         self.files.rename(path, &own).map_err(io)?;
         let dir = self.pieces_dir();
         if let Err(error) = self.files.sync_dir(&dir).await {
-            // The name may not be durable, whatever is synced later.
+            // After a failed sync the name may not be durable, even if a later sync succeeds.
             let _ = self.files.remove(&own);
             return Err(SegmentError::io(&dir, error));
         }
@@ -204,7 +204,7 @@ fn is_other_cluster(found: &str, origin: &BackupOrigin) -> bool {
 enum CopyError {
     /// The copied part is intact.
     Stopped(BackupError),
-    /// The copied part may not be durable, whatever is synced later.
+    /// A sync failed. The copied part may not be durable, even if a later sync succeeds.
     Unsynced(SegmentError),
     /// The copied part is corrupt.
     Corrupt(SegmentError),

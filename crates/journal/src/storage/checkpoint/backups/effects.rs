@@ -19,12 +19,12 @@ use crate::storage::segment::{FileKind, SegmentError, SegmentReader};
 use crate::{DumpedEffect, KeptFrom};
 
 impl Backups {
-    /// Passes every effect of one backup to `each`, in order, until that returns false. Events that were forgotten at the
-    /// time of the backup are left out. Reads the history where it is, and verifies it meanwhile. Changes nothing.
+    /// Passes every effect of one backup to `each`, in order, until that returns false. Events that were forgotten at
+    /// the time of the backup are left out. Reads and verifies the history in place. Changes nothing.
     ///
     /// # Errors
-    /// When the backup does not exist, its history is corrupt, or a backup is being made there. The effects
-    /// before the error are correct, but may have events that the corrupt part forgets.
+    /// When the backup does not exist, its history is corrupt, or a backup is being made there. The effects before the
+    /// error are correct, but may include forgotten events whose marks are in the corrupt part.
     pub fn effects(
         &self,
         files: &Arc<dyn Files>,
@@ -64,7 +64,7 @@ fn marks(store: &BackupStore, backup: &BackupManifest) -> BTreeMap<u128, u64> {
     marks
 }
 
-/// Takes less memory than the name.
+/// Hashes a stream name, to save memory.
 fn hashed(stream: &str) -> u128 {
     Sha256::digest(stream).iter().take(16).fold(0, |hash, byte| hash << 8 | u128::from(*byte))
 }

@@ -11,10 +11,10 @@ use crate::storage::segment::{FileKind, SegmentError, read_whole, write_whole};
 /// The name of the list, in a directory of backups and in a restored data directory.
 pub(super) const ERASED_PEOPLE: &str = "erased-people";
 
-/// What an interrupted write of the list leaves.
+/// The temporary file that an interrupted write of the list leaves behind.
 pub(super) const UNFINISHED: &str = "erased-people.new";
 
-/// The people whose personal data was erased. Backups from before still have their keys.
+/// The people whose personal data was erased. Backups from before the erasure still have their keys.
 ///
 /// Each backup updates the list beside the backups. A restore copies it, and the restored node erases the people
 /// again before it starts.
@@ -51,7 +51,8 @@ impl ErasedPeople {
         Ok(Self { position, ids: list.ids.into_iter().collect() })
     }
 
-    /// As [`read`](Self::read), but a corrupt list is empty, so that the next backup makes it again from the journal.
+    /// As [`read`](Self::read), but treats a corrupt list as empty, so that the next backup rebuilds it from the
+    /// journal.
     ///
     /// # Errors
     /// When it cannot be read.
@@ -124,8 +125,8 @@ impl ErasedPeople {
         self.position = (incarnation, upto);
     }
 
-    /// Adds the people of this list to the one in `dir`, unless it is empty. The directory must be locked.
-    /// Returns the number of people in the list there.
+    /// Merges this list into the list in `dir`, unless this list is empty. The directory must be locked. Returns the
+    /// number of people in the list there.
     pub(super) async fn merge_into(
         mut self,
         files: &dyn Files,

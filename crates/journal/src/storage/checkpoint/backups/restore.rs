@@ -62,8 +62,8 @@ impl WholeBackup {
         Ok(self.erased.clone())
     }
 
-    /// The numbers of the backups in the directory that are of another journal than this one,
-    /// oldest first. The [erased people](Self::erased_people) include those of their journals.
+    /// The numbers of the backups in the directory that are of another journal than this one, oldest first. The
+    /// [erased people](Self::erased_people) include the people erased in those journals.
     pub fn of_other_journals(&self) -> &[u64] {
         &self.of_other_journals
     }
@@ -156,13 +156,13 @@ impl WholeBackup {
     }
 }
 
-/// Reads the list of erased people, and checks that it has those who were erased after `backup`.
+/// Reads the list of erased people, and checks that it includes everyone erased after `backup`.
 fn erased_people(
     store: &BackupStore,
     backup: &BackupManifest,
 ) -> Result<ErasedPeople, BackupError> {
     let list = ErasedPeople::read(&*store.files, &store.dir)?;
-    // A backup has the erasures before it, so the newest one is restored also without the list.
+    // A backup contains all earlier erasures, so the newest backup can be restored without the list.
     let (number, known) = (backup.number, list.count().max(backup.erased));
     let mut later = store.numbers()?.into_iter().rev().take_while(|later| *later > number);
     match later.find(|later| store.read(*later).is_ok_and(|later| later.erased > known)) {

@@ -28,7 +28,7 @@ pub(crate) struct BackupStore {
     pub(super) files: Arc<dyn Files>,
     pub(super) dir: PathBuf,
     pub(super) keep: Option<usize>,
-    /// Joins the list in the directory with the next backup.
+    /// The next backup merges this into the list in the directory.
     pub(super) erased: ErasedPeople,
 }
 

@@ -119,7 +119,7 @@ fn pieces(store: &BackupStore, references: &PieceReferences) -> Vec<FileReport> 
         let mut checked = Ok(());
         let mut checked_pieces: Vec<&Piece> = Vec::new();
         for (_, piece) in references {
-            // Consecutive backups mostly agree on a piece, which may be large.
+            // Consecutive backups mostly describe a piece identically, so it is verified only once.
             if checked.is_ok() && !checked_pieces.contains(&piece) {
                 checked = store.check(piece, stored);
                 checked_pieces.push(piece);
