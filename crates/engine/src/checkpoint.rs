@@ -14,7 +14,7 @@ const MAGIC: &[u8; 8] = b"catgaeng";
 /// The version of the layout.
 const FORMAT: u64 = 1;
 
-/// Larger offsets and versions are corrupt. Smaller ones cannot overflow.
+/// The maximum offset or version. Larger values are treated as corrupt, which rules out overflows.
 const NUMBER_MAX: u64 = 1 << 62;
 
 /// Why a checkpoint cannot be restored.
@@ -39,10 +39,10 @@ pub enum RestoreError {
         /// The engine version.
         version: u32,
     },
-    /// A value is impossible.
+    /// A value is missing, out of range or out of order.
     #[error("the checkpoint is corrupt: impossible {what}")]
     Corrupt {
-        /// The value.
+        /// The name of the value.
         what: &'static str,
     },
 }

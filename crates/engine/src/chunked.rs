@@ -1,11 +1,11 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-/// The elements of a chunk. Changing a shared chunk copies it, which takes some microseconds.
+/// The number of elements per chunk. Changing a shared chunk copies it, which takes some microseconds.
 const CHUNK: usize = 1024;
 
-/// A queue with cheap copies, which share all unchanged chunks. A checkpoint copies it while no entry can be
-/// applied.
+/// A queue with cheap copies, which share all unchanged chunks. Copies must be cheap, since a checkpoint blocks the
+/// applier while it takes one.
 #[derive(Clone, Debug)]
 pub(crate) struct ChunkedQueue<T> {
     /// No chunk is empty, not counting the removed elements of the first.
@@ -66,7 +66,7 @@ impl<T: Clone> ChunkedQueue<T> {
         self.chunks.iter().flat_map(|chunk| chunk.iter()).skip(self.removed)
     }
 
-    /// Counts the elements before the first for which `holds` is false, as for all after it.
+    /// Counts the leading elements for which `holds` is true. The queue must be partitioned by `holds`.
     pub(crate) fn count_while(&self, holds: impl Fn(&T) -> bool) -> usize {
         let chunk = self.chunks.partition_point(|chunk| chunk.last().is_some_and(&holds));
         let whole: usize = self.chunks.iter().take(chunk).map(|chunk| chunk.len()).sum();

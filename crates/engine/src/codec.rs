@@ -3,8 +3,8 @@
 //! The code is written by hand for the domain types, which is twice as fast as with generated types. The tests
 //! compare it with `prost`.
 //!
-//! As usual in protobuf, unknown fields are skipped. Where nodes would diverge by that, such as for an unknown
-//! kind of condition, the kind is in a nested message, and an empty one is rejected.
+//! As usual in protobuf, unknown fields are skipped. Skipping an unknown kind of condition, answer or directive would
+//! make nodes diverge. So these are nested messages, which are rejected if they contain no known kind.
 
 mod decode;
 mod encode;

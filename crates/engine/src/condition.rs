@@ -5,7 +5,7 @@ use crate::State;
 /// Checks whether a condition of an effect holds in the current state.
 ///
 /// # Errors
-/// The offset of the conflicting effect if it does not; zero if something is missing.
+/// If it does not hold: the offset of the conflicting effect, or zero if the stream or record does not exist.
 pub(crate) fn check(condition: &Condition, state: &impl State) -> Result<(), Offset> {
     let (holds, at) = match condition {
         Condition::StreamAt { stream, version } => {

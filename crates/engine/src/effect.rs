@@ -31,8 +31,8 @@ pub struct Effect {
     pub low_water: u64,
     /// The sequences below `low_water` that may still be retried, since their outcome is unknown.
     ///
-    /// It must contain all of them between the last applied low-water mark that the sender knows and
-    /// `low_water`. A forgotten sequence never comes back.
+    /// It must contain all of them between the last applied low-water mark that the sender knows and `low_water`. A
+    /// forgotten sequence stays expired.
     pub kept: Vec<u64>,
     /// The answer for the caller and for retries.
     pub answer: RecordedAnswer,
@@ -56,7 +56,7 @@ impl Effect {
 
     /// Removes the metadata that a history does not keep if the entry of the effect has the version `engine`.
     ///
-    /// All nodes keep the same, whatever their builds are.
+    /// The result depends only on the entry, so nodes with different builds store the same metadata.
     pub fn strip_metadata(&mut self, engine: u32) {
         if engine < KEEPS_METADATA {
             let correlation = self.metadata.correlation.take();

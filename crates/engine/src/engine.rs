@@ -23,7 +23,7 @@ use crate::{
 /// | 5 | [`KEYS_IN_STATE`], [`FORGETS_EVENTS`] |
 pub const ENGINE_VERSION: u32 = 5;
 
-/// The first engine version whose idempotency keys are in the [`State`], each with a time of its own.
+/// The first engine version whose idempotency keys are in the [`State`], each with its own expiry time.
 pub const KEYS_IN_STATE: u32 = 5;
 
 /// The first engine version whose journals leave forgotten events out, and compact their histories.
@@ -80,7 +80,8 @@ impl<S: State> Engine<S> {
         }
     }
 
-    /// Copies the engine without its heads, in constant time, to write a checkpoint while this one continues.
+    /// Copies the engine without its heads, in constant time, to write a checkpoint while this engine keeps applying
+    /// entries.
     pub fn without_heads(&self) -> Engine<MemoryState> {
         Engine {
             state: MemoryState::new(),
@@ -237,7 +238,7 @@ impl<S: State> Engine<S> {
         Engine { state, limits, version, offset, time_ms, wall, sessions, keys, rolling }
     }
 
-    /// The limits of what the engine remembers.
+    /// The retention limits for ids and keys.
     pub fn limits(&self) -> Limits {
         self.limits
     }
@@ -266,7 +267,7 @@ impl<S: State> Engine<S> {
     /// Looks for a duplicate of the effect and checks its conditions. Returns the verdict as an error, unless
     /// the effect can be recorded.
     fn decide(&self, effect: &Effect, engine: u32) -> Result<(), Verdict> {
-        // By the version of the entry, since nodes may support different ones.
+        // Compares with the entry's version, not this build's, so that all nodes reach the same verdict.
         if effect.directive.as_ref().is_some_and(|asks| asks.engine_version() > engine) {
             return Err(Verdict::Invalid(InvalidEffect::EngineVersion));
         }
@@ -346,7 +347,8 @@ impl<S: State> Engine<S> {
         }
     }
 
-    /// No payload mismatch is possible, since the payload is the node and nonce.
+    /// Looks up the node start that opens a session. No payload mismatch is possible, since the payload is the node
+    /// and nonce.
     fn by_start(&self, id: MessageId, node: &str, nonce: u64) -> Lookup {
         if id != MessageId::new(SessionId(0), nonce) {
             return Lookup::Expired;
@@ -379,7 +381,7 @@ impl<S: State> Engine<S> {
 }
 
 impl KeyHead {
-    /// What a command with this key and `payload_hash` is.
+    /// The lookup result for a command with this key and `payload_hash`.
     pub fn lookup(&self, payload_hash: u64) -> Lookup {
         recall(IdRecord { offset: self.offset, payload_hash: self.payload_hash }, payload_hash)
     }

@@ -3,10 +3,10 @@ use catga_core::Timestamp;
 
 use crate::{Effect, codec};
 
-/// The most bytes of an encoded entry, since logs and transports keep whole entries in memory.
+/// The maximum size of an encoded entry, since logs and transports keep whole entries in memory.
 pub const MAX_ENTRY_BYTES: usize = 64 * 1024 * 1024;
 
-/// The most effects in an entry, so that a decoded entry is not much larger than its bytes.
+/// The maximum number of effects in an entry, so that a decoded entry is not much larger than its bytes.
 pub const MAX_ENTRY_EFFECTS: usize = 64 * 1024;
 
 /// A log entry: a batch of effects and the elapsed time.
@@ -36,7 +36,7 @@ impl Entry {
     /// Decodes an entry. Payloads, answers and values share `bytes` without a copy.
     ///
     /// # Errors
-    /// When the entry exceeds a limit, is malformed, or has a kind of a newer engine version.
+    /// When the entry exceeds a limit, is malformed, or needs a newer engine version to be decoded.
     pub fn decode(bytes: &Bytes) -> Result<Self, DecodeEntryError> {
         codec::decode(bytes)
     }
@@ -76,7 +76,7 @@ pub enum DecodeEntryError {
         /// The field.
         field: &'static str,
     },
-    /// The entry has a kind of a newer engine version.
+    /// The entry needs a newer engine version to be decoded.
     #[error("an entry of engine version {engine}, which this release does not support")]
     NewerEngine {
         /// The entry's engine version.

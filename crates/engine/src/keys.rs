@@ -6,7 +6,7 @@ use crate::chunked::ChunkedQueue;
 use crate::sharded::ShardedMap;
 use crate::{IdempotencyKey, Limits, RememberedKeys};
 
-/// The most expired keys that one entry removes, to bound its cost. The others are ignored until then.
+/// The maximum number of expired keys that one entry removes, to bound its cost. Lookups ignore the remaining ones.
 const PURGED_PER_ENTRY: usize = 256;
 
 /// The command that a key belongs to.
@@ -49,7 +49,7 @@ impl Keys {
         }
     }
 
-    /// Counts the keys and those that have expired by `time_ms`.
+    /// Counts all keys, and the keys that have expired by `time_ms`.
     pub(crate) fn remembered(&self, time_ms: u64, limits: &Limits) -> RememberedKeys {
         let is_over = |(since_ms, _): &(u64, _)| is_expired(*since_ms, time_ms, limits);
         let next_over_ms = self.queue.front().map_or(0, |(since_ms, _)| {

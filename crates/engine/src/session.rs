@@ -6,7 +6,7 @@ use catga_core::Offset;
 use crate::Limits;
 use crate::chunked::{ChunkIndex, ChunkedQueue};
 
-/// The effect that recorded an id.
+/// The offset and payload hash of the effect that recorded an id.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct IdRecord {
     pub(crate) offset: Offset,
@@ -18,7 +18,7 @@ pub(crate) struct IdRecord {
 pub(crate) struct KeptId {
     /// The journal time at which the low-water mark passed the id.
     pub(crate) since_ms: u64,
-    /// None if the id is not recorded; it still can be.
+    /// None if the id is not recorded; a retry may still record it.
     pub(crate) recorded: Option<IdRecord>,
 }
 

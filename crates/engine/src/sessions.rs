@@ -6,7 +6,7 @@ use catga_core::{Offset, SessionId};
 use crate::Limits;
 use crate::session::Session;
 
-/// The remembered starts of a node. A late retry of an older start is a duplicate, and does not close the
+/// The number of starts remembered per node. A late retry of a remembered start is a duplicate, and does not close the
 /// current session.
 ///
 /// Even for a node that restarts every second, this covers a minute, much longer than a command waits.
@@ -96,7 +96,8 @@ impl Sessions {
         })
     }
 
-    /// Restores a node from a checkpoint. Returns false if it contradicts another one.
+    /// Restores a node from a checkpoint. Returns false if it has no start, or its name or session id is already in
+    /// use.
     pub(crate) fn restore(&mut self, starts: VecDeque<NodeStart>, session: Session) -> bool {
         let Some(last) = starts.back() else {
             return false;

@@ -7,8 +7,8 @@ use hashbrown::hash_table::Entry;
 
 use crate::hashing::FixedState;
 
-/// The tables of a map. A growing table moves all its elements at once: with a million streams in one table, a
-/// single entry would take a tenth of a second to apply.
+/// The number of tables per map. A growing table moves all its elements at once: with a million streams in one table,
+/// a single entry would take a tenth of a second to apply.
 const SHARDS: usize = 64;
 
 /// A hash map that grows in small steps and has cheap copies, which share all unchanged tables.

@@ -58,7 +58,7 @@ pub struct KeyHead {
     pub offset: Offset,
     /// The hash of its payload.
     pub payload_hash: u64,
-    /// The journal time from which the key is unknown again.
+    /// The journal time at which the key expires.
     pub expires_ms: u64,
 }
 

@@ -17,7 +17,7 @@ pub enum Verdict {
     Conflict {
         /// The index of the first condition that does not hold.
         condition: u32,
-        /// The offset of the conflicting effect; zero if something is missing.
+        /// The offset of the conflicting effect; zero if the stream or record does not exist.
         at: Offset,
     },
     /// The effect is invalid and not recorded.

@@ -45,7 +45,7 @@ pub(crate) fn decode(bytes: &Bytes) -> Result<Entry> {
     Ok(entry)
 }
 
-/// An entry of a newer engine version is not malformed.
+/// Replaces `error` by `NewerEngine` if the entry needs an unsupported engine version.
 #[cold]
 fn blame_version(error: DecodeEntryError, engine: u32) -> DecodeEntryError {
     if engine > ENGINE_VERSION { DecodeEntryError::NewerEngine { engine } } else { error }

@@ -69,7 +69,7 @@ impl MessageWriter {
             return;
         }
         self.varint(length as u64);
-        // The length is now after the message: swap the two.
+        // The length is now after the message: move it to the front.
         let (mut varint, bytes) = ([0; 10], self.0.len() - end);
         varint[..bytes].copy_from_slice(&self.0[end..]);
         self.0.truncate(end + bytes - 1);
