@@ -1,5 +1,4 @@
-//! The thread that owns the applier. Applying may wait for the disk, and the driver must go on
-//! meanwhile.
+//! The thread that owns the applier, so that disk waits do not block the driver.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -20,12 +19,12 @@ pub(crate) struct ApplyThread {
     pub(crate) shared: Arc<TapeShared>,
     pub(crate) applier: Box<dyn Applier>,
     pub(crate) dir: Option<DataDir>,
-    /// For restarts. It is at the last entry, or a whole window before the last record, so that the loss of a recent
-    /// barrier does not prevent them.
+    /// The bookmark for restarts. It is at the last entry, or a whole window before the last record, so that the loss
+    /// of a recent barrier does not prevent a restart.
     pub(crate) restart: Bookmark,
     /// Replaces `restart` when it leaves the window.
     pub(crate) next_restart: Bookmark,
-    /// For peers. The tape may be cut beyond the last entry.
+    /// The bookmark for peers. The tape may be cut beyond the last entry.
     pub(crate) latest: Bookmark,
 }
 
@@ -51,7 +50,7 @@ impl ApplyThread {
     }
 
     async fn handle(&mut self, work: ApplyMessage) -> Result<(), Fault> {
-        // A caller that gets no reply was dropped.
+        // Sending a reply fails only if the caller was dropped.
         match work {
             ApplyMessage::Apply(batch) => self.apply(*batch)?,
             ApplyMessage::Leadership(leadership) => {

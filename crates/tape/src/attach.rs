@@ -12,7 +12,8 @@ use crate::shared::TapeShared;
 use crate::window::Window;
 use crate::{Ends, Records, StoreError, WriteError};
 
-/// How far after the window the record is whose `seen` is checked. The nearest ones may be late writes of a lost history.
+/// The distance from the window to the record whose `seen` is checked. Nearer records may be late writes of a lost
+/// history.
 const WITNESS_DISTANCE: u64 = 1024;
 
 /// One attempt to compare the tape with the records that the node has read before.
@@ -20,7 +21,7 @@ const WITNESS_DISTANCE: u64 = 1024;
 pub(crate) struct AttachAttempt {
     pub(crate) shared: Arc<TapeShared>,
     pub(crate) window: Arc<Window>,
-    /// After a restart the window is empty, and this is where it began.
+    /// The start of the window before a restart, which empties it.
     pub(crate) reload_from: Option<Point>,
     /// The place of the last applied entry, which may be beyond the window.
     pub(crate) applied: u64,
@@ -28,7 +29,7 @@ pub(crate) struct AttachAttempt {
     pub(crate) last_counted: u64,
 }
 
-/// A tape that agrees with what the node has read.
+/// A tape that matches the records that the node has read.
 pub(crate) struct AttachedTape {
     /// The records after the window.
     pub(crate) records: Records,
@@ -41,11 +42,11 @@ pub(crate) struct AttachedTape {
 pub(crate) enum AttachError {
     /// Another attempt may succeed.
     Store(String),
-    /// The tape begins after the next place, or has nothing left that confirms what the node has read.
+    /// The tape begins after the next place, or no remaining record confirms the node's history.
     Cut,
-    /// The tape ends at this place, and this node lacks the next record, which it has read before.
+    /// The tape ends at this place. This node has read the next record before, but cannot rewrite it.
     Short(u64),
-    /// The tape has other records, from this place on or later.
+    /// The tape diverges at this place or later.
     Differs(u64),
     Unreadable(u64, RecordError),
 }
@@ -79,7 +80,7 @@ impl AttachAttempt {
         Ok(AttachedTape { records, end: ends.last, reloaded })
     }
 
-    /// Checks the end of a window of which no record can be compared, by the running hash of a later writer.
+    /// Verifies the end of the window by a later writer's running hash, when no record can be compared directly.
     async fn confirm(&self, ends: Ends) -> Result<(), AttachError> {
         let end = self.window.end();
         if ends.last < end.place {

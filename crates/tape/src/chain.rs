@@ -11,7 +11,7 @@ use crate::format::record::{Header, Point, Record, RecordKind};
 #[cfg(test)]
 mod tests;
 
-/// What a reader knows after the records up to a place.
+/// The state of a reader after the records up to a place.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Cursor {
     pub(crate) at: Point,
@@ -56,7 +56,7 @@ pub(crate) enum RecordOutcome {
 #[derive(Debug)]
 pub(crate) struct Chain {
     cursor: Cursor,
-    /// The parts that were read of an incomplete entry.
+    /// The parts of an incomplete entry that were read so far.
     joined: Vec<u8>,
     /// The number of the part that continues `joined`, and the number of all parts.
     next_part: Option<(u32, u32)>,

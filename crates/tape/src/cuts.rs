@@ -1,7 +1,7 @@
-//! Removes the beginning of the tape, and handles a beginning that was removed.
+//! Cuts the head of the tape, and handles records that were removed from it.
 //!
-//! No rule of the chain depends on a cut: a node whose next place is missing fetches a snapshot. The rules here keep
-//! the state on at least two disks, and spare members that fetch.
+//! The chain does not depend on cuts: a node whose next place is missing fetches a snapshot. The rules here keep the
+//! state on at least two disks, and ensure that members need no snapshot.
 
 use std::sync::atomic::Ordering;
 
@@ -32,8 +32,8 @@ pub(crate) async fn cut(shared: &TapeShared, ends: Ends) {
     }
 }
 
-/// Writes a checkpoint if barriers have moved the bookmark, so that neither a restart nor a cut depends on an entry
-/// that may never come. The next check repeats a failed one.
+/// Writes a checkpoint if barriers have moved the bookmark, so that restarts and cuts need not wait for another entry.
+/// The next check retries after a failure.
 pub(crate) async fn checkpoint_barriers(shared: &TapeShared) {
     let due = shared.checkpoint_due.load(Ordering::Acquire);
     if shared.checkpointed.load(Ordering::Acquire) < due

@@ -27,7 +27,7 @@ const BOOKMARK: &str = ".bookmark";
 const VIEW: &str = ".view";
 const CURSOR: &str = ".cursor";
 
-/// How many bookmarks are kept: those of both checkpoints, and of some that failed.
+/// The number of bookmarks to keep: enough for both checkpoints and some failed attempts.
 const BOOKMARKS_KEPT: usize = 8;
 
 /// The subdirectories, and the extension of the data in each.
@@ -101,7 +101,7 @@ impl DataDir {
         Ok(())
     }
 
-    /// The files in it. The directory stays locked until they are dropped or the log shuts down.
+    /// The files of the directory. It stays locked until they are dropped or the log shuts down.
     pub fn files(&self) -> Arc<dyn Files> {
         let files = Arc::clone(&self.files) as Arc<dyn Files>;
         Arc::new(AfterAppliedPoint(Arc::clone(&self.applied), files))
@@ -122,7 +122,7 @@ impl DataDir {
         self.dir.join("subscribers")
     }
 
-    /// The options of a replica in it.
+    /// The disk options of a replica in this directory.
     pub(crate) fn disk(&self, options: &Options) -> DiskOptions {
         let disk = DiskOptions::new(Arc::clone(&self.files) as _, self.dir.join("journal"));
         disk.with_pace(options.pace).with_cluster(&options.application)

@@ -32,22 +32,22 @@ pub(crate) struct Driver {
     shared: Arc<TapeShared>,
     commands: mpsc::UnboundedReceiver<DriverMessage>,
     chain: Chain,
-    /// Shared only with an attempt to attach, during which the chain does not advance.
+    /// Shared only with an `AttachAttempt`, during which the chain does not advance.
     window: Arc<Window>,
     reload_from: Option<Point>,
     reader: ReaderState,
     /// The place of the bookmark.
     resumed_at: u64,
-    /// The place that the reader returned last. Own records take the chain beyond it.
+    /// The last place that the reader returned. This node's acknowledged writes advance the chain beyond it.
     read_place: u64,
     /// The end of the tape when the window was last compared with it.
     compared_end: u64,
     /// The failed attempts to attach since a record was read.
     attach_failures: u32,
-    /// Since when the tape has been seen to end at this place, before records that this node cannot
-    /// write again.
+    /// When the tape was first seen truncated, and its last place. Set only if this node cannot rewrite the lost
+    /// records.
     short_since: Option<(Duration, u64)>,
-    /// The last entry that the applier has or was sent.
+    /// The last entry that was applied or sent to the applier.
     delivered: Option<LogIndex>,
     /// The last entry that an earlier process has applied. The tape must still have it.
     reached: Point,
@@ -55,7 +55,7 @@ pub(crate) struct Driver {
     began_empty: bool,
     /// True once the tape was read up to its end at the start.
     is_ready: bool,
-    /// What the next message to the apply thread contains.
+    /// The next batch for the apply thread.
     batch: ApplyBatch,
     pipeline: Pipeline,
     writes: FuturesUnordered<BoxFuture<'static, WriteResult>>,
@@ -105,8 +105,7 @@ impl Driver {
         driver
     }
 
-    /// Runs until a shutdown or a failure. Then all callers have their answers, or get them from the
-    /// apply thread.
+    /// Runs until a shutdown or a failure. Every pending caller is then answered, here or by the apply thread.
     pub(crate) async fn run(mut self) {
         let failure = poll_fn(|cx| self.poll(cx)).await.err();
         if let Some(fault) = &failure {
@@ -197,8 +196,8 @@ impl Driver {
         view.waiting_since = is_waiting.then(|| view.waiting_since.unwrap_or(now));
     }
 
-    /// True if a time has come. A running timer is kept unless it is too late, so that a steady
-    /// load does not start one for each append.
+    /// True if the timer has fired. A running timer is replaced only for an earlier deadline, so that a steady load
+    /// does not start a timer for each append.
     fn poll_timer(&mut self, cx: &mut Context<'_>, now: Duration) -> bool {
         let hold = self.hold.as_ref().map(|(until, _)| *until);
         let times = [self.pipeline.deadline(), self.pipeline.retry_at(), hold, self.stop_at];

@@ -13,7 +13,7 @@ use crate::messages::{Claim, DriverMessage};
 use crate::peers::heartbeats;
 use crate::shared::{DriverView, TapeShared};
 
-/// Claims after a silence that are closer than this double the election timeout.
+/// The election timeout doubles when two `Silence` claims occur within this time.
 const CONTESTED_WITHIN: Duration = Duration::from_secs(10);
 
 const TIMEOUT_FACTOR_MAX: u32 = 8;
@@ -79,10 +79,10 @@ fn due_in(shared: &TapeShared, view: &DriverView, share: f64) -> Duration {
     (view.heard_at + silence.mul_f64(1.0 + share)).saturating_sub(now)
 }
 
-/// Claims, unless the leader shows a sign of life or a peer has read records that the tape lacks.
+/// Claims the leadership, unless the leader is alive or a peer has read records that the tape lacks.
 async fn try_claim(shared: &Arc<TapeShared>, view: &DriverView) {
     let timing = shared.options.timing;
-    // Asked first: a place that a peer names must then be on the tape.
+    // Ask the peers first, so that any place they report must be on the tape when its end is read.
     let highest = heartbeats::survey(shared).await;
     let is_peer_ahead = |end| highest > end && !Failpoint::ClaimWithoutAsking.is_active();
     let end = match shared.tape().ends().await {
@@ -117,7 +117,7 @@ pub(crate) async fn claim(
 ) {
     shared.tape().announce(end);
     let (_done, done) = oneshot::channel();
-    // The outcome shows in the view.
+    // The outcome appears in the `DriverView`.
     let _ = shared.commands.send(DriverMessage::Claim(Claim {
         reason,
         term,

@@ -1,4 +1,4 @@
-//! The faults that end a start or stop a node.
+//! The faults that abort a start or stop a node.
 
 use catga_core::{Fault, FaultCode};
 

@@ -1,4 +1,4 @@
-//! What is stored on a server or in a data directory.
+//! The formats of the data on a server and in a data directory.
 
 pub(crate) mod bookmark;
 pub(crate) mod genesis;

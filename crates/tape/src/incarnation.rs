@@ -1,4 +1,4 @@
-//! The pointer and the first record of a tape: how an incarnation of the journal is found and begun.
+//! Finds or creates an incarnation of the journal: the pointer and the genesis record.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,11 +18,11 @@ const RETRY: Backoff = Backoff::new(Duration::from_millis(20), Duration::from_se
 /// in flight follow it.
 const END_SEARCH: u64 = 512;
 
-/// How long a record may take that the tape is known to have.
+/// The timeout for reading a record that is known to exist.
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The calls of a start or a restore. Each is repeated while the store is unavailable, for
-/// [`Options::start_wait`].
+/// The store calls of a start or a restore. Each is retried for [`Options::start_wait`] while the store is
+/// unavailable.
 #[derive(Clone, Copy)]
 pub(crate) struct Setup<'a> {
     pub(crate) host: &'a dyn Host,
@@ -68,7 +68,7 @@ impl Setup<'_> {
         Ok((pointer.revision, Some(value)))
     }
 
-    /// Sets the pointer if it has `revision`. The next read tells whether it had.
+    /// Sets the pointer if its revision is `revision`. Read the pointer again to learn the outcome.
     pub(crate) async fn swap(self, revision: u64, value: &PointerValue) -> Result<(), Fault> {
         self.retry(|| self.store.swap_pointer(revision, value.encode())).await?;
         Ok(())

@@ -31,8 +31,8 @@ const MEMORY_BYTES_DEGRADED: u64 = 1 << 30;
 
 /// A [`Log`] on a [`Tape`](crate::Tape) that all nodes of an application read.
 ///
-/// The node whose claim counted last appends; the others reject entries. Nodes need no quorum: one
-/// node that reaches the store is enough. [`open`](crate::open()) builds a journal on this log.
+/// The node whose claim counted last appends; the others reject entries. No quorum is needed: one node that reaches
+/// the store is enough. [`open`](crate::open()) builds a journal on this log.
 ///
 /// Dropping the log ends its tasks as a crash does.
 pub struct TapeLog {
@@ -107,7 +107,7 @@ impl TapeLog {
             log.shutdown().await;
             return Err(fault);
         }
-        // So that this node and its peers know each other when it begins to serve.
+        // Exchange status with the peers before this node begins to serve.
         heartbeats::survey(&log.shared).await;
         Ok(log)
     }
@@ -136,8 +136,8 @@ impl TapeLog {
         Peers::new(Arc::clone(&self.shared))
     }
 
-    /// The entries that this node has applied and the store has lost, after the log has stopped for
-    /// that reason. Those that the node applied before its last start are not among them.
+    /// The applied entries that the store has lost, once the log has stopped for that reason. Excludes entries applied
+    /// before the node's last start.
     pub fn lost_entries(&self) -> Vec<Delivered> {
         self.shared.lost.get().cloned().unwrap_or_default()
     }

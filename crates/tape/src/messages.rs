@@ -1,4 +1,4 @@
-//! What the tasks of a node send to the driver and to the apply thread.
+//! The messages to the driver and to the apply thread.
 
 use std::time::Duration;
 
@@ -16,8 +16,8 @@ pub(crate) enum DriverMessage {
     Append(PendingAppend),
     Read(PendingRead),
     Claim(Claim),
-    /// Builds no records until this time or the next claim, so that another node can get a place.
-    /// The reply is the last place, once all own records have counted.
+    /// Pauses building records until this time or the next claim, so that another node can write. Replies with the
+    /// last place once all of this node's records have counted.
     Hold(Duration, oneshot::Sender<u64>),
     /// Compares the tape with the window again, for this reason.
     Recheck(&'static str),
@@ -33,7 +33,7 @@ pub(crate) struct Claim {
     pub(crate) reason: ClaimReason,
     /// The term to end. A later one cancels the claim.
     pub(crate) term: u64,
-    /// The last counted record, where another one would be a sign of life that cancels the claim.
+    /// The last counted record. A newer one shows that the leader is alive, and cancels the claim.
     pub(crate) last_counted: Option<u64>,
     /// The place up to which the node reads first.
     pub(crate) end: u64,
@@ -54,7 +54,7 @@ pub(crate) enum ApplyMessage {
     Stop(Option<Fault>),
 }
 
-/// What the driver has read in one turn.
+/// The records that the driver has read in one turn.
 #[derive(Debug, Default)]
 pub(crate) struct ApplyBatch {
     pub(crate) entries: Vec<Delivered>,
@@ -65,7 +65,7 @@ pub(crate) struct ApplyBatch {
     pub(crate) at_entry: Option<Bookmark>,
     /// The bookmark at `place`.
     pub(crate) latest: Option<Bookmark>,
-    /// The share of the backlog.
+    /// The bytes that this batch adds to the backlog.
     pub(crate) bytes: usize,
     pub(crate) is_due: bool,
     pub(crate) has_counted: bool,

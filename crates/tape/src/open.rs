@@ -20,7 +20,7 @@ use crate::shared::{Receivers, TapeShared};
 use crate::tasks::on_thread;
 use crate::{Address, CallError, Courier, DataDir, Options, Peers, Store, TapeLog, faults};
 
-/// The least limit of a record or a message that leaves room for a body.
+/// The smallest record or message limit that leaves room for a body.
 pub(crate) const LIMIT_BYTES_MIN: usize = 1024;
 
 const NAME_BYTES_MAX: usize = 512;
@@ -49,7 +49,7 @@ pub struct TapeNode {
 /// applied all of it. [`Journal::shutdown`] closes the courier and releases the data directory.
 ///
 /// # Errors
-/// - Another process answers to the name of the node.
+/// - Another process runs under the node's name.
 /// - The data directory is in use, or belongs to another node, application or incarnation.
 /// - The store has lost records that the node has applied, or a newer build has written them.
 /// - The tape was cut beyond the state in the data directory, and the store does not survive a failover.
@@ -98,13 +98,13 @@ async fn open_here(shared: Arc<TapeShared>, receivers: Receivers) -> Result<Tape
         };
         Box::pin(Replica::open(Arc::clone(&shared.host), replica, start)).await
     };
-    // So that the node can be started again at once.
+    // Release the lock, so that the node can restart at once.
     let replica = opened.await.inspect_err(|_| dir.iter().for_each(DataDir::release))?;
     let (journal, peers) = (Arc::clone(&replica) as Arc<dyn Journal>, replica.log().peers());
     Ok(TapeNode { replica, journal, peers, dir })
 }
 
-/// Takes the name of the node, and opens the tape of the current incarnation.
+/// Checks that the node's name is free, and opens the tape of the current incarnation.
 pub(crate) async fn join(shared: &Arc<TapeShared>, dir: Option<&DataDir>) -> Result<(), Fault> {
     check_options(shared)?;
     let TapeShared { host, store, courier, options, .. } = &**shared;
@@ -152,7 +152,7 @@ fn check_options(shared: &TapeShared) -> Result<(), Fault> {
     Err(Fault::invalid(why))
 }
 
-/// Returns the processes that answer, unless one of them has the name of this node.
+/// Returns the processes that respond. Fails if one has this node's name.
 async fn find_others(shared: &TapeShared) -> Result<Vec<(Address, PeerStatus)>, Fault> {
     let found = shared.courier.discover(DISCOVER_WITHIN).await;
     let within = shared.options.timing.election_timeout * 2;

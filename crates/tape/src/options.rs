@@ -19,7 +19,7 @@ pub struct Options {
     pub data_dir: Option<PathBuf>,
     /// How often checkpoints are written.
     pub pace: CheckpointPace,
-    /// What the node first [announces](crate::Peers::announce) to its peers.
+    /// The first value that the node [announces](crate::Peers::announce) to its peers.
     pub announcement: Bytes,
     /// How long a start may go without progress; 60 s by default.
     pub start_wait: Duration,
@@ -35,8 +35,7 @@ pub struct Options {
     pub cuts_tape: bool,
 }
 
-/// The timeouts of a node. They decide when it acts, never which records count. Each is an hour
-/// at most.
+/// The timeouts of a node. They affect when it acts, never which records count. Each is at most an hour.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Timing {
@@ -49,8 +48,7 @@ pub struct Timing {
     /// How often a node looks for new peers, reads the pointer, and checks the end of the tape; 2 s
     /// by default.
     pub check_interval: Duration,
-    /// How long a node waits for its peers to write lost records again that it no longer has
-    /// itself; 10 s by default.
+    /// How long a node waits for its peers to rewrite lost records that it no longer holds; 10 s by default.
     pub repair_timeout: Duration,
 }
 
@@ -78,7 +76,7 @@ impl Options {
     pub fn new(application: impl Into<String>, node: NodeName) -> Self {
         Self {
             application: application.into(),
-            // A caller retries at the next leader, so it must learn of a doubt at once.
+            // A caller retries at the next leader, so an unknown outcome must be reported at once.
             replica: ReplicaOptions::new(node).with_doubtful_max(0),
             data_dir: None,
             pace: CheckpointPace::default(),

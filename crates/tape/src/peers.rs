@@ -30,8 +30,8 @@ use crate::{Address, CallError, faults};
 /// How often a transfer of the leadership is attempted.
 const TRANSFER_ATTEMPTS: usize = 3;
 
-/// A handle to the other nodes of the application. They are the processes that this one has heard
-/// of: nodes come and go without a change of the log.
+/// A handle to the other nodes of the application. Peers are discovered at run time: they join and leave without a log
+/// entry.
 #[derive(Clone, Debug)]
 pub struct Peers(Arc<TapeShared>);
 
@@ -138,8 +138,8 @@ impl Peers {
         })
     }
 
-    /// Prepares a shutdown: this node claims no more, and passes the leadership on if it has it.
-    /// Ready once another node leads, or none can.
+    /// Prepares a shutdown: this node stops claiming the leadership, and transfers it if it is the leader. Resolves
+    /// once another node leads, or none can.
     pub fn hand_over(&self) -> BoxFuture<'static, ()> {
         let shared = Arc::clone(&self.0);
         shared.view().is_retired = true;

@@ -27,7 +27,7 @@ pub(crate) type AppendReply = oneshot::Sender<Result<LogIndex, AppendError>>;
 #[derive(Debug)]
 pub(crate) struct PendingAppend {
     pub(crate) entry: Bytes,
-    /// The term that the caller has seen. It may have prepared the entry without those of a later one.
+    /// The term that the caller has seen. The entry may have been prepared without the entries of a later term.
     pub(crate) term: u64,
     pub(crate) deadline: Duration,
     pub(crate) reply: AppendReply,
@@ -48,7 +48,7 @@ impl PendingAppend {
     }
 }
 
-/// A caller that waits for a read index. It is dropped if this node does not lead.
+/// A pending request for a read index. It is dropped if this node is not the leader.
 #[derive(Debug)]
 pub(crate) struct PendingRead {
     pub(crate) reply: oneshot::Sender<LogIndex>,
@@ -61,11 +61,11 @@ pub(crate) struct WriteSlot {
     pub(crate) record: Record,
     /// The entry that the record completes, while its caller waits.
     pub(crate) append: Option<PendingAppend>,
-    /// The callers that asked before the record was built.
+    /// The read index requests that arrived before the record was built.
     pub(crate) reads: Vec<PendingRead>,
     place: u64,
     state: SlotState,
-    /// False while each write of it was refused.
+    /// False as long as the store has rejected every write of the record.
     may_be_stored: bool,
 }
 
@@ -92,7 +92,7 @@ pub(crate) struct Pipeline {
     /// The entries without a record, oldest first.
     queue: VecDeque<PendingAppend>,
     reads: Vec<PendingRead>,
-    /// At consecutive places from the one after the cursor.
+    /// The pending records, at consecutive places after the cursor.
     slots: VecDeque<WriteSlot>,
     attempt: u32,
     writes: u64,
@@ -227,8 +227,8 @@ impl Pipeline {
         });
     }
 
-    /// Takes the result of the write `number`. A record that may be stored is repeated unchanged
-    /// until its place is read, unless it has become too large for the store.
+    /// Handles the result of the write `number`. A record that may be stored is retried unchanged until its place is
+    /// read, unless it has become too large for the store.
     pub(crate) fn written(&mut self, number: u64, result: &Result<(), WriteError>, now: Duration) {
         self.writes_in_flight -= 1;
         let is_of_write = |slot: &WriteSlot| slot.state == SlotState::Sent(number);
@@ -245,7 +245,7 @@ impl Pipeline {
         let is_too_large =
             |slot: &WriteSlot| slot.record.bytes.len() > self.properties.record_bytes_max;
         if !self.slots[first].may_be_stored {
-            // The later records follow one that is never stored, so they never count.
+            // The later records chain to a record that will never be stored, so they never count.
             self.abandon(first, false);
             if let StoreError::Full(why) | StoreError::Unusable(why) = error {
                 self.reject_queued(&rejection(error), why);
@@ -253,7 +253,7 @@ impl Pipeline {
         } else if let StoreError::Unusable(why) = error
             && self.slots.range(first..).any(is_too_large)
         {
-            // No repetition can succeed. The records may still count, so their entries get no new ones.
+            // No retry can succeed. The records may still count, so their entries are not written again.
             for append in self.slots.range_mut(first..).filter_map(|slot| slot.append.take()) {
                 PendingAppend { may_count: true, ..append }.fail(&rejection(error), why);
             }
@@ -295,7 +295,7 @@ impl Pipeline {
         self.is_draining = true;
     }
 
-    /// Fails all callers, because a record has counted after which no own one can.
+    /// Fails all callers after a claim or an end record, since none of this node's pending records can count.
     pub(crate) fn depose(&mut self, rejection: &AppendRejection, why: &str) {
         let is_proof = self.store_syncs() || Failpoint::RejectionByLostClaim.is_active();
         self.clear(!is_proof, rejection, why);
@@ -322,7 +322,7 @@ impl Pipeline {
         }
     }
 
-    /// True if abandoned records have all been answered, so that the end of the tape is final.
+    /// True while draining, once no write is in flight, so that the end of the tape is final.
     pub(crate) fn needs_end(&self, now: Duration) -> bool {
         self.is_draining && self.is_quiescent(now)
     }
@@ -332,8 +332,8 @@ impl Pipeline {
         self.is_draining = false;
     }
 
-    /// Fails the appends whose deadline has passed. Their records stay: a place gets no other bytes
-    /// while these may be stored.
+    /// Fails the appends whose deadline has passed. Their records stay: a place must not get other bytes while the
+    /// first write may be stored.
     pub(crate) fn expire(&mut self, now: Duration, why: &str) {
         let rejection = AppendRejection::Unavailable(why.to_owned());
         for slot in &mut self.slots {

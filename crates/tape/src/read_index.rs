@@ -1,4 +1,4 @@
-//! The read index: the place of a record that the leader built after the question, and that counts.
+//! The read index: the place of a counted record that the leader built after the request arrived.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -52,7 +52,7 @@ async fn confirm(shared: &Arc<TapeShared>) -> Result<LogIndex, Fault> {
         return confirm_here(shared).await;
     }
     let leader = cursor.leader.ok_or_else(|| faults::unavailable("no leader is known"))?;
-    // A paused leader is replaced sooner than the caller gives up.
+    // Short enough to retry at a new leader before the caller times out.
     let within = shared.options.timing.answer_timeout / 3;
     let reply = calls::call(shared, &leader, Topic::ReadIndex, Bytes::new(), within).await;
     let failed = |why: &dyn std::fmt::Display| {

@@ -14,7 +14,7 @@ use crate::format::record::{Header, Record, RecordKind};
 use crate::incarnation::Setup;
 use crate::{DataDir, Options, Store, StoreError, WriteError, faults};
 
-/// For how many places an end record is written at once, since a leader may take the first ones.
+/// The number of places at which an end record is attempted at once, since a leader may win the first ones.
 const END_PLACES: u64 = 8;
 
 /// Restores `backup` into the empty data directory of `options`, and makes it the state of a new
@@ -63,7 +63,7 @@ pub fn restore<'a>(
 
 /// Ends the current incarnation, if there is one, and points the store to that of `genesis`.
 async fn switch_to(setup: Setup<'_>, genesis: &Genesis) -> Result<(), Fault> {
-    // First, so that a store without room for it keeps its journal.
+    // Create the new tape first, so that a full store keeps its current journal.
     setup.create_tape(genesis).await?;
     loop {
         let (revision, pointer) = setup.pointer().await?;

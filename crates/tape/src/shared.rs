@@ -31,7 +31,7 @@ pub(crate) struct TapeShared {
     pub(crate) store: Arc<dyn Store>,
     pub(crate) courier: Arc<dyn Courier>,
     pub(crate) options: Options,
-    /// Set once the pointer was read. Until then the node only answers for its name.
+    /// Set once the pointer was read. Until then the node answers only status requests.
     pub(crate) journal: OnceLock<(Genesis, Arc<dyn Tape>)>,
     /// Bounded by the permits, and by one command for each task or request of a peer.
     pub(crate) commands: mpsc::UnboundedSender<DriverMessage>,
@@ -44,7 +44,7 @@ pub(crate) struct TapeShared {
     pub(crate) applied: Watermark,
     /// The last place that a restart from the newest durable checkpoint does not read; 0 without a checkpoint.
     pub(crate) checkpointed: AtomicU64,
-    /// A checkpoint is due while `checkpointed` is below this place, although no entry has made one due.
+    /// A checkpoint is due while `checkpointed` is below this place, even without new entries.
     pub(crate) checkpoint_due: AtomicU64,
     pub(crate) append_permits: Arc<Semaphore>,
     pub(crate) read_permits: Arc<Semaphore>,
@@ -61,17 +61,17 @@ pub(crate) struct TapeShared {
     pub(crate) wake_election: Notify,
 }
 
-/// What callers see of the log. It follows the apply thread.
+/// The state of the log that callers see. The apply thread updates it.
 #[derive(Clone, Debug)]
 pub(crate) struct LogState {
     pub(crate) leadership: Leadership,
-    /// True once the node has applied what the tape had at its start.
+    /// True once the node has applied all entries that the tape held when the node started.
     pub(crate) is_ready: bool,
     pub(crate) failure: Option<Fault>,
     pub(crate) has_ended: bool,
 }
 
-/// What the node has read and heard. It follows the driver.
+/// The progress of the driver, and the liveness of the leader.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct DriverView {
     pub(crate) cursor: Cursor,
@@ -79,29 +79,28 @@ pub(crate) struct DriverView {
     pub(crate) highest_place: u64,
     /// The last sign of life of the leader.
     pub(crate) heard_at: Duration,
-    /// True if the leader has claimed just now and has not answered yet. Then an address without a
-    /// process may mean that the two nodes cannot reach each other.
+    /// True if a new leader has not responded since its claim. `CallError::Gone` may then mean a partition between the
+    /// two nodes.
     pub(crate) is_leader_unconfirmed: bool,
     pub(crate) is_leader_gone: bool,
-    /// The number of claims after a silence that followed each other closely, and the time of the
-    /// last.
+    /// The number of `Silence` claims in quick succession, and the time of the last.
     pub(crate) contested: Option<(u32, Duration)>,
     /// Since when the node waits for the store.
     pub(crate) waiting_since: Option<Duration>,
     /// When the node last read or received something.
     pub(crate) progress_at: Duration,
-    /// The highest place that any attempt has compared since the node last read the tape. Attempts that
-    /// fail before it are no progress.
+    /// The highest place that an attach attempt has compared since the node last attached. An attempt that fails
+    /// earlier does not count as progress.
     pub(crate) compared_place: u64,
     /// The last error since a record was read, or the node was seen to be idle.
     pub(crate) error: Option<String>,
-    /// The first place that the store has refused until an operator acts, and the reason.
+    /// The first place that the store rejected as full or unusable, and the reason.
     rejection: Option<(u64, String)>,
     /// The first place of the tape, if records before it were removed.
     pub(crate) removed_below: Option<u64>,
-    /// The memory of the server at the last check.
+    /// The space usage of the server at the last check.
     pub(crate) space: Option<Space>,
-    /// True if the node is about to stop, and claims no more.
+    /// True if the node is about to stop, and no longer claims the leadership.
     pub(crate) is_retired: bool,
     pub(crate) has_stopped: bool,
 }
@@ -217,14 +216,14 @@ impl TapeShared {
         }
     }
 
-    /// The reason why the node waits for the store, once it has for `at_least`.
+    /// The reason why the node waits for the store, if it has waited for `at_least`.
     pub(crate) fn stalled(&self, at_least: Duration) -> Option<String> {
         let view = self.view();
         let since = view.waiting_since?.max(view.progress_at);
         (self.host.now().saturating_sub(since) >= at_least).then(|| self.obstacle(&view))
     }
 
-    /// What keeps the node from making progress.
+    /// Describes why the node makes no progress.
     pub(crate) fn obstacle(&self, view: &DriverView) -> String {
         view.error.clone().unwrap_or_else(|| format!("{} does not answer", self.store))
     }

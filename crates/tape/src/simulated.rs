@@ -1,5 +1,4 @@
-//! A store and a courier in memory, with the faults of real servers. On a simulated host, a run
-//! follows from its seed.
+//! An in-memory store and courier with fault injection. On a simulated host, the seed determines the run.
 
 mod courier;
 mod store;
@@ -27,7 +26,7 @@ const LATENCY: Duration = Duration::from_millis(1);
 #[derive(Clone)]
 pub struct Server(Arc<Inner>);
 
-/// The probabilities, from 0 to 1, of what goes wrong. By default nothing does.
+/// The probabilities of injected faults, from 0 to 1. All are 0 by default.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Faults {
     /// A write or a request arrives up to `delay_max` late, so that later ones overtake it.
@@ -36,7 +35,7 @@ pub struct Faults {
     pub delay_max: Duration,
     /// A write arrives a second time, up to `delay_max` later.
     pub repeated: f64,
-    /// The last records of a write are lost, or all; or a request is.
+    /// A request is lost, or some or all of the last records of a write.
     pub lost: f64,
     /// The answer to a write or a request is lost.
     pub answer_lost: f64,
@@ -63,9 +62,9 @@ impl Faults {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Counts {
-    /// Those that were stored.
+    /// The writes that were stored.
     pub stored: u64,
-    /// Those whose place was not the next one.
+    /// The writes whose place was not the next one.
     pub taken: u64,
 }
 
@@ -147,8 +146,8 @@ impl Server {
         (Arc::new(store::SimulatedStore { server: self.clone(), client: name }), Arc::new(courier))
     }
 
-    /// Changes the properties of all tapes, for the nodes that start later. Running nodes follow only the
-    /// size of a record.
+    /// Changes the properties of all tapes, for nodes that start later. Running nodes pick up only the record size
+    /// limit.
     pub fn set_properties(&self, change: impl FnOnce(&mut TapeProperties)) {
         change(&mut self.state().properties);
     }
@@ -158,17 +157,17 @@ impl Server {
         self.state().message_bytes_max = bytes;
     }
 
-    /// Sets what goes wrong from now on.
+    /// Sets the faults to inject from now on.
     pub fn set_faults(&self, faults: Faults) {
         self.state().faults = faults;
     }
 
-    /// Refuses all writes with `error`, or none.
+    /// Rejects all writes with `error`; `None` accepts them again.
     pub fn reject_writes(&self, error: Option<StoreError>) {
         self.state().rejection = error;
     }
 
-    /// Ends the addresses of all processes of `name`, as their death does.
+    /// Unregisters all processes of `name`, as if they had crashed.
     pub fn disconnect(&self, name: &NodeName) {
         self.state().processes.retain(|address, _| address.name != *name);
     }

@@ -1,5 +1,4 @@
-//! Notices what no record tells: a new incarnation, a tape that has lost its beginning or its end,
-//! and a reader that returns nothing. It also starts cuts.
+//! Detects a new incarnation, a tape truncated at either end, and a stalled reader. Also triggers cuts.
 
 use std::sync::Arc;
 

@@ -5,8 +5,8 @@ use tokio::sync::Notify;
 
 use crate::lock::lock;
 
-/// A value for whose changes tasks wait. They are woken in the order in which they began to wait.
-/// tokio's `watch` wakes them in a random one, so a simulation would not follow from its seed.
+/// A watched value that wakes its waiters in FIFO order. tokio's `watch` wakes them in random order, which would make
+/// simulations nondeterministic.
 #[derive(Debug)]
 pub(crate) struct Watched<T> {
     value: Mutex<T>,
@@ -32,7 +32,7 @@ impl<T> Watched<T> {
     /// Waits until `find` returns a result.
     pub(crate) async fn wait_for<R>(&self, mut find: impl FnMut(&mut T) -> Option<R>) -> R {
         loop {
-            // It gets the notifications from its creation on.
+            // `Notified` receives notifications from its creation, before its first poll.
             let changed = pin!(self.changed.notified());
             if let Some(found) = find(&mut self.lock()) {
                 return found;

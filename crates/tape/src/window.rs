@@ -72,7 +72,7 @@ impl Window {
         self.get(place).map(|retained| &retained.bytes)
     }
 
-    /// True if this node has read other records up to the place of `point`.
+    /// True if this node's running hash at the place of `point` differs.
     pub(crate) fn contradicts(&self, point: Point) -> bool {
         self.get(point.place).is_some_and(|retained| retained.hash != point.hash)
     }

@@ -14,7 +14,7 @@ use crate::{Address, CallError, Courier, CourierHandler, InstanceId};
 /// Limits each check, so that a call that never ends fails with the name of its rule.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// The time for a call that must have an answer, and for one that must not.
+/// The timeouts of calls that must succeed, and of calls that must time out.
 const LONG: Duration = Duration::from_secs(30);
 const SHORT: Duration = Duration::from_millis(100);
 
@@ -23,7 +23,7 @@ const FLOOD: usize = 10_000;
 
 /// The handler answers this request only after [`Process::release`].
 const HOLD: Bytes = Bytes::from_static(b"hold");
-/// The handler answers this request with more bytes than a courier takes.
+/// The handler answers this request with more bytes than the courier's limit.
 const INFLATE: Bytes = Bytes::from_static(b"inflate");
 /// The handler does not record this request.
 const PING: Bytes = Bytes::from_static(b"ping");
@@ -75,13 +75,13 @@ struct Application<'a> {
     name: String,
 }
 
-/// A courier that serves.
+/// A serving courier and its handler.
 struct Process {
     courier: Arc<dyn Courier>,
     handler: Arc<Echo>,
 }
 
-/// Records each request, and answers with it.
+/// Records and echoes each request.
 struct Echo {
     seen: Mutex<Vec<Bytes>>,
     is_released: watch::Sender<bool>,
@@ -102,7 +102,7 @@ impl Application<'_> {
         Process { courier, handler }
     }
 
-    /// Starts a caller and a callee that it reaches.
+    /// Starts a caller and a callee, and waits until the callee is reachable.
     async fn pair(&self) -> (Process, Process) {
         let (caller, callee) = (self.start("caller").await, self.start("callee").await);
         self.wait_until_reached(&caller, &callee).await;
@@ -218,7 +218,7 @@ async fn courier_2_processes_of_the_application_are_found(
     another: Application<'_>,
 ) {
     let (own, _stranger) = (application.start("node").await, another.start("stranger").await);
-    // A namesake, and names with characters that mean something to servers.
+    // A duplicate name, and names with characters that are special to servers.
     let mut others = Vec::new();
     for name in ["node", "*", "höst.example.com:5001 >"] {
         let other = application.start(name).await;

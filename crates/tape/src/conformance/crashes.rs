@@ -14,8 +14,8 @@ use crate::{StoreError, Tape, WriteError};
 
 const RECORDS_PER_WRITE: u64 = 3;
 
-/// Crashes the server of the empty `tape` three times during writes, and checks that it keeps each acknowledged write,
-/// and of the others all records or none.
+/// Crashes the server of the empty `tape` three times during writes. Checks that acknowledged writes survive, and that
+/// other writes are atomic.
 ///
 /// `set_running` kills the server for false, and starts it for true. It may block, if `host` has another thread for its
 /// tasks.

@@ -62,7 +62,7 @@ impl LogHarness for Harness<'_> {
             };
             let mut options = Options::new(&*app, name);
             options.entry_bytes_max = ENTRY_BYTES_MAX;
-            // The suite expects no change of the leader that it has not caused, also on a busy machine.
+            // The suite expects no spontaneous leader change, even on a busy machine.
             options.timing.election_timeout = Duration::from_secs(10);
             options.timing.answer_timeout = Duration::from_secs(30);
             let (store, applier) = (subject.connect(&app).await, Box::new(recorder.applier(node)));

@@ -99,7 +99,7 @@ impl fmt::Debug for Subject {
     }
 }
 
-/// The usual record at `place`.
+/// The default test record for `place`.
 pub(super) fn record(place: u64) -> Bytes {
     format!("record {place}").into()
 }
@@ -110,7 +110,7 @@ pub(super) async fn wait_until_answering(tape: &dyn Tape) {
     while let Err(WriteError::Unknown(_)) = tape.write(GAP, vec![record(GAP)]).await {}
 }
 
-/// Writes the usual records from `first` to `last` in one call.
+/// Writes the default records from `first` to `last` in one call.
 pub(super) async fn write(tape: &dyn Tape, first: u64, last: u64) {
     let written = tape.write(first, (first..=last).map(record).collect()).await;
     assert_eq!(written, Ok(()), "tape 2: the place {first} is the next one");
@@ -126,7 +126,7 @@ pub(super) async fn next(records: &mut Records, place: u64) -> Bytes {
     }
 }
 
-/// Checks that the usual records from `first` to `last` are the next ones of `records`.
+/// Checks that `records` yields the default records from `first` to `last` next.
 pub(super) async fn expect(records: &mut Records, first: u64, last: u64) {
     for place in first..=last {
         assert_eq!(next(records, place).await, record(place), "tape 1: the bytes at {place}");

@@ -10,7 +10,7 @@ use super::Subject;
 use super::subject::{expect, next, write};
 use crate::StoreError;
 
-/// How long a reader at the end must stay silent. A tape that polls does so in this time.
+/// How long a reader at the end must yield nothing. Longer than the poll interval of a tape.
 const SILENCE: Duration = Duration::from_millis(150);
 
 const BACKLOG_RECORD_BYTES: usize = 256 << 10;
@@ -44,7 +44,7 @@ pub(super) async fn tape_1_all_readers_get_the_same_bytes(subject: &Subject) {
 
 pub(super) async fn tape_4_reading_begins_behind_any_place(subject: &Subject) {
     let [tape] = subject.new_tape().await;
-    // More than one page of a reader, and places whose order as text is another one.
+    // More than one page of a reader, with places that sort differently as text.
     for first in (1..1200).step_by(200) {
         write(&*tape, first, first + 199).await;
     }

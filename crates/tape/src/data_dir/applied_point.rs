@@ -67,7 +67,7 @@ impl DataDir {
         Ok(point)
     }
 
-    /// Makes the point durable that was noted last.
+    /// Syncs the last noted point to disk.
     pub(crate) async fn sync_applied(&self) -> Result<(), Fault> {
         self.applied.sync().await.map_err(file_fault)
     }
@@ -85,7 +85,7 @@ impl DataDir {
     }
 }
 
-/// Files, or one file, whose sync makes the applied point durable first.
+/// Wraps `Files` or a `File`, so that each file sync makes the applied point durable first.
 #[derive(Debug)]
 pub(super) struct AfterAppliedPoint<T: ?Sized>(pub(super) Arc<AppliedPoint>, pub(super) Arc<T>);
 

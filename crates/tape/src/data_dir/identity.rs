@@ -9,8 +9,8 @@ use super::{DataDir, LAYOUT, file_fault};
 use crate::format::genesis::Genesis;
 use crate::{Options, faults};
 
-/// A Raft node has a file of the same name and another kind, so neither takes the directory of the
-/// other for a new one.
+/// A Raft node's identity file has the same name and another kind, so neither type of node mistakes the other's
+/// directory for a new one.
 pub(super) const IDENTITY: &str = "identity";
 
 /// The node that a data directory belongs to.

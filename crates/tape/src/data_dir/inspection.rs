@@ -12,7 +12,7 @@ use super::identity::IDENTITY;
 use super::lost_entries::LOST_ENTRIES;
 use super::{BOOKMARK, CURSOR, DataDir, Identity, VIEW, in_use};
 
-/// A read-only view of a data directory that no node uses meanwhile.
+/// A read-only view of the data directory of a stopped node.
 #[derive(Debug)]
 pub struct Inspection {
     files: Arc<dyn Files>,

@@ -28,8 +28,8 @@ struct LostEntry {
 }
 
 impl DataDir {
-    /// The entries that the node in `dir` had applied and the store had lost, when the node stopped
-    /// for that reason; else none. Changes nothing.
+    /// Reads the applied entries that the store lost. Empty unless the node in `dir` stopped for that reason. Changes
+    /// nothing.
     ///
     /// # Errors
     /// When their file cannot be read.

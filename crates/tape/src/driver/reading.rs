@@ -1,4 +1,4 @@
-//! The driver's reads: attaching to the tape, and what follows from each record.
+//! The driver's reads: attaches to the tape and processes each record.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -31,7 +31,7 @@ const REATTACH: Backoff = Backoff::new(Duration::from_millis(10), Duration::from
 pub(super) enum ReaderState {
     Detached,
     Attaching(BoxFuture<'static, Result<AttachedTape, AttachError>>),
-    /// The tape lacks the records after the state, so a snapshot of a peer replaces it.
+    /// The records after the node's state are not on the tape, so the node installs a peer's snapshot.
     Installing(BoxFuture<'static, Result<Bookmark, Fault>>),
     Attached(Records),
 }
@@ -159,7 +159,7 @@ impl Driver {
 
     /// True if views, cursors or tables may have effects that the store has lost. A snapshot would not remove them.
     fn may_keep_lost_effects(&self) -> bool {
-        // They get no effects before the node is ready.
+        // Views, cursors and tables receive no effects before the node is ready.
         let has_effects = self.applied_place() > 0 && (self.is_ready || !self.began_empty);
         let survives = self.shared.tape().properties().guarantees.survives;
         has_effects && self.shared.options.data_dir.is_some() && survives < Survives::Failover
@@ -183,7 +183,7 @@ impl Driver {
         faults::lost_records(&*self.shared.store, place)
     }
 
-    /// False while the apply thread is too far behind. It wakes the driver.
+    /// False while the backlog of the apply thread is full. That thread wakes the driver when there is room.
     pub(super) fn has_room(&self) -> bool {
         self.shared.backlog.load(Ordering::Acquire) < BACKLOG_BYTES_MAX
     }
@@ -233,7 +233,7 @@ impl Driver {
         self.advance(record)
     }
 
-    /// Takes acknowledged own records as read, if all places before them are.
+    /// Advances the chain over this node's acknowledged records, without reading them back.
     pub(super) fn deliver_stored(&mut self) -> Result<(), Fault> {
         while self.reader.is_attached()
             && let Some(record) = self.pipeline.next_stored()
@@ -286,7 +286,7 @@ impl Driver {
     }
 
     fn deliver(&mut self, index: LogIndex, mut entry: Bytes, own: Option<&mut WriteSlot>) {
-        // A node without the bookmark of its state reads entries again that it has.
+        // Without a bookmark for its state, a node rereads entries that it has already applied.
         if Some(index) < self.delivered {
             return;
         }
@@ -329,7 +329,7 @@ impl Driver {
         Bookmark { applied: self.delivered, cursor: self.chain.cursor().clone(), compare_from }
     }
 
-    /// Passes what was read to the apply thread and the other tasks.
+    /// Sends the batch to the apply thread, and publishes the cursor to the other tasks.
     pub(super) fn flush(&mut self) {
         let (place, applied) = (self.chain.place(), self.shared.genesis().place(self.delivered));
         if self.batch.is_due {

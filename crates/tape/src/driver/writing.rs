@@ -42,7 +42,7 @@ impl Driver {
                 self.shared.view().error = Some(error.to_string());
             }
             if !self.leads() {
-                // A claim is not repeated: its reason may have passed. It may still count.
+                // A claim is not retried, since its reason may no longer hold. The failed write may still count.
                 self.pipeline.clear(true, &self.not_leader(), "");
             }
         }
@@ -83,8 +83,8 @@ impl Driver {
         self.pipeline.set_record_bytes_max(limit.max(LIMIT_BYTES_MIN));
     }
 
-    /// Builds the record of a claim once the node has read far enough, and ends a claim that has
-    /// counted, failed or lost its reason.
+    /// Builds the claim record once the node has read far enough. Drops a claim that has counted, failed or become
+    /// obsolete.
     fn start_claim(&mut self) {
         let Some(claim) = self.claim.as_mut().filter(|_| !self.pipeline.has_slots()) else {
             return;
@@ -100,7 +100,7 @@ impl Driver {
         }
     }
 
-    /// True if the pipeline has opened again.
+    /// True if the drain has finished, so that the pipeline builds records again.
     pub(super) fn poll_drain(&mut self, cx: &mut Context<'_>, now: Duration) -> bool {
         if !self.pipeline.needs_end(now) {
             self.drain = None;

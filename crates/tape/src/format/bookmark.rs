@@ -8,7 +8,7 @@ use super::record::Point;
 use crate::chain::Cursor;
 use crate::{Address, InstanceId};
 
-/// Where a node resumes reading if it has the state up to an entry.
+/// The point at which a node resumes reading, given its state up to an entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Bookmark {
     /// The last entry at or before the cursor.

@@ -7,7 +7,7 @@ use prost::Message;
 
 use super::record::{FORMAT, Header, Record, RecordError, RecordKind};
 
-/// What all nodes of one incarnation must agree on.
+/// The settings that all nodes of one incarnation share.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Genesis {
     pub(crate) application: String,

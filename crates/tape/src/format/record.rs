@@ -13,8 +13,7 @@ pub(crate) const HEADER_BYTES: usize = 74;
 
 const MAGIC: &[u8; 4] = b"ctgt";
 
-/// Where the bytes begin that the checksum covers. All formats agree up to the first of them, the
-/// format number.
+/// The offset of the checksummed bytes. They begin with the format number; all formats are identical up to there.
 const CHECKED_FROM: usize = 12;
 
 /// A place, and the running hash over all records up to it.
@@ -54,8 +53,8 @@ impl RecordKind {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Header {
     pub(crate) kind: RecordKind,
-    /// How often the writer has abandoned records. So a new record never equals an abandoned one,
-    /// whose successors would count after it.
+    /// How often the writer has abandoned records. It makes a new record differ from an abandoned one, whose
+    /// successors would otherwise count.
     pub(crate) attempt: u32,
     pub(crate) term: u64,
     /// The place that the record was written for.
@@ -71,7 +70,7 @@ pub(crate) struct Header {
 }
 
 impl Header {
-    /// The header of a record that follows no other and has no writer.
+    /// The header of a record without a predecessor or a writer.
     pub(crate) fn unchained(kind: RecordKind, place: u64) -> Self {
         let (seen, instance) = (Point::default(), InstanceId(0));
         Self { kind, attempt: 0, term: 0, place, after: 0, seen, instance, part: 1, parts: 1 }
@@ -81,7 +80,7 @@ impl Header {
 /// The bytes at a place.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Record {
-    /// None for the bytes of another program, which are void.
+    /// None if another program wrote the bytes. Such a record is void.
     pub(crate) header: Option<Header>,
     pub(crate) hash: u64,
     pub(crate) bytes: Bytes,
@@ -137,7 +136,7 @@ impl Record {
         self.header.map(|header| header.kind)
     }
 
-    /// The bytes after the header; empty for those of another program.
+    /// The bytes after the header; empty if another program wrote the record.
     pub(crate) fn body(&self) -> Bytes {
         self.header.map(|_| self.bytes.slice(HEADER_BYTES..)).unwrap_or_default()
     }

@@ -71,7 +71,7 @@ fn request(topic: Topic, body: Bytes) -> PeerRequest {
     PeerRequest { topic: topic.into(), body, ..PeerRequest::default() }
 }
 
-/// The calls of the courier for one request.
+/// Sends the parts of one request, with a common deadline.
 struct Exchange<'a> {
     shared: &'a TapeShared,
     to: &'a Address,

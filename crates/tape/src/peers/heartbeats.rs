@@ -24,7 +24,7 @@ const FOLLOWER_INTERVALS: u32 = 10;
 /// Runs until it is aborted.
 pub(crate) async fn run(shared: Arc<TapeShared>) {
     let (host, interval) = (&*shared.host, shared.options.timing.heartbeat_interval);
-    // One for each process, and the search for new ones, which never ends.
+    // One future for each pending request, plus the endless discovery loop.
     let mut running = FuturesUnordered::<BoxFuture<'_, ()>>::new();
     running.push(Box::pin(discover(&shared)));
     loop {
@@ -34,7 +34,7 @@ pub(crate) async fn run(shared: Arc<TapeShared>) {
         for to in due {
             let shared = &shared;
             running.push(Box::pin(async move {
-                // The result is noted.
+                // `ask` records the result.
                 let _ = ask(shared, &to, shared.options.timing.election_timeout * 2).await;
                 lock(&shared.members).asked(&to);
             }));
@@ -101,7 +101,7 @@ pub(crate) async fn ask(
     status
 }
 
-/// Notes the status of `from`, and returns that of this node.
+/// Records the status of `from`, and returns this node's status.
 pub(crate) fn answer(shared: &TapeShared, from: &Address, status: PeerStatus) -> Bytes {
     heard(shared, from, status);
     let own = own_status(shared);
@@ -135,7 +135,7 @@ fn leader_gone(shared: &TapeShared, address: &Address, is_certain: bool) {
 }
 
 fn own_status(shared: &TapeShared) -> PeerStatus {
-    // A leader that has lost the store must not keep the others from claiming.
+    // A leader that cannot reach the store must not keep other nodes from claiming.
     let is_stalled = shared.stalled(shared.options.timing.answer_timeout / 3).is_some();
     let (is_ready, view) = (shared.is_ready(), shared.view());
     let phase = match (view.has_stopped, view.is_retired, is_ready) {

@@ -1,4 +1,4 @@
-//! The processes that this node has heard of.
+//! The table of known peer processes.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use catga_journal::{MemberState, MemberStatus};
 use super::wire::{PeerPhase, PeerStatus};
 use crate::Address;
 
-/// The most processes in the table. A further one replaces the longest-silent unreachable one, or is ignored.
+/// The capacity of the table. When it is full, a new process evicts the longest-silent unreachable one, or is ignored.
 pub(crate) const PROCESSES_MAX: usize = 1024;
 
 /// A member is unreachable when it was not heard for this long.
@@ -34,7 +34,7 @@ const LAG_PLACES: u64 = 1024;
 pub struct Member {
     /// Its name, its state and its engine version.
     pub status: MemberStatus,
-    /// What it has [announced](crate::Peers::announce) last.
+    /// The last value that the node has [announced](crate::Peers::announce).
     pub announcement: Bytes,
 }
 
@@ -53,7 +53,7 @@ struct Process {
     heard_at: Duration,
     is_gone: bool,
     is_lagging: bool,
-    /// When it was last asked; none if that is due.
+    /// When the last status request was sent; none if a request is due now.
     asked_at: Option<Duration>,
     is_being_asked: bool,
 }
@@ -150,8 +150,7 @@ impl Members {
         }
     }
 
-    /// Returns the processes that are due to be asked, after `interval` or `leader_interval`, and
-    /// counts them as being asked.
+    /// Returns the processes that are due for a status request, and marks their requests as pending.
     pub(crate) fn take_due(
         &mut self,
         leader: Option<&Address>,
@@ -195,8 +194,8 @@ impl Members {
         running.into_iter().map(|(address, _)| address.clone()).collect()
     }
 
-    /// The place up to which all members allow a cut, unreachable ones included. 0 unless one of them runs, so that two
-    /// disks are known to have the state.
+    /// The place up to which all members allow a cut, unreachable ones included. 0 unless a peer is running, which
+    /// proves that two disks have the state.
     pub(crate) fn cut_place(&self, now: Duration) -> u64 {
         let members = || self.processes.values().filter(|it| it.is_member());
         let lowest = members().filter_map(|it| Some(it.status.as_ref()?.cut_place)).min();

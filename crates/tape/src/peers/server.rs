@@ -155,7 +155,7 @@ async fn application(
         let closed = Box::pin(reply.closed());
         let response = match futures_util::future::select(response, closed).await {
             futures_util::future::Either::Left((response, _)) => response,
-            // The courier has dropped the request, which ends its bound on running ones.
+            // The courier has dropped the request, so its concurrency limit no longer covers this handler.
             futures_util::future::Either::Right(_) => return,
         };
         let _ = reply.send(response);

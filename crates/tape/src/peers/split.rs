@@ -34,7 +34,7 @@ impl SplitMessages {
         self.requests.len() + self.responses.len()
     }
 
-    /// Removes the first `offset` bytes of a request, which its earlier parts have brought.
+    /// Removes and returns the first `offset` bytes of a request, received in its earlier parts.
     pub(crate) fn take_request(
         &mut self,
         key: (InstanceId, u64),

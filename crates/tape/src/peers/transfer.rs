@@ -45,7 +45,7 @@ pub(crate) async fn pass_to(shared: &TapeShared, name: &NodeName) -> Result<(), 
     passed.inspect_err(|_| drop(hold(Duration::ZERO)))
 }
 
-/// Claims the leadership, as its holder requests.
+/// Claims the leadership at the leader's request.
 pub(crate) async fn claim_leadership(shared: &TapeShared, request: Bytes) -> Result<(), String> {
     let ClaimRequest { term, place } = wire::decode(request)?;
     if !shared.is_ready() || shared.view().is_retired {

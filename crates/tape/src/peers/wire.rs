@@ -84,7 +84,7 @@ pub(crate) enum PeerPhase {
     /// The node has not reached the end of the tape yet.
     Starting = 0,
     Running = 1,
-    /// The node is about to stop, and claims no more.
+    /// The node is about to stop, and no longer claims the leadership.
     Retired = 2,
     /// The log has failed or is shutting down.
     Stopped = 3,
@@ -92,7 +92,7 @@ pub(crate) enum PeerPhase {
     Left = 4,
 }
 
-/// What a node tells its peers about itself.
+/// The status that a node sends to its peers.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct PeerStatus {
     /// None until the node has read the pointer.
@@ -100,26 +100,26 @@ pub(crate) struct PeerStatus {
     pub(crate) incarnation: Option<u64>,
     #[prost(enumeration = "PeerPhase", tag = "2")]
     pub(crate) phase: i32,
-    /// The highest place that it has read.
+    /// The highest place that the sender has read.
     #[prost(uint64, tag = "3")]
     pub(crate) place: u64,
     #[prost(uint64, tag = "4")]
     pub(crate) applied_place: u64,
-    /// True if it leads and the store takes its records.
+    /// True if the sender is the leader and the store accepts its records.
     #[prost(bool, tag = "5")]
     pub(crate) leads: bool,
     #[prost(uint32, tag = "6")]
     pub(crate) engine_version: u32,
-    /// Counts its announcements, from 1.
+    /// The sequence number of the sender's announcement, from 1.
     #[prost(uint64, tag = "7")]
     pub(crate) announcement_number: u64,
     /// Left out if the receiver has it.
     #[prost(bytes = "bytes", optional, tag = "8")]
     pub(crate) announcement: Option<Bytes>,
-    /// The number of the receiver's announcement that it has.
+    /// The number of the last announcement that the sender got from the receiver.
     #[prost(uint64, tag = "9")]
     pub(crate) known_number: u64,
-    /// The place up to which it allows a cut; 0 for none.
+    /// The place up to which the sender allows a cut; 0 for none.
     #[prost(uint64, tag = "10")]
     pub(crate) cut_place: u64,
 }

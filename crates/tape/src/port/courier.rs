@@ -79,7 +79,7 @@ pub enum CallError {
     /// The request was not sent, for this reason.
     #[error("the request was not sent: {0}")]
     NotSent(String),
-    /// The process runs, and takes no request from a process that has its own name.
+    /// The target process is running, and rejects requests from a process with the same node name.
     #[error("the peer has the same node name as this process")]
     SameName,
     /// The request may have been handled, or may still be.

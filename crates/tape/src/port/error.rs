@@ -1,6 +1,6 @@
 //! The errors of stores and tapes.
 
-/// The reason why a store did not do what it was asked. Each text says what failed, on which server, and what to do.
+/// The reason why a store operation failed. Each text says what failed, on which server, and what to do.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum StoreError {
     /// The server cannot be reached or is not ready. Trying again may help.

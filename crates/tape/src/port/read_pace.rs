@@ -4,7 +4,7 @@ use std::time::Duration;
 use catga_core::Offset;
 use catga_journal::Watermark;
 
-/// Lets the readers of a tape take the records of a busy leader in groups. Clones share it.
+/// Batches the reads of a tape while the leader is busy. Clones share their state.
 ///
 /// A reader that returned each record at once would cost its node, and often the server, as much as the write. So a
 /// reader that has reached the end waits for [`PAUSE`](Self::PAUSE), unless its node [needs](Self::needed) the next

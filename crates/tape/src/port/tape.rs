@@ -7,7 +7,7 @@ use futures_util::stream::BoxStream;
 
 use crate::{StoreError, WriteError};
 
-/// A sequence of records on a server, which takes a record only at the place that its writer names.
+/// A sequence of records on a server. The server stores a record only at the place that its writer names.
 ///
 /// # Contract
 /// 1. *Places* are 1, 2, 3 and so on, without gaps. Every reader gets the same bytes at a place.
@@ -32,8 +32,8 @@ pub trait Tape: fmt::Debug + Send + Sync + 'static {
     /// Reads the records after the place `after`, and then each new one.
     fn read(&self, after: u64) -> Records;
 
-    /// Says that `place` was written and that the node needs it, so that readers do not wait for their next poll or for
-    /// the end of a [pause](crate::ReadPace).
+    /// Signals that `place` was written and that the node needs it, so that readers do not wait for their next poll or
+    /// for the end of a [pause](crate::ReadPace).
     fn announce(&self, place: u64) {
         let _ = place;
     }
@@ -53,12 +53,12 @@ pub trait Tape: fmt::Debug + Send + Sync + 'static {
     /// When the server cannot be reached.
     fn cut(&self, below: u64) -> BoxFuture<'_, Result<(), StoreError>>;
 
-    /// The space of a server that tells its limit; else none, as when it cannot be reached.
+    /// The space usage of the server; none if it reports no limit or cannot be reached.
     fn space(&self) -> BoxFuture<'_, Option<Space>> {
         Box::pin(std::future::ready(None))
     }
 
-    /// The durability and the limits of this tape, with the server's settings as they are.
+    /// The durability and the limits of this tape under the server's current settings.
     fn properties(&self) -> TapeProperties;
 }
 
@@ -74,12 +74,12 @@ pub struct Ends {
     pub last: u64,
 }
 
-/// The bytes of a whole server.
+/// The space usage of a whole server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Space {
-    /// Those in use.
+    /// The bytes in use.
     pub used: u64,
-    /// Those at which it takes no more records.
+    /// The usage in bytes at which the server rejects records.
     pub limit: u64,
 }
 

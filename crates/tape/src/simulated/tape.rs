@@ -144,7 +144,7 @@ struct Reader {
     restarts: u64,
 
     place: u64,
-    /// The last place that has had the time to reach the client.
+    /// The last place whose simulated latency has elapsed.
     arrived: u64,
 }
 

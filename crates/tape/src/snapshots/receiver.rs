@@ -19,11 +19,11 @@ use crate::{Address, CallError};
 /// How long a peer may take to write a checkpoint.
 const OFFER_WITHIN: Duration = Duration::from_secs(30);
 
-/// How often a request without a response is sent. A new snapshot would begin at its first byte.
+/// The most attempts for a request without a response. Giving up restarts the transfer from its first byte.
 const ATTEMPTS: u32 = 5;
 
-/// Installs the snapshot of a peer that has at least the entries up to `applied`, and returns its
-/// bookmark. Tries until one peer has it.
+/// Installs the snapshot of a peer that has at least the entries up to `applied`, and returns its bookmark. Retries
+/// until a peer provides one.
 pub(crate) fn install(
     shared: &Arc<TapeShared>,
     applied: Option<LogIndex>,
@@ -72,7 +72,7 @@ async fn fetch(
     let offer: SnapshotOffer = wire::decode(offer.map_err(|error| error.to_string())?)?;
     let source = Source { shared, peer, offer: &offer };
     let fetched = source.fetch(applied).await;
-    // Otherwise the snapshot expires.
+    // If this call fails, the snapshot expires on the peer.
     let _ = source.call(Topic::SnapshotClose, None, 0).await;
     fetched
 }

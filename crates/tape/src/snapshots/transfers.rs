@@ -14,7 +14,7 @@ const IDLE_MAX: Duration = Duration::from_secs(60);
 /// The snapshots that peers are fetching.
 #[derive(Default)]
 pub(crate) struct SnapshotTransfers {
-    /// Those of the applier, where its snapshots have pieces.
+    /// The applier's access to snapshot pieces, if its snapshots have any.
     pub(crate) pieces: Option<Arc<dyn SnapshotChunks>>,
     /// By id, with the time of the last request.
     pub(super) open: BTreeMap<u64, (Arc<Transfer>, Duration)>,
