@@ -14,8 +14,8 @@ use crate::{Event, EventMeta, EventVisitor, FoldError, RecordedEvent, Stream};
     note = "put `#[aggregate(name = \"…\")]` on the impl block with its event methods"
 )]
 pub trait Aggregate: Stream + Clone + Send + Sync + 'static {
-    /// True if the state may depend on the metadata of events. A command then never starts from a state that
-    /// another one leaves before it is applied, since the position of its events is unknown.
+    /// True if the state may depend on the metadata of events. A command then never starts from the unapplied state of
+    /// an earlier command, since the position of those events is unknown.
     const USES_META: bool = true;
 
     /// How long after a stream [ends](crate::Loaded::end) or [begins again](crate::Loaded::begin_again) its earlier
@@ -35,7 +35,7 @@ pub trait Aggregate: Stream + Clone + Send + Sync + 'static {
     /// Passes each type of event that it folds to `visitor`, in the order in which [`fold`](Self::fold) tries
     /// them.
     ///
-    /// Tools check with it that a history can be read. They report an aggregate that names no event.
+    /// Tools use this to check that a history can be read. They report an aggregate that visits no event.
     fn visit_events(visitor: &mut impl EventVisitor) {
         let _ = visitor;
     }
@@ -51,6 +51,6 @@ pub trait Folds<E: Event>: Sized {
     /// Returns the state after `event`.
     ///
     /// # Errors
-    /// When the event cannot be the first of its stream, and is.
+    /// When the event is the first of its stream but cannot create the state.
     fn fold_event(state: Option<Self>, event: &E, meta: &EventMeta) -> Result<Self, FoldError>;
 }

@@ -10,7 +10,7 @@ use crate::{Fault, Wire};
 /// Rejections and faults convert with `?`.
 pub type Answer<R, E = NoError> = Result<R, Failure<E>>;
 
-/// Why there is no reply.
+/// The error of a call: a rejection or a fault.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Failure<E> {
     /// A rejection: the error of the domain. It is recorded, so that a retry gets it again.
@@ -120,8 +120,8 @@ pub trait DomainError: std::error::Error + Wire {
         RejectionKind::Conflict
     }
 
-    /// True for an error that does not depend on the state of the domain and may pass, such as an unreachable
-    /// dependency. It is not recorded, so that a retry runs the handler again.
+    /// True for a temporary error that does not depend on the state of the domain, such as an unreachable dependency.
+    /// It is not recorded, so that a retry runs the handler again.
     fn is_transient(&self) -> bool {
         false
     }

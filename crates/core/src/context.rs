@@ -20,7 +20,7 @@ pub struct Context {
     pub key: Option<Arc<str>>,
     /// How long the key is remembered, by default a day.
     pub key_retention: Option<Duration>,
-    /// The owner of the key, if that is not the principal. It is empty for a key of the program.
+    /// The owner of the key, if that is not the principal. Empty for a key that all callers share.
     #[doc(hidden)]
     pub key_owner: Option<Arc<str>>,
     /// The correlation id that the first caller has set.
@@ -38,12 +38,12 @@ pub struct Context {
     pub trace: Option<TraceContext>,
     /// How long the caller waits, by default 10 s.
     pub deadline: Option<Duration>,
-    /// The position that the caller has seen. No older state answers the call.
+    /// The position that the caller has seen. The call never reads an older state.
     pub after: Option<Position>,
 }
 
 impl Context {
-    /// The caller among whose idempotency keys the key of this call counts; none if all callers share them.
+    /// The caller that scopes the idempotency key of this call; none if all callers share the key.
     ///
     /// It is the principal, or the [`qualified_principal`](Self::qualified_principal) for a caller that a server has
     /// authenticated. A call that has inherited its principal has none.

@@ -254,7 +254,7 @@ impl<H: Subscriber> Call for DeliveryCall<'_, H> {
 /// Delivers a recorded event to `subscriber` inside `layers`. `context` is that of the event.
 ///
 /// # Errors
-/// The error of the subscriber, or that it panicked.
+/// The error of the subscriber, or an error for its panic.
 pub async fn deliver_recorded<'a, H: Subscriber, L: Layer>(
     subscriber: &'a H,
     layers: &'a L,

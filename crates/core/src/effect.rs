@@ -45,8 +45,7 @@ pub enum Condition {
         /// The offset of the views that the handler has read.
         after: Offset,
     },
-    /// This attempt wrote the last event of the stream. It was not applied yet when the handler read its
-    /// event.
+    /// This attempt wrote the last event of the stream. Used when the handler read that event before it was applied.
     WrittenBy {
         /// The stream.
         stream: StreamName,

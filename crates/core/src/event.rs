@@ -61,7 +61,7 @@ impl EventMeta {
         }
     }
 
-    /// The context of what this event causes, for the same caller and in the same trace.
+    /// The context for messages that this event causes, with the same caller and trace.
     pub fn context(&self) -> Context {
         Context {
             causation: Some(self.message_id),
@@ -144,7 +144,7 @@ impl FoldError {
         }
     }
 
-    /// The event can only be the first of its stream, and is not.
+    /// The event can only be the first of its stream, but occurs later.
     pub fn not_again(name: &str, meta: &EventMeta) -> Self {
         Self {
             event: name.to_owned(),

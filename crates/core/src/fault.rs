@@ -153,13 +153,13 @@ codes! {
     InDoubt = "in-doubt", Internal, Unknown;
     /// The command needs an engine version that a member of the cluster does not support yet.
     UpgradePending = "upgrade-pending", Unavailable, NotExecuted;
-    /// The deadline passed while the saga goes on.
+    /// The deadline passed while the saga was still running.
     SagaRunning = "saga-running", Deadline, Unknown;
     /// The saga was cancelled or reached its deadline. Its steps are compensated.
     SagaCancelled = "saga-cancelled", Mismatch, Unknown;
     /// The function of the saga returned a fault. Its steps are compensated.
     SagaFailed = "saga-failed", Mismatch, Unknown;
-    /// A step of a saga had no result within its time.
+    /// A step of a saga timed out.
     StepTimedOut = "step-timed-out", Deadline, Unknown;
     /// There is no such saga, send or schedule.
     NotFound = "not-found", Invalid, NotExecuted;
@@ -188,7 +188,7 @@ impl Fault {
         Self::new(FaultCode::Denied, message)
     }
 
-    /// The fault of a layer that finds the message invalid.
+    /// The fault of a layer that rejects an invalid message.
     #[cold]
     pub fn invalid(message: impl Into<String>) -> Self {
         Self::new(FaultCode::InvalidMessage, message)

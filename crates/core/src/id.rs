@@ -192,13 +192,13 @@ pub fn derive_uuid(incarnation: u64, id: MessageId, counter: u64, at: Timestamp)
     uuid::Builder::from_unix_timestamp_millis(at.as_millis(), &random).into_uuid()
 }
 
-/// Identifies a delivery. No effect has such an id, since no session has such a high number.
+/// Identifies a delivery. The top bit of the session is set, so the id never collides with that of an effect.
 pub(crate) fn delivery_id(subscriber: &str, offset: Offset, index: u32) -> MessageId {
     let hash = xxh3_64_with_seed(subscriber.as_bytes(), index.into());
     MessageId::new(SessionId(hash | 1 << 63), offset.0)
 }
 
-/// Hashes a payload, to detect another one under the same id (XXH3, 64 bits). Not collision-resistant against
+/// Hashes a payload, to detect a different payload under the same id (XXH3, 64 bits). Not collision-resistant against
 /// an attacker.
 pub fn payload_hash(payload: &[u8]) -> u64 {
     xxh3_64(payload)

@@ -28,7 +28,7 @@ pub trait Message: Wire {
     /// The format of the message, its reply and its error.
     type Format: Format;
 
-    /// Validates the fields that no handler could accept in any state, such as an empty name.
+    /// Validates the fields independently of any state, such as that a name is not empty.
     ///
     /// Called once per call, on the node that was called and before anything else. Invalid messages are not
     /// recorded. Rules that depend on state belong in the handler, which returns a rejection.
@@ -51,14 +51,14 @@ pub trait Request: Message {
     /// The rejection of the handler.
     type Error: DomainError;
 
-    /// The upcaster for a command that was stored with the version `schema`; none if that is no past schema.
+    /// The upcaster for a command that was stored with the version `schema`; none if that is not a past schema.
     fn past_command(schema: u32) -> Option<ReadPast<Self>> {
         let _ = schema;
         None
     }
 
-    /// The upcaster for a reply that a saga has recorded under the version `schema` of this command; none if the
-    /// reply had no other schema then.
+    /// The upcaster for a reply that a saga recorded under the version `schema` of this command; none if the reply's
+    /// schema has not changed since.
     fn past_reply(schema: u32) -> Option<ReadPast<Self::Reply>> {
         let _ = schema;
         None
@@ -97,7 +97,7 @@ pub enum ReadLevel {
     Linearizable,
 }
 
-/// Tells commands from queries at compile time.
+/// Distinguishes commands from queries at compile time.
 pub trait Kind: Send + Sync + 'static {
     /// The name of the kind in logs, metrics and errors.
     const WORD: &'static str;
@@ -132,7 +132,7 @@ pub trait Event: Message {
     /// The names under which such events may be recorded: the current one, and those of past schemas.
     const NAMES: &'static [&'static str] = &[Self::NAME];
 
-    /// The upcaster for events that were recorded as `name` with the version `schema`; none if that is no past
+    /// The upcaster for events that were recorded as `name` with the version `schema`; none if that is not a past
     /// schema of this event.
     fn past(name: &str, schema: u32) -> Option<ReadPast<Self>> {
         let (_, _) = (name, schema);

@@ -13,7 +13,7 @@ pub use self::cipher::{CipherError, Person, PersonCipher};
 pub use self::decryption::Decryption;
 use crate::{StreamKey, StreamName};
 
-/// The category of the records that have the keys of people, and of the events about them.
+/// The category of the records that hold people's keys, and of the events about people.
 const CATEGORY: &str = "catga.person";
 
 /// Data about a person, encrypted with a key of that person.
@@ -24,7 +24,8 @@ const CATEGORY: &str = "catga.person";
 /// An HTTP response has the decrypted value, and `null` for a person who was erased. In a type with `ToSchema` the
 /// field needs `#[schema(value_type = Option<T>)]`.
 ///
-/// The id of the person, the length of the data, and which data of one person are equal, are visible.
+/// Encryption does not hide the id of the person, the length of the data, or whether two values of one person are
+/// equal.
 pub struct Personal<T, F> {
     person: Arc<str>,
     encrypted: Bytes,

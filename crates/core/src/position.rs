@@ -27,7 +27,7 @@ impl fmt::Display for Offset {
     }
 }
 
-/// A position in the journal, such as that of an event or what a caller has seen.
+/// A position in the journal, such as that of an event, or the latest one that a caller has seen.
 ///
 /// Positions of different incarnations must not be compared. The incarnation changes when the journal may have
 /// lost effects: after a restore, and at each start of a journal in memory.

@@ -44,7 +44,7 @@ pub trait Projection: Default + Send + Sync + 'static {
 
     /// Passes each type of event that it folds to `visitor`.
     ///
-    /// Tools check with it that a history can be read. They report a projection that names no event.
+    /// Tools use this to check that a history can be read. They report a projection that visits no event.
     fn visit_events(visitor: &mut impl EventVisitor) {
         let _ = visitor;
     }

@@ -109,9 +109,9 @@ impl<F: Format> Saga<F> {
         Step::new(&self.link, request, |_| Ok(()))
     }
 
-    /// Waits for the next event `E` in the stream `key`. Events count from the begin of the saga, each once, so an
-    /// early one is not lost. The result is a fault after [`within`](Step::within), or if the stream has ended without
-    /// the event: `stream-ended`, or `forgotten` if the event may have been among the forgotten ones.
+    /// Waits for the next event `E` in the stream `key`. Each event since the saga began is delivered once, so an
+    /// early event is not lost. The result is a fault after [`within`](Step::within), or if the stream has ended
+    /// without the event: `stream-ended`, or `forgotten` if the event may have been forgotten.
     ///
     /// ```
     /// # use catga::prelude::*;
@@ -129,7 +129,7 @@ impl<F: Format> Saga<F> {
 
     /// Ends this run and begins another one of the same saga with the input `command`. The future never completes.
     ///
-    /// What has succeeded stays, and [`next`](Self::next) continues after the events that this run has got.
+    /// Completed steps are kept, and [`next`](Self::next) continues after the events that this run has received.
     ///
     /// ```
     /// # use catga::prelude::*;
@@ -185,8 +185,8 @@ impl<F: Format> Saga<F> {
         self.link.lock().mark(request);
     }
 
-    /// An id that follows from the saga's key, the number of its run and `name`. It is the same in every attempt, on
-    /// every node and in every release. It is no secret.
+    /// An id derived from the saga's key, the number of its run and `name`. It is the same in every attempt, on every
+    /// node and in every release. It is not secret.
     ///
     /// ```
     /// # fn example(saga: &catga::Saga, line: u32) {
@@ -201,7 +201,7 @@ impl<F: Format> Saga<F> {
         uuid::Builder::from_custom_bytes(hash.to_be_bytes()).into_uuid().into()
     }
 
-    /// The wall time of the latest result, or that of the begin.
+    /// The wall time of the latest result, or of the start of the run.
     pub fn now(&self) -> Timestamp {
         self.link.lock().now
     }

@@ -71,7 +71,7 @@ impl StreamName {
 /// The most bytes of the name of a send or of a step.
 const NAME_BYTES_MAX: usize = 512;
 
-/// Joins the parts of the name of a send or of a step, as those of a stream are joined.
+/// Joins and escapes the parts of a send's or a step's name, like those of a stream name. Checks the length.
 pub(crate) fn checked_name(name: &(impl StreamKey + ?Sized)) -> Result<String, String> {
     let (mut joined, mut separator) = (String::new(), "");
     name.parts(&mut |part| {

@@ -55,7 +55,7 @@ pub trait TableProjection: 'static {
     /// When the event cannot be decoded. The table then stops at its position.
     fn fold(event: &RecordedEvent) -> Result<Rows, FoldError>;
 
-    /// Passes each type of event that it folds to `visitor`, with which tools check that a history can be read.
+    /// Passes each type of event that it folds to `visitor`. Tools use this to check that a history can be read.
     fn visit_events(visitor: &mut impl EventVisitor) {
         let _ = visitor;
     }
@@ -81,7 +81,7 @@ pub trait TableProjection: 'static {
 /// ```
 pub struct Table<T> {
     reader: Arc<dyn ReadTable>,
-    /// It can be read after it has stopped, too.
+    /// True if queries are allowed after the table has stopped.
     is_read_stopped: bool,
     projection: PhantomData<fn() -> T>,
 }
@@ -110,8 +110,8 @@ impl<T: TableProjection> Table<T> {
     /// The same table, which can be read after it has [stopped](Self::stopped) too. Its rows then lack the event
     /// that stopped it, and all later ones.
     ///
-    /// This is for queries whose old rows are better than none. A command that decides on them may decide wrongly:
-    /// `Tx::require` does not cover what they lack.
+    /// Use it for queries where stale rows are better than none. A command must not rely on such rows: `Tx::require`
+    /// does not cover the missing events.
     ///
     /// ```
     /// # use catga_core::{Fault, Table, TableProjection};
@@ -135,8 +135,8 @@ impl<T: TableProjection> Table<T> {
     /// The rows are at least as new as the position that the caller of the service has seen.
     ///
     /// # Errors
-    /// When the query is invalid, a row is no `R`, the result is too large, or the node is too busy. When the table
-    /// has [stopped](Self::stopped), unless it is read [even then](Self::even_if_stopped).
+    /// When the query is invalid, a row cannot be read as an `R`, the result is too large, or the node is too busy.
+    /// When the table has [stopped](Self::stopped), unless it is read [even then](Self::even_if_stopped).
     ///
     /// # Cancel safety
     /// Dropping the future ends the query.

@@ -66,7 +66,7 @@ pub struct Staged {
     /// The streams that it ends or begins again.
     pub boundaries: Vec<StagedBoundary>,
     open: Vec<OpenStream>,
-    /// The first error of a method that returns none.
+    /// The first fault of a method that returns no `Result`.
     error: Option<Fault>,
 }
 
@@ -74,9 +74,9 @@ pub struct Staged {
 #[derive(Debug)]
 struct OpenStream {
     name: StreamName,
-    /// With the events of the transaction.
+    /// The version, including the events of the transaction.
     version: u64,
-    /// The last state that an aggregate had after one of these events.
+    /// The last state that an aggregate staged for the stream.
     state: Option<AggregateState>,
 }
 
@@ -141,7 +141,7 @@ impl Tx {
 
     /// Records `event` as the first of a new stream and returns the aggregate.
     ///
-    /// The effect conflicts if the stream exists. To continue in one, [`load`](Self::load) or
+    /// The effect conflicts if the stream exists. To continue an existing stream, [`load`](Self::load) or
     /// [`open`](Self::open) it and emit there.
     ///
     /// # Errors
@@ -252,13 +252,13 @@ impl Tx {
     /// Ends the transaction; called by the runtime.
     ///
     /// # Errors
-    /// The first fault of a method that returns none, such as `emit`.
+    /// The first fault of a method that returns no `Result`, such as `emit`.
     pub fn finish(self) -> Result<Staged, Fault> {
         let mut staged = std::mem::take(&mut *self.shared.staged());
         if let Some(fault) = staged.error.take() {
             return Err(fault);
         }
-        // A state lacks the events that were emitted by another handle of the stream.
+        // Drop a state that lacks events emitted through another handle of the stream.
         let known = |open: OpenStream| {
             let state = open.state.filter(|state| state.version == open.version)?;
             Some((open.name, state))
@@ -296,7 +296,7 @@ impl TxState {
         }
     }
 
-    /// An event of this transaction for a fold. Its position is not known yet.
+    /// Converts a staged event so that it can be folded. Its position is not known yet.
     fn as_recorded(&self, event: &NewEvent, version: u64) -> RecordedEvent {
         RecordedEvent {
             name: event.name.as_ref().into(),
@@ -386,7 +386,8 @@ pub fn new_event<E: Event>(event: &E) -> Result<(NewEvent, E), Fault> {
     Ok((recorded, read.value))
 }
 
-/// Most transactions have one event and one condition, and both are large. A vector would allocate four.
+/// Pushes, but reserves only one slot at first instead of four: most transactions have one event and one condition,
+/// and both are large.
 fn push<T>(list: &mut Vec<T>, item: T) {
     if list.is_empty() {
         list.reserve_exact(1);

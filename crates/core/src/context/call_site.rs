@@ -1,4 +1,4 @@
-//! What this thread is polling, for the guard around calls of other systems.
+//! Tracks which kind of code this thread is polling, for the guard around calls to external systems.
 
 use std::cell::Cell;
 use std::pin::Pin;
@@ -45,7 +45,7 @@ impl CallSite {
         CallSiteScope { state: State::at(self), future }
     }
 
-    /// If the current attempt fails, it does not count, and the next one begins after `wait`.
+    /// Postpones the current attempt: if it fails, it is not counted, and the next attempt begins after `wait`.
     pub fn postpone(wait: Duration) {
         let ms = u32::try_from(wait.as_nanos().div_ceil(1_000_000)).unwrap_or(u32::MAX).max(1);
         Self::change_attempt(|state| state.postponed_ms = state.postponed_ms.max(ms));

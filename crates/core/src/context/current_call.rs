@@ -42,7 +42,7 @@ impl CurrentCall {
         Self(Some(Arc::new(Inherited { context, remaining: None })))
     }
 
-    /// The call with `context`, whose deadline is `remaining` away.
+    /// The call with `context`. `remaining` returns the time until its deadline.
     pub fn with_deadline(
         context: &Context,
         remaining: impl Fn() -> Duration + Send + Sync + 'static,
@@ -116,7 +116,7 @@ fn inheritable(context: &Context) -> Context {
         principal: context.principal.clone(),
         tenant: context.tenant.clone(),
         grants: context.grants.clone(),
-        // A key that a handler gives belongs to the program, and must mean one command for all callers.
+        // A key that a handler sets is shared by all callers: it must identify the same command for each.
         key_owner: context.principal.as_ref().map(|_| Arc::default()),
         correlation: context.correlation.clone(),
         trace: context.trace,
@@ -151,8 +151,8 @@ impl Context {
         })
     }
 
-    /// Fills what this context does not set from the [current](Self::current) one. A context with a principal of
-    /// its own gets neither the tenant nor the grants of the current caller.
+    /// Fills the unset fields from the [current](Self::current) context. A context with its own principal inherits
+    /// neither the tenant nor the grants.
     pub fn inherit(&mut self) {
         if !CurrentCall::is_set() {
             return;

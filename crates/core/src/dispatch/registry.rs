@@ -116,7 +116,7 @@ impl Registry {
     /// Delivers an ephemeral event to each of its subscribers, in the order in which they were added.
     ///
     /// # Errors
-    /// The errors of all subscribers that failed. The others have got the event.
+    /// The errors of all subscribers that failed. The other subscribers have received the event.
     pub async fn publish<E: Event>(&self, event: &E) -> Result<(), Vec<SubscriberError>> {
         let Some(subscribers) = self.events.get::<E, Subscribers<E>>() else {
             return Ok(());

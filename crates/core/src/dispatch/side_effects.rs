@@ -1,5 +1,5 @@
-//! Notices when a command without a [`Tx`](crate::Tx) has had a side effect, so that its fault does not say
-//! "not executed".
+//! Tracks the side effects of a command without a [`Tx`](crate::Tx), so that a later fault does not report "not
+//! executed".
 
 use std::any::TypeId;
 use std::cell::Cell;
@@ -10,7 +10,7 @@ use std::task::{Context, Poll};
 use crate::{Answer, CommandKind, Failure, Fault, FaultCode, Outcome, Request};
 
 thread_local! {
-    /// The side effects on this thread that may have happened. Those of a handler are the changes during its polls.
+    /// Counts the possible side effects on this thread. A handler's share is the change during its polls.
     static COUNT: Cell<i32> = const { Cell::new(0) };
 }
 
@@ -78,7 +78,8 @@ impl<F: Future<Output = Answer<M::Reply, M::Error>>, M: Request> Future for Trac
     }
 }
 
-/// Other faults, such as `denied`, are the handler's own answer, and no client retries them.
+/// Marks the outcome of a retryable or internal fault as unknown. Other faults, such as `denied`, are the handler's
+/// own answer, and clients do not retry them.
 #[cold]
 fn put_in_doubt(fault: &mut Fault) {
     if fault.is_retryable() || fault.code() == FaultCode::Internal {

@@ -2,13 +2,13 @@
 
 use crate::{Aggregate, Fault, FaultCode, FoldError, NewEvent, RecordedEvent, StreamName, Tag};
 
-/// What an event does to its stream besides changing the state. The events before it may be forgotten.
+/// Marks an event that ends its stream or begins it again. The events before it may be forgotten.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Boundary {
-    /// It is the last event: [`Loaded::end`](crate::Loaded::end).
+    /// The last event of its stream: [`Loaded::end`](crate::Loaded::end).
     End,
-    /// It has the whole state: [`Loaded::begin_again`](crate::Loaded::begin_again).
+    /// The event carries the whole state: [`Loaded::begin_again`](crate::Loaded::begin_again).
     BeginAgain,
 }
 

@@ -13,7 +13,7 @@ pub struct EventFile<D: Default> {
     pub event: String,
     /// The schema version of the payloads.
     pub version: u32,
-    /// The fields that no type reads any more, on purpose.
+    /// The fields that the event's type intentionally no longer reads.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unread: Vec<String>,
     /// One sample for each form that the events had in this version.
@@ -24,7 +24,7 @@ pub struct EventFile<D: Default> {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct EventSample<D: Default> {
-    /// The decoded payload, for people. It is never read.
+    /// The decoded payload, for human readers only.
     #[serde(default)]
     pub decoded: D,
     /// The payload as it was recorded, in hexadecimal digits.

@@ -8,7 +8,7 @@ use crate::format::encoded::with_buffer;
 use crate::format::value_hash::{changed_field, value_hash};
 use crate::{DecodeError, EncodeError, Fault, FaultCode, Format};
 
-/// A value in its encoded form, and as it is decoded from that.
+/// An encoded value, and the result of decoding it again.
 #[derive(Clone, Debug)]
 pub struct ReadBack<T> {
     /// The encoded value.
@@ -124,7 +124,7 @@ impl ReadBackError {
     }
 }
 
-/// The text follows the name of the value.
+/// Completes a sentence that begins with the name of the value.
 impl fmt::Display for ReadBackError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

@@ -37,7 +37,7 @@ pub fn has_unordered_data<T: Serialize + ?Sized>(value: &T) -> bool {
     hash(value, Some(&inspection)).is_err() || inspection.has_unordered_data.get()
 }
 
-/// What the serializer notes of a value besides its hash.
+/// The details that the serializer collects besides the hash.
 #[derive(Default)]
 struct Inspection {
     has_unordered_data: Cell<bool>,

@@ -80,7 +80,7 @@ pub const fn check_shapes(name: &str, version: u32, shapes: &[(&str, u32)]) {
 /// compile time.
 ///
 /// # Panics
-/// When a schema has another name, or a version that is not lower or that another one has.
+/// When a schema has another name than the command, or its version is a duplicate or not lower than `version`.
 #[track_caller]
 pub const fn check_command_shapes(name: &str, version: u32, shapes: &[(&str, u32)]) {
     let mut at = 0;
@@ -126,7 +126,7 @@ pub const fn count_names(lists: &[&[&'static str]]) -> usize {
     count
 }
 
-/// Joins the names in `lists`, which are `COUNT`.
+/// Concatenates the names in `lists`. `COUNT` is their total number.
 pub const fn join_names<const COUNT: usize>(lists: &[&[&'static str]]) -> [&'static str; COUNT] {
     let mut names = [""; COUNT];
     let (mut next, mut list) = (0, 0);

@@ -12,9 +12,9 @@ use crate::{Fault, FaultCode, Format, Wire};
 /// Encrypts personal data. Each person has a key, which is stored encrypted with a root key.
 ///
 /// # Contract
-/// 1. The same text of the same person is encrypted to the same bytes.
-/// 2. What was encrypted for one person is not decrypted for another one.
-/// 3. No error contains a key or a text.
+/// 1. Encryption is deterministic for the same text and person.
+/// 2. Data encrypted for one person cannot be decrypted for another.
+/// 3. No error contains a key or a plaintext.
 pub trait PersonCipher: fmt::Debug + Send + Sync + 'static {
     /// Creates the key of `person` and returns it encrypted with the current root key.
     ///
@@ -22,7 +22,7 @@ pub trait PersonCipher: fmt::Debug + Send + Sync + 'static {
     /// When the machine has no random numbers.
     fn create_key(&self, person: &str) -> Result<Bytes, CipherError>;
 
-    /// Encrypts the key of `person` with the current root key; none if it has that already.
+    /// Re-encrypts the key of `person` with the current root key; none if it already uses that root key.
     ///
     /// # Errors
     /// When the root key of `key` is missing, or `key` is corrupt.
@@ -98,7 +98,7 @@ impl Person {
     /// When it cannot be encoded, or this node lacks the root key.
     pub fn encrypt<T: Wire, F: Format>(&self, value: &T) -> Result<Personal<T, F>, Fault> {
         let encrypted = with_buffer(|buffer| {
-            // The error of the format may have a part of the value, and errors are logged and stored.
+            // The format's error may contain part of the value, and errors are logged and stored.
             F::encode(value, buffer).map_err(|_| {
                 Fault::internal(format!(
                     "cannot encode a `{}`, which is personal",

@@ -37,7 +37,7 @@ impl Decryption {
         write()
     }
 
-    /// Removes and returns the people whose data was met, and who are not known yet.
+    /// Takes the ids of the people whose data was serialized, but who have not been added yet.
     pub fn missing(&mut self) -> BTreeSet<Arc<str>> {
         std::mem::take(&mut self.missing)
     }

@@ -1,5 +1,5 @@
-//! The encrypted form: the id of the person and the bytes, which are hexadecimal in formats for people. In SQL it is one
-//! text, `encrypted BYTES PERSON`.
+//! The encrypted form: the id of the person and the bytes, which are hexadecimal in human-readable formats. In SQL it
+//! is one text, `encrypted BYTES PERSON`.
 
 use std::fmt;
 use std::marker::PhantomData;
@@ -49,7 +49,7 @@ impl<'de, T, F> Deserialize<'de> for Personal<T, F> {
                 Ok(Personal { person: person.into(), encrypted: encrypted.0, of: PhantomData })
             }
 
-            /// From a table.
+            /// Parses the SQL form.
             fn visit_str<E: de::Error>(self, text: &str) -> Result<Self::Value, E> {
                 let parts = text.strip_prefix(PREFIX).and_then(|text| text.split_once(' '));
                 let (encrypted, person) =

@@ -40,14 +40,14 @@ impl<'s> ExternalCall<'s> {
         state.is_in_call = false;
         if let Poll::Ready(result) = polled {
             state.open.entry(id).or_default().is_calling = false;
-            // A wake-up that a replay lacks would change the order within a `FuturesUnordered`.
+            // A replay would not have this wake-up, so it would poll a `FuturesUnordered` in another order.
             state.woken.retain(|woken| *woken != id);
             state.ended_calls.push_back((id, result));
         }
     }
 }
 
-/// Wakes a call through the driver, which so tells it from a future that is no step.
+/// Wakes a call through the driver, so that the driver can distinguish it from a future that is not a step.
 struct CallWaker {
     link: Weak<Link>,
     id: RequestId,

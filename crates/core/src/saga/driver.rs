@@ -11,7 +11,7 @@ use crate::{CatchPanic, CurrentCall, StreamName, Timestamp};
 /// How often a function may wake itself between two results. Combinators do so a few times.
 const POLLS_MAX: usize = 100_000;
 
-/// The answer of a function, or the rule that it has broken.
+/// The answer of a saga function, or a description of the rule that it violated.
 pub type FunctionEnd = Result<StepResult, String>;
 
 /// Polls the function of a saga. The function proceeds only by the results that its owner delivers, so the same
@@ -52,7 +52,7 @@ impl Driver {
         Self { waker: Arc::clone(&link).into(), link, function, call, end: None }
     }
 
-    /// Polls the function until it waits for a result or a call. Returns its end once it has one.
+    /// Polls the function until it waits for a result or a call. Returns its outcome once it has ended.
     pub fn poll(&mut self) -> Option<&FunctionEnd> {
         if self.end.is_none() {
             self.wake_steps();
@@ -91,7 +91,7 @@ impl Driver {
         self.take_boxed_requests().map(|(id, request)| (id, *request))
     }
 
-    /// As [`take_requests`](Self::take_requests), for an owner that stores them: a request is large.
+    /// Like [`take_requests`](Self::take_requests), but boxed for storage, since a request is large.
     pub fn take_boxed_requests(
         &mut self,
     ) -> impl Iterator<Item = (RequestId, Box<StepRequest>)> + use<> {
@@ -110,12 +110,12 @@ impl Driver {
         std::mem::take(&mut self.link.lock().dropped)
     }
 
-    /// Takes the oldest attempt at a call that has ended. The function has not seen its result.
+    /// Takes the oldest finished attempt at a call. The function has not seen its result.
     pub fn take_ended_call(&mut self) -> Option<(RequestId, Result<StepResult, AttemptError>)> {
         self.link.lock().ended_calls.pop_front()
     }
 
-    /// Gives a step the result that was recorded `at` a time.
+    /// Delivers a step's result, which was recorded at the time `at`.
     pub fn deliver(&mut self, id: RequestId, result: StepResult, at: Timestamp) {
         let mut state = self.link.lock();
         state.change(id, |step| (step.result, step.is_calling) = (Some(result), false));
@@ -137,7 +137,8 @@ impl Driver {
         }
     }
 
-    /// Wakes a step to learn whether the function awaits it. It may only hold it, as the loser of a `select`.
+    /// Wakes a step, and returns whether the function awaits it. The function may merely hold the step, such as the
+    /// loser of a `select`.
     pub fn probe(&mut self, id: RequestId) -> bool {
         self.link.lock().change(id, |_| ());
         self.poll();
@@ -155,14 +156,14 @@ impl Driver {
         state.is_driving = true;
         let mut woken =
             state.woken.drain(..).filter_map(|id| state.open.get_mut(&id)?.waker.take());
-        // Mostly there is one, which needs no allocation.
+        // Usually only one step is woken, which needs no allocation.
         let (first, others) = (woken.next(), woken.collect::<Vec<_>>());
         drop(guard);
         first.into_iter().chain(others).for_each(Waker::wake);
     }
 }
 
-/// Calls `poll` as long as the function is woken. Returns its end, if it has one, and the lock.
+/// Calls `poll` as long as the function is woken. Returns its outcome, if it has ended, and the lock guard.
 fn poll_function(
     link: &Link,
     mut poll: impl FnMut() -> Poll<FunctionEnd>,

@@ -8,7 +8,7 @@ use crate::{Context, StreamName, Timestamp};
 /// The most ids that are noted between two results.
 const IDS_MAX: usize = 256;
 
-/// What a function knows about its saga.
+/// The identity and the context of one run of a saga.
 #[derive(Clone, Debug)]
 pub struct SagaInfo {
     /// The stream of the saga.
@@ -33,7 +33,7 @@ pub(super) struct Link {
 pub(super) struct LinkState {
     pub(super) now: Timestamp,
     next_id: usize,
-    /// The requests that the runtime has not taken yet, in order. None for one whose step was dropped.
+    /// The requests that the runtime has not taken yet, in order. None if the step was dropped.
     pub(super) requests: Vec<(RequestId, Option<Box<StepRequest>>)>,
     /// The full names of the ids that the function has asked for outside of calls, until the runtime takes them.
     pub(super) ids: Vec<StreamName>,
@@ -41,7 +41,7 @@ pub(super) struct LinkState {
     pub(super) open: BTreeMap<RequestId, OpenStep>,
     /// The steps that were dropped after the runtime had taken their requests.
     pub(super) dropped: Vec<RequestId>,
-    /// What the next `keep` covers.
+    /// The requests that the next `keep` covers.
     pub(super) succeeded: Vec<RequestId>,
     pub(super) ended_calls: VecDeque<(RequestId, Result<StepResult, AttemptError>)>,
     /// The steps to poll.
@@ -65,7 +65,7 @@ pub(super) struct OpenStep {
     pub(super) result: Option<StepResult>,
     /// The number of attempts at the call that the runtime has started.
     pub(super) attempts: u32,
-    /// True while the last of them may run.
+    /// True while the latest attempt may run.
     pub(super) is_calling: bool,
 }
 
@@ -98,7 +98,7 @@ impl Wake for Link {
             state.is_function_woken = true;
         } else {
             drop(state);
-            // Only the driver wakes steps, so another future has the waker.
+            // Only the driver wakes steps, so this wake-up comes from a future that is not a step.
             self.wake_owner(LinkState::awaits_no_step);
         }
     }
@@ -138,7 +138,7 @@ impl LinkState {
         }
     }
 
-    /// Notes the name of an id. A call is left out, since a replay does not run it.
+    /// Records the name of an id. Ids requested inside a call are skipped, since a replay does not run calls.
     pub(super) fn note_id(&mut self, name: StreamName) {
         if !self.is_in_call && self.ids.len() < IDS_MAX {
             self.ids.push(name);

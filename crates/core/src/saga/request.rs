@@ -91,7 +91,7 @@ impl StepRequest {
         Self::new(Action::Event(matcher), E::NAME, digest)
     }
 
-    /// What messages call the step.
+    /// The name of the step in errors and logs.
     pub fn label(&self) -> &str {
         self.name.as_deref().unwrap_or(self.operation)
     }

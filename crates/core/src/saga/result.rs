@@ -27,7 +27,7 @@ pub enum AttemptError {
     Transient(String),
     /// Another system cannot be called now. The attempt does not count.
     Postponed {
-        /// Why.
+        /// The error of the attempt.
         error: String,
         /// The time until the next attempt.
         wait: Duration,
@@ -56,7 +56,7 @@ impl StepResult {
     /// Runs one attempt at a send or a step, and encodes its answer.
     ///
     /// # Errors
-    /// As for [`of_attempt`](Self::of_attempt), or that the attempt is postponed.
+    /// As for [`of_attempt`](Self::of_attempt), or when the attempt is postponed.
     pub async fn attempt<F: Format, T: Wire, E: DomainError>(
         answer: impl Future<Output = Answer<T, E>>,
     ) -> Result<Self, AttemptError> {

@@ -32,12 +32,12 @@ pub struct Step<'s, T> {
     decode: fn(StepResult) -> Result<T, String>,
 }
 
-/// What does not depend on the type of the result, so that it is compiled once.
+/// The part of a step that is independent of the result type, so that it is compiled once.
 struct UntypedStep<'s> {
     link: &'s Arc<Link>,
     /// Some until the first poll.
     request: Option<Result<Box<StepRequest>, String>>,
-    /// Some from then until the step completes.
+    /// Some from the first poll until the step completes.
     id: Option<RequestId>,
     label: String,
     call: Option<ExternalCall<'s>>,
@@ -58,8 +58,8 @@ impl<'s, T> Step<'s, T> {
         self
     }
 
-    /// Finds the recorded result by `name` and not by the input, which a later release may then change. Each step of
-    /// a run needs another name.
+    /// Matches the recorded result by `name` instead of the input, so that a later release may change the input. Names
+    /// must be unique within a run.
     pub fn named(self, name: &(impl StreamKey + ?Sized)) -> Self {
         self.change(|request| checked_name(name).map(|name| request.name = Some(name)))
     }
@@ -94,7 +94,8 @@ impl<'s, T> Step<'s, T> {
 }
 
 impl<T, E> Step<'_, Result<T, E>> {
-    /// Ends the step with the fault `step-timed-out` if it has no result after `duration`, with all its attempts.
+    /// Ends the step with the fault `step-timed-out` if it has no result after `duration`, counted across all
+    /// attempts.
     pub fn within(self, duration: Duration) -> Self {
         let due = Due::After(duration).checked(self.untyped.link.info.began);
         self.change(|request| due.map(|_| request.within = Some(duration)))

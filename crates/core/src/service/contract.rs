@@ -19,7 +19,7 @@ pub trait Contract: 'static {
     fn messages(list: &mut ContractList);
 }
 
-/// The contract contains the message `M`.
+/// Marks a contract that contains the message `M`.
 #[diagnostic::on_unimplemented(
     message = "`{M}` is outside the contract `{Self}`",
     label = "no message of this contract",

@@ -63,7 +63,7 @@ pub trait Settled: Send {
     /// Success, rejection or fault.
     fn class(&self) -> Class<'_>;
 
-    /// The result of a call that a layer fails.
+    /// Creates the result with which a layer fails a call.
     fn fault(fault: Fault) -> Self;
 }
 
@@ -139,7 +139,7 @@ impl<Outer: Layer, Inner: Layer> Layer for Stack<Outer, Inner> {
     }
 }
 
-/// A call before its inner layers.
+/// Wraps a call, so that `proceed` enters the inner layer.
 struct InnerCall<'a, Inner, C> {
     inner: &'a Inner,
     call: C,

@@ -28,7 +28,7 @@ use crate::{Event, EventMeta, Scope};
 /// The records and streams of subscribers have the reserved category `catga.subscriber`.
 ///
 /// An event whose delivery fails too often becomes a dead letter, in one effect with the move of the cursor.
-/// [`ON_FAILURE`](Self::ON_FAILURE) decides about the events behind it.
+/// [`ON_FAILURE`](Self::ON_FAILURE) decides what happens to later events.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` is not a subscriber",
     note = "put `#[subscriber(name = \"…\", …)]` on a method of a `#[service]` block, or implement \
@@ -46,8 +46,8 @@ pub trait Subscriber: Send + Sync + 'static {
     const EACH: Each = Each::Node;
     /// Where a new subscriber begins.
     const FROM: StartFrom = StartFrom::Now;
-    /// What happens to the events behind a dead letter, with [`Each::Cluster`]. With [`Each::Node`] the
-    /// subscriber pauses instead.
+    /// What happens to the events after a dead letter, with [`Each::Cluster`]. With [`Each::Node`] the subscriber
+    /// pauses instead.
     const ON_FAILURE: OnFailure = OnFailure::Park;
 
     /// Processes one event. After an error it is delivered again.
@@ -78,11 +78,11 @@ pub enum StartFrom {
     Start,
 }
 
-/// What happens to the events behind a dead letter.
+/// What happens to the events after a dead letter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum OnFailure {
-    /// Events of the same stream wait until it is retried with success or discarded. Events of other streams
-    /// are delivered.
+    /// Events of the same stream wait until the dead letter is retried successfully or discarded. Events of other
+    /// streams are delivered.
     Park,
     /// All events are delivered, which breaks the order within the stream.
     Pass,

@@ -21,7 +21,7 @@ pub struct TableHarness<'a> {
     pub backend: &'a dyn TableBackend,
     /// The directory for files, if it has some.
     pub dir: Option<PathBuf>,
-    /// True if a table that is opened twice is the same. Not so in memory.
+    /// True if opening a table twice gives the same data. False for in-memory databases.
     pub is_shared: bool,
 }
 
@@ -49,7 +49,7 @@ async fn table_1_rows_and_position_are_one_transaction(harness: &TableHarness<'_
     write(&*store, 0, 5, &sold("tea")).await.expect("written");
     store.begin(Offset(5), Offset(9)).await.expect("begun");
     store.run(sold("milk").statements()).await.expect("run");
-    // It was not committed, and is replaced.
+    // `begin` discards the uncommitted transaction.
     write(&*store, 5, 7, &sold("rice")).await.expect("written");
     assert_eq!((skus(&*store).await, position(&*store).await), (texts(&["rice", "tea"]), 7));
 }

@@ -26,7 +26,7 @@ impl RowSet {
     pub const ROWS_MAX: usize = 10_000;
     /// The most bytes of a result: 16 MiB.
     pub const BYTES_MAX: usize = 16 << 20;
-    /// What a value takes beside its text.
+    /// The size of a value without its heap data.
     const VALUE_BYTES: usize = size_of::<SqlValue>();
 
     /// An empty result with these columns.
@@ -37,7 +37,7 @@ impl RowSet {
     /// Adds a row, which has a value for each column.
     ///
     /// # Errors
-    /// The limit, if the result would exceed it.
+    /// The limit as text, if the result would exceed it.
     pub fn push(&mut self, row: impl IntoIterator<Item = SqlValue>) -> Result<(), String> {
         if self.len() == Self::ROWS_MAX {
             return Err(format!("{} rows", Self::ROWS_MAX));
@@ -70,7 +70,7 @@ impl RowSet {
     /// Reads each row as an `R`.
     ///
     /// # Errors
-    /// The first row that is none, with its column.
+    /// When a row cannot be read as an `R`. The error names the first such row and its column.
     pub fn read<R: DeserializeOwned>(&self) -> Result<Vec<R>, ReadRowError> {
         let rows = self.values.chunks(self.columns.len().max(1)).zip(1..);
         rows.map(|(values, number)| {

@@ -76,7 +76,7 @@ impl FromIterator<Self> for Rows {
     }
 }
 
-/// One line for each statement, with its values behind it.
+/// One line for each statement, followed by its values.
 impl fmt::Display for Rows {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (i, statement) in self.0.iter().enumerate() {

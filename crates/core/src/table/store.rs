@@ -60,8 +60,8 @@ pub trait TableStore: fmt::Debug + Send + Sync + 'static {
     /// Commits the transaction.
     ///
     /// # Errors
-    /// When it cannot be stored. Nothing of it is then, unless the connection to the database was lost during the
-    /// call: [`position`](Self::position) tells later.
+    /// When the commit fails. Nothing is stored then, unless the connection was lost during the call: check
+    /// [`position`](Self::position) later.
     fn commit(&self) -> TableFuture<'_, Result<(), TableError>>;
 
     /// Makes all committed transactions survive a power failure. It may run beside a transaction. A node calls it
@@ -75,7 +75,7 @@ pub trait TableStore: fmt::Debug + Send + Sync + 'static {
         Box::pin(std::future::ready(Ok(())))
     }
 
-    /// Returns the rows of `query`, which ends early with any result once it is `cancelled`.
+    /// Returns the rows of `query`. Once `cancelled`, it ends early with an unspecified result.
     ///
     /// # Errors
     /// [`Statement`](TableError::Statement) if it is invalid, [`TooLarge`](TableError::TooLarge) if its result
@@ -87,10 +87,10 @@ pub trait TableStore: fmt::Debug + Send + Sync + 'static {
     ) -> TableFuture<'a, Result<RowSet, TableError>>;
 }
 
-/// What a table is, and where it belongs.
+/// The identity, the schema and the location of a table.
 ///
-/// Another version and another incarnation of the journal have places of their own, which are filled beside the
-/// old ones.
+/// Each version of a table and each incarnation of the journal has its own place, which is filled alongside the old
+/// ones.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct TablePlace {
@@ -102,7 +102,7 @@ pub struct TablePlace {
     pub incarnation: u64,
     /// The statements that create it.
     pub schema: &'static str,
-    /// The directory for its file. None if the journal is in memory, which loses the table with it.
+    /// The directory for its file. None if the journal is in memory; the table is then lost with the journal.
     pub dir: Option<PathBuf>,
     /// The wall-clock time in milliseconds since the Unix epoch.
     pub now_ms: u64,
@@ -147,14 +147,14 @@ impl TableQuery {
     }
 }
 
-/// Tells a running query that its caller has gone.
+/// Signals to a running query that its caller has cancelled it.
 #[derive(Clone, Debug, Default)]
 pub struct Cancelled(Arc<Cancellation>);
 
 #[derive(Debug, Default)]
 struct Cancellation {
     is_cancelled: AtomicBool,
-    /// The task that waits for it.
+    /// The waker of the task that waits for the cancellation.
     waker: Mutex<Option<Waker>>,
 }
 
@@ -179,7 +179,7 @@ impl Cancelled {
     /// Cancel safe.
     pub async fn wait(&self) {
         poll_fn(|cx| {
-            // Stored before the look, so that no call in between is missed.
+            // Store the waker before the check, so that a concurrent `cancel` is not missed.
             *self.waker() = Some(cx.waker().clone());
             if self.is_cancelled() { Poll::Ready(()) } else { Poll::Pending }
         })

@@ -31,8 +31,8 @@ pub enum SqlValue {
 /// Can be a value of a statement or a query: a number, text, bytes, a `bool`, a `Uuid`, a [`Timestamp`], a type
 /// with `#[derive(Id)]`, [`Personal`](crate::Personal) data, which stays encrypted, or an `Option` of them.
 ///
-/// A `u64` and a `usize` are none, since the largest number of SQL is that of an `i64`. An event with a larger one
-/// would stop the table on all nodes:
+/// `u64` and `usize` do not implement it, since SQL integers end at `i64::MAX`. An event with a larger number would
+/// stop the table on all nodes:
 ///
 /// ```compile_fail
 /// # use catga_core::rows;
@@ -40,7 +40,7 @@ pub enum SqlValue {
 /// rows!("insert into sales values ($1)", cents);
 /// ```
 ///
-/// So an amount is an `i64` or a `u32` in its event. A number that names something can be text:
+/// Use an `i64` or a `u32` for amounts in events. A numeric identifier can be stored as text:
 ///
 /// ```
 /// # use catga_core::rows;
@@ -90,7 +90,7 @@ values! {
     bytes::Bytes: value => SqlValue::Blob(value.to_vec());
     Uuid: value => SqlValue::Uuid(*value);
     Timestamp: value => SqlValue::Timestamp(*value);
-    // The number of an entry in the log, which counts no further.
+    // Offsets count effects, so they never reach `i64::MAX`.
     Offset: value => SqlValue::Integer(value.0.try_into().unwrap_or(i64::MAX));
     Position: value => SqlValue::Text(value.to_string());
     MessageId: value => SqlValue::Text(value.to_string());
@@ -134,7 +134,7 @@ impl<T: ToSqlValue + ToOwned + ?Sized> ToSqlValue for Cow<'_, T> {
     }
 }
 
-/// As in a statement.
+/// Formats the value as an SQL literal.
 impl fmt::Display for SqlValue {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

@@ -10,7 +10,7 @@ use crate::{Aggregate, Boundary, Fault, Folds, StreamEvent, StreamName};
 pub struct StagedBoundary {
     /// The stream.
     pub stream: StreamName,
-    /// What the event does.
+    /// Whether the event ends the stream or begins it again.
     pub boundary: Boundary,
     /// The version of the event.
     pub version: u64,
@@ -57,7 +57,7 @@ impl<A: Aggregate> Loaded<A> {
     /// Records `event`, which carries the whole state over. From now on the state is folded from this event on.
     ///
     /// The command fails unless the event, folded alone, gives the current state. With
-    /// `#[aggregate(…, ended = "30d")]`, the events before it are forgotten after that time. Versions go on.
+    /// `#[aggregate(…, ended = "30d")]`, the events before it are forgotten after that time. Version numbers continue.
     ///
     /// ```
     /// # use catga::prelude::*;

@@ -20,7 +20,7 @@ impl<A: Aggregate> Opened<A> {
     /// Records `event` in this stream, as its first one if it does not exist yet, and returns the aggregate.
     ///
     /// # Errors
-    /// When the event belongs to another stream, or cannot be the first one and is.
+    /// When the event belongs to another stream, or is the first of its stream but cannot create the state.
     pub fn emit<E: StreamEvent<Stream = A>>(self, event: E) -> Result<Loaded<A>, Fault>
     where
         A: Folds<E>,

@@ -21,8 +21,8 @@ impl Tx {
     /// # }
     /// ```
     ///
-    /// The id itself is recorded for ever, so it must say nothing about the person. A person gets a key with the
-    /// first data, in the same effect. The effect conflicts if the person is erased before it counts.
+    /// The id is stored unencrypted for ever, so it must reveal nothing about the person. A person's key is recorded
+    /// in the same effect as the first data. The effect conflicts if the person is erased before it is applied.
     ///
     /// # Errors
     /// [`PersonErased`](crate::FaultCode::PersonErased) once the person was erased. A subscriber should handle it,

@@ -4,7 +4,7 @@ use super::Tx;
 use crate::stream::checked_name;
 use crate::{Command, Due, EncodedCommand, Fault, StreamKey, Timestamp};
 
-/// A change of the waiting sends by a transaction.
+/// A change that a transaction makes to the pending sends.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum StagedSend {
     /// Adds a send, or replaces the one of the same name.
@@ -111,7 +111,7 @@ impl SendOptions<'_> {
         change: impl FnOnce(&mut Due, &mut Option<String>) -> Result<(), String>,
     ) -> Self {
         let mut staged = self.tx.shared.staged();
-        // The last send is another one only if the transaction has failed already.
+        // The last staged send belongs to another call only if the transaction has already failed.
         if let Some(StagedSend::Send { due, name, .. }) = staged.sends.last_mut()
             && let Err(why) = change(due, name)
         {

@@ -78,11 +78,11 @@ pub struct AggregateSlice {
     pub state: Option<AggregateState>,
     /// The events after it. Events that the state has already are skipped.
     pub later: StreamSlice,
-    /// The offset after which [`Source::read_next`] goes on; none at the end of the stream.
+    /// The offset after which [`Source::read_next`] continues; none at the end of the stream.
     pub next: Option<Offset>,
 }
 
-/// An [`Aggregate`] without its type.
+/// A type-erased [`Aggregate`].
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub struct AggregateType {
@@ -121,7 +121,7 @@ impl fmt::Debug for AggregateState {
     }
 }
 
-/// An aggregate as its source has it, without the events of the transaction.
+/// An aggregate as read from the source, without the events of the transaction.
 pub(super) struct RecordedAggregate<A> {
     pub(super) state: Option<Arc<A>>,
     pub(super) version: u64,
@@ -165,7 +165,7 @@ impl<A: Aggregate> RecordedAggregate<A> {
 
     fn fold(&mut self, stream: &StreamName, events: &[RecordedEvent]) -> Result<(), Fault> {
         let Some(last) = events.last() else { return Ok(()) };
-        // Before any fold: the events before an end may be forgotten.
+        // Check this before folding, since the events before an end may be forgotten.
         if last.boundary() == Some(Boundary::End) {
             return Err(Fault::stream_ended(stream));
         }
@@ -193,7 +193,7 @@ impl<A: Aggregate> RecordedAggregate<A> {
         Ok(())
     }
 
-    /// None if the stream does not exist.
+    /// The type-erased state; none if the stream does not exist.
     fn erased(&self) -> Option<AggregateState> {
         let state = Arc::clone(self.state.as_ref()?);
         let Self { version, bytes, undecided, .. } = *self;

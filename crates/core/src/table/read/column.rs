@@ -17,7 +17,7 @@ impl Column<'_> {
         ReadRowError::custom(format_args!("column `{}`: {error}", self.name))
     }
 
-    /// Reads a value of a known type, which null is not.
+    /// Reads a value of a non-optional type, and rejects null.
     fn typed<'de, V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, ReadRowError> {
         if *self.value == SqlValue::Null {
             let error = ReadRowError::invalid_type(Unexpected::Other("null"), &visitor);
@@ -39,7 +39,7 @@ fn visit<'de, V: Visitor<'de>>(value: &SqlValue, visitor: V) -> Result<V::Value,
     match value {
         SqlValue::Null => visitor.visit_unit(),
         SqlValue::Bool(value) => visitor.visit_bool(*value),
-        // Types such as `Timestamp` accept only one of both.
+        // Types such as `Timestamp` accept `u64` but not `i64`.
         SqlValue::Integer(value) => match u64::try_from(*value) {
             Ok(value) => visitor.visit_u64(value),
             Err(_) => visitor.visit_i64(*value),
