@@ -11,7 +11,7 @@ pub use self::stream::JetStreamStream;
 pub use self::subject::JetStreamSubject;
 use crate::{NatsConnection, NatsOptions};
 
-/// NATS JetStream, for outboxes and inboxes. They create no streams and no durable consumers.
+/// NATS JetStream, for outboxes and inboxes. Catga creates neither their streams nor durable consumers.
 ///
 /// ```
 /// use catga_nats::{JetStream, NatsOptions};
@@ -23,7 +23,7 @@ use crate::{NatsConnection, NatsOptions};
 pub struct JetStream(NatsOptions);
 
 impl JetStream {
-    /// The servers at a URL, at several that are separated by commas, or with these options.
+    /// Takes a URL, several URLs separated by commas, or `NatsOptions`.
     pub fn new(options: impl Into<NatsOptions>) -> Self {
         Self(options.into())
     }
@@ -33,7 +33,7 @@ impl JetStream {
         JetStreamSubject::new(self.clone(), prefix)
     }
 
-    /// For an inbox: a stream in order, whose sequence the journal remembers.
+    /// For an inbox: a stream that is read in order. The journal stores the sequence number.
     pub fn stream(&self, stream: &str) -> JetStreamStream {
         JetStreamStream::new(self.clone(), stream)
     }
@@ -55,7 +55,7 @@ impl JetStream {
         }
     }
 
-    /// The context works while the connection is not dropped.
+    /// Connects. The context works only until the connection is dropped.
     async fn connect(&self) -> Result<(NatsConnection, Context), Unavailable> {
         let connection = self.0.connect().await.map_err(Unavailable::new)?;
         let context = jetstream::new(connection.client().clone());

@@ -17,7 +17,7 @@ use crate::NatsConnection;
 use crate::connection::link::RequestError;
 use crate::names::{Application, NODE_NAME_BYTES_MAX, read_address};
 
-/// The header of a request that the courier answers itself.
+/// Marks a probe request, which the courier answers without the handler.
 const PROBE: &str = "Catga-Probe";
 /// The header of a response that says why no handler has seen the request.
 const REFUSED: &str = "Catga-Refused";
@@ -26,7 +26,7 @@ const FAILED: &str = "Catga-Failed";
 
 const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The number of processes that one discovery lists.
+/// The most processes that one discovery lists.
 const DISCOVERED_MAX: usize = 1024;
 
 /// Each process subscribes to a subject with its address. The server answers a request to a subject without a
@@ -81,7 +81,8 @@ impl NatsCourier {
         self.probe().await.map(drop)
     }
 
-    /// Adds the processes that answer to `found`. Ends only if none serves, or on a failure.
+    /// Adds the responding processes to `found`. Returns only if there are no responders, at the limit, or on an
+    /// error.
     async fn collect(&self, found: &mut BTreeSet<Address>) -> Result<(), RequestError> {
         let (link, client) = (self.connection.link(), self.connection.client());
         let inbox = client.new_inbox();

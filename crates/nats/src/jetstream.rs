@@ -1,7 +1,7 @@
 //! The journal in JetStream: a stream for each tape, and one for the pointer.
 //!
-//! The requests are made here and not by the JetStream module of the client library. Its ordered consumer resumes
-//! silently after a reconnect, while a tape must end its readers then; and it repeats no request.
+//! This module sends its own requests instead of using the client library's JetStream module. That module retries no
+//! request, and its ordered consumer resumes silently after a reconnect, when a tape must end its readers.
 
 mod api;
 mod durability;

@@ -76,7 +76,7 @@ pub(crate) fn write_address(address: &Address) -> String {
     }
 }
 
-/// Reads what [`write_address`] has written.
+/// Parses the output of [`write_address`].
 pub(crate) fn read_address(bytes: &[u8]) -> Option<Address> {
     let text = str::from_utf8(bytes).ok()?;
     let (name, instance) = text.split_once('.')?;

@@ -21,7 +21,7 @@ use crate::NatsConnection;
 /// ```
 #[derive(Clone)]
 pub struct NatsOptions {
-    /// Or why the URLs are invalid.
+    /// The servers, or the reason why the URLs are invalid.
     pub(crate) servers: Result<Servers, String>,
     /// Takes precedence over credentials in the URLs.
     login: Option<Login>,
@@ -30,7 +30,7 @@ pub struct NatsOptions {
     pub(crate) tls_identity: Option<(PathBuf, PathBuf)>,
     pub(crate) replicas: Option<usize>,
     pub(crate) max_bytes: Option<u64>,
-    /// Or why the URLs are invalid.
+    /// The monitoring ports, or the reason why the URLs are invalid.
     pub(crate) monitors: Result<Vec<Endpoint>, String>,
 }
 

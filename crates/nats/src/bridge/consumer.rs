@@ -35,7 +35,7 @@ impl Queue for JetStreamConsumer {
             let consumer = context.get_consumer_from_stream(&self.name, &self.stream).await;
             let consumer: PullConsumer = consumer.map_err(Unavailable::new)?;
             let config = &consumer.cached_info().config;
-            // Otherwise the server would give up the messages that wait during an outage of the journal.
+            // Otherwise the server would drop messages that wait during an outage of the journal.
             if config.ack_policy != AckPolicy::Explicit || config.max_deliver > 0 {
                 return Err(Unavailable::new(
                     "it could lose messages: set its `ack_policy` to `explicit` and its `max_deliver` to -1",
@@ -56,7 +56,7 @@ async fn next_delivery(
     };
     let mut message = received(&delivered);
     if message.id.is_none() {
-        // With the time, since a stream that is created again repeats the sequence.
+        // The id includes the time, since a recreated stream repeats its sequence numbers.
         let info = delivered.info().map_err(Unavailable::new)?;
         let stored_at = info.published.unix_timestamp_nanos();
         message.id = Some(format!("{}-{}-{stored_at}", info.stream, info.stream_sequence));

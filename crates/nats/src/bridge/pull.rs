@@ -43,7 +43,8 @@ impl PullMessages {
         Ok(Self { consumer, messages, connection })
     }
 
-    /// The client connects again by itself, so only a request shows that the server or the consumer is gone.
+    /// Waits for a message, and polls the consumer's state when idle. The client reconnects silently, so only a
+    /// request detects a lost server or consumer.
     pub(super) async fn next(&mut self) -> Result<PulledMessage, Unavailable> {
         match timeout(IDLE, self.messages.next()).await {
             Ok(Some(message)) => {

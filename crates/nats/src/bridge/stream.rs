@@ -13,7 +13,7 @@ use futures_util::stream::try_unfold;
 use super::JetStream;
 use super::pull::{PullMessages, PulledMessage, received};
 
-/// How long the server keeps the consumer of a read that asks for no messages.
+/// How long the server keeps an ephemeral consumer without pull requests.
 const INACTIVE_THRESHOLD: Duration = Duration::from_secs(120);
 
 /// A stream that an inbox reads in order, from [`JetStream::stream`].
@@ -36,7 +36,7 @@ impl JetStreamStream {
         Self { filter: subject.trim().to_owned(), ..self }
     }
 
-    /// Reads by an ephemeral consumer without acknowledgements.
+    /// Reads with an ephemeral consumer, without acknowledgements.
     async fn read_from(&self, from: u64) -> Result<Entries, Unavailable> {
         let (connection, context) = self.servers.connect().await?;
         let stream = context.get_stream(&self.name).await.map_err(Unavailable::new)?;
@@ -73,7 +73,7 @@ impl JetStreamStream {
     }
 }
 
-/// The consumer numbers its deliveries, so one that was lost with a connection is a gap after `delivered`.
+/// Returns the next entry. Fails on a gap in the consumer sequence after `delivered`, which means a lost delivery.
 async fn next_entry(
     (mut pull, delivered): (PullMessages, u64),
 ) -> Result<Option<(Entry, (PullMessages, u64))>, Unavailable> {

@@ -12,7 +12,7 @@ use serde::Deserialize;
 use super::JetStream;
 use crate::NatsConnection;
 
-/// What is percent-encoded in a token of a subject.
+/// The bytes that are percent-encoded in a token of a subject.
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_');
 
 /// Half the default `max_control_line`, above which a server closes the connection.
@@ -20,7 +20,7 @@ const SUBJECT_BYTES_MAX: usize = 2048;
 
 const ACK_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The errors of JetStream for a message, and for its headers, that exceed the limits of the stream.
+/// JetStream's error codes for a message, and for headers, that exceed the limits of the stream.
 const TOO_LARGE: [u64; 2] = [10_054, 10_097];
 
 /// The subjects to which an outbox publishes, from [`JetStream::subject`].
@@ -51,7 +51,7 @@ struct ApiError {
 }
 
 impl JetStreamSubject {
-    /// Accepts the prefix also as the stream has it: `orders.>`.
+    /// Also accepts the prefix as a wildcard subject, such as `orders.>`.
     pub(super) fn new(servers: JetStream, prefix: &str) -> Self {
         let prefix = prefix.trim().trim_end_matches('>').trim_end_matches('.').to_owned();
         Self { servers, prefix }

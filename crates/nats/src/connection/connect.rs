@@ -15,10 +15,10 @@ use nkeys::KeyPair;
 use crate::NatsOptions;
 use crate::options::Login;
 
-/// For each server, including TLS and the login.
+/// The timeout for each server, including TLS and the login.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The client leaves a silent server after three intervals.
+/// The client disconnects from a silent server after three intervals.
 const PING_INTERVAL: Duration = Duration::from_secs(1);
 
 const RECONNECT_DELAY_STEP: Duration = Duration::from_millis(20);
@@ -147,7 +147,7 @@ fn not_connected(error: &ConnectError, options: &NatsOptions) -> StoreError {
             StoreError::Unusable(refused(options.login()))
         }
         kind if is_tls || kind == ConnectErrorKind::Tls => {
-            // What follows the semicolon recommends functions of the client library.
+            // Drop the text after the semicolon, which recommends functions of the client library.
             let cause = cause.split("; ").next().unwrap_or_default();
             let cause = if cause.contains("does not offer it") {
                 "the server does not offer TLS"

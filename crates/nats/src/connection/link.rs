@@ -20,13 +20,13 @@ use super::requests::{RequestTable, WAITING_MAX};
 use super::thread::IoThread;
 use crate::NatsOptions;
 
-/// How long a violation of permissions explains requests without a response.
+/// How long failed requests are attributed to the last permissions violation.
 const DENIAL_KEPT: Duration = Duration::from_secs(10);
 
 /// The pause between a denied subscription and the next connection.
 const RESUBSCRIBE: Backoff = Backoff::new(Duration::from_secs(2), Duration::from_secs(30));
 
-/// One client of the library, with its socket.
+/// One `async_nats` client, with its socket.
 pub(crate) struct Link {
     client: Client,
     /// The subject below which responses arrive.
@@ -34,7 +34,7 @@ pub(crate) struct Link {
     state: Arc<LinkState>,
 }
 
-/// What the events of the client change.
+/// The state that the client's events update.
 struct LinkState {
     /// The URLs, for logs and errors.
     servers: String,
@@ -52,7 +52,7 @@ struct LinkState {
 /// The reason why a request has no response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum RequestError {
-    /// It was not passed to the client, for this reason.
+    /// The request was not passed to the client, for this reason.
     NotSent(String),
     /// The server knows no subscriber of the subject, and has dropped the request.
     NoResponders,
@@ -119,12 +119,12 @@ impl Link {
         Ok(pending)
     }
 
-    /// Runs a call of the client that only adds to its queue, unless it would wait or there is no connection.
+    /// Runs a client call that only enqueues a command. Fails if the queue is full or there is no connection.
     pub(crate) fn enqueue<T, E: fmt::Display>(
         &self,
         call: impl Future<Output = Result<T, E>>,
     ) -> Result<T, RequestError> {
-        // The client would keep the message, and send it after any delay.
+        // A disconnected client would buffer the message, and send it after an unbounded delay.
         if self.client.connection_state() != State::Connected {
             return Err(RequestError::NotSent(match &*self.state.reconnect_error() {
                 Some(error) => format!("there is no connection: {error}"),
@@ -140,7 +140,7 @@ impl Link {
         }
     }
 
-    /// Describes a request that has failed. It is final if the server has just denied a subject.
+    /// Converts the error of a request. The result is `Unusable` if the server has recently denied a subject.
     pub(crate) fn failure(&self, error: &RequestError) -> StoreError {
         let servers = &self.state.servers;
         match self.denial() {

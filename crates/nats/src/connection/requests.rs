@@ -52,7 +52,7 @@ impl RequestTable {
         }
     }
 
-    /// Ends all requests without a response.
+    /// Fails all pending requests.
     pub(super) fn abandon(&self) {
         self.lock().waiting.clear();
     }

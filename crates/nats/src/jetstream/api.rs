@@ -44,7 +44,7 @@ const OFF: &str =
 const NO_MAJORITY: &str =
     "check that a majority of the servers runs, and their logs for a full disk";
 
-/// The reason why JetStream did not do what it was asked.
+/// The error of a request to the JetStream API.
 #[derive(Clone, Debug)]
 pub(super) enum ApiError {
     Unanswered(RequestError),
@@ -66,7 +66,7 @@ pub(super) struct Rejection {
     pub(super) description: String,
 }
 
-/// Sends a request that may be repeated, until JetStream answers it.
+/// Sends an idempotent request, and retries it during elections.
 pub(super) async fn request<T: DeserializeOwned>(
     connection: &NatsConnection,
     operation: &str,
@@ -78,7 +78,7 @@ pub(super) async fn request<T: DeserializeOwned>(
     .await
 }
 
-/// Repeats `attempt`, which takes its timeout, while its error may be that of an election.
+/// Retries `attempt` while its error may be caused by an election. `attempt` receives its timeout.
 pub(super) async fn repeat<T, F: Future<Output = Result<T, ApiError>>>(
     connection: &NatsConnection,
     attempt: impl Fn(Duration) -> F,

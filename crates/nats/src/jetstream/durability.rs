@@ -45,7 +45,7 @@ impl Durability {
     }
 
     pub(super) fn survives(&self) -> Survives {
-        // Two replicas have no minority that may be lost.
+        // Two replicas cannot tolerate the loss of either.
         match (self.replicas >= 3, self.syncs()) {
             (true, true) => Survives::Failover,
             (true, false) => Survives::Minority,
@@ -54,7 +54,7 @@ impl Durability {
         }
     }
 
-    /// Logs what an operator may want to change.
+    /// Warns of server settings and versions that weaken durability.
     pub(super) fn log(&self, stream: &JournalStream) {
         let (name, survives) = (&stream.name.stream, self.survives());
         if !self.not_syncing.is_empty() {

@@ -12,7 +12,7 @@ use crate::options::urls::Endpoint;
 const TIMEOUT: Duration = Duration::from_secs(2);
 const RESPONSE_BYTES_MAX: u64 = 1 << 20;
 
-/// What `/varz` says of a server.
+/// The settings of a server, from `/varz`.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct ServerSettings {
     pub(crate) name: String,

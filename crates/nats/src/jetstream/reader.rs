@@ -149,14 +149,14 @@ impl Reader {
         Err(interrupted(&self.stream, &format!("expected the place {next}, received {place}")))
     }
 
-    /// Checks a heartbeat, or answers a request of flow control. All records before it were taken, so the server may
+    /// Checks a heartbeat, or answers a flow control request. All earlier records were consumed, so the server may
     /// send more.
     async fn answer(&self, message: &Message) -> Result<(), StoreError> {
         let header = |name| Some(message.headers.as_ref()?.get(name)?.as_str());
         if header(NATS_LAST_CONSUMER).is_some_and(|sent| sent.parse() != Ok(self.delivered)) {
             return Err(interrupted(&self.stream, "messages of its consumer were lost"));
         }
-        // A heartbeat repeats a request that has no answer yet.
+        // A heartbeat repeats an unanswered flow control request in its stalled header.
         let Some(reply) = message.reply.as_deref().or(header(NATS_CONSUMER_STALLED)) else {
             return Ok(());
         };
@@ -199,7 +199,7 @@ async fn subscribe(
     Ok((messages, losses))
 }
 
-/// Ends if the stream does not end at `place` although no record arrives.
+/// Resolves with an error if no record arrives although the stream does not end at `place`.
 ///
 /// The consumer is on any server of the stream. It keeps sending heartbeats if that server no longer follows the
 /// leader, and if the stream has lost its last records.
@@ -212,7 +212,7 @@ async fn divergence(stream: &JournalStream, place: u64) -> StoreError {
             Err(missing @ StoreError::Missing(_)) => return missing,
             Err(_) => continue,
         };
-        // At the first time, the record may be on its way.
+        // After the first mismatch, the record may still be in flight.
         if differed && last != place {
             return interrupted(
                 stream,

@@ -46,7 +46,7 @@ pub(super) fn for_new_stream(name: &StreamName, replicas: usize, max_bytes: Opti
 }
 
 impl StreamSettings {
-    /// Fails if the stream is that of another program, or may lose records.
+    /// Fails if the stream belongs to another program, or may lose records.
     pub(super) fn check(&self, name: &StreamName) -> Result<(), StoreError> {
         let stream = &name.stream;
         if !self.subjects.contains(&name.subject) {

@@ -14,7 +14,8 @@ use crate::NatsConnection;
 use crate::connection::link::RequestError;
 use crate::names::Application;
 
-/// The limit of the pointer's stream, where streams have limits. The server reserves it, and only a restore adds to it.
+/// The size limit of the pointer's stream, if `max_bytes` is set. Small, since the server reserves the space and only
+/// restores add messages.
 const POINTER_BYTES_MAX: u64 = 1 << 20;
 
 impl NatsConnection {
@@ -65,8 +66,8 @@ impl JetStreamStore {
         let attempt = |_| async {
             let pending = self.pointer.publish(sequence, value.clone())?;
             match self.pointer.acknowledged(sequence, pending).await {
-                // Only a message that no server has taken is repeated. After any other, false would not prove that the
-                // pointer is that of another call.
+                // Retry only if no server has received the message. Otherwise false could be caused by this call's own
+                // first attempt.
                 Err(ApiError::Unanswered(RequestError::NoResponders)) => Err(ApiError::NoLeader),
                 result => Ok(result),
             }

@@ -78,8 +78,8 @@ impl JournalStream {
                 Err(ApiError::NoLeader)
             }
             Ok(info) => Ok(Some(info)),
-            // A server that has not recovered the stream yet says this too. Only the leader of the cluster answers the
-            // second request.
+            // A server that is still recovering the stream also reports it as missing. Only the leader of the cluster
+            // answers `STREAM.NAMES`, so confirm with that.
             Err(error) if error.code() == Some(code::NO_STREAM) => {
                 let filter = json!({ "subject": self.name.subject });
                 let names: Names =

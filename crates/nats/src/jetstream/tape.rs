@@ -30,7 +30,8 @@ pub(super) struct JetStreamTape {
     stream: Arc<JournalStream>,
     /// Without the limit of the server, which may differ on each connection.
     properties: TapeProperties,
-    /// Half of the smallest record that the stream has refused for its size, after its `max_msg_size` was lowered.
+    /// Half the size of the smallest record that the stream has rejected as too large, after its `max_msg_size` was
+    /// lowered.
     learned_bytes_max: Arc<AtomicUsize>,
     pace: ReadPace,
 }
@@ -46,7 +47,8 @@ impl JetStreamTape {
         let properties = TapeProperties {
             guarantees: Guarantees::new("jetstream", durability.survives()),
             record_bytes_max: message_bytes_max.saturating_sub(HEADER_BYTES),
-            // A server syncs each message by itself. With one write in flight, the next record gathers more effects.
+            // The server syncs each message separately. With one write in flight, the next record batches more
+            // effects.
             writes_in_flight_max: if durability.syncs() { 1 } else { WRITES_IN_FLIGHT_MAX },
         };
         let learned_bytes_max = Arc::new(AtomicUsize::new(usize::MAX));

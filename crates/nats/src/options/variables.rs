@@ -40,7 +40,7 @@ impl NatsOptions {
     /// # Errors
     /// As for [`from_env`](Self::from_env).
     pub fn with_variables(mut self, variables: &Environment) -> Result<Self, VariableError> {
-        // It may contain a password. Unlike other secrets, it counts as unset if it is blank.
+        // The URL may contain a password. Unlike other secrets, it counts as unset if it is blank.
         if variables.is_set("Nats__Url") {
             self.servers = urls::servers(&variables.secret("Nats__Url")?.unwrap_or_default());
         }
