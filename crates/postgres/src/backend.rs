@@ -31,11 +31,12 @@ const JOURNAL_VARIABLE: &str = "Postgres__Connection";
 /// ```
 #[derive(Clone)]
 pub struct Postgres {
-    /// Or why the URL is invalid.
+    /// The location, or the reason why the URL is invalid.
     location: Result<Arc<Location>, String>,
     /// The connections for queries, which all tables share. None before the first table is opened.
     readers: Arc<Mutex<Option<Arc<Readers>>>>,
-    /// The threads of the journal. They are not those of the tables, which may be busy with large results.
+    /// The I/O threads of the journal. They are separate from those of the tables, which may be busy with large
+    /// results.
     log_server: Arc<Mutex<Weak<Server>>>,
 }
 

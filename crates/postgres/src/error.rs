@@ -6,12 +6,12 @@ use crate::location::Location;
 use crate::reason::{reason, value_error};
 use crate::session::Session;
 
-/// What a failure means for a table.
+/// The class of a table's error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Cause {
     /// The statement fails each time.
     Statement,
-    /// The server or its configuration, which may change.
+    /// The server or its configuration is at fault. A retry may succeed.
     Server,
     Damage,
 }
@@ -63,10 +63,9 @@ pub(crate) fn is_disconnected(error: &Error) -> bool {
     }
 }
 
-/// Sorts errors by their codes (<https://www.postgresql.org/docs/current/errcodes-appendix.html>).
+/// Classifies errors by their codes (<https://www.postgresql.org/docs/current/errcodes-appendix.html>).
 ///
-/// A table stops permanently after an error of a statement. So everything that an operator can correct counts as one of
-/// the server.
+/// A statement error stops a table permanently, so every error that an operator can correct counts as a server error.
 fn cause(error: &Error) -> Cause {
     let Some(code) = error.code().map(SqlState::code) else {
         return if value_error(error).is_some() { Cause::Statement } else { Cause::Server };
@@ -74,8 +73,8 @@ fn cause(error: &Error) -> Cause {
     match (code.get(..2).unwrap_or_default(), code) {
         // Data or an index is corrupted.
         (_, "XX001" | "XX002") => Cause::Damage,
-        // Connections; passwords; conflicts with other transactions; no space, memory or connection is free; the
-        // server stops or starts, or someone has cancelled the statement; files and the system; internal errors.
+        // Connection; authorization; transaction conflict; insufficient resources; shutdown, startup or cancellation;
+        // system error; internal error.
         ("08" | "28" | "40" | "53" | "57" | "58" | "XX", _) => Cause::Server,
         // Read-only; idle for too long; no such database; no permission; locked by others; statements that a pooler
         // has prepared on another connection.

@@ -7,17 +7,17 @@ use tokio_postgres::config::{Host, SslMode};
 
 use crate::tls::TlsSettings;
 
-/// The most time until a server accepts a connection, unless the URL has a `connect_timeout`.
+/// The connect timeout, unless the URL has a `connect_timeout`.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// After this time without an answer, the system asks whether the server is still there.
+/// The idle time before the first TCP keepalive probe.
 const KEEPALIVE_IDLE: Duration = Duration::from_secs(10);
 
-/// The time between two such questions, of which [`KEEPALIVE_RETRIES`] may fail.
+/// The time between keepalive probes, of which [`KEEPALIVE_RETRIES`] may fail.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);
 const KEEPALIVE_RETRIES: u32 = 3;
 
-/// What the driver has for `keepalives_idle` if the URL has none.
+/// The driver's default for `keepalives_idle`.
 const DRIVER_KEEPALIVE_IDLE: Duration = Duration::from_secs(2 * 60 * 60);
 
 const EXAMPLE: &str = "postgres://user:password@host/database";
@@ -34,7 +34,7 @@ impl Location {
     /// Reads a URL such as `postgres://user:password@host/database?sslmode=require`.
     ///
     /// # Errors
-    /// What is wrong. It never quotes the URL, which has a password.
+    /// When the URL is invalid. The error never quotes the URL, which may contain a password.
     pub(crate) fn parse(url: &str) -> Result<Self, String> {
         let url = url.trim();
         let schemes = ["postgres://", "postgresql://"];
@@ -100,7 +100,7 @@ impl Location {
         Ok(Self { config, tls, name })
     }
 
-    /// The most time until a connection can be used.
+    /// The connect timeout of the URL, or the default.
     pub(crate) fn connect_timeout(&self) -> Duration {
         self.config.get_connect_timeout().copied().unwrap_or(CONNECT_TIMEOUT)
     }

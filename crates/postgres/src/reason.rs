@@ -1,4 +1,4 @@
-//! Puts an error of the driver into words.
+//! Formats the errors of the driver.
 
 use std::error::Error as _;
 

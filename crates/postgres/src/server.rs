@@ -15,10 +15,10 @@ use crate::reason::reason;
 use crate::session::Session;
 use crate::tls::Tls;
 
-/// The threads on which all connections of a node run: one may be busy with a large result.
+/// The number of I/O threads. Two, since one may be busy with a large result.
 const THREADS: usize = 2;
 
-/// The settings of each connection. Text of times is the same on all nodes, and no notices are sent.
+/// The settings of each connection: all nodes format times alike, and the server sends no notices.
 const SETTINGS: &str = "set timezone = 'UTC'; set client_min_messages = 'error'";
 
 /// A PostgreSQL server, and the threads on which connections to it run. The callers' threads have no I/O.
@@ -63,7 +63,7 @@ impl Server {
     /// Opens a connection, and applies `settings` to it.
     ///
     /// # Errors
-    /// When the server is away, refuses the connection, or does not answer in time.
+    /// When the server is unreachable, refuses the connection, or does not answer in time.
     pub(crate) async fn connect(&self, settings: &str) -> Result<Session, TableError> {
         let location = &self.location;
         let opened = self.open(location.config.clone(), Some(format!("{SETTINGS}; {settings}")));
@@ -82,7 +82,7 @@ impl Server {
         config: Config,
         settings: Option<String>,
     ) -> impl Future<Output = Result<Session, ConnectError>> + use<> {
-        // For each host: for the connection, and as long for the password and the settings.
+        // For each host: one timeout for connecting, and one for the login and the settings.
         let limit = self.location.connect_timeout() * 2;
         let (tls, hosts) = (self.tls.clone(), self.hosts.clone());
         let connecting = self.runtime().spawn(async move {
@@ -96,13 +96,13 @@ impl Server {
         }
     }
 
-    /// Limits `future` with a timer of these threads, so that the caller needs none.
+    /// Wraps `future` in a timeout on this runtime, so that the caller needs no tokio timer.
     pub(crate) fn timeout<F: Future>(&self, limit: Duration, future: F) -> Timeout<F> {
         let _context = self.runtime().enter();
         timeout(limit, future)
     }
 
-    /// Asks the server to end what `session` runs.
+    /// Cancels the running statement of `session`.
     pub(crate) async fn cancel(&self, session: &Session) {
         let cancelled = session.client.cancel_token().cancel_query(self.tls.clone()).await;
         if let Err(error) = cancelled {
@@ -130,7 +130,7 @@ async fn open_session(
     let end = Arc::new(OnceLock::new());
     let why = end.clone();
     tokio::spawn(async move {
-        // The requests that wait fail when the connection is dropped, and then look for the reason.
+        // Store the reason before the connection is dropped, which fails the pending requests that read it.
         if let Err(error) = (&mut connection).await {
             let _ = why.set(reason(&error));
         }

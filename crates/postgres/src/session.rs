@@ -9,7 +9,7 @@ use tokio_postgres::{Client, Error, Statement};
 
 use crate::reason::reason;
 
-/// The statements that a connection keeps prepared.
+/// The most statements that a connection keeps prepared.
 const STATEMENTS_MAX: usize = 256;
 
 /// An open connection with its prepared statements.
@@ -38,12 +38,12 @@ impl Session {
         Ok(statement)
     }
 
-    /// Forgets the prepared statements, as after an error that one of them may repeat.
+    /// Clears the cache of prepared statements, such as after an error that a stale one may have caused.
     pub(crate) fn forget_statements(&mut self) {
         self.statements.clear();
     }
 
-    /// Why `error` has occurred. Of a lost connection the driver reports only that.
+    /// Describes `error`. Adds the cause of a lost connection, which the driver omits.
     pub(crate) fn reason(&self, error: &Error) -> String {
         match self.end.get() {
             Some(end) if error.is_closed() => format!("the connection was lost: {end}"),
@@ -52,11 +52,11 @@ impl Session {
     }
 }
 
-/// A request that is on its way. Several in a row take no longer than one.
+/// A pipelined request that was sent. Consecutive requests share one round trip.
 pub(crate) struct SentRequest<F: Future>(Pin<Box<MaybeDone<F>>>);
 
 impl<F: Future> SentRequest<F> {
-    /// Sends the request of `call`: the driver does that when it is first polled, if nothing has to be prepared.
+    /// Polls `call` once, which makes the driver send the request unless it must prepare a statement first.
     pub(crate) async fn new(call: F) -> Self {
         let mut call = Box::pin(maybe_done(call));
         poll_fn(|cx| {

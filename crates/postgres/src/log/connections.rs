@@ -19,8 +19,8 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A bounded pool of connections to the primary.
 ///
-/// A statement that is not answered in time keeps its connection until it ends. It is not cancelled: a commit that
-/// waits for a standby would become visible without it. So a blocked server gets no more connections than the limit.
+/// A statement that times out keeps its connection until it ends, so a blocked server never gets more connections than
+/// the limit. It is not cancelled: a commit that waits for a standby would become visible without being replicated.
 pub(super) struct Connections {
     pub(super) server: Arc<Server>,
     pub(super) names: Names,
@@ -28,7 +28,7 @@ pub(super) struct Connections {
     permits: Arc<Semaphore>,
     /// Never locked across an await.
     idle: Mutex<Vec<Session>>,
-    /// The URL has worked before, so that a refusal may be part of a failover.
+    /// True once a connection has succeeded. A later refusal may then be part of a failover.
     has_connected: AtomicBool,
 }
 
@@ -68,7 +68,7 @@ impl Connections {
                 let result = result.map_err(|error| {
                     failed(&error, &session.reason(&error), &pool.server.location, &pool.names)
                 });
-                // After other errors the next connection may reach a new primary.
+                // After any other error the connection is closed, so that the next one may reach a new primary.
                 if matches!(result, Ok(_) | Err(StoreFailure::Rejected(StoreError::Missing(_)))) {
                     pool.idle().push(session);
                 }
@@ -76,7 +76,7 @@ impl Connections {
                 result
             });
             timeout(ANSWER_TIMEOUT, answer).await.ok().and_then(Result::ok).unwrap_or_else(|| {
-                // They lead to the same server.
+                // The idle connections lead to the same unresponsive server.
                 this.idle().clear();
                 let why = format!("PostgreSQL at {location}: no answer within {ANSWER_TIMEOUT:?}");
                 Err(StoreFailure::Unknown(why))

@@ -11,8 +11,8 @@ use crate::location::Location;
 use crate::reason::reason;
 use crate::server::ConnectError;
 
-/// Sorts the error of a statement by its code (<https://www.postgresql.org/docs/current/errcodes-appendix.html>).
-/// Only known codes count as refusals: a pooler also reports a lost server as an error of the statement.
+/// Classifies the error of a statement by its code (<https://www.postgresql.org/docs/current/errcodes-appendix.html>).
+/// Only known codes count as rejections: a pooler also reports a lost server as a statement error.
 pub(super) fn failed(error: &Error, why: &str, location: &Location, names: &Names) -> StoreFailure {
     let schema = &names.schema;
     let code = error.code().filter(|_| !is_disconnected(error)).map(SqlState::code);

@@ -36,8 +36,8 @@ impl Names {
 
     /// Statements that create the schema, and `table` with the statements `create`, unless they exist.
     ///
-    /// They run in one transaction, and wait for other nodes that run them. `if not exists` does neither, and needs
-    /// the right to create even what exists.
+    /// They run in one transaction, under a lock that serializes the nodes. `if not exists` takes no such lock, and
+    /// needs the create privilege even for existing objects.
     pub(super) fn create_once(&self, table: &str, create: &str) -> String {
         let schema = &self.schema;
         format!(

@@ -10,8 +10,8 @@ use tokio_postgres::types::Type;
 
 use super::connections::Connections;
 
-/// How often a reader at the end looks for records that were not announced. `NOTIFY` would take a global lock in
-/// each commit, and does not pass a pooler.
+/// How often a reader at the end polls for records that were not announced. `NOTIFY` would take a global lock in each
+/// commit, and does not work through a pooler.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 const PAGE_RECORDS_MAX: usize = 512;
@@ -30,10 +30,10 @@ pub(super) struct TapeReader {
     /// The last place that was yielded.
     after: u64,
     page: VecDeque<(u64, Bytes)>,
-    /// The last page had all records that there were.
+    /// True if the last page reached the end of the tape.
     is_at_end: bool,
-    /// The start time of the server and the id of the table. They show a restart, a failover or a restore, after
-    /// which records may be lost. A lost connection does not: a pooler hides it.
+    /// The start time of the server and the OID of the table. A change reveals a restart, a failover or a restore,
+    /// which may have lost records. A lost connection is no reliable sign, since a pooler hides it.
     origin: Option<String>,
 }
 

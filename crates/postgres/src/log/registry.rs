@@ -20,8 +20,8 @@ const SECRET: &str = "link_secret";
 /// One for a renewal, and one for a lookup.
 const CONNECTIONS_MAX: usize = 2;
 
-/// A condition that is true, and lets the transaction wait neither for a sync nor for a standby. The next renewal
-/// repeats a registration that was lost.
+/// An always-true SQL condition that turns `synchronous_commit` off for the transaction. The next renewal repeats a
+/// lost registration.
 const NOT_DURABLE: &str = "(select set_config('synchronous_commit', 'off', true)) = 'off'";
 
 /// Lists the running processes of an application, so that they find each other without a broker. It also holds the
@@ -44,7 +44,7 @@ pub struct Registry {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Registration {
-    /// Its node and its instance id, which is stored in the column `life`.
+    /// The node name and the instance id, which is stored in the column `life`.
     pub address: Address,
     /// Where other processes reach it: `host:port`.
     pub endpoint: String,
@@ -170,8 +170,8 @@ impl Registry {
         Ok(listed.await?)
     }
 
-    /// The address of this machine on the route to the server, of IPv4 unless `may_be_v6`. None if there is no such
-    /// route, as for a socket in the file system.
+    /// The local address on the route to the server; IPv4 unless `may_be_v6`. None if there is no route, as with a
+    /// Unix socket.
     pub async fn local_ip(&self, may_be_v6: bool) -> Option<IpAddr> {
         let server = &self.connections.server;
         let Some(Host::Tcp(host)) = server.location.config.get_hosts().first().cloned() else {

@@ -69,8 +69,8 @@ impl Settings {
             );
             return Ok(Survives::ProcessEnd);
         }
-        // Also with a synchronous standby: if the wait for it is cancelled, or the server restarts, the record becomes
-        // visible without it, and a record that is read counts.
+        // A synchronous standby does not raise this. If the wait for it is cancelled or the server restarts, an
+        // unreplicated record becomes visible, and it counts once it is read.
         Ok(Survives::PowerLoss)
     }
 }

@@ -12,24 +12,24 @@ use tokio_postgres::types::Type;
 use super::connections::Connections;
 use super::reader::TapeReader;
 
-/// A condition that is true, and lets the transaction wait for its sync and for synchronous standbys, whatever the
-/// default of the server or the user is.
+/// An always-true SQL condition that makes the commit wait for the sync and for synchronous standbys, overriding the
+/// defaults of the server and the user.
 pub(super) const DURABLE: &str = "(select set_config('synchronous_commit', 'on', true)) = 'on'";
 
 const RECORD_BYTES_MAX: usize = 1 << 20;
 
-/// The records that one statement deletes, so that it ends in time.
+/// The most records that one statement deletes, so that it does not time out.
 const CUT_RECORDS_MAX: u64 = 10_000;
 
 /// How long a cut waits for its lock, which a vacuum may hold for minutes. Writes wait behind it meanwhile.
 const CUT_LOCK_MILLIS: u32 = 250;
 
-/// A table with one row for each record. Its primary key lets only one of several writers have a place.
+/// A table with one row for each record. The primary key lets only one writer win each place.
 pub(super) struct PostgresTape {
     connections: Arc<Connections>,
     table: String,
     insert: Arc<str>,
-    /// The highest place that is said to exist.
+    /// The highest announced place.
     announced: watch::Sender<u64>,
     survives: Survives,
 }
@@ -76,7 +76,7 @@ impl Tape for PostgresTape {
         });
         let announced = self.announced.clone();
         Box::pin(async move {
-            // The writer needs no read of its own records: it compares them at the next poll.
+            // A successful write is not announced: the writer compares its own records at the next poll.
             if inserted.await? == count {
                 return Ok(());
             }
@@ -114,9 +114,9 @@ impl Tape for PostgresTape {
             if first >= below {
                 return Ok(());
             }
-            // The lock waits for inserts that have seen an earlier end: they would find their place free again. Later
-            // ones see `last`, which stays. A delete takes `row exclusive` as an insert does, so it blocks none
-            // (PostgreSQL manual, "Table-Level Locks").
+            // The lock waits for inserts that saw an earlier end, since the delete would free their place again. Later
+            // inserts see `last`, which stays. The delete alone would not wait: it takes `row exclusive`, like an
+            // insert (PostgreSQL manual, "Table-Level Locks").
             let drain = format!(
                 "set local lock_timeout = {CUT_LOCK_MILLIS}; lock table {table} in share row exclusive mode"
             );

@@ -21,11 +21,11 @@ type Target = (usize, Option<IpAddr>);
 /// Chooses among the hosts of one URL.
 #[derive(Debug, Default)]
 pub(super) struct Hosts {
-    /// It is tried first, so that a silent host does not delay each connection.
+    /// Tried first, so that an unresponsive host does not delay every connection.
     last_primary: Mutex<Option<Target>>,
 }
 
-/// What a failure says about the URL, from the least to the most.
+/// How informative a connection failure is, from least to most.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Relevance {
     Unreachable,

@@ -19,7 +19,7 @@ const NEGATIVE_INFINITY: u16 = 0xf000;
 /// digits after the point to show, and the digits, which are of base 10,000.
 ///
 /// # Errors
-/// When it is a whole number above those of an `i64`.
+/// When it is a whole number outside the range of an `i64`.
 pub(crate) fn read(raw: &[u8]) -> Result<SqlValue, Box<dyn Error + Sync + Send>> {
     let words: Vec<u16> =
         raw.chunks_exact(2).map(|word| u16::from_be_bytes([word[0], word[1]])).collect();

@@ -32,7 +32,7 @@ pub(crate) async fn run(
         let result = read_rows(&mut lease, schema, query, least).await;
         let (error, is_ours) = match result {
             Ok(rows) => return rows,
-            // The server was restarted since the last query: the next connection is as old, or a new one.
+            // The pooled connection is stale, such as after a server restart. Try the next one, or a new one.
             Err((error, _)) if lease.is_reused && is_disconnected(&error) => continue,
             Err(failed) => failed,
         };
@@ -40,7 +40,7 @@ pub(crate) async fn run(
         let Ok(session) = lease.session(schema).await else {
             return Err(crate::error::not_connected(&error, location));
         };
-        // One may be invalid, as after a change of the table by hand.
+        // A prepared statement may be stale, such as after a manual change of the table.
         session.forget_statements();
         return Err(match error.code().map(|code| code.code()) {
             Some("25006") => {
@@ -52,7 +52,8 @@ pub(crate) async fn run(
     }
 }
 
-/// Sends everything at once, so that a query takes one round trip. The error says whether our own statements failed.
+/// Pipelines all statements, so that a query takes one round trip. The flag in the error is true if one of Catga's own
+/// statements failed.
 async fn read_rows(
     lease: &mut Lease,
     schema: &str,

@@ -16,7 +16,7 @@ const CONNECTIONS_MAX: usize = 16;
 /// The most connections that stay open without a query.
 const IDLE_MAX: usize = 4;
 
-/// How long the unread rest of a result may take, before the server is asked to end the query.
+/// How long to wait for the unread rest of a result before the query is cancelled.
 const SETTLE_WAIT: Duration = Duration::from_millis(20);
 
 /// Statements that write fail, even outside of a transaction.
@@ -40,7 +40,7 @@ struct Reader {
     schema: String,
 }
 
-/// A connection for one query. If that does not [finish](Self::finish), the server is asked to end it.
+/// A connection for one query. Dropping it before [finish](Self::finish) cancels the query.
 pub(crate) struct Lease {
     readers: Arc<Readers>,
     /// None once this is dropped.
@@ -69,7 +69,7 @@ impl Readers {
             Some(reader) => reader,
             None => {
                 let session = self.server.connect(SETTINGS).await?;
-                // It fails where the system of the server cannot do that.
+                // This fails if the server's operating system does not support the check.
                 let _ = session.client.batch_execute(CHECK_CLIENT).await;
                 Reader { session, schema: String::new() }
             }
@@ -128,11 +128,11 @@ impl Drop for Lease {
         }
         let (readers, permit) = (self.readers.clone(), self.permit.take());
         self.readers.server.spawn(async move {
-            // Answered after everything before it.
+            // The server answers this empty statement after all earlier requests.
             match timeout(SETTLE_WAIT, reader.session.client.batch_execute("")).await {
                 Ok(Ok(())) => readers.give_back(reader),
                 Ok(Err(_)) => {}
-                // The connection is closed: a late cancellation would end its next query.
+                // Close the connection, since a late cancellation could hit its next query.
                 Err(_) => readers.server.cancel(&reader.session).await,
             }
             drop(permit);

@@ -17,5 +17,5 @@ pub(crate) const SELECT_FINAL_POSITION: &str = "select position from catga_progr
 pub(crate) const MOVE_POSITION: &str =
     "update catga_progress set position = $2, used_at = now() where position = $1";
 
-/// Says that the schema is still in use.
+/// Marks the schema as still in use.
 pub(crate) const TOUCH: &str = "update catga_progress set used_at = now()";

@@ -22,16 +22,16 @@ use crate::tables::schema::{
 };
 use crate::tables::writer::{self, TransactionError};
 
-/// Ends the transaction of a node that has stopped in the middle, so that another one can go on. A node sends the next
+/// Ends the open transaction of a stalled node, so that another node can continue. A healthy node sends its next
 /// statement at once.
 const SETTINGS: &str = "set idle_in_transaction_session_timeout = '10s'";
 
-/// Makes each commit wait for its sync, since the events of its rows may be forgotten afterwards. All other values of the
-/// setting do that already.
+/// Turns `synchronous_commit = off` into `local`, since the events of committed rows may be forgotten. All other
+/// values already wait for the sync.
 const DURABLE: &str = "select set_config('synchronous_commit', 'local', false) \
                        where current_setting('synchronous_commit') = 'off'";
 
-/// How often a node says that it still uses a table, which may have no events for weeks.
+/// How often a node marks a table as in use, since it may have no events for weeks.
 const TOUCH_INTERVAL: Duration = Duration::from_secs(60 * 60);
 
 /// One table in its own schema, whose row in `catga_progress` has the position.
@@ -85,7 +85,8 @@ impl PostgresTableStore {
         Ok(writer.session.as_mut().expect("the session was opened above"))
     }
 
-    /// Ends the transaction after `error`, and returns what that means: `convert` is not called for a lost connection.
+    /// Ends the transaction after `error`, and returns the result of `convert`, or `Unavailable` if there is no
+    /// session.
     async fn fail(
         &self,
         writer: &mut Writer,
@@ -100,7 +101,7 @@ impl PostgresTableStore {
             ));
         };
         let converted = convert(&session);
-        // One may be invalid, as after a change of the table by hand.
+        // A prepared statement may be stale, such as after a manual change of the table.
         session.forget_statements();
         if !is_disconnected(error) && session.client.batch_execute("rollback").await.is_ok() {
             writer.session = Some(session);
@@ -203,8 +204,8 @@ impl PostgresTableStore {
             return Err(failed);
         }
         writer.session = None;
-        // The server may have committed before the connection was lost. If it cannot tell now, the next transaction
-        // from this position finds out.
+        // The server may have committed before the connection was lost. If this read fails too, the next transaction
+        // from this position detects the commit.
         match self.read_position(&mut writer, SELECT_FINAL_POSITION).await {
             Ok(position) if position == to => Ok(()),
             Ok(position) if position != from => Err(TableError::Fenced),
@@ -218,11 +219,11 @@ impl PostgresTableStore {
 
     async fn touch(&self) {
         let mut writer = self.writer.lock().await;
-        // A transaction does it too.
+        // An open transaction updates `used_at` itself.
         if writer.transaction.is_none()
             && let Ok(session) = self.session(&mut writer).await
         {
-            // It is repeated soon enough.
+            // The next interval retries after a failure.
             let _ = session.client.batch_execute(TOUCH).await;
         }
     }

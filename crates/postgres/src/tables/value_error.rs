@@ -1,11 +1,11 @@
 use std::error::Error;
 use std::fmt;
 
-/// A value that PostgreSQL cannot store.
+/// A value that cannot be converted to or from PostgreSQL.
 #[derive(Debug)]
 pub(crate) struct ValueError(pub(super) String);
 
-/// The error of a value that has a text, and no [`SqlValue`](catga_core::SqlValue).
+/// The error for a column that cannot be read as a [`SqlValue`](catga_core::SqlValue). It suggests a cast to text.
 pub(crate) fn cast<E: From<ValueError>>(problem: impl fmt::Display) -> E {
     ValueError(format!("{problem}: cast it, as in `column::text`")).into()
 }

@@ -100,7 +100,7 @@ fn is_number(ty: &Type) -> bool {
 /// Returns the value in column `index` of `row`.
 ///
 /// # Errors
-/// The column, and how to cast it.
+/// When the value cannot be read. The error names the column and suggests a cast.
 pub(crate) fn read(row: &Row, index: usize) -> Result<SqlValue, String> {
     row.try_get::<_, Value>(index).map(|Value(value)| value).map_err(|error| {
         let column = &row.columns()[index];
@@ -163,14 +163,14 @@ impl<'a> FromSql<'a> for Value {
     }
 }
 
-/// A time in whole milliseconds, as all of [`Timestamp`].
+/// Converts a PostgreSQL time to a [`Timestamp`], rounding down to milliseconds.
 fn timestamp(micros: i64) -> Result<Timestamp, ValueError> {
     if micros == i64::MAX || micros == i64::MIN {
         return Err(cast("is infinite"));
     }
     let millis = micros.saturating_add(EPOCH_MICROS).div_euclid(1000);
     let time = u64::try_from(millis).map(Timestamp::from_millis).ok();
-    // Times after the year 9999 are cut off.
+    // `from_millis` clamps times after the year 9999.
     time.filter(|time| time.as_millis() as i64 == millis)
         .ok_or_else(|| cast("has a time that is not between 1970 and 9999"))
 }

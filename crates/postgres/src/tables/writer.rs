@@ -7,18 +7,18 @@ use crate::session::{SentRequest, Session};
 use crate::tables::schema::MOVE_POSITION;
 use crate::tables::values::Param;
 
-/// The statements that are on their way at once.
+/// The most pipelined statements in flight.
 const SENT_MAX: usize = 1024;
 
 /// Why statements of a transaction have failed.
 pub(crate) enum TransactionError {
-    /// The statement with this index.
+    /// The statement with this index failed.
     Driver(usize, Error),
     /// The statement with this index has another number of placeholders than values.
     Values(usize),
 }
 
-/// Begins a transaction that moves the position. Returns false if it is another one.
+/// Begins a transaction that moves the position. Returns false if the position is not `from`.
 pub(crate) async fn begin(session: &mut Session, from: Offset, to: Offset) -> Result<bool, Error> {
     let move_position = session.prepare(MOVE_POSITION).await?;
     let client = &session.client;
@@ -35,7 +35,7 @@ pub(crate) async fn begin(session: &mut Session, from: Offset, to: Offset) -> Re
     Ok(moved)
 }
 
-/// Runs `statements` in order. Does not wait for one before it sends the next.
+/// Runs `statements` in order, pipelined.
 pub(crate) async fn run(
     session: &mut Session,
     statements: &[Statement],

@@ -49,7 +49,7 @@ impl TlsConnect<Socket> for TlsToHost {
 }
 
 impl TlsStream for EncryptedStream {
-    /// The driver then proves the password without binding it to the certificate.
+    /// No channel binding: the driver authenticates without binding the password to the certificate.
     fn channel_binding(&self) -> ChannelBinding {
         ChannelBinding::none()
     }

@@ -7,11 +7,11 @@ use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, DigitallySignedStruct, Error, SignatureScheme};
 
-/// Verifies the certificate of a server as far as its `sslmode` says.
+/// Verifies the certificate of a server as `sslmode` requires.
 #[derive(Debug)]
 pub(super) struct Verifier {
     pub(super) algorithms: WebPkiSupportedAlgorithms,
-    /// None if any certificate will do: TLS then protects from those who only listen.
+    /// None accepts any certificate. TLS then protects only against eavesdropping.
     pub(super) authorities: Option<Authorities>,
 }
 
@@ -36,8 +36,8 @@ impl ServerCertVerifier for Verifier {
         let Some(Authorities { verifier, trusted, is_name_checked }) = &self.authorities else {
             return Ok(ServerCertVerified::assertion());
         };
-        // A server often has a certificate that it has signed itself, and clients a copy of that. rustls rejects the
-        // certificate of a CA as that of a server.
+        // Accept a self-signed certificate that is itself in the trusted list. rustls would reject a CA certificate as
+        // a server certificate.
         if trusted.iter().any(|trusted| trusted == end_entity) {
             if *is_name_checked {
                 verify_server_name(&ParsedCertificate::try_from(end_entity)?, server_name)?;

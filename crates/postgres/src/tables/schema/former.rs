@@ -6,15 +6,15 @@ use super::open::lock;
 use crate::location::Location;
 use crate::session::Session;
 
-/// How long a former version stays after the next one began and after its own last use, for a return to the former
-/// release. By the clock of the server, which all nodes share.
+/// How long a former version is kept for a rollback, after both its last use and the creation of the current version.
+/// Measured by the server's clock, which all nodes share.
 const KEPT: &str = "7 days";
 
 /// How long the table of a journal in memory stays after its last use: no node can open it again.
 const KEPT_IN_MEMORY: &str = "1 day";
 
-/// Removes the schemas of former versions of a table that are no longer used. Those of other incarnations of the journal
-/// stay, since another cluster may use them. Only logs what fails.
+/// Removes the unused schemas of former versions of a table. Schemas of other incarnations stay, since another cluster
+/// may use them, unless their journal was in memory. Failures are only logged.
 pub(crate) async fn remove_former(session: &Session, place: &TablePlace, location: &Location) {
     if let Err(error) = remove(session, place, location).await {
         let reason = session.reason(&error);
@@ -30,7 +30,7 @@ async fn remove(session: &Session, place: &TablePlace, location: &Location) -> R
     // Under the lock, so that no node of a former release opens its table meanwhile.
     client.batch_execute(&format!("begin; {}", lock(place.name))).await?;
     let own = schema_name(place);
-    // Those that this user may use.
+    // The schemas that this user may use.
     let select = "select nspname::text from pg_catalog.pg_namespace \
                   where has_schema_privilege(oid, 'usage') order by 1";
     for row in client.query(select, &[]).await? {

@@ -1,7 +1,7 @@
 use catga_core::{TablePlace, payload_hash};
 
-/// PostgreSQL cuts off longer names (`NAMEDATALEN`), by which two would become one. The version and the incarnation
-/// take up to 28 of its 63 bytes.
+/// PostgreSQL truncates names at 63 bytes (`NAMEDATALEN`), so longer ones could collide. The version and the
+/// incarnation take up to 28 of these bytes.
 const TABLE_MAX: usize = 35;
 
 /// The hash that ends a shortened name: 8 digits after an underscore.
@@ -29,7 +29,7 @@ fn prefix(table: &str) -> String {
     format!("{beginning}_{:08x}", payload_hash(table.as_bytes()) as u32)
 }
 
-/// `text` as a constant with the quote `'`, or as a name with the quote `"`.
+/// Quotes `text` as a literal with `'`, or as an identifier with `"`.
 pub(crate) fn quoted(text: &str, quote: char) -> String {
     let doubled = text.replace(quote, &format!("{quote}{quote}"));
     format!("{quote}{doubled}{quote}")

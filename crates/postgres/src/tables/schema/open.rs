@@ -7,8 +7,8 @@ use crate::error::{statement_error, store_error};
 use crate::location::Location;
 use crate::session::Session;
 
-/// The row with the position of a table. Few rows fit into a page beside it, so that its versions stay there while
-/// long queries still see the old ones.
+/// The table with the position. The low fill factor keeps new row versions on the same page while long queries still
+/// see the old ones.
 const CREATE_PROGRESS: &str = "
     create table catga_progress (
         position bigint not null,
@@ -38,7 +38,7 @@ pub(super) fn lock(table: &str) -> String {
 /// with its schema.
 ///
 /// # Errors
-/// When its schema is invalid, or another one than that of the existing table; when the server fails.
+/// When the schema is invalid or differs from that of the existing table, or when the server fails.
 pub(crate) async fn open(
     session: &Session,
     place: &TablePlace,
@@ -61,7 +61,7 @@ async fn create(
     let begin = format!("begin isolation level read committed; {}", lock(place.name));
     client.batch_execute(&begin).await.map_err(failed)?;
     let hash = format!("{:016x}", place.schema_hash());
-    // Not by the `search_path`, which continues to other schemas.
+    // Qualified, since the `search_path` also includes other schemas.
     let progress = format!("{}.catga_progress", quoted(&schema, '"'));
     let exists = client.query_one("select to_regclass($1) is not null", &[&progress]).await;
     if exists.and_then(|row| row.try_get(0)).map_err(failed)? {
