@@ -23,7 +23,7 @@ const VARIABLE: &str = "Redis__Connection";
 /// ```
 #[derive(Clone)]
 pub struct Redis {
-    /// Or why the address is invalid.
+    /// The location, or the reason why the address is invalid.
     location: Result<Arc<Location>, String>,
 }
 

@@ -28,7 +28,7 @@ impl Location {
     /// Reads a URL, or `host:port` with the options of StackExchange.Redis.
     ///
     /// # Errors
-    /// What is wrong. It never quotes the text, which may have a password.
+    /// When the address is invalid. The error never quotes the text, which may contain a password.
     pub(crate) fn parse(text: &str) -> Result<Self, String> {
         let text = text.trim_matches(|c: char| c.is_whitespace() || c == '\u{feff}');
         let parsed = match text.split_once("://").filter(|(scheme, _)| !scheme.contains(',')) {

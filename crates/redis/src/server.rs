@@ -40,7 +40,7 @@ impl Server {
     /// Opens a connection. It must be polled on the thread of the server.
     ///
     /// # Errors
-    /// When the server is away, refuses the login, or does not answer in time.
+    /// When the server is unreachable, refuses the login, or does not answer in time.
     pub(crate) async fn connect(&self) -> RedisResult<Session> {
         let location = &*self.location;
         let connect = Box::pin(async {

@@ -25,7 +25,7 @@ impl Session {
     ) -> RedisResult<Self> {
         let mut login = RedisConnectionInfo::default().set_db(location.database.into());
         if let Some(user) = &location.user {
-            // The client sends no user without a password, and a user with `nopass` takes any.
+            // The client sends the user only with a password. A `nopass` user accepts any password.
             login = login.set_username(user).set_password("");
         }
         if let Some(password) = &location.password {

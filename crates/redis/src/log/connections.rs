@@ -13,13 +13,13 @@ use super::names::Names;
 use crate::server::Server;
 use crate::session::{ANSWER_TIMEOUT, Session};
 
-/// The connections to the primary: one that all commands share, and one for each reader, which blocks it.
+/// The connections to the primary: one shared by all commands, and one for each reader, since reads block.
 pub(super) struct Connections {
     pub(super) server: Server,
     pub(super) names: Names,
     /// Locked while it connects, so that concurrent calls open one connection.
     shared: Mutex<Option<Arc<Session>>>,
-    /// The address has worked before, so that a refusal may be part of a failover.
+    /// True once a connection has succeeded. A later refusal may then be part of a failover.
     has_connected: AtomicBool,
     /// A tape was opened. From then on each new connection checks that the server evicts no keys.
     pub(super) holds_journal: AtomicBool,

@@ -8,11 +8,11 @@ use crate::location::Location;
 const COMMANDS: &str =
     "+info +config|get +select +eval +exists +pttl +hget +hgetall +hset +@stream";
 
-/// A missing right has no code within a script. These are the texts of Redis 7.0 and of later servers.
+/// Within a script, a permission error has no code. These are its texts in Redis 7.0 and in later servers.
 const DENIED_IN_SCRIPT: [&str; 2] = ["The user executing the script", "ACL failure in script"];
 
-/// Sorts the error of a command. A script is not rolled back, so only errors that come before its first write count
-/// as refusals. The server checks its memory only before that write
+/// Classifies the error of a command. A script is not rolled back, so only errors before its first write count as
+/// rejections. The server checks its memory only before that write
 /// (<https://redis.io/docs/latest/develop/programmability/eval-intro/#execution-under-low-memory-conditions>).
 pub(super) fn failed(error: &RedisError, location: &Location, names: &Names) -> StoreFailure {
     let (code, why) = (error.code().unwrap_or_default(), reason(error));

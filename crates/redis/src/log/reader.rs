@@ -33,7 +33,7 @@ pub(super) struct TapeReader {
     after: u64,
     page: VecDeque<Entry>,
     pace: ReadPace,
-    /// The last page had records, and all that there were.
+    /// True if the last page had records and reached the end of the tape.
     has_caught_up: bool,
 }
 
@@ -95,7 +95,7 @@ impl TapeReader {
             };
             let location = &connections.server.location;
             let failed = |error| failed(&error, location, &connections.names);
-            // The server runs them in this order, so that the page is one of the primary.
+            // The script runs after the read and fails on a replica, which proves that the page came from the primary.
             let (streams, exists) =
                 join(session.query(&read), session.query(&script(EXISTS, &key))).await;
             let streams: Option<Vec<(String, Vec<Entry>)>> = streams.map_err(failed)?;

@@ -49,7 +49,8 @@ impl Settings {
                 (Survives::ProcessEnd, "runs with `no-appendfsync-on-rewrite yes`: set it to `no`")
             }
             Some("no") => (Survives::ProcessEnd, "runs with `appendfsync no`: set it to `always`"),
-            // While a sync runs, it answers up to 2 s before it writes (`flushAppendOnlyFile` in aof.c).
+            // During a sync, Redis may acknowledge a write up to 2 s before writing it (`flushAppendOnlyFile` in
+            // aof.c).
             Some(_) => (Survives::Nothing, "runs with `appendfsync everysec`: set it to `always`"),
             None => (
                 Survives::Nothing,

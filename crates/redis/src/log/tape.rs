@@ -14,7 +14,7 @@ use super::reader::TapeReader;
 /// Small, because `XREAD` limits only the number of the records in a page.
 const RECORD_BYTES_MAX: usize = 256 << 10;
 
-/// A script that begins with the last place in `last`. The numbers of Lua are exact up to 2^53.
+/// Builds a script whose prelude sets `last` to the last place. Lua numbers are exact up to 2^53.
 macro_rules! with_last_place {
     ($shebang:literal, $rest:literal) => {
         concat!(
@@ -28,7 +28,8 @@ macro_rules! with_last_place {
     };
 }
 
-/// Takes the first place and the records. An error after the first record loses its code, since it is no refusal.
+/// Takes the first place and the records. An error after the first record becomes `ERR`, so that a partial write does
+/// not count as a rejection.
 const WRITE: &str = with_last_place!(
     "#!lua",
     "
@@ -115,7 +116,7 @@ impl Tape for RedisTape {
         TapeProperties {
             guarantees: Guarantees::new("redis", self.survives),
             record_bytes_max: RECORD_BYTES_MAX,
-            // The server does nothing else while it syncs, so that a second write would have a sync of its own.
+            // The server blocks while it syncs, so a second write in flight could not share the sync.
             writes_in_flight_max: 1,
         }
     }
