@@ -12,7 +12,7 @@ use crate::tls::Tls;
 
 const DEFAULT_PORT: u16 = 9092;
 
-/// The client repeats a request briefly, such as at a new leader. Longer outages are for the bridge, which reports them.
+/// The client retries only briefly, such as after a leader change. The bridge handles and reports longer outages.
 const BACKOFF: BackoffConfig = BackoffConfig {
     init_backoff: Duration::from_millis(50),
     max_backoff: Duration::from_millis(200),
@@ -20,7 +20,7 @@ const BACKOFF: BackoffConfig = BackoffConfig {
     deadline: Some(Duration::from_millis(300)),
 };
 
-/// A Kafka cluster, for outboxes and inboxes. They create no topics.
+/// A Kafka cluster, for outboxes and inboxes. Catga creates no topics.
 ///
 /// ```
 /// use catga_kafka::Kafka;
@@ -87,7 +87,7 @@ impl Kafka {
         self.sasl(SaslConfig::ScramSha512, user.into(), password.into())
     }
 
-    /// Sets the most bytes of a published record, by default 1 MiB. A larger one is a dead letter.
+    /// Limits the size of a published record, by default to 1 MiB. A larger record becomes a dead letter.
     #[must_use]
     pub fn message_bytes_max(self, bytes: usize) -> Self {
         Self { message_bytes_max: bytes, ..self }
@@ -109,7 +109,7 @@ impl Kafka {
     }
 
     /// # Errors
-    /// What is wrong with the options.
+    /// When the brokers or the TLS files are invalid.
     pub(crate) fn builder(&self) -> Result<ClientBuilder, String> {
         let builder = ClientBuilder::new(self.brokers.clone()?);
         let mut builder = builder.client_id("catga").backoff_config(BACKOFF);
@@ -127,7 +127,7 @@ impl Kafka {
     }
 }
 
-/// No error has the text, which may have a password.
+/// Errors never quote the text, which may contain a password.
 fn parse_brokers(text: &str) -> Result<Vec<String>, &'static str> {
     let is_separator = |c: char| c.is_whitespace() || ",\"'\u{feff}".contains(c);
     let brokers = text.split(is_separator).filter(|broker| !broker.is_empty());

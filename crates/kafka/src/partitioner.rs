@@ -1,4 +1,4 @@
-/// The partition that the default partitioner of Kafka's Java client chooses for `key`, of at least one.
+/// The partition that the default partitioner of Kafka's Java client chooses for `key`. `partitions` must not be 0.
 pub(crate) fn partition_of(key: &[u8], partitions: usize) -> usize {
     (murmur2(key) & 0x7fff_ffff) as usize % partitions
 }

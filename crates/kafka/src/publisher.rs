@@ -26,7 +26,7 @@ type PublishResult = Result<(), PublishError>;
 pub(crate) struct TopicPublisher {
     topic: KafkaTopic,
     client: Client,
-    /// Each has a connection of its own from its first record on.
+    /// Each partition opens its own connection for its first record.
     partitions: Vec<OnceCell<PartitionClient>>,
     counted_at: Instant,
 }
@@ -62,7 +62,7 @@ impl TopicPublisher {
             });
             let (batch, later) = rest.split_at(fitting.count().max(1));
             let (done, result) = match self.produce(number, batch).await {
-                // One at a time from here on, to find the record that is the cause.
+                // Send one record at a time from here on, to find the rejected one.
                 Err(PublishError::Rejected(_)) if batch.len() > 1 => {
                     batch_bytes = 0;
                     continue;
@@ -131,7 +131,7 @@ impl Publisher for TopicPublisher {
     }
 }
 
-/// Its time is now, since the retention of a topic would remove an old event at once.
+/// Builds a record with the current time, since the topic's retention would remove an old event at once.
 fn record(message: &BrokerMessage) -> Record {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let headers = Binding::KAFKA.headers(message).into_iter();

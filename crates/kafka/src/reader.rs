@@ -10,8 +10,8 @@ use tokio::time::{sleep, timeout};
 /// The bytes of a fetch. A broker returns the first batch even if it is larger.
 const FETCH_BYTES: i32 = 1 << 20;
 
-/// So many fetches without records before the end of the partition are an error. The client hides the offsets of
-/// batches without visible records, so the reader cannot pass them safely.
+/// The number of empty fetches before the end of the partition at which the reader fails. The client hides the offsets
+/// of batches without visible records, so the reader cannot skip them safely.
 const EMPTY_FETCHES_MAX: u32 = 3;
 
 /// How long the broker waits for a record.
@@ -58,7 +58,7 @@ impl PartitionReader {
                 return Ok(Some((Entry { offset: offset.unsigned_abs(), behind, message }, self)));
             }
             let (records, end) = match self.fetch(FETCH_BYTES).await {
-                // The client fails a whole fetch for one batch that it cannot decode. So only the first batch.
+                // One undecodable batch fails the whole fetch, so retry with only the first batch.
                 Err(_) => self.fetch(2).await?,
                 Ok(fetched) => fetched,
             };
@@ -78,7 +78,7 @@ impl PartitionReader {
         }
     }
 
-    /// Returns the next records and the high watermark. `bytes` is the first size that is too large.
+    /// Returns the next records and the high watermark. `bytes` is the exclusive size limit.
     async fn fetch(&self, bytes: i32) -> Result<(Vec<RecordAndOffset>, i64), Unavailable> {
         let fetch = self.client.fetch_records(self.next, 1..bytes, FETCH_WAIT_MS);
         let fetched = timeout(FETCH_TIMEOUT, fetch).await;

@@ -16,7 +16,7 @@ use crate::reader::PartitionReader;
 pub struct KafkaTopic {
     pub(crate) cluster: Kafka,
     pub(crate) name: String,
-    /// The first offset to read, of some partitions.
+    /// The first offset to read, for each partition that `skip_to` has set.
     pub(crate) first_offsets: BTreeMap<usize, u64>,
 }
 
@@ -75,7 +75,7 @@ impl Topic for KafkaTopic {
         self.check_options()
     }
 
-    /// Kafka allows no colon in the name of a topic.
+    /// Names each partition `TOPIC:NUMBER`. Topic names cannot contain a colon.
     fn partitions(&self) -> BoxFuture<'_, Result<Vec<String>, Unavailable>> {
         Box::pin(async {
             let count = self.partition_count(&self.cluster.connect().await?).await?;
