@@ -24,7 +24,7 @@ impl Destination for RabbitExchange {
     fn connect(&self) -> BoxFuture<'_, Result<Box<dyn Publisher>, Unavailable>> {
         Box::pin(async {
             let (link, name) = self.server.connect(&self.name).await?;
-            // Only asks whether it exists, of any kind.
+            // A passive declare only checks that the exchange exists, and ignores the kind.
             let passive = ExchangeDeclareOptions { passive: true, ..Default::default() };
             let (kind, arguments) = (ExchangeKind::Topic, FieldTable::default());
             let exists =

@@ -10,12 +10,12 @@ use lapin::{Channel, Connection, ConnectionProperties, DefaultConnectionBuilder}
 
 use crate::{RabbitExchange, RabbitQueue};
 
-/// In seconds. A connection is taken for broken after two heartbeats are missing.
+/// The heartbeat interval in seconds. A connection counts as broken after two missed heartbeats.
 const HEARTBEAT: u16 = 10;
 
 const CONNECT_TIMEOUT_MS: u64 = 10_000;
 
-/// A RabbitMQ server, for outboxes and inboxes. They declare no exchanges, queues and bindings.
+/// A RabbitMQ server, for outboxes and inboxes. Catga declares no exchanges, queues or bindings.
 ///
 /// ```
 /// use catga_rabbitmq::RabbitMq;
@@ -25,7 +25,7 @@ const CONNECT_TIMEOUT_MS: u64 = 10_000;
 /// ```
 #[derive(Clone)]
 pub struct RabbitMq {
-    /// None if it is invalid.
+    /// None if the URL is invalid.
     url: Option<AMQPUri>,
     ca: Option<PathBuf>,
     identity: Option<(PathBuf, PathBuf)>,
@@ -90,7 +90,7 @@ impl RabbitMq {
         }
     }
 
-    /// Makes one attempt to connect. Returns `name` as the protocol has it.
+    /// Makes one attempt to connect. Also returns `name` as an AMQP short string.
     pub(crate) async fn connect(&self, name: &str) -> Result<(Link, ShortString), Unavailable> {
         let name = ShortString::try_new(name).map_err(Unavailable::new)?;
         let (url, tls) = self.settings().map_err(Unavailable::new)?;

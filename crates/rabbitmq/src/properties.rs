@@ -17,7 +17,7 @@ pub(crate) fn short(what: &str, text: &str) -> Result<ShortString, String> {
 }
 
 /// # Errors
-/// When AMQP cannot represent them.
+/// When an id, a content type or the headers exceed the limits of AMQP.
 pub(crate) fn properties(message: &BrokerMessage) -> Result<BasicProperties, String> {
     let (mut headers, mut bytes) = (FieldTable::default(), 0);
     for (name, value) in Binding::AMQP.headers(message) {

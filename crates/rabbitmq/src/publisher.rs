@@ -6,7 +6,7 @@ use lapin::types::ShortString;
 use crate::options::Link;
 use crate::properties::{properties, short};
 
-/// Without this, RabbitMQ confirms a message that no queue takes.
+/// Without this, RabbitMQ silently confirms an unroutable message.
 const MANDATORY: BasicPublishOptions = BasicPublishOptions { mandatory: true, immediate: false };
 
 type Results = Vec<Result<(), PublishError>>;
@@ -30,7 +30,7 @@ impl ChannelPublisher {
         Ok(Box::new(Self { link, exchange, queue }))
     }
 
-    /// Sets the results that are failures.
+    /// Publishes `messages`, and records their failures in `results`.
     async fn publish_all(
         &self,
         messages: &[BrokerMessage],
@@ -52,7 +52,7 @@ impl ChannelPublisher {
             {
                 Ok(confirm) => confirms.push((index, confirm)),
                 Err(error) => {
-                    // The confirms have the reason why the channel has closed.
+                    // Await the earlier confirms first: they carry the reason why the channel closed.
                     sent = Err(error);
                     break;
                 }
@@ -64,7 +64,7 @@ impl ChannelPublisher {
                 let full = Unavailable::new("a queue has not accepted a message; it may be full");
                 results[index] = Err(full.into());
             }
-            // The client gives a returned message to the next confirmation, which may be that of another message.
+            // The client attaches a returned message to the next confirmation, which may belong to another message.
             let Some(returned) = confirmation.take_message() else { continue };
             let id = returned.delivery.properties.message_id().as_ref().map(ShortString::as_str);
             let why = format!(
@@ -95,7 +95,7 @@ impl Publisher for ChannelPublisher {
                         format!("its body has {bytes} bytes, and `max_message_size` is {limit}");
                     *result = Err(PublishError::Rejected(why));
                 } else if result.is_ok() {
-                    // Also if it was confirmed: its return may be lost with another confirmation.
+                    // Fail confirmed messages too: their return may have been attached to a lost confirmation.
                     *result = Err(Unavailable::new(&error).into());
                 }
             }

@@ -53,7 +53,7 @@ fn delivery(delivered: lapin::message::Delivery) -> Delivery {
     Delivery { message: received(&properties, routing_key.as_str(), data), acknowledge }
 }
 
-/// By the default exchange.
+/// Publishes through the default exchange.
 impl Destination for RabbitQueue {
     fn check(&self) -> Result<(), String> {
         self.server.check(&self.name)
