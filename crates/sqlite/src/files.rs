@@ -5,14 +5,14 @@ use std::time::UNIX_EPOCH;
 
 use catga_core::{TableError, TablePlace};
 
-/// How long the file of a former version stays after the next one began and after its own last write, for a return to
-/// the former release.
+/// How long a former version is kept for a rollback, after both its last write and the creation of the current
+/// version.
 const KEPT_MS: u64 = 7 * 24 * 60 * 60 * 1000;
 
-/// What SQLite adds to the name of a database for its log and its shared memory.
+/// The suffixes of a database's write-ahead log and shared memory files.
 const BESIDE: [&str; 2] = ["-wal", "-shm"];
 
-/// The files of one table in a directory. SQLite opens files by itself, so this uses those of the machine too.
+/// The files of one table in a directory. Uses `std::fs` rather than the host's files, since SQLite does its own I/O.
 pub(crate) struct TableFiles<'a> {
     dir: &'a Path,
     name: &'a str,
@@ -50,9 +50,8 @@ impl<'a> TableFiles<'a> {
         Ok(())
     }
 
-    /// Removes the files of former versions that were not written for a week, if this version began at `created_ms` and
-    /// that is a week ago too. Those of other incarnations stay: another node may have been started on a copy of the
-    /// directory.
+    /// Removes the files of former versions, a week after both their last write and `created_ms`, the creation of this
+    /// version. Files of other incarnations stay: another node may have been started on a copy of the directory.
     pub(crate) fn remove_superseded(&self, created_ms: u64, now_ms: u64) {
         let Ok(entries) = fs::read_dir(self.dir) else { return };
         let names = entries.filter_map(|entry| entry.ok()?.file_name().into_string().ok());
@@ -85,7 +84,7 @@ impl<'a> TableFiles<'a> {
     }
 }
 
-/// The database, and then what SQLite may have beside it.
+/// The paths of the database and then of its auxiliary files.
 fn files_of(database: &Path) -> impl Iterator<Item = PathBuf> {
     let beside = BESIDE.map(|end| PathBuf::from(format!("{}{end}", database.display())));
     [database.to_owned()].into_iter().chain(beside)
@@ -95,7 +94,7 @@ fn files_of(database: &Path) -> impl Iterator<Item = PathBuf> {
 fn written_ms(database: &Path) -> u64 {
     let times = files_of(database).filter_map(|file| fs::metadata(file).ok()?.modified().ok());
     let times = times.filter_map(|time| time.duration_since(UNIX_EPOCH).ok());
-    // A file without a time stays.
+    // A file without a modification time is never removed.
     times.max().map_or(u64::MAX, |time| time.as_millis() as u64)
 }
 

@@ -16,7 +16,7 @@ pub(crate) enum Location {
 /// recovery after a crash exclude others; in memory each transaction does.
 pub(crate) const BUSY_WAIT: Duration = Duration::from_secs(5);
 
-/// The statements that a connection keeps parsed.
+/// The capacity of a connection's prepared statement cache.
 const STATEMENTS: usize = 128;
 
 /// `wal`: queries and the transaction do not wait for each other.
@@ -26,7 +26,7 @@ const STATEMENTS: usize = 128;
 /// So the newest transactions may be lost in a power failure, rows and position together, and their events are
 /// folded again. `full` would sync for each transaction to no advantage; with `off` the database could be damaged.
 ///
-/// `journal_size_limit`: gives the space of a log back that grew during a long query.
+/// `journal_size_limit`: shrinks a log that grew during a long query.
 const FILE: &str = "pragma journal_mode = wal; pragma synchronous = normal; \
                     pragma journal_size_limit = 67108864;";
 

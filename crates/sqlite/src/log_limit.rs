@@ -10,15 +10,15 @@ use crate::location::{BUSY_WAIT, Location};
 /// The length of a log at which it is emptied: 64 MiB.
 const LOG_BYTES: u64 = 64 << 20;
 
-/// How long the first attempt waits for the queries that read the log. Commands wait for the table meanwhile, and most
-/// queries take less.
+/// How long the first attempt waits for the queries that read the log. Short, since commands wait for the table
+/// meanwhile; most queries finish sooner.
 const FIRST_WAIT: Duration = Duration::from_millis(250);
 
 /// Keeps the log of a database short while queries overlap.
 ///
-/// After a usual checkpoint, a transaction writes from the start of the log again, but only if no query reads the log
-/// at that moment ("walRestartLog" in sqlite3.c). If queries overlap, there may be no such moment. A checkpoint of the
-/// kind `truncate` waits for it: queries that begin after the copy read the database alone.
+/// After a passive checkpoint, SQLite restarts the log only at a moment when no query reads it ("walRestartLog" in
+/// sqlite3.c). With overlapping queries that moment may never come. A `truncate` checkpoint waits for it, since
+/// queries that begin after the copy read only the database.
 #[derive(Debug)]
 pub(crate) struct LogLimit {
     /// None in memory, where there is no log.

@@ -5,7 +5,7 @@ use crate::error::{reason, statement_error};
 use crate::location::Location;
 use crate::values::{bind, read};
 
-/// The instructions of SQLite between two looks at whether a query is cancelled: some microseconds.
+/// The number of SQLite instructions between cancellation checks: a few microseconds.
 const STEPS: i32 = 1000;
 
 /// Runs `query` on a connection for queries.
@@ -20,7 +20,7 @@ pub(crate) fn run(
         Some(ErrorCode::OperationInterrupted) => {
             TableError::Unavailable("the query was cancelled".to_owned())
         }
-        // Of the connection: it is opened so.
+        // Reader connections are opened with `query_only`.
         Some(ErrorCode::ReadOnly) => {
             TableError::Statement { index: 0, reason: "a query must not write".to_owned() }
         }

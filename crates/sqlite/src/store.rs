@@ -121,8 +121,8 @@ impl SqliteStore {
         })
     }
 
-    /// A committed transaction is in the log, or in the synced database. SQLite has no lock on the log, which closing
-    /// the file here would release. A checkpoint would wait for queries.
+    /// Syncs the log file directly, since a checkpoint would wait for queries. A committed transaction is in the log
+    /// or in the synced database. Closing the file is safe: SQLite holds no lock on the log.
     fn sync_log(&self) -> Result<(), TableError> {
         let Some(log) = self.location.log() else { return Ok(()) };
         match OpenOptions::new().write(true).open(&log).and_then(|file| file.sync_all()) {
