@@ -1,5 +1,5 @@
-//! What a program does to a running [`Node`](crate::Node) in the role of an operator: it changes members, makes
-//! backups, erases people, and handles dead letters, sagas and sends.
+//! Operator actions on a running [`Node`](crate::Node): membership changes, backups, erasure of people, and management
+//! of dead letters, sagas and sends.
 
 pub use catga_runtime::{
     Backup, BackupError, Backups, ClusterView, DeadLetter, Listing, MembershipChange,

@@ -49,7 +49,7 @@ pub struct Cluster {
     /// False if only the port of `listen` was configured.
     has_listen_ip: bool,
     data: Option<DataDir>,
-    /// The options of the data directory if `data` is none, without its path.
+    /// The options of the default data directory, used if `data` is None. Its path is ignored.
     default_data: DataDir,
     secret: Option<Result<Secret, SecretTooShort>>,
     #[cfg(feature = "tls")]
@@ -257,7 +257,7 @@ impl Cluster {
         false
     }
 
-    /// Returns true if neither a secret nor TLS authenticates peers, as they must.
+    /// Returns true if there is no secret and no TLS, and the network is not trusted.
     fn lacks_authentication(&self) -> bool {
         self.secret.is_none() && !self.has_tls() && !self.trusts_network
     }

@@ -10,7 +10,7 @@ use catga_runtime::{Backend, Builder, Parts, StartFault};
 
 /// A single node with its data on disk. What it acknowledges survives a power failure.
 ///
-/// It has the files of a Raft cluster of one, so that more can join later. A data directory belongs to one
+/// It uses the files of a single-member Raft cluster, so other nodes can join later. A data directory belongs to one
 /// node name, and only one process can use it at a time.
 ///
 /// ```no_run
@@ -31,12 +31,12 @@ pub struct DataDir {
     history_segment_bytes: Option<u64>,
     key_retention: Option<Duration>,
     engine_version_max: Option<u32>,
-    /// Some if the builder had chosen servers before this directory, which then has only the node's checkpoints.
+    /// Set if the builder selected servers before this directory. The directory then holds only checkpoints.
     #[cfg(feature = "servers")]
     servers: Option<SameServers>,
 }
 
-/// Equal only to its clones.
+/// Compares servers by pointer, so it equals only its clones.
 #[cfg(feature = "servers")]
 #[derive(Clone, Debug)]
 struct SameServers(Arc<crate::Servers>);
@@ -76,8 +76,8 @@ impl DataDir {
         }
     }
 
-    /// Sets how many bytes of the log are applied before a checkpoint begins (32 MiB). A restart replays about
-    /// twice as much, and as much is kept in memory.
+    /// Sets how many bytes of the log are applied before a checkpoint begins (32 MiB). A restart replays about twice
+    /// this amount, and the node keeps about as much in memory.
     #[must_use]
     pub fn checkpoint_bytes(mut self, bytes: usize) -> Self {
         self.checkpoint_bytes = bytes;
@@ -106,8 +106,8 @@ impl DataDir {
         self
     }
 
-    /// Copies each segment of the history to the directory `dir` before a compaction removes forgotten events from it. The
-    /// node compacts nothing while that fails. Nodes may share the directory, and no node removes files from it.
+    /// Copies each history segment to `dir` before compaction removes forgotten events from it. Compaction pauses
+    /// while copying fails. Nodes may share the directory, and never remove files from it.
     ///
     /// [`verify`](crate::tools::verify), [`dump`](crate::tools::dump) and [`check_events`](crate::tools::check_events) read it.
     ///
@@ -136,8 +136,8 @@ impl DataDir {
         self
     }
 
-    /// Makes the node behave like a build that supports no newer engine version than this
-    /// ([`ENGINE_VERSION`](crate::ENGINE_VERSION)), so that such a build can open the data.
+    /// Limits the engine version of the node ([`ENGINE_VERSION`](crate::ENGINE_VERSION)), so that an older build can
+    /// still open the data.
     ///
     /// Without it a node without peers activates a newer version a day after its first start with a build
     /// that supports it.
@@ -196,7 +196,7 @@ impl DataDir {
         Self { servers: servers.or_else(|| former.downcast_ref::<Self>()?.servers.clone()), ..self }
     }
 
-    /// The servers that were chosen, with this directory.
+    /// Returns the selected servers, configured with this directory.
     pub(crate) fn servers(&self) -> Option<crate::Servers> {
         let servers = crate::Servers::clone(&self.servers.as_ref()?.0);
         Some(servers.with_data(self.clone().without_servers()))
@@ -302,7 +302,7 @@ pub trait OnDisk {
 
     /// Stores the data of the node in the directory `dir`. What it acknowledges survives a power failure.
     ///
-    /// With `.nats(…)` or `.postgres(…)`, before or after this, the journal is on the servers, and `dir` has the
+    /// Combined with `.nats(…)` or `.postgres(…)` in either order, the journal is on the servers, and `dir` holds the
     /// node's checkpoints.
     #[must_use]
     fn data_dir(self, dir: impl Into<DataDir>) -> Self::Builder;

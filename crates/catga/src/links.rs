@@ -1,9 +1,9 @@
 //! A [`Courier`](catga_tape::Courier) for applications without NATS: nodes connect to each other's HTTP ports, as the
 //! members of a Raft cluster do.
 //!
-//! PostgreSQL holds what a cluster has in its configuration: the addresses of the processes, and the secret that they
-//! prove to each other. So only a process that can read the journal becomes a peer, wherever it connects from. With TLS,
-//! a peer also needs a certificate that names it.
+//! PostgreSQL stores what a Raft cluster has in its configuration: the addresses of the processes, and the shared
+//! secret that authenticates them. So only a process that can read the journal can become a peer. With TLS, a peer
+//! also needs a certificate with its name.
 
 mod courier;
 mod directory;

@@ -57,7 +57,7 @@ pub struct PersonErased {
     pub reason: String,
 }
 
-/// The category of the streams with the events about people.
+/// The stream category of the events about people.
 #[derive(Debug)]
 pub enum PersonStream {}
 

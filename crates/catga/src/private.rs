@@ -4,9 +4,9 @@ use serde::{Deserialize, Deserializer, Serialize, de};
 
 /// A value that must not appear in logs, spans and errors, such as the number of a card.
 ///
-/// `Debug` shows `•••`, there is no `Display`, and the error for a wrong input does not quote it. It is stored and sent
-/// as `T`, so a field can become private without another version of its event. It is not encrypted, and tools that
-/// read the journal show it: [`Personal`](crate::Personal) is for that.
+/// `Debug` shows `•••`, there is no `Display`, and errors do not quote an invalid input. It is stored and sent as `T`,
+/// so a field can become private without a new event version. It is not encrypted, and tools that read the journal
+/// show it. For encryption, use [`Personal`](crate::Personal).
 ///
 /// ```
 /// use catga::Private;

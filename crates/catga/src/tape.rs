@@ -1,4 +1,4 @@
-//! The backend of nodes whose journal is on servers that run already: NATS, PostgreSQL or Redis.
+//! The backend for a journal on external servers: NATS, PostgreSQL or Redis.
 
 mod backend;
 #[cfg(feature = "config")]
@@ -33,13 +33,13 @@ use crate::{Postgres, links::LinkOptions};
 /// The port on which a node serves HTTP unless `PORT` is set.
 const DEFAULT_PORT: u16 = 5001;
 
-/// The name of an application that is given none.
+/// The default application name.
 const DEFAULT_APPLICATION: &str = "catga";
 
 /// The servers that store the journal of an application and connect its nodes.
 ///
-/// [`OnServers::nats`] and [`OnServers::postgres`] create this. Programs name it to choose between them at run time, or
-/// for its options:
+/// [`OnServers::nats`] and [`OnServers::postgres`] create this. Use it directly to choose the servers at run time, or
+/// to set options:
 ///
 /// ```no_run
 /// # #[cfg(all(feature = "nats", feature = "postgres"))]
@@ -91,14 +91,14 @@ impl Servers {
         }
     }
 
-    /// The servers behind the ports of the crate `catga-tape`, such as simulated ones. The courier must have the name
-    /// of the node. No variable is read.
+    /// Uses custom implementations of the `catga-tape` traits, such as simulated servers. The courier must have the
+    /// name of the node. No variable is read.
     #[doc(hidden)]
     pub fn connected(store: Arc<dyn Store>, courier: Arc<dyn Courier>) -> Self {
         Self::new(Kind::Connected(store, courier), Environment::from_iter([("", ""); 0]))
     }
 
-    /// The servers of the kind `nats` or `postgres` that `variables` describe, for the commands of operators.
+    /// Reads the servers of `kind`, `nats` or `postgres`, from `variables`. Used by operator commands.
     ///
     /// # Errors
     /// When this build lacks the feature of that name, or a variable is invalid or missing.
@@ -117,18 +117,18 @@ impl Servers {
         Ok(Self { variables: variables.clone(), ..servers })
     }
 
-    /// Names the application (`catga`), unless `Catga__App` does. It names the streams, the schema or the keys, so that
-    /// several applications can share a server.
+    /// Sets the application name (`catga`). `Catga__App` overrides it. Streams, schemas and keys are named after it,
+    /// so that several applications can share a server.
     #[must_use]
     pub fn app(mut self, name: impl Into<String>) -> Self {
         self.application = Some(name.into());
         self
     }
 
-    /// Lets the leader remove the records from the store that the checkpoints of all members cover. The older history is
-    /// then only in the data directories and in backups.
+    /// Lets the leader trim records from the store once the checkpoints of all members cover them. The older history
+    /// is then only in the data directories and in backups.
     ///
-    /// Nothing is removed unless two nodes run, and all members have this option and a data directory.
+    /// Trimming needs at least two running nodes, and this option and a data directory on all members.
     #[must_use]
     pub fn cut_log(mut self) -> Self {
         self.cuts_log = true;
@@ -193,11 +193,11 @@ impl From<Postgres> for Servers {
     }
 }
 
-/// Selects a backend on servers that run already.
+/// Selects a backend on external servers.
 ///
 /// Any number of nodes may start and stop at any time. They are [balanced](Builder::balanced). The name of a node is
-/// [that of its builder](Builder::name), else `NODE_ID`, else its host and `PORT`. Without a
-/// [data directory](crate::OnDisk::data_dir), a node keeps the whole history in memory and reads it at each start.
+/// [set by its builder](Builder::name), else by `NODE_ID`, else by its host and `PORT`. Without a [data
+/// directory](crate::OnDisk::data_dir), a node keeps the whole history in memory and reads it at each start.
 pub trait OnServers: Sized {
     /// The builder with its backend replaced.
     type Builder;
@@ -206,7 +206,7 @@ pub trait OnServers: Sized {
     #[must_use]
     fn servers(self, servers: Servers) -> Self::Builder;
 
-    /// Connects the nodes by NATS, and stores the journal in JetStream or where [`Nats::journal`] says.
+    /// Connects the nodes by NATS, and stores the journal in JetStream or in the store set by [`Nats::journal`].
     ///
     /// ```no_run
     /// # async fn example() -> catga::Result<()> {

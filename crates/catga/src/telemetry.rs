@@ -10,13 +10,13 @@ use crate::{Environment, Result};
 /// How long the program waits for the collector before it exits.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The guard of the telemetry. Keep it until the end of `main`: dropping it sends the spans that are left, for at
-/// most 5 s, and flushes the log.
+/// The telemetry guard. Keep it until the end of `main`: dropping it exports the remaining spans, for at most 5 s, and
+/// flushes the log.
 #[derive(Debug)]
 #[must_use = "no spans are exported once this is dropped"]
 pub struct Telemetry {
     tracer: Tracer,
-    /// Dropped after the spans are sent, so that a failure of that is logged.
+    /// Dropped after the spans are exported, so that an export failure is logged.
     logging: Option<Logging>,
 }
 
@@ -40,8 +40,8 @@ pub fn start() -> Result<Telemetry> {
     start_from(&Environment::of_process())
 }
 
-/// As [`start`], with other variables than those of the process. With those of a configuration, its section `traces`
-/// counts.
+/// As [`start`], with `variables` instead of the process environment. Pass the variables of a configuration to apply
+/// its `traces` section.
 ///
 /// ```
 /// let variables = catga::Environment::from_iter([("LOG_FORMAT", "json")]); // or `config.variables()`
@@ -66,7 +66,7 @@ pub fn layer() -> Result<(Tracer, Telemetry)> {
     layer_from(&Environment::of_process())
 }
 
-/// As [`layer`], with other variables than those of the process.
+/// As [`layer`], with `variables` instead of the process environment.
 ///
 /// # Errors
 /// When no thread can be started.

@@ -31,9 +31,9 @@ pub use self::servers::{back_up_stopped, lost_entries, restore_to, restore_to_on
 pub use catga_cluster::RestoreError;
 pub use catga_journal::{FileReport, ParseWhichError, Which};
 
-/// Verifies all files in `dir`, a data directory, a directory of backups or an [archive](crate::DataDir::archive), without changing them. The report of
-/// each file has a description of its contents, or where it is corrupt. For backups it also has missing and
-/// unused files.
+/// Verifies all files in `dir` without changing them. `dir` is a data directory, a directory of backups or an
+/// [archive](crate::DataDir::archive). Each report describes the contents of a file, or where it is corrupt. For
+/// backups, missing and unused files are reported too.
 ///
 /// ```no_run
 /// for file in catga::tools::verify("data/node1")? {
@@ -110,7 +110,7 @@ fn inspect(files: &Arc<dyn Files>, dir: &Path) -> Result<Inspection, Fault> {
     }
 }
 
-/// Rejects the choice of a backup for the data directory `dir`.
+/// Fails if `which` selects a backup, since `dir` is a data directory.
 fn check_no_backup(dir: &Path, which: Option<Which>) -> Result<(), Fault> {
     let Some(which) = which else { return Ok(()) };
     let why = format!("there is no backup `{which}` in {}: it is a data directory", dir.display());

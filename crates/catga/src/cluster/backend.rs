@@ -103,7 +103,7 @@ impl Backend for Cluster {
 }
 
 impl Cluster {
-    /// Returns the errors that would end the start of a member with valid options.
+    /// Returns the errors that would fail the start of a member whose options are valid.
     pub(crate) async fn check_start(&self, host: &dyn Host) -> Vec<MachineCheck> {
         let mut errors = Vec::new();
         let members = self.members(&mut Vec::new());
@@ -186,11 +186,11 @@ impl Cluster {
 /// The directory that contains the data directories of nodes by default.
 const DATA: &str = "data";
 
-/// Checks that a node whose name follows from its place among the members has not been moved there: a new
-/// directory beside that of another node would be a new, empty cluster.
+/// Detects that a node named after its position in the member list has changed position. It would otherwise start a
+/// new, empty cluster in a new directory.
 ///
 /// # Errors
-/// When `dir` is missing, and another directory beside it has the data of a node.
+/// When `dir` has no node data, and a sibling directory does.
 fn check_place(files: &dyn Files, dir: &Path) -> Result<(), Fault> {
     let identity = |dir: &Path| files.open(&dir.join("identity"), Open::Read).is_ok();
     let others = files.list(Path::new(DATA)).unwrap_or_default();

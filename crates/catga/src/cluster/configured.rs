@@ -5,8 +5,8 @@ use crate::DataDir;
 use crate::config::SettingValues;
 
 impl Cluster {
-    /// The cluster of the program, or a new one on its `data`, with the settings in `values`. Updates a `name` that
-    /// follows from the position among the members.
+    /// Applies `values` to the program's cluster, or to a new cluster on `data`. Updates `name` if it was derived from
+    /// the node's position in the member list.
     pub(crate) fn configured(
         former: Option<Self>,
         data: Option<DataDir>,

@@ -10,7 +10,7 @@ use super::Cluster;
 use super::member_address::MemberAddress;
 use crate::DataDir;
 
-/// The variables for the files of TLS.
+/// The variables that name the TLS files.
 const TLS_FILES: [&str; 3] = ["CLUSTER_TLS_CA", "CLUSTER_TLS_CERT", "CLUSTER_TLS_KEY"];
 
 /// Reports all environment variables that are invalid or missing.
@@ -191,8 +191,8 @@ impl Cluster {
         self
     }
 
-    /// Returns the address to listen on. What `port` and `bind` leave open is derived from the node's
-    /// address among the members; None if that is unknown too.
+    /// Returns the address to listen on. A missing `port` or `bind` is derived from the node's member address. Returns
+    /// None if the port is still unknown.
     fn listen_address(&self, port: Option<u16>, bind: Option<IpAddr>) -> Option<SocketAddr> {
         let port = port.or(self.listen.map(|at| at.port()));
         let bind = bind.or(self.listen.map(|at| at.ip()));

@@ -100,14 +100,14 @@ impl ListenAddress {
         Ok(listener)
     }
 
-    /// Fails if the members would not reach a listener that is opened like this.
+    /// Fails if the members could not reach a listener on this address.
     pub(super) async fn check(self, host: &dyn Host, own: &MemberAddress) -> Result<(), String> {
         let reached_at = resolve(host, own).await;
         self.adapt_to(&reached_at).check_reached(host, own, &reached_at).await
     }
 
-    /// Adapts a default address to the addresses `reached_at` of the node's host name, which may resolve to
-    /// another loopback address, or to IPv6 only.
+    /// Adapts a default address to `reached_at`, the resolved addresses of the node's host name. The name may resolve
+    /// to another loopback address, or to IPv6 only.
     fn adapt_to(self, reached_at: &[IpAddr]) -> Self {
         let ip = match self.address.ip() {
             _ if self.is_configured || reached_at.iter().any(|ip| self.covers(*ip)) => None,
@@ -118,8 +118,7 @@ impl ListenAddress {
         Self { address: SocketAddr::new(ip, self.address.port()), ..self }
     }
 
-    /// Fails if nothing listens on the addresses `reached_at` of `own`: neither this node, nor a proxy that
-    /// may forward connections to it.
+    /// Fails if neither this node nor a possible proxy listens on `reached_at`, the resolved addresses of `own`.
     async fn check_reached(
         self,
         host: &dyn Host,

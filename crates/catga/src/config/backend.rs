@@ -1,4 +1,4 @@
-//! Applies the settings of the backend, and chooses one if they say so.
+//! Applies the backend settings, which may also select the backend.
 
 use catga_core::NodeName;
 use catga_runtime::{AnyBackend, Memory, Overridable, StartFault};
@@ -6,7 +6,7 @@ use catga_runtime::{AnyBackend, Memory, Overridable, StartFault};
 use super::SettingValues;
 use crate::{Cluster, DataDir};
 
-/// The settings that only a backend reads. An ending `.` stands for a section.
+/// The settings that only a backend reads. A trailing `.` matches a whole section.
 const OF_BACKENDS: &[&str] =
     &["app", "node.data_dir", "node.engine_version_max", "storage.", "cluster.", "journal."];
 const OF_DATA: &[&str] = &["node.", "storage."];

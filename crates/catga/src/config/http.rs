@@ -11,7 +11,7 @@ use super::SettingValues;
 
 pub(super) fn apply(values: SettingValues<'_>, node: &mut Overridable) {
     let variables = values.variables().clone();
-    // No error, since the program may run no server, or one of its own with the same variables.
+    // Only a warning: the program may run no server, or its own server with the same variables.
     for fault in setting_faults(&variables) {
         tracing::warn!(%fault, "an HTTP server will not start with this setting");
     }

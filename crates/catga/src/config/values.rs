@@ -33,7 +33,7 @@ impl<'a> SettingValues<'a> {
         parse_duration(&self.text(path)?)
     }
 
-    /// The paths of the settings that a source sets.
+    /// The paths of the settings that are set explicitly.
     pub(super) fn given(self) -> impl Iterator<Item = &'a str> {
         self.0.settings().iter().filter(|it| it.origin.is_some()).map(|it| it.path.as_str())
     }

@@ -12,7 +12,7 @@ pub struct JoinTokenCreated {
     pub token: Base64<32>,
     /// The name of the node that may use it.
     pub name: String,
-    /// It renews the certificate of an existing member.
+    /// True if the token renews the certificate of an existing member.
     pub renews: bool,
     /// When it expires.
     pub expires_at: Timestamp,

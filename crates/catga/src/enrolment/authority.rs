@@ -14,7 +14,7 @@ use super::{IssueCertificate, IssuedCertificate};
 use crate::host::Files;
 use crate::{Timestamp, certificate_name};
 
-/// How long before the current time a certificate becomes valid, since clocks differ.
+/// How far a certificate is backdated, to tolerate clock skew.
 const CLOCK_TOLERANCE: Duration = Duration::from_secs(3600);
 
 /// The maximum validity, which keeps the expiry within the dates that a certificate can contain.

@@ -9,7 +9,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::StreamKey;
 
-/// Bytes of a fixed length, such as a key, with base64url without padding as their text.
+/// A fixed-length byte array, such as a key. Its text form is unpadded base64url.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Base64<const N: usize>(pub [u8; N]);
 

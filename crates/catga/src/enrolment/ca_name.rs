@@ -11,8 +11,8 @@ const IA5: u8 = 0x16;
 
 /// Parses `subject`, the content of a DER sequence.
 ///
-/// The certificate parser that verifies peers returns only these bytes, and another one would add fifteen
-/// crates. A name that does not encode to the same bytes fails the verification of the signed certificate.
+/// webpki returns only the raw bytes, and a full X.509 parser would add fifteen crates. If the name is not re-encoded
+/// to the same bytes, the signed certificate fails verification.
 ///
 /// # Errors
 /// When the name has string types that cannot be encoded again.

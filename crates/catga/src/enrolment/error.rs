@@ -11,7 +11,7 @@ pub enum EnrolmentError {
     #[error("this cluster has no such join token, or it expired long ago")]
     #[rejection(code = "catga.join-token.unknown", kind = NotFound)]
     Unknown,
-    /// The signature is not that of the token, or is for another cluster.
+    /// The request was not signed by the token, or was signed for another cluster.
     #[error("the request has no valid signature of the join token for this cluster")]
     #[rejection(code = "catga.join-token.not-signed", kind = Forbidden)]
     NotSigned,
@@ -31,7 +31,7 @@ pub enum EnrolmentError {
     #[error("`{0}` is a member already: create a token with `renews` to renew its certificate")]
     #[rejection(code = "catga.join-token.member")]
     Member(String),
-    /// A token with the same key exists, and differs.
+    /// A token with the same key and different properties exists.
     #[error("a join token with this key exists already, with other properties")]
     #[rejection(code = "catga.join-token.exists")]
     Exists,

@@ -81,8 +81,8 @@ impl JoinRequest {
         self.key.serialize_pem()
     }
 
-    /// Verifies the body of the answer: a certificate for this node's key and name, signed by the CA that the
-    /// token is bound to. The start of the node checks it against this machine's clock.
+    /// Verifies the body of the answer: a certificate for this node's key and name, signed by the CA that the token is
+    /// bound to. The node checks the validity period against its own clock at startup.
     ///
     /// # Errors
     /// When the certificate is not valid for this request.

@@ -13,8 +13,8 @@ const PREFIX: &str = "catga1";
 
 /// A secret with which a new node gets its certificate: `catga1.<seed>.<hash>`.
 ///
-/// The seed is that of an Ed25519 key pair, of which the cluster stores only the public key. The hash is that
-/// of the CA that the node must trust. Both are base64url.
+/// The seed generates an Ed25519 key pair, of which the cluster stores only the public key. The hash identifies the CA
+/// that the node must trust. Both are base64url.
 ///
 /// ```
 /// # use catga::enrolment::JoinToken;

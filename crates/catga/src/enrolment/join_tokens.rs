@@ -6,7 +6,7 @@ use super::aggregate::{JoinTokenAggregate, JoinTokenCreated, JoinTokenRedeemed};
 use super::{Base64, EnrolmentError};
 use crate::{EventMeta, projection};
 
-/// How long an expired token is kept, so that its late use is reported as such: a week.
+/// How long an expired token is kept, so that it is reported as expired rather than unknown: a week.
 const RETENTION_MS: u64 = 7 * 24 * 3600 * 1000;
 
 /// The projection of valid and recently expired tokens. With it, nodes reject invalid requests without writing

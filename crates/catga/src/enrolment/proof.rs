@@ -16,7 +16,7 @@ pub(super) struct SignedFields<'a> {
 }
 
 impl SignedFields<'_> {
-    /// Signs the statement with the private key of the token.
+    /// Signs the fields with the private key of the token.
     pub(super) fn sign(&self, token: &Ed25519KeyPair) -> Base64<64> {
         let signature = token.sign(&self.bytes());
         Base64(signature.as_ref().try_into().expect("a signature of Ed25519 has 64 bytes"))
@@ -27,7 +27,7 @@ impl SignedFields<'_> {
         UnparsedPublicKey::new(&ED25519, token.0).verify(&self.bytes(), &signature.0).is_ok()
     }
 
-    /// Encodes each part with its length, so that different statements have different bytes.
+    /// Prefixes each field with its length, so that the encoding is unambiguous.
     fn bytes(&self) -> Vec<u8> {
         let mut bytes = Vec::new();
         let parts = [LABEL, self.cluster.as_bytes(), self.name.as_bytes(), &self.node_key.0];

@@ -137,8 +137,8 @@ impl Enrolment {
         self.tokens.with(|tokens| Ok(tokens.find(&query.token)?.status().clone()))
     }
 
-    /// Rejects invalid requests from the local view, without writing to the journal, since this needs no
-    /// authorization.
+    /// Any client may send this command, so invalid requests are rejected from the local view, without a write to the
+    /// journal.
     async fn issue(&self, cmd: IssueCertificate) -> Answer<IssuedCertificate, EnrolmentError> {
         self.check_signature(&cmd)?;
         let node = self.node.get()?;
@@ -150,7 +150,7 @@ impl Enrolment {
             tracing::warn!(node = cmd.name, why, "cannot sign the requested certificate");
             EnrolmentError::NoAuthority(why)
         };
-        // Loaded before the token is redeemed, so that an error does not use it.
+        // Loaded before the token is redeemed, so that a load error does not consume the token.
         let signer = self.authority.open(&*host.files()).map_err(cannot)?;
         node.send(RedeemJoinToken { request: cmd.clone() }).await?;
         let serial = u128::from(host.random()) << 64 | u128::from(host.random());

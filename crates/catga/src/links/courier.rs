@@ -20,27 +20,28 @@ use super::directory::PeerDirectory;
 use super::registration::Registration;
 use crate::cluster::peer_listener::USES_HTTP_UPGRADE;
 
-/// The log splits larger messages. Requests on a link keep their order, so that a heartbeat waits behind each part.
+/// The log splits larger messages. Requests on a link are ordered, so a heartbeat may wait behind each part.
 const MESSAGE_BYTES_MAX: usize = 1 << 20;
 
 /// Longer than between Raft members: the log has heartbeats of its own, and a closed link leaves calls in doubt.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_millis(500);
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Limits the tasks that wait for a database that does not answer.
+/// Keeps refresh tasks from piling up while the database does not answer.
 const REFRESH_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Limits the test whether a port refuses connections, so that tests of a silent machine do not add up.
+/// Keeps connection probes of an unresponsive machine from piling up.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The options of the links of the process `me`. Its instance id is its peer id, so that no request reaches a later process.
+/// Returns the transport options of the process `me`. The peer id is the instance id, so that a request never reaches
+/// a restarted process.
 pub(super) fn transport_options(
     app: &str,
     me: &Address,
     endpoint: &Endpoint,
     secret: Secret,
 ) -> TransportOptions {
-    // With the instance id, because the handshake rejects an equal name.
+    // Includes the instance id, because the handshake rejects a peer with the same name.
     let name = NodeName::new(format!("{}@{:x}", me.name, me.life.0));
     let peer = Peer { name, id: me.life.0, store: StoreId(me.life.0.into()) };
     let mut options = TransportOptions::new(format!("postgres:{app}"), peer, endpoint.clone());
@@ -52,7 +53,7 @@ pub(super) fn transport_options(
     options
 }
 
-/// Requires TLS on the links of the node `name`. The handshake then has the names that the certificate has.
+/// Requires TLS on the links of the node `name`. The handshake then uses the names in the certificate.
 #[cfg(feature = "tls")]
 pub(super) fn with_tls(
     mut options: TransportOptions,
@@ -134,7 +135,7 @@ impl Courier for LinkCourier {
     }
 
     fn discover(&self, within: Duration) -> BoxFuture<'_, Vec<Address>> {
-        // In a task, so that a database that is slower than `within` answers the next call.
+        // Runs in a task, so that a refresh that outlasts `within` still benefits the next call.
         let (host, directory) = (self.host.clone(), self.directory.clone());
         let refresh = async move {
             let limited = timeout(&*host, REFRESH_TIMEOUT, directory.refresh()).await;
@@ -180,8 +181,8 @@ impl Courier for LinkCourier {
             let response = tokio::select! {
                 biased;
                 response = transport.call(&recipient, Topic::Application, vec![request], left()) => response,
-                // A link stays up until its next attempt to connect fails. A request from that time would wait for
-                // its timeout, and delay the election.
+                // A link stays up until its next reconnect fails. A request sent in between would wait for its
+                // timeout, and delay the election.
                 true = async { link.wait_for(|state| *state == LinkState::Crashed).await.is_ok() } => {
                     Err(PeerError::Unknown("the process has ended".to_owned()))
                 }
@@ -214,8 +215,8 @@ impl Courier for LinkCourier {
     }
 }
 
-/// Waits until the link to the process `to` is up, and returns its address. No request is queued before that, so that
-/// the end of the process is reported at once.
+/// Waits until the link to the process `to` is up, and returns its address. Requests are not queued earlier, so that a
+/// call to a stopped process fails immediately.
 async fn connect(
     host: &dyn Host,
     directory: &PeerDirectory,
@@ -226,7 +227,7 @@ async fn connect(
     let endpoint =
         found.filter(|endpoint| *endpoint != directory.endpoint).ok_or(CallError::Gone)?;
     let mut link = directory.transport.link(&endpoint);
-    // A link reports a crash only of a process that it was connected to.
+    // A link reports a crash only if it was connected to the process before.
     let is_new = *link.borrow() == LinkState::Connecting;
     if is_new && refuses_connections(host, &endpoint).await {
         return Err(CallError::Gone);
@@ -236,7 +237,8 @@ async fn connect(
     let state = link.wait_for(has_result).await.map(|state| state.clone());
     match state {
         Ok(state) if has_ended(&state, to) => Err(CallError::Gone),
-        // With TLS, a namesake rejects the handshake and names its id. The rejection may be a second old.
+        // With TLS, a process with the same name rejects the handshake and reports its id. The rejection may be a
+        // second old.
         Ok(LinkState::Rejected(why))
             if to.name == directory.me.name && why.contains(&format!("({})", to.life.0)) =>
         {
@@ -244,7 +246,7 @@ async fn connect(
             Err(if is_gone { CallError::Gone } else { CallError::SameName })
         }
         Ok(LinkState::Rejected(why)) => {
-            // The transport gives the advice for a Raft cluster.
+            // The transport's advice applies only to a Raft cluster.
             let why = why.replace(
                 "set CLUSTER_SECRET to the same value on both",
                 "restart both nodes, so that they read the same row of the table link_secret",

@@ -6,7 +6,7 @@ use catga_cluster::{Address as Endpoint, LinkState, PeerTransport, Peers};
 use catga_postgres::{Registration, Registry};
 use catga_tape::{Address, StoreError};
 
-/// After this many renewals of a process that cannot be reached, its address is probably wrong.
+/// If an unreachable process renews its registration this many times, its address is probably wrong.
 const UNREACHED_RENEWALS: u64 = 2;
 
 /// The other processes of the registry, and the links to them.
@@ -17,18 +17,18 @@ pub(super) struct PeerDirectory {
     pub(super) me: Address,
     /// Where peers reach this process.
     pub(super) endpoint: Endpoint,
-    /// Those that the registry lists, and those that are still connected. Never locked across an await.
+    /// The processes that are registered or still connected. Never locked across an await.
     processes: Mutex<BTreeMap<Address, Process>>,
     /// The number of the last refresh that has started.
     started: AtomicU64,
-    /// The number and the result of the last refresh. Locked during one, so that waiting calls share the next.
+    /// The number and result of the last refresh. Locked during a refresh, so that waiting calls share the next one.
     refreshed: tokio::sync::Mutex<(u64, Result<(), StoreError>)>,
 }
 
 #[derive(Debug)]
 struct Process {
     endpoint: Endpoint,
-    /// Its renewals when it was found, or last seen connected. None once it was reported as unreachable.
+    /// The renewal count when the process was found or last seen connected. None once reported as unreachable.
     renewals: Option<u64>,
 }
 
@@ -52,7 +52,7 @@ impl PeerDirectory {
     /// Returns where `process` listens; none if it is not registered.
     ///
     /// # Errors
-    /// When it is unknown, and the registry cannot be read.
+    /// When the process is unknown and the registry cannot be read.
     pub(super) async fn endpoint_of(
         &self,
         process: &Address,
@@ -64,7 +64,7 @@ impl PeerDirectory {
         Ok(known())
     }
 
-    /// Reads the registry as it is after this call has started.
+    /// Reloads the registry. The read starts after this call does, and concurrent calls share it.
     pub(super) async fn refresh(&self) -> Result<(), StoreError> {
         let before = self.started.load(Ordering::SeqCst);
         let mut refreshed = self.refreshed.lock().await;
@@ -84,7 +84,7 @@ impl PeerDirectory {
             self.check_reached(&mut process, &registration);
             processes.insert(registration.address, process);
         }
-        // All registrations expire while the database is down.
+        // Keeps connected processes, since all registrations expire while the database is down.
         processes
             .extend(former.extract_if(.., |address, process| self.is_connected(address, process)));
         for Process { endpoint, .. } in former.into_values() {
@@ -109,7 +109,7 @@ impl PeerDirectory {
         Process { endpoint, renewals: Some(registration.renewals) }
     }
 
-    /// Logs a warning, once, about a process that runs and cannot be reached.
+    /// Logs a warning, once, about a running process that is unreachable.
     fn check_reached(&self, process: &mut Process, registration: &Registration) {
         let Registration { address, endpoint, renewals, .. } = registration;
         if self.is_connected(address, process) {

@@ -16,8 +16,8 @@ const DEFAULT_PORT: u16 = 5001;
 pub(crate) struct LinkOptions {
     /// By default the port 5001 of `localhost`.
     pub(crate) listen: Option<SocketAddr>,
-    /// `host:port`. By default the address of the listener; for a wildcard, the address of this machine on its route
-    /// to the database.
+    /// `host:port`. Defaults to the address of the listener. For a wildcard listener, defaults to the local address of
+    /// the route to the database.
     pub(crate) advertise: Option<String>,
     #[cfg(feature = "tls")]
     pub(crate) tls: Option<catga_cluster::Tls>,
@@ -59,7 +59,7 @@ impl LinkOptions {
     }
 }
 
-/// A listener whose address for peers may depend on the route to the database.
+/// A bound listener. Its advertised address may still depend on the route to the database.
 pub(super) struct BoundListener {
     listener: Listener,
     local: SocketAddr,
@@ -67,7 +67,7 @@ pub(super) struct BoundListener {
 }
 
 impl BoundListener {
-    /// Returns the listener with the address for peers.
+    /// Returns the listener and its advertised address.
     pub(super) async fn with_endpoint(self, registry: &Registry) -> (Listener, Endpoint) {
         let Self { listener, mut local, advertised } = self;
         if let Some(advertised) = advertised {

@@ -22,7 +22,7 @@ pub(super) struct Registration {
 }
 
 impl Registration {
-    /// Registers this process, and starts to renew that.
+    /// Registers this process, and spawns the task that renews the registration.
     ///
     /// # Errors
     /// When the database cannot be reached, or the registry is full.

@@ -14,7 +14,7 @@ use super::LinkOptions;
 use crate::tape::TLS_VARIABLES;
 
 impl LinkOptions {
-    /// Replaces the TLS files by those of the variables, and keeps the other options of the program's TLS.
+    /// Overrides the TLS files with the variables, and keeps the program's other TLS options.
     ///
     /// # Errors
     /// When only some of the variables are set.
@@ -28,7 +28,7 @@ impl LinkOptions {
         Ok(Self { tls: Some(tls), ..self })
     }
 
-    /// Refuses the variables of TLS.
+    /// Fails if the TLS variables are set.
     #[cfg(not(feature = "tls"))]
     pub(super) fn with_tls_variables(self, variables: &Environment) -> Result<Self, VariableError> {
         let Some([ca, ..]) = files(variables)? else { return Ok(self) };

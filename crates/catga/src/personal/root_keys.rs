@@ -18,9 +18,9 @@ const LAYOUT: u8 = 1;
 
 /// The root keys of a program, which encrypt the keys of people.
 ///
-/// All nodes have the same ones, in a file that is neither in a data directory nor in a backup. Each line is a key of
-/// 64 hexadecimal digits, as `openssl rand -hex 32` prints it. The first one encrypts the keys of new people, the others
-/// only decrypt. Blank lines and lines that begin with `#` are ignored.
+/// All nodes need the same keys, in a file outside data directories and backups. Each line is a key of 64 hexadecimal
+/// digits, as printed by `openssl rand -hex 32`. The first key encrypts the keys of new people; the others only
+/// decrypt. Blank lines and lines that begin with `#` are ignored.
 ///
 /// ```no_run
 /// use catga::RootKeys;
@@ -35,12 +35,12 @@ const LAYOUT: u8 = 1;
 pub struct RootKeys(Vec<RootKey>);
 
 struct RootKey {
-    /// Derived from the key, and visible.
+    /// Derived from the key. Not secret.
     id: [u8; ID],
     key: LessSafeKey,
 }
 
-/// Why a file has no root keys.
+/// Why root keys could not be read.
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct RootKeysError {
@@ -78,7 +78,7 @@ impl RootKeys {
         keys.map_err(|reason| RootKeysError { path: None, reason })
     }
 
-    /// A random key, for tests and for nodes in memory: what it encrypts is lost with the process.
+    /// Generates a random key, for tests and in-memory nodes. Data encrypted with it is lost when the process exits.
     ///
     /// # Panics
     /// When the operating system returns no random numbers.
@@ -147,8 +147,8 @@ impl PersonCipher for RootKeys {
         Ok(Some(self.wrap(person, &unwrapped)?.into()))
     }
 
-    /// The nonce is derived from the text, so that equal texts have equal bytes, as in SIV modes (RFC 5297). Only
-    /// different texts must never share a nonce; that has the chance of a collision of 96 bits of HMAC.
+    /// Derives the nonce from the plaintext, so that encryption is deterministic, as in SIV modes (RFC 5297).
+    /// Different plaintexts share a nonce only if 96 bits of their HMACs collide.
     fn encrypt(&self, person: &str, key: &[u8], text: &[u8]) -> Result<bytes::Bytes, CipherError> {
         let key = self.unwrap(person, key)?;
         let nonce = hmac::sign(&hmac::Key::new(HMAC_SHA256, &derive(&key, b"nonce")), text);
@@ -172,7 +172,7 @@ fn cipher(key: &[u8; KEY]) -> LessSafeKey {
     LessSafeKey::new(UnboundKey::new(&AES_256_GCM, key).expect("the key has the length of AES-256"))
 }
 
-/// Returns the nonce, the encrypted `text` and its tag. They belong to `person`.
+/// Returns the nonce, the encrypted `text` and its tag, with `person` as associated data.
 fn encrypt_for(
     key: &LessSafeKey,
     nonce: [u8; NONCE_LEN],

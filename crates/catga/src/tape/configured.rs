@@ -9,8 +9,8 @@ use crate::config::SettingValues;
 use crate::{JournalStore, Nats};
 
 impl Servers {
-    /// The servers and the data directory that the program has chosen, in either order. `data` is the backend if that
-    /// is a directory.
+    /// Returns the servers and the data directory that the program selected, in either order. `data` is the backend if
+    /// the backend is a data directory.
     pub(crate) fn of_backend(
         backend: &AnyBackend,
         data: Option<DataDir>,
@@ -21,8 +21,8 @@ impl Servers {
         }
     }
 
-    /// The servers of the program, or those that `journal.in` chooses, with the settings in `values`. Updates a `name`
-    /// that is the default one.
+    /// Applies `values` to the program's servers, or to the servers selected by `journal.in`. Updates `name` if it is
+    /// the default name.
     pub(crate) fn configured(
         former: Option<Self>,
         data: Option<DataDir>,
@@ -94,7 +94,7 @@ fn with_values(mut nats: Nats, values: SettingValues<'_>) -> Result<Nats, Variab
     let is_chosen = |names: &[&str]| {
         values.text("journal.in").is_none_or(|it| names.contains(&&*it.to_ascii_lowercase()))
     };
-    // The store of the program keeps its address, unless a setting has another one.
+    // The program's store keeps its address, unless a setting overrides it.
     let store = match &nats.journal {
         #[cfg(feature = "redis")]
         JournalStore::Redis(redis) if is_chosen(&["redis", "valkey"]) => {

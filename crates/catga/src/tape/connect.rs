@@ -17,7 +17,7 @@ use super::{Kind, Servers};
 /// The stores of an application.
 pub(super) struct Stores {
     pub(super) journal: Arc<dyn Store>,
-    /// Those that the configuration names and does not choose.
+    /// The stores that are configured but not selected.
     unused: Vec<Arc<dyn Store>>,
     #[cfg(feature = "nats")]
     nats: Option<catga_nats::NatsConnection>,
@@ -40,7 +40,7 @@ pub(super) trait PeerPort: Send + Sync {
         None
     }
 
-    /// True if the TLS files have changed.
+    /// Reloads the TLS files. Returns true if they have changed.
     fn reload_certificate(&self) -> BoxFuture<'_, Result<bool, String>> {
         Box::pin(std::future::ready(Ok(false)))
     }
@@ -84,7 +84,7 @@ impl Stores {
         }
     }
 
-    /// Refuses to run beside another journal of the application: some nodes might use that one.
+    /// Fails if an unselected store has a journal of the application, since other nodes might be using it.
     pub(super) async fn check_unused(&self, host: &dyn Host, app: &str) -> Result<(), Fault> {
         for unused in &self.unused {
             match has_journal(host, &**unused).await {
@@ -173,7 +173,7 @@ impl Servers {
         }
     }
 
-    /// Repeats `attempt` while a server is unavailable, for the time that a start may take.
+    /// Retries `attempt` while a server is unavailable, for up to `start_wait`.
     #[cfg(any(feature = "nats", feature = "postgres"))]
     async fn retry<T, F: Future<Output = Result<T, StoreError>>>(
         &self,

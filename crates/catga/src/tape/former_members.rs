@@ -5,11 +5,11 @@ use std::time::Duration;
 use catga_core::NodeName;
 use catga_runtime::{MemberState, MemberStatus};
 
-/// How long a node that has left counts as a member. Until then no engine version is activated that it lacks, so it may
-/// start again with the same build. Afterwards the leader closes its session.
+/// How long a departed node still counts as a member. Meanwhile the cluster activates no engine version that the node
+/// lacks, so it can restart with the same build. Afterwards the leader closes its session.
 const MEMBER_FOR: Duration = Duration::from_secs(60 * 60);
 
-/// The nodes that have a session in the journal, and that the log does not list: they have shut down, or ended before
+/// The nodes that have a session in the journal but are not listed by the log. They have shut down, or stopped before
 /// this process started.
 #[derive(Debug, Default)]
 pub(super) struct FormerMembers(BTreeMap<NodeName, Seen>);
@@ -23,7 +23,8 @@ struct Seen {
 }
 
 impl FormerMembers {
-    /// Adds the former members to `members`. One that was never seen is taken to support only the `active` version.
+    /// Adds the former members to `members`. A node that was never seen is assumed to support only the `active`
+    /// version.
     pub(super) fn add_to(
         &mut self,
         members: &mut Vec<MemberStatus>,

@@ -1,4 +1,4 @@
-//! The HTTP port of a node on NATS, which no peer needs.
+//! The HTTP port of a node on NATS. Peers do not use it.
 
 use std::future::ready;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -13,8 +13,9 @@ use super::{DEFAULT_PORT, Kind, Nats, Servers};
 use crate::cluster::listening::bind_error;
 
 impl Nats {
-    /// Opens the HTTP port, `PORT` of `BIND`, before the node connects to NATS. If the port is in use, the start fails
-    /// and has changed nothing. Probes are answered while the node starts, and [`serve`](crate::serve()) takes the port over.
+    /// Opens the HTTP port (`BIND` and `PORT`) before the node connects to NATS. If the port is in use, the start
+    /// fails without side effects. The port answers probes during startup, until [`serve`](crate::serve()) takes it
+    /// over.
     ///
     /// By default a node on NATS opens no port, since its program may serve no HTTP, or have a listener of its own.
     ///
@@ -35,7 +36,7 @@ impl Nats {
 }
 
 impl Servers {
-    /// Listens where the HTTP server would, if the program asks for that by [`Nats::open_port`].
+    /// Binds the address of the HTTP server if the program called [`Nats::open_port`].
     pub(super) async fn open_http_port(
         &self,
         host: &Arc<dyn Host>,

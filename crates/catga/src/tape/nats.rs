@@ -28,7 +28,7 @@ pub struct Nats {
     pub(super) variables: Environment,
 }
 
-/// Where nodes that NATS connects store their journal; see [`Nats::journal`].
+/// The store of the journal for nodes on NATS; see [`Nats::journal`].
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub enum JournalStore {
@@ -115,7 +115,7 @@ impl Nats {
     #[must_use]
     pub fn journal(mut self, store: impl Into<JournalStore>) -> Self {
         let former = std::mem::replace(&mut self.journal, store.into());
-        // The address of a store of the chosen kind may be another name of the same server.
+        // Stores of the selected kind are never unused: a different address may be an alias of the same server.
         let kind = std::mem::discriminant;
         if !self.unused.iter().any(|unused| kind(unused) == kind(&former)) {
             self.unused.push(former);
@@ -177,8 +177,8 @@ impl Nats {
         Self { options: self.options.max_bytes(bytes), ..self }
     }
 
-    /// Sets the URLs of the servers' monitoring ports, such as `http://nats1:8222`. Only they tell whether the servers
-    /// sync each write, so without them the status claims less.
+    /// Sets the URLs of the servers' monitoring ports, such as `http://nats1:8222`. Only these ports report whether
+    /// the servers sync each write, so without them the status reports a weaker durability guarantee.
     #[must_use]
     pub fn monitor(self, urls: impl AsRef<str>) -> Self {
         Self { options: self.options.monitor(urls), ..self }

@@ -3,7 +3,7 @@ use catga_host::VariableError;
 use super::{DEFAULT_PORT, Servers};
 
 impl Servers {
-    /// The name of a node whose program gives it none: `NODE_ID`, else its host and port, which no other process has.
+    /// Returns the default node name: `NODE_ID`, else the host and port, which are unique to this process.
     pub(super) fn default_name(&self) -> Result<String, VariableError> {
         if let Some(name) = self.variables.text("NODE_ID")? {
             return Ok(name);

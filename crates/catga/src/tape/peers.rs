@@ -16,8 +16,8 @@ use catga_tape::{CallError, Courier, Peers, RequestHandler, TapeNode};
 use super::connect::{PeerPort, Transport};
 use super::former_members::FormerMembers;
 
-/// Begins a request to remove the former member whose name follows. No request of the runtime begins so, since
-/// protobuf has no field 0.
+/// The first byte of a request to remove a former member; the name follows. No runtime request begins with this byte,
+/// since protobuf has no field 0.
 const REMOVE: u8 = 0;
 
 /// How long a peer may take to answer a request of this module.
@@ -58,7 +58,7 @@ impl TapePeers {
         let own = &self.courier.address().name;
         for member in self.members() {
             if member.name != *own && member.state != MemberState::Unreachable {
-                // A node that misses this forgets the member when its session is closed, or after its time.
+                // A node that misses this request drops the member when its session closes, or after `MEMBER_FOR`.
                 let _ = self.peers.call(&member.name, request.clone(), ANSWER_WAIT).await;
             }
         }
@@ -114,7 +114,7 @@ impl PeerCalls for TapePeers {
             let own = &self.courier.address().name;
             let found = self.courier.discover(ANSWER_WAIT).await;
             for namesake in found.iter().filter(|address| address.name == *own) {
-                // A process that is found may have ended. A running process answers or rejects any request.
+                // A discovered process may have stopped. A running process answers or rejects any request.
                 let answer = self.courier.call(namesake, Bytes::new(), ANSWER_WAIT).await;
                 if matches!(answer, Ok(_) | Err(CallError::SameName)) {
                     return true;

@@ -49,7 +49,7 @@ where
     checks
 }
 
-/// Checks whether the node with its data in `data_dir` could add to `backups`. It changes nothing. A problem is a
+/// Checks whether the node with its data in `data_dir` could write to `backups`. It changes nothing. A problem is a
 /// warning, since the node can run without backups.
 ///
 /// ```no_run
@@ -74,7 +74,7 @@ async fn backup_problem(backups: &Backups, data_dir: &Path) -> Option<String> {
     if resolved(dir) == resolved(data_dir) {
         return Some(format!("{} is the data directory: choose another one", dir.display()));
     }
-    // Only a missing directory would be created.
+    // Skips a missing directory, which `prepare` would create.
     if dir.is_dir()
         && let Err(error) = backups.prepare(&host.files()).await
     {

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use crate::Error;
 
 /// Writes all effects in the journal of the data directory `dir` to `out`, in order, as one line of JSON each.
-/// Returns their number. The directory of a node whose journal is on servers has those up to its last checkpoint.
+/// Returns their number. If the journal is on servers, `dir` has only the effects up to its last checkpoint.
 /// Forgotten events are left out, unless `dir` is an [archive](crate::DataDir::archive).
 ///
 /// Payloads are decoded without their types; ids and bytes are hexadecimal. Future versions may add fields.

@@ -24,7 +24,7 @@ pub use self::without_ended::{Rebuild, RebuiltView, check_without_ended};
 /// The maximum number of different events in a history, by name and version.
 const KINDS_MAX: usize = 10_000;
 
-/// The start of the categories of streams that the framework writes and reads itself.
+/// The prefix of the stream categories that are reserved for the framework.
 const RESERVED: &str = "catga.";
 
 /// Passes each event of the program in `dir`, a data directory or a directory of backups, to `each`, in order,

@@ -15,13 +15,13 @@ pub struct Restored {
     pub backup: Backup,
     /// The name of the new node, with which it must be started.
     pub node: NodeName,
-    /// The position of its journal: that of the backup, in a new incarnation.
+    /// The position of the new journal: the backup's position, in a new incarnation.
     pub position: Position,
-    /// The ids of the people who are erased once the node has started: all whom any backup in the directory knew as
-    /// erased.
+    /// The ids of the people that the node erases at startup: everyone recorded as erased by any backup in the
+    /// directory.
     pub erased_people: Vec<String>,
-    /// The numbers of the backups in the directory that are of another journal, such as one from before a restore or
-    /// that of another service. The people erased in those journals are among the `erased_people`.
+    /// The numbers of the backups in the directory that belong to another journal, such as from before a restore or
+    /// from another service. The people erased in those journals are included in `erased_people`.
     pub other_journal_backups: Vec<u64>,
 }
 
@@ -103,7 +103,7 @@ pub async fn restore_on(
     Ok(Restored::new(&verified, identity.name, identity.incarnation)?)
 }
 
-/// Rejects the directory of the backups as the data directory: both have a file `lock`.
+/// Fails if `into` is the directory of the backups: both would use the same file `lock`.
 pub(super) fn check_target(backups: &Path, into: &Path) -> io::Result<()> {
     let real = |dir: &Path| dir.canonicalize().unwrap_or_else(|_| dir.to_owned());
     if real(backups) != real(into) {

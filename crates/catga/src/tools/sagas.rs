@@ -12,7 +12,7 @@ use catga_runtime::{Backend, Builder, Rehearsal};
 
 use crate::OnDisk;
 
-/// What the journal needs of a data directory. The rest may be large, such as tables and backups.
+/// The parts of a data directory that the journal needs. The rest, such as tables and backups, may be large.
 const PARTS: [&str; 5] = ["identity", "charter", "log", "snapshots", "journal"];
 
 /// [Rehearses](Builder::rehearse) all open sagas and sends in `dir` with the services of `builder`.
@@ -43,7 +43,7 @@ pub async fn check_sagas<B: Backend, E: Layer, H: Layer>(
     let name = Box::pin(make_copy(dir, which, copy)).await?;
     let rehearsal = Box::pin(builder.name(name.as_str()).data_dir(copy).rehearse()).await;
     rehearsal.map_err(|error| {
-        // That error advises to start the copy as a member.
+        // The original error would advise starting the copy as a member.
         if !error.to_string().contains("is that of a node in a cluster") {
             return error.into();
         }

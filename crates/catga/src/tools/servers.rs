@@ -18,10 +18,11 @@ use super::restore::{check_name, check_target};
 use crate::{DataDir, Error, Servers};
 
 /// Restores a backup from the directory `backups` into the data directory `into` of the node `name`, and makes it the
-/// journal of the application on `servers`. The backup may be one of any backend.
+/// journal of the application on `servers`. The backup may come from any backend.
 ///
-/// The journal that the servers hold is ended and stays there, and its nodes stop. Start the restored node first, and
-/// the others with empty directories: they fetch the state from it. All else is as after [`restore`](super::restore).
+/// The existing journal on the servers is ended but not deleted, and its nodes stop. Start the restored node first.
+/// Then start the other nodes with empty directories: they fetch the state from it. Otherwise this behaves like
+/// [`restore`](super::restore).
 ///
 /// ```no_run
 /// # #[cfg(feature = "nats")]
@@ -94,8 +95,8 @@ pub async fn back_up_stopped(
     catga_tape::back_up_stopped(&host, &options, into.into()).await
 }
 
-/// Writes the effects to `out` that the node of the data directory `dir` had read and that its store had lost when the
-/// node stopped, as one line of JSON each. Returns their number.
+/// Writes the lost effects to `out`, as one line of JSON each, and returns their number. These are the effects that
+/// the node of `dir` had read, but that its store no longer had when the node stopped.
 ///
 /// The lines have the fields of [`dump`](super::dump), with the `place` in the store instead of an offset, and with the
 /// idempotency `key` if there is one. They include attempts that conflicted or were duplicates.

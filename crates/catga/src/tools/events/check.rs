@@ -44,7 +44,7 @@ pub struct EventCheck {
 pub struct CheckedEvents {
     /// All events.
     pub count: u64,
-    /// Those that the program cannot read.
+    /// The events that the program cannot read.
     pub unreadable: u64,
 }
 
@@ -58,12 +58,12 @@ impl EventCheck {
     }
 }
 
-/// Reads every recorded event in `dir` with the types of a program, and passes each that it cannot read to
-/// `report`. `dir` is a data directory that no node uses, or a directory of backups, of which `which` chooses
-/// one, by default the latest.
+/// Reads every recorded event in `dir` with the types of a program, and passes each unreadable event to `report`.
+/// `dir` is the data directory of a stopped node, or a directory of backups. `which` selects the backup, by default
+/// the latest.
 ///
-/// Events are decoded and upcast, and their places in their streams are checked. The methods that fold them are not
-/// called. The memory that this takes does not depend on the length of the history.
+/// Events are decoded and upcast, and their order in their streams is checked. Fold methods are not called. Memory use
+/// does not depend on the length of the history.
 ///
 /// ```no_run
 /// # fn readers() -> catga::tools::EventReaders { catga::tools::EventReaders::new() }
@@ -76,8 +76,8 @@ impl EventCheck {
 /// ```
 ///
 /// # Errors
-/// When `dir` is neither of both, is in use or is corrupt; when an aggregate or a projection does not say which
-/// events it folds; or when `report` fails.
+/// When `dir` is not a data or backup directory, is in use or is corrupt; when an aggregate or a projection does not
+/// declare the events it folds; or when `report` fails.
 pub fn check_events(
     dir: impl AsRef<Path>,
     which: Option<Which>,

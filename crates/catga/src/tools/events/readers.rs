@@ -44,16 +44,16 @@ use super::view_type::ViewType;
 #[derive(Clone, Debug, Default)]
 pub struct EventReaders {
     types: Vec<EventType>,
-    /// The indexes of the types that read events of a name.
+    /// Indexes into `types`, by event name.
     by_name: BTreeMap<&'static str, Vec<usize>>,
     /// The aggregates by the category of their streams.
     aggregates: BTreeMap<String, Vec<Vec<(usize, StreamPlace)>>>,
-    /// Those that do not say which events they fold.
+    /// The aggregates, projections and tables that declare no events.
     silent: Vec<String>,
     views: Vec<ViewType>,
 }
 
-/// A type of events, without its generic parameter.
+/// A type-erased event type.
 #[derive(Clone, Copy)]
 struct EventType {
     id: TypeId,
@@ -69,7 +69,7 @@ impl fmt::Debug for EventType {
 }
 
 impl EventReaders {
-    /// No types.
+    /// Creates an empty set of readers.
     pub fn new() -> Self {
         Self::default()
     }
@@ -120,17 +120,15 @@ impl EventReaders {
         self
     }
 
-    /// The aggregates and projections that do not say which events they fold.
+    /// The aggregates, projections and tables that declare no events.
     pub(super) fn silent(&self) -> &[String] {
         &self.silent
     }
 
-    /// The projections and the tables.
     pub(super) fn views(&self) -> &[ViewType] {
         &self.views
     }
 
-    /// True if the streams of `category` have an aggregate.
     pub(super) fn has_aggregate(&self, category: &str) -> bool {
         self.aggregates.contains_key(category)
     }
@@ -138,7 +136,7 @@ impl EventReaders {
     /// Reads `event` as all its readers do, without running the methods that fold it.
     ///
     /// # Errors
-    /// The reason why one of them fails, or that there is none.
+    /// When a reader fails, or the event has no reader.
     pub(super) fn read(&self, event: &RecordedEvent) -> Result<(), String> {
         let indexes = self.by_name.get(&*event.name).map_or(&[][..], Vec::as_slice);
         let mut is_read = false;
@@ -184,7 +182,7 @@ impl EventReaders {
         if is_folded { Ok(()) } else { Err(FoldError::unknown(event).reason().to_owned()) }
     }
 
-    /// The index of the type `E`.
+    /// Registers the type `E` if it is new, and returns its index.
     fn add<E: Event>(&mut self) -> usize {
         let id = TypeId::of::<E>();
         if let Some(index) = self.types.iter().position(|known| known.id == id) {

@@ -25,7 +25,7 @@ pub struct SampledEvent {
     pub schema: u32,
     /// The file.
     pub path: PathBuf,
-    /// False if the file existed. It is unchanged then.
+    /// False if the file already existed and was left unchanged.
     pub is_new: bool,
 }
 
@@ -43,7 +43,7 @@ pub struct SampledEvent {
 /// ```
 ///
 /// # Errors
-/// When `dir` is neither of both, is in use or is corrupt; or when a file cannot be written.
+/// When `dir` is not a data or backup directory, is in use or is corrupt; or when a file cannot be written.
 pub fn sample_events(
     dir: impl AsRef<Path>,
     which: Option<Which>,

@@ -10,13 +10,13 @@ use catga_core::{
 
 use super::view_fold::ViewFold;
 
-/// The statements of one transaction.
+/// The number of statements after which a transaction is committed.
 const BATCH: usize = 10_000;
 
 const TABLES: &str = "select name from sqlite_master where type = 'table' \
                       and name <> 'catga_progress' and substr(name, 1, 7) <> 'sqlite_'";
 
-/// The columns of the primary key of a table without row ids; none for another table.
+/// Selects the primary key columns of a `WITHOUT ROWID` table. Returns no rows for other tables.
 const KEY: &str = "select name from pragma_table_info($1) \
                    where pk > 0 and (select wr from pragma_table_list($1)) order by pk";
 
@@ -107,7 +107,7 @@ fn quoted(name: &str) -> String {
     format!("\"{}\"", name.replace('"', "\"\""))
 }
 
-/// An expression that gives the value of `column` as SQL. `quote` would end a text at a zero byte.
+/// Returns an expression that renders `column` as an SQL literal. `quote` alone would truncate text at a zero byte.
 fn literal_of(column: &str) -> String {
     format!(
         "case typeof({column}) when 'text' then '(' || quote(cast({column} as blob)) || ' || '''')' \
@@ -115,7 +115,7 @@ fn literal_of(column: &str) -> String {
     )
 }
 
-/// The result of a call of SQLite, which blocks and never waits.
+/// Polls an SQLite call once. These calls block, and never return `Pending`.
 fn now<T>(mut call: TableFuture<'_, Result<T, TableError>>) -> Result<T, TableError> {
     match call.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
         Poll::Ready(result) => result,

@@ -1,18 +1,18 @@
-//! A projection or a table of the program, and how its fold begins.
+//! Type-erased projections and tables.
 
 use catga_core::{Format, Projection, RecordedEvent, TableProjection};
 
 use super::view_fold::ViewFold;
 use crate::MessagePack;
 
-/// A projection or a table without its type.
+/// A type-erased projection or table.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ViewType {
     /// `projection` or `table`.
     pub(super) kind: &'static str,
     pub(super) name: &'static str,
     pub(super) events: &'static [&'static str],
-    /// Returns an empty one, or why it cannot be compared.
+    /// Returns an empty state, or why the view cannot be compared.
     pub(super) begin: fn() -> Result<Box<dyn ViewFold>, String>,
 }
 

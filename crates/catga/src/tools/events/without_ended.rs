@@ -18,33 +18,33 @@ pub struct RebuiltView {
     pub kind: &'static str,
     /// Its name.
     pub name: &'static str,
-    /// What a rebuild would give.
+    /// The result of a rebuild.
     pub rebuild: Rebuild,
 }
 
-/// What a projection or a table is when it is folded from the events that are left.
+/// The result of rebuilding a projection or a table without the forgotten events.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Rebuild {
-    /// The same as from all events.
+    /// The state equals the state built from all events.
     Same,
-    /// Something else.
+    /// The state differs from the state built from all events.
     Differs,
-    /// It would stop, for this reason.
+    /// The rebuild would fail, for this reason.
     Fails(String),
-    /// It cannot be compared, for this reason.
+    /// The states cannot be compared, for this reason.
     Unknown(String),
 }
 
-/// A fold, until it has failed.
+/// The state of a fold, or its first error.
 struct FallibleFold(Result<Box<dyn ViewFold>, String>);
 
-/// Folds each projection and table of `readers` twice: from all events in `dir`, and from those that are left once all
-/// streams are forgotten that have ended or begun again. `dir` and `which` are those of
+/// Folds each projection and table of `readers` twice, and compares the states: once from all events in `dir`, and
+/// once without the events that precede the last end or restart of their stream. `dir` and `which` are as for
 /// [`check_events`](super::check_events).
 ///
-/// Both states of all of them are in memory at once, and so are the names of those streams. The order of the items in
-/// a list is not compared.
+/// Both states of every view are in memory at once, as are the names of the affected streams. The order of the items
+/// in a list is not compared.
 ///
 /// ```no_run
 /// # fn readers() -> catga::tools::EventReaders { catga::tools::EventReaders::new() }
@@ -55,7 +55,7 @@ struct FallibleFold(Result<Box<dyn ViewFold>, String>);
 /// ```
 ///
 /// # Errors
-/// When `dir` is no data directory and no directory of backups, is in use or is corrupt.
+/// When `dir` is not a data or backup directory, is in use or is corrupt.
 pub fn check_without_ended(
     dir: impl AsRef<Path>,
     which: Option<Which>,
