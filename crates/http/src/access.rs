@@ -23,7 +23,7 @@ use crate::AdminToken;
 use crate::callers::Callers;
 use crate::rates::RateLimiter;
 
-/// What the guards of one server share.
+/// The state shared by the guards of one server.
 pub(crate) struct Access {
     pub(crate) host: Arc<dyn Host>,
     pub(crate) tracer: Option<Arc<NodeTracer>>,

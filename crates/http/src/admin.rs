@@ -1,7 +1,7 @@
 //! Operator routes over HTTP: cluster membership, backups, dead letters, personal data, the history,
 //! sagas, sends and schedules.
 //!
-//! They exist only on a server with an admin token or a grant of operators.
+//! They exist only on a server with an admin token or an operator grant.
 
 mod backup;
 mod dead_letters;
@@ -36,7 +36,7 @@ use crate::operation::Operation;
 use crate::problem::Problem;
 use crate::routes::RouteSettings;
 
-/// What the operator routes share.
+/// The state of the operator routes.
 #[derive(Clone)]
 struct AdminState {
     node: Node,
@@ -49,9 +49,9 @@ struct AdminState {
 
 /// The operator routes, which the caller of [`routers`] must guard.
 pub(crate) struct AdminRouters {
-    /// At paths that no route of the program may have.
+    /// Routes at reserved paths, which the program must not use.
     pub(crate) reserved: Router,
-    /// At paths that a route of the program hides.
+    /// Routes that the program can shadow with its own.
     pub(crate) unreserved: Router,
 }
 
@@ -82,7 +82,7 @@ pub(crate) fn operations() -> impl Iterator<Item = BuiltIn> {
     routes().into_iter().map(|(operation, _)| operation)
 }
 
-/// The other operations that the program does not hide by `own` ones.
+/// The unreserved operations that are not shadowed by the program's `own` operations.
 pub(crate) fn unreserved_operations(
     own: &[&Operation],
     aggregates: &Aggregates,
@@ -95,7 +95,7 @@ pub(crate) fn unreserved_operations(
     })
 }
 
-/// The routes that those of the program take precedence over.
+/// The routes that the program can shadow.
 fn unreserved_routes() -> Vec<(BuiltIn, MethodRouter<AdminState>)> {
     let routes = history::routes().into_iter().chain(sagas::routes());
     routes.chain(sends::routes()).chain(schedules::routes()).chain([resume::route()]).collect()

@@ -11,17 +11,17 @@ use crate::access::{Access, AdmittedClient};
 use crate::invalid::Invalid;
 use crate::{Principal, body};
 
-/// A longer `X-Correlation-Id` is cut.
+/// A longer `X-Correlation-Id` is truncated.
 const CORRELATION_BYTES_MAX: usize = 255;
 
-/// The wait for a saga with `respond-async`. Its begin must be recorded in that time.
+/// The wait for a saga with `respond-async`. The saga's start must be recorded within it.
 const ASYNC_WAIT: Duration = Duration::from_secs(1);
 
-/// The owner of the keys of requests without a credential, on a server with callers. They must not reach the commands
-/// and sagas of the program's own keys. It is stored, and no caller has this name: an id has no blanks.
+/// The owner of the idempotency keys of anonymous requests, on a server with callers. It separates them from the
+/// program's own keys. The name is persisted, and cannot collide with a caller id, since ids have no blanks.
 const ANONYMOUS: &str = "anonymous caller";
 
-/// All such requests share their keys, so a key must be hard to guess.
+/// All anonymous requests share one key space, so a key must be hard to guess.
 const ANONYMOUS_KEY_BYTES_MIN: usize = 16;
 
 /// The options of a call, from the headers of its request.
@@ -68,7 +68,7 @@ impl CallHeaders {
         std::mem::take(&mut self.has_context).then(|| self.context.clone())
     }
 
-    /// Sets who the caller is, if that is known.
+    /// Sets the principal, if it is known.
     pub(crate) fn set_principal(&mut self, principal: Option<Arc<str>>) {
         self.has_context |= principal.is_some();
         self.context.principal = principal;
@@ -111,7 +111,7 @@ impl CallHeaders {
         self.context.key_retention = time.filter(|_| self.context.key.is_some());
     }
 
-    /// Applies `respond-async`, which only a saga can do.
+    /// Applies `respond-async`, which only sagas support.
     pub(crate) fn allow_async(&mut self) {
         if self.prefers_async {
             self.context.deadline.get_or_insert(ASYNC_WAIT);
@@ -130,8 +130,8 @@ impl CallHeaders {
         self.context.trace.map(|trace| trace.trace_id)
     }
 
-    /// Gives a saga without a key and without a caller a random key, which is all that protects its answer. The node
-    /// would derive one from the id of the call, which other clients can guess.
+    /// Generates a random key for a saga without a key and without a caller, since only the key protects its answer.
+    /// The node would otherwise derive the key from the call id, which other clients can guess.
     pub(crate) fn generate_saga_key(&mut self) -> Result<(), Fault> {
         if self.context.key.is_none() && self.context.principal.is_none() {
             let mut random = [0; 16];
@@ -143,7 +143,7 @@ impl CallHeaders {
         Ok(())
     }
 
-    /// True if the client has an idempotency key for the command.
+    /// True if the client sent an idempotency key.
     pub(crate) fn has_key(&self) -> bool {
         self.context.key.is_some() && !self.has_generated_key
     }
@@ -154,7 +154,7 @@ impl CallHeaders {
         HeaderValue::try_from(format!("wait={}", wait.as_secs_f64())).ok()
     }
 
-    /// Rejects a key that it would have to change: that would be another key.
+    /// Rejects an invalid key instead of normalizing it, which would produce a different key.
     fn key(&mut self, value: &HeaderValue) {
         const HEADER: &str = "Idempotency-Key";
         let bytes = value.as_bytes();
@@ -174,7 +174,7 @@ impl CallHeaders {
         }
     }
 
-    /// Reads an id that is only for people, so that no value is an error. The first header counts.
+    /// Reads the correlation id. It is only informational, so any value is accepted. The first header wins.
     fn correlation(&mut self, value: &HeaderValue) {
         if self.context.correlation.is_none() {
             self.context.correlation = correlation(value.as_bytes());
@@ -220,7 +220,7 @@ impl CallHeaders {
     fn prefer(&mut self, value: &HeaderValue) {
         self.prefers_async |= value.to_str().is_ok_and(prefer::is_async);
         let wait = value.to_str().ok().and_then(prefer::wait);
-        // The first of several counts (RFC 7240, 2).
+        // Only the first `wait` counts (RFC 7240, 2).
         if wait.is_none() || std::mem::replace(&mut self.has_wait, true) {
             return;
         }
@@ -246,7 +246,7 @@ impl CallHeaders {
     }
 }
 
-/// The text in one line, trimmed and cut; None if nothing is left.
+/// Replaces control characters, then trims and truncates. Returns None if nothing is left.
 fn correlation(bytes: &[u8]) -> Option<Arc<str>> {
     let mut text = String::from_utf8_lossy(bytes);
     if text.contains(char::is_control) {

@@ -45,7 +45,7 @@ trait Verifier: Send + Sync + 'static {
         throttle: Throttle<'a>,
     ) -> BoxFuture<'a, Result<Found, AccessError>>;
 
-    /// The credential in words, for a client that has sent none.
+    /// Describes the expected credential, for a client that sent none.
     fn expected(&self) -> &'static str;
 
     /// The name and the description of the credential in OpenAPI.
@@ -57,24 +57,24 @@ trait Verifier: Send + Sync + 'static {
         false
     }
 
-    /// A problem for `/health`.
+    /// A warning for `/health`.
     fn warning(&self) -> Option<String> {
         None
     }
 }
 
-/// What an [`Authentication`] was made of.
+/// The options from which an [`Authentication`] was built.
 enum CredentialOptions {
     ApiKeys(ApiKeys),
     #[cfg(feature = "tokens")]
     Tokens(Box<Tokens>),
 }
 
-/// What a verifier has found in a request.
+/// The result of a verifier for one request.
 enum Found {
     Caller(Principal),
     Nothing,
-    /// A credential that is for another verifier, with the reason why it is not for this one.
+    /// A credential for another verifier, with the reason why this verifier does not accept it.
     #[cfg(feature = "tokens")]
     Foreign(String),
     /// A token of the right issuer, which another verifier may accept.
@@ -97,7 +97,7 @@ pub(crate) struct Callers {
 }
 
 impl Callers {
-    /// Starts the verifiers, and adds what is wrong with them to `faults`.
+    /// Starts the verifiers, and adds their errors to `faults`.
     pub(crate) fn start(
         all: Vec<Authentication>,
         host: &Arc<dyn Host>,
@@ -112,7 +112,7 @@ impl Callers {
         Self { host: Arc::clone(host), verifiers: verifiers.collect() }
     }
 
-    /// The caller; none if the request has no credential. The first verifier that finds its kind decides.
+    /// Returns the caller, or None without a credential. The first verifier that recognizes the credential decides.
     pub(crate) async fn identify(
         &self,
         request: &Parts,
@@ -199,7 +199,7 @@ impl Callers {
     }
 }
 
-/// Callers of different verifiers must have different ids: they would share their data and their keys.
+/// Requires prefixes where ids of different verifiers could collide: such callers would share data and keys.
 fn check_missing_prefixes(prefixes: &[&str], faults: &mut Vec<String>) {
     if prefixes.iter().filter(|prefix| prefix.is_empty()).count() > 1 {
         faults.push(

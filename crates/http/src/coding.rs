@@ -13,10 +13,10 @@ use flate2::bufread::{DeflateDecoder, GzDecoder, ZlibDecoder};
 
 use crate::problem::{CODINGS, Problem, UNSUPPORTED_CODING};
 
-/// The most codings of one body: each may decompress to a whole body.
+/// The maximum number of codings per body. Each coding may decompress up to the full limit.
 const CODINGS_MAX: usize = 4;
 
-/// The most members of a gzip body (RFC 1952, 2.2): an empty member has only 20 bytes, and needs another
+/// The maximum number of members in a gzip body (RFC 1952, 2.2). An empty member takes only 20 bytes, but needs a new
 /// decoder.
 const MEMBERS_MAX: usize = 1000;
 
@@ -91,7 +91,7 @@ impl Coding {
     }
 }
 
-/// Appends the output of `decoder`. If `decoded` is over the limit then, it is by one byte.
+/// Appends the output of `decoder`, and stops one byte past the limit.
 fn read(decoder: impl Read, decoded: &mut Vec<u8>, limit: usize) -> io::Result<usize> {
     decoder.take((limit.saturating_add(1) - decoded.len()) as u64).read_to_end(decoded)
 }

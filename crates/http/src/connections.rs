@@ -48,10 +48,10 @@ pub(crate) const HEADER_WAIT: Duration = Duration::from_secs(10);
 /// (nginx, `keepalive_timeout` of an upstream; AWS, idle timeout), and must be the first to close.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(75);
 
-/// The default time for a body, and for what is left of one after the response.
+/// The default timeout for reading a body, and for discarding its unread rest after the response.
 pub(crate) const BODY_WAIT: Duration = Duration::from_secs(30);
 
-/// The default time for which a client may read nothing of its response.
+/// The default write timeout of a response.
 const ANSWER_WAIT: Duration = Duration::from_secs(30);
 
 /// The longest timeout, so that the sum with the current time does not overflow.
@@ -64,7 +64,7 @@ const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ClientLimits {
     pub(crate) header_wait: Option<Duration>,
-    /// If only `header_wait` is set, it counts between requests too.
+    /// Defaults to `header_wait` if that is set.
     pub(crate) idle_timeout: Option<Duration>,
     pub(crate) body_wait: Duration,
     pub(crate) answer_wait: Duration,
@@ -98,7 +98,7 @@ pub(crate) struct Connections {
     app: Router,
     /// Serves spare connections.
     spare_app: Router,
-    /// With the router of plain connections.
+    /// The TLS acceptor, and the router for plain connections.
     tls: Option<(Arc<dyn Encryption>, Router)>,
     limiter: Arc<ConnectionLimiter>,
     limits: ClientLimits,
@@ -134,7 +134,7 @@ impl Connections {
         }
     }
 
-    /// Accepts TLS too, and then serves only `plain_app` without it.
+    /// Enables TLS. Plain connections are then served by `plain_app` only.
     pub(crate) fn with_tls(self, tls: Option<Arc<dyn Encryption>>, plain_app: Router) -> Self {
         Self { tls: tls.map(|tls| (tls, plain_app)), ..self }
     }
@@ -158,7 +158,7 @@ impl Connections {
                 Ok((connection, peer)) => {
                     self.serve(connection, peer);
                     if self.limiter.is_full() {
-                        // An evicted connection closes first.
+                        // Lets an evicted connection close first.
                         tokio::task::yield_now().await;
                     }
                 }
@@ -239,8 +239,8 @@ impl Connections {
                 } else if permit.poll_evicted(cx).is_ready() {
                     return Poll::Ready(None);
                 }
-                // Polled only when needed, because all connections share its lock. The waker of a task
-                // stays the same.
+                // Polled only when needed, because all connections share the channel's lock. One registration is
+                // enough, since the waker of a task does not change.
                 if !is_draining
                     && (!is_subscribed || !matches!(drain_flag.has_changed(), Ok(false)))
                 {
@@ -248,7 +248,7 @@ impl Connections {
                     // An error means that the server was dropped: the connection closes then as well.
                     is_draining = drain_begins.as_mut().poll(cx).is_ready();
                 }
-                // Within a head, hyper would close a reused connection and lose the request.
+                // Waits for a partial head to complete: hyper would close a reused connection and lose the request.
                 if is_draining && !phase.is_within_head() {
                     Poll::Ready(None)
                 } else {
@@ -289,7 +289,7 @@ struct ConnectionService {
     app: Router,
     bodies: Arc<BodyDiscarder>,
     peer: SocketAddr,
-    /// What TLS knows of the client.
+    /// Request extensions from the TLS handshake, such as the client certificate.
     extensions: Extensions,
 }
 

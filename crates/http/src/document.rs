@@ -98,7 +98,7 @@ fn describe(
         builder =
             builder.parameter(in_path(name).schema(schema.or_else(|| Some(RefOr::T(text())))));
     }
-    // Neither these nor the fields of the path are in the body or the query string.
+    // Server-filled fields, like path fields, are not in the body or the query string.
     params.extend(operation.policy.fields.names());
     let is_in_path = |name: &String| params.contains(&name.as_str());
     if operation.is_command {

@@ -34,14 +34,14 @@ const DRAINING: u8 = 1;
 const REJECTING: u8 = 2;
 
 impl DrainState {
-    /// The server is not ready from now on. It still serves, and closes each connection after its response.
+    /// Marks the server as not ready. It still serves, and closes each connection after its response.
     pub(crate) fn begin(&self) {
         self.0.phase.store(DRAINING, Ordering::Release);
         self.0.begun.notify_waiters();
     }
 
-    /// The server rejects requests from now on. It still accepts connections: those in the backlog would be
-    /// lost with the listener, and their requests too.
+    /// Starts rejecting requests. The server still accepts connections, since closing the listener would lose the
+    /// backlog and its requests.
     pub(crate) fn reject(&self) {
         self.0.phase.store(REJECTING, Ordering::Release);
     }
@@ -59,7 +59,7 @@ impl DrainState {
     }
 }
 
-/// Guards the routes of the service.
+/// Rejects requests to the service's routes in the last phase of draining.
 pub(crate) struct DrainGate {
     pub(crate) state: DrainState,
     pub(crate) observer: Arc<Observer>,
@@ -68,7 +68,7 @@ pub(crate) struct DrainGate {
 impl DrainGate {
     /// Lets `router` answer 503 once requests are rejected.
     ///
-    /// This and [`close_connections`] do without the middleware of axum, which allocates several times for a request.
+    /// This and [`close_connections`] avoid axum's middleware, which allocates several times per request.
     pub(crate) fn guard(self, router: Router) -> Router {
         let gate = Arc::new(self);
         router.layer(layer_fn(move |mut route: Route| {

@@ -59,11 +59,11 @@ pub(crate) struct Endpoint<M: catga_core::Request> {
     pub(crate) saga: Option<AnswerRoute>,
 }
 
-/// Where the callers of a saga get its answer.
+/// The route at which the callers of a saga fetch its answer.
 pub(crate) struct AnswerRoute {
     pub(crate) path: String,
     pub(crate) metrics: RouteMetrics,
-    /// Without the rate of the route: asking for the answer begins no saga.
+    /// Omits the route's rate limit, since fetching the answer starts no saga.
     guard: Guard,
 }
 
@@ -132,7 +132,7 @@ impl<M: catga_core::Request> Endpoint<M> {
         let mut report = None;
         let answered = self.answer::<D>(&mut parts, body, &mut headers, &mut report);
         let answered = CatchPanic::new(answered).await.unwrap_or_else(|panic| {
-            // The code of the program that writes a reply or a location runs after the handler.
+            // The panic may come after the handler, from the program's code for the reply or the location.
             let fault = Fault::new(FaultCode::Panicked, panic);
             Err(CallError::Fault(after_handler::<M, D>(fault)))
         });
@@ -257,7 +257,7 @@ impl<M: catga_core::Request> Endpoint<M> {
     async fn encode(&self, reply: &M::Reply) -> Result<Vec<u8>, Fault> {
         let mut decryption = Decryption::default();
         let mut json = decryption.serialize(|| to_json(reply))?;
-        // Only a reply with personal data is written again.
+        // Only a reply with personal data is serialized again.
         while self.observer.node.load_people(&mut decryption).await? {
             json = decryption.serialize(|| to_json(reply))?;
         }
@@ -287,7 +287,7 @@ impl<M: catga_core::Request> Endpoint<M> {
             CallError::Invalid(errors) => Problem::invalid(errors, trace),
             CallError::Body(error) => error.problem(trace),
             CallError::Coding(error) => error.problem(trace),
-            // Its steps have run, and their compensations may not have.
+            // The saga's steps have run, and their compensations may still be pending.
             CallError::Domain(error) if self.saga.is_some() => {
                 Problem::rejection(&error, trace).with_unknown_outcome()
             }
@@ -297,7 +297,7 @@ impl<M: catga_core::Request> Endpoint<M> {
     }
 }
 
-/// A fault after the handler has run: a command may have had its effect.
+/// Marks the outcome of a command as unknown, since its handler may have run.
 #[cold]
 fn after_handler<M: catga_core::Request, D: Dispatch<M>>(fault: Fault) -> Fault {
     if D::IS_COMMAND { fault.with_outcome(Outcome::Unknown) } else { fault }

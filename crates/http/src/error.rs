@@ -35,7 +35,7 @@ pub enum ServeError {
         name: &'static str,
         /// Its value; empty for a secret.
         value: String,
-        /// What it must hold, or what is wrong with it.
+        /// The expected value, or why the value is invalid.
         expected: &'static str,
     },
     /// The admin token is invalid.

@@ -7,7 +7,7 @@ use axum::http::header::IF_NONE_MATCH;
 use axum::http::{HeaderMap, HeaderValue};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-/// A hash of a reply. It ignores the order of fields, in which a `HashMap` differs from node to node.
+/// A hash of a reply. It ignores field order, since the order of a `HashMap` differs between nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct EntityTag(u64);
 
@@ -51,7 +51,7 @@ impl EntityTag {
         Self(open.chain)
     }
 
-    /// It is weak, since equal tags do not mean equal bytes.
+    /// Returns the `ETag` value. It is weak, since equal tags do not mean equal bytes.
     pub(crate) fn header(self) -> HeaderValue {
         HeaderValue::try_from(format!("W/\"{:016x}\"", self.0)).expect("it is visible ASCII")
     }

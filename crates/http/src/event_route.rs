@@ -53,7 +53,7 @@ struct AdmittedRequest {
 struct LiveReader {
     reader: AdmittedRequest,
     events: LiveEvents,
-    /// Ready when the query must admit the reader again.
+    /// Fires when the reader must be authorized again.
     recheck: BoxFuture<'static, ()>,
 }
 
@@ -129,8 +129,9 @@ impl EventRoute {
         let incarnation = self.node().position().incarnation;
         let is_reset = after.is_some_and(|after| after.position().incarnation != incarnation);
         if let Some(after) = after {
-            // The query must know the stream of which the client has seen an event. A browser repeats the headers of
-            // its first request, also after a restore.
+            // The authorizing query must be at least as recent as the last event that the client saw. Positions of
+            // other incarnations are dropped: a browser repeats the headers of its first request, even after a
+            // restore.
             let seen = context.after.into_iter().chain([after.position()]);
             context.after = seen.filter(|seen| seen.incarnation == incarnation).max();
         }
@@ -154,7 +155,7 @@ impl EventRoute {
         let path = RawPathParams::from_request_parts(request, &()).await;
         let path = path.map_err(|_| Invalid::body("the path is not UTF-8"))?;
         let mut parts: Vec<_> = path.iter().map(|(_, text)| text.to_owned()).collect();
-        // A router that nests this one has its parameters first.
+        // The parameters of an outer router come first.
         let key = Key(parts.split_off(parts.len().saturating_sub(self.key_parts)));
         Ok(StreamName::new(self.writers.category, &key))
     }

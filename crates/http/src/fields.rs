@@ -29,7 +29,7 @@ pub(crate) struct Field {
     pub(crate) shape: Shape,
 }
 
-/// The types that a text may stand for. serde does not say which one a flattened struct expects.
+/// The types that a parameter's text may be parsed as. serde gives no type hints within a flattened struct.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Shape {
     pub(crate) text: bool,
@@ -76,7 +76,7 @@ impl Fields {
         self.by_name.get(name).is_some_and(|field| field.shape.items.is_none())
     }
 
-    /// The list that the parameter `tag[]` belongs to: some clients write `tag` so.
+    /// Maps the parameter `tag[]` to the list field `tag`. Some clients use this notation.
     pub(crate) fn list_name(&self, name: &str) -> Option<&str> {
         let (list, field) = self.by_name.get_key_value(name.strip_suffix("[]")?)?;
         field.shape.items.is_some().then_some(list)

@@ -1,6 +1,6 @@
 use axum::http::HeaderMap;
 
-/// The prefix that a proxy has removed from the path, in the header of Traefik, Spring and ASP.NET.
+/// The header with the prefix that a proxy stripped from the path, as used by Traefik, Spring and ASP.NET.
 const HEADER: &str = "x-forwarded-prefix";
 
 /// The path `location` with the prefixes that proxies have removed from the path of the request, the

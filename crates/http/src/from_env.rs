@@ -18,7 +18,7 @@ const PORT: u16 = 5001;
 
 /// The address to listen on: `BIND` (127.0.0.1) and `PORT` (5001).
 ///
-/// The default is loopback because most requests need no authentication.
+/// The default is loopback because a server authenticates no callers by default.
 pub(crate) fn address(variables: &Environment) -> Result<SocketAddr, ServeError> {
     let ip = variables.bind()?.unwrap_or(IpAddr::V4(Ipv4Addr::LOCALHOST));
     Ok(SocketAddr::new(ip, variables.port()?.unwrap_or(PORT)))

@@ -16,7 +16,7 @@ use crate::routes::RouteSettings;
 #[derive(Debug, Serialize)]
 struct Health {
     status: Status,
-    /// None while the node is starting, like the version.
+    /// None while the node is starting. So is `version`.
     #[serde(skip_serializing_if = "Option::is_none")]
     node: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -28,9 +28,9 @@ struct Health {
 #[derive(Debug, PartialEq, Serialize)]
 enum Status {
     Healthy,
-    /// It serves, although something is wrong.
+    /// The node serves, but a check fails.
     Degraded,
-    /// It cannot serve.
+    /// The node cannot serve.
     Unhealthy,
 }
 

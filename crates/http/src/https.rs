@@ -41,8 +41,7 @@ pub struct Https {
 }
 
 impl Https {
-    /// The PEM files with the certificate, followed by its intermediates, and with the private key. They may be one
-    /// file.
+    /// Uses the PEM files with the certificate chain (leaf first) and the private key. They may be the same file.
     pub fn from_files(certificate: impl Into<PathBuf>, key: impl Into<PathBuf>) -> Self {
         Self { certificate: certificate.into(), key: key.into(), clients: None }
     }
@@ -54,7 +53,7 @@ impl Https {
         self
     }
 
-    /// The files of the program, each replaced by that of a setting.
+    /// Overrides the program's files with the files from the settings.
     ///
     /// # Errors
     /// When there is a file, but not both a certificate and a key.
@@ -90,7 +89,7 @@ impl Https {
         Ok(Arc::new(TlsServer { files: Arc::new(files), host: Arc::clone(host) }))
     }
 
-    /// `texts` are those of the certificate, the key and the CAs of clients.
+    /// `texts` are the contents of the certificate, key and client CA files, in this order.
     fn configure(&self, texts: &[String]) -> Result<TlsConfig, String> {
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let chain = pem::certificates(&self.certificate, &texts[0])?;

@@ -25,7 +25,7 @@ impl Invalid {
         Self { header: None, field: Some(field.into()), detail: detail.into() }
     }
 
-    /// A field that the server fills from the credential.
+    /// The error for a client that sets a server-filled field.
     #[cold]
     pub(crate) fn filled(field: &str) -> Self {
         Self::field(field, "is taken from the credential; leave it out")

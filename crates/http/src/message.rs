@@ -30,9 +30,9 @@ pub(crate) fn from_path<'p, M: Message>(
 
 /// Reads a message from a body and the parameters of the path or the query string.
 ///
-/// A valid message is read once. Only after a failure is everything read again, to report all errors.
-/// `required` has the required fields, if the message is an object of fields. Any other body is rejected
-/// then: serde would read an array as the fields in their order, which the next release may change.
+/// A valid message is parsed once. After a failure it is parsed again, to report all errors. `required` lists the
+/// required fields if the message is an object. A non-object body is then rejected: serde would read an array by field
+/// order, which the next release may change.
 pub(crate) fn read<M: Message>(
     body: &[u8],
     params: &Params<'_>,
@@ -55,7 +55,7 @@ pub(crate) fn read<M: Message>(
             if invalid.is_empty() {
                 return Some(message);
             }
-            // The node checks a message when it is called, which does not happen here.
+            // The node would run these checks, but the invalid request never reaches it.
             let mut faults = FieldFaults::default();
             message.check(&mut faults);
             let faults = faults.into_vec();

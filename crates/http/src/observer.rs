@@ -29,7 +29,7 @@ pub(crate) struct Observer {
     durations: Family<RouteLabels, Histogram>,
     /// None without telemetry.
     server_durations: Option<ServerDurations>,
-    /// True within the layers of the program, which may still change the response.
+    /// True for routes inside the program's layers, which may still change the response.
     is_deferring: bool,
 }
 
@@ -109,7 +109,7 @@ impl Observer {
     }
 }
 
-/// What a route within layers knows of its request.
+/// The data that a route inside layers passes out for recording.
 #[derive(Clone)]
 struct DeferredRecord {
     metrics: RouteMetrics,
@@ -186,7 +186,7 @@ pub(crate) async fn observe(
     response
 }
 
-/// Observes what the layers of the program answer.
+/// Records the responses of the program's layers.
 pub(crate) async fn observe_layers(
     State(observer): State<Arc<Observer>>,
     request: Request,
@@ -221,7 +221,7 @@ pub(crate) fn trace_in(headers: &HeaderMap) -> Option<u128> {
     TraceContext::parse(header).map(|trace| trace.trace_id)
 }
 
-/// Groups unknown methods, because clients could create a metric with each.
+/// Groups unknown methods, so that clients cannot create unlimited label values.
 fn method_label(method: &Method) -> &'static str {
     match *method {
         Method::GET => "GET",

@@ -59,7 +59,7 @@ impl Operation {
         let summary = description.and_then(|text| text.lines().next()).map(ToOwned::to_owned);
         let is_paged = <M::Reply as ToSchema>::name() == PAGED;
         let reply = (!reply::is_empty::<M::Reply>()).then(|| match is_paged {
-            // Pages of all items have the same name.
+            // Inlined, because `Paged` has the same schema name for all item types.
             true => schema_of::<M::Reply>(&mut schemas),
             false => named::<M::Reply>(&mut schemas),
         });
@@ -97,12 +97,12 @@ impl Operation {
         (self.fields.is_object && !self.fields.by_name.is_empty()).then_some(required)
     }
 
-    /// True if a built-in operation of this name and path must give way to this one in OpenAPI.
+    /// True if this operation shadows a built-in operation with this name or path in OpenAPI.
     pub(crate) fn hides(&self, name: &str, path: &str) -> bool {
         self.name == name || has_shape(&self.path, path)
     }
 
-    /// Adds what is wrong with this route.
+    /// Adds the errors of this route to `faults`.
     pub(crate) fn faults(&self, faults: &mut Vec<String>) {
         let Self { method, path, message, .. } = self;
         let of_path = path_faults(path);

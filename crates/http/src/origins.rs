@@ -22,7 +22,7 @@ pub(crate) struct CorsOrigin(HeaderValue);
 /// How long a browser may cache the answer to a preflight request.
 const MAX_AGE: Duration = Duration::from_secs(3600);
 
-/// The response to a preflight request that names no headers. Any other header is allowed as well.
+/// The allowed headers for a preflight request that names none. Headers that a request names are always allowed.
 const ALLOWED: &str = "authorization,catga-position,catga-read,content-type,idempotency-key,prefer,\
                        traceparent,x-correlation-id";
 
@@ -44,7 +44,7 @@ impl FromStr for CorsOrigin {
         let scheme = scheme.to_ascii_lowercase();
         let host = authority.host().to_ascii_lowercase();
         let after_host = &authority.as_str()[host.len()..];
-        // No page has such an origin, so it would allow none.
+        // Such an origin would never match a page.
         if host.is_empty() || host.contains('*') {
             return Err(());
         }

@@ -24,10 +24,10 @@ pub(crate) const PAGED: &str = "CatgaPaged";
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[schema(as = CatgaPage, description = "A part of a list")]
 pub struct Page {
-    /// The `next` of the former page; none for the first one.
+    /// The `next` of the previous page; absent for the first page.
     #[serde(default, deserialize_with = "cursor")]
     pub after: Option<String>,
-    /// The most items: 1 to 1000.
+    /// The maximum number of items: 1 to 1000.
     #[serde(default = "default_limit", deserialize_with = "limit")]
     #[schema(minimum = 1, maximum = 1000, default = 50)]
     pub limit: usize,
@@ -51,8 +51,8 @@ impl Default for Page {
 }
 
 impl Page {
-    /// Takes the page from `rest`, which are the items behind [`after`](Self::after) in order. It reads one item
-    /// more than the limit, to learn whether there is another page. `cursor` gives the `after` that follows an item.
+    /// Takes the page from `rest`, the ordered items that follow [`after`](Self::after). It reads one extra item to
+    /// detect whether there is another page. `cursor` returns the `after` value for an item.
     pub fn of<T, C: ToString>(
         &self,
         rest: impl IntoIterator<Item = T>,
@@ -69,7 +69,7 @@ fn default_limit() -> usize {
     LIMIT
 }
 
-/// Forms send an empty text for none.
+/// Treats an empty string as absent, since forms send empty values.
 fn cursor<'de, D: Deserializer<'de>>(source: D) -> Result<Option<String>, D::Error> {
     Ok(Option::<String>::deserialize(source)?.filter(|cursor| !cursor.is_empty()))
 }

@@ -15,7 +15,7 @@ pub(crate) struct Params<'a> {
     pub(crate) given: Vec<Param<'a>>,
     /// True if there is no body: a missing list is empty then.
     pub(crate) is_query: bool,
-    /// The names of those that the server has filled from the credential.
+    /// The names of the fields that the server filled from the credential.
     filled: Vec<&'a str>,
 }
 
@@ -51,7 +51,7 @@ impl<'a> Params<'a> {
         Self { fields, given, is_query: false, filled: Vec::new() }
     }
 
-    /// Sets a field that the client must not give; adds it to `invalid` if it has.
+    /// Sets a server-filled field. Adds an error to `invalid` if the client also sent it.
     pub(crate) fn fill(&mut self, name: &'a str, text: &'a str, invalid: &mut Vec<Invalid>) {
         if self.get(name).is_some() {
             invalid.push(Invalid::filled(name));

@@ -9,7 +9,7 @@ pub(crate) fn read(path: &Path) -> Result<String, String> {
     catga_host::read_text(path).map_err(|error| format!("cannot read {}: {error}", path.display()))
 }
 
-/// The certificates in `text`, which is that of the file at `path`.
+/// Parses the certificates in `text`. `path` is used only in errors.
 pub(crate) fn certificates(
     path: &Path,
     text: &str,

@@ -21,7 +21,7 @@ pub(crate) const UNSUPPORTED_CODING: &str = "unsupported-encoding";
 
 /// An error response: problem details (RFC 9457).
 ///
-/// A handler of axum that returns it answers as the route of a message does. `?` converts a failure or a fault.
+/// An axum handler that returns it responds like a message route. `?` converts a failure or a fault.
 ///
 /// ```
 /// use catga::axum::http::StatusCode;
@@ -104,7 +104,7 @@ impl Problem {
         }
         if fault.code() == FaultCode::SagaFailed {
             tracing::warn!(trace_id = problem.body.trace_id, %fault, "a saga failed");
-            // It has the text of any fault, and the names of steps.
+            // The original message may contain the text of any fault, and the names of steps.
             "the saga has failed and compensates its steps; the log has the reason under this trace id"
                 .clone_into(&mut problem.body.detail);
         }
@@ -131,7 +131,7 @@ impl Problem {
         problem
     }
 
-    /// A problem of HTTP, before a handler was called.
+    /// Creates a `not-executed`, non-retryable problem of the framework.
     #[cold]
     pub(crate) fn new(status: StatusCode, code: &'static str, detail: &str, trace: u128) -> Self {
         Self {
@@ -229,7 +229,7 @@ pub(crate) fn current_trace() -> u128 {
     )
 }
 
-/// `order.not-found` in words: `Order not found`.
+/// Converts a code to a title: `order.not-found` becomes `Order not found`.
 fn title(code: &str) -> String {
     let mut title = code.replace(['.', '-', '_'], " ");
     if let Some(first) = title.get_mut(..1) {

@@ -1,4 +1,4 @@
-//! Limits how often callers and addresses may send requests. Each node counts by itself.
+//! Rate limits for callers and addresses. Each node counts independently.
 
 mod buckets;
 mod configured;
@@ -32,14 +32,14 @@ pub(crate) struct RateOptions {
     pub(crate) failures: Option<Rate>,
 }
 
-/// Callers and addresses have a table each, so that no number of addresses displaces the bucket of a caller.
+/// Callers and addresses have separate tables, so that a flood of addresses cannot displace the bucket of a caller.
 pub(crate) struct RateLimiter {
     host: Arc<dyn Host>,
     proxies: Proxies,
     /// For all routes together.
     pub(crate) all: Option<Limit>,
     failures: Limit,
-    /// The number of limits, which are their ids.
+    /// The number of limits, which is also the next id.
     limits: AtomicU32,
     /// By id and tenant.
     callers: Arc<Buckets<CallerKey>>,
@@ -90,13 +90,13 @@ impl RateLimiter {
         })
     }
 
-    /// The address of the client, as rates count it.
+    /// Returns the client address that rate limits use.
     pub(crate) fn address_of(&self, request: &Parts) -> Option<IpAddr> {
         self.proxies.client(request)
     }
 
-    /// Counts a wrong credential. If it `was_checked` after [`check_failures`](Self::check_failures), it counts beyond
-    /// the limit too: any number of parallel requests may have passed that check on the last token.
+    /// Counts an invalid credential. If it `was_checked` after [`check_failures`](Self::check_failures), it may
+    /// overdraw the bucket, since many parallel requests can pass that check on the last token.
     ///
     /// # Errors
     /// When its address has sent too many.

@@ -58,7 +58,7 @@ pub(crate) fn set_location(response: &mut Response, location: String) -> Result<
     Ok(())
 }
 
-/// Keeps the response to a caller out of shared caches. They recognize no credential but `Authorization`.
+/// Keeps an authenticated response out of shared caches, which recognize only `Authorization` as a credential.
 pub(crate) fn keep_private(response: &mut Response) {
     response.headers_mut().entry(CACHE_CONTROL).or_insert(HeaderValue::from_static("private"));
 }

@@ -15,7 +15,7 @@ use crate::endpoint::{Endpoint, Location};
 
 /// A message and how to serve it, for [`Routes::route`](crate::Routes::route).
 ///
-/// [`get`] makes one of a query; [`post`], [`put`], [`patch`] and [`delete`] make one of a command.
+/// [`get`] creates a route for a query; [`post`], [`put`], [`patch`] and [`delete`] create a route for a command.
 #[must_use = "a route does nothing before it is given to `Routes::route`"]
 pub struct Route<M: catga_core::Request> {
     pub(crate) method: Method,
@@ -153,10 +153,10 @@ impl<M: catga_core::Request> Route<M> {
         self
     }
 
-    /// Fills the field with this JSON name with the id of the caller. The body and the query string must not have
-    /// it; if the path has it, it must be that id.
+    /// Sets `field`, given by its JSON name, to the id of the caller. The body and the query string must not contain
+    /// the field. If the path contains it, it must equal that id.
     ///
-    /// The handler still compares the field with the owner of what it reads or changes.
+    /// The handler must still compare the field with the owner of the data that it reads or changes.
     pub fn caller_is(mut self, field: impl Into<String>) -> Self {
         self.policy.fields.caller = Some(field.into());
         self
@@ -168,8 +168,8 @@ impl<M: catga_core::Request> Route<M> {
         self
     }
 
-    /// Limits the requests of each caller to this route, and without a caller those of each address. The
-    /// [rate of all routes](crate::Routes::rate) counts too.
+    /// Limits the requests to this route per caller, or per address for anonymous requests. The [rate of all
+    /// routes](crate::Routes::rate) applies too.
     pub fn rate(mut self, rate: Rate) -> Self {
         self.policy.rate = Some(rate);
         self

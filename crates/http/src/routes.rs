@@ -73,11 +73,11 @@ struct ErasedRoute {
     mount: Mount,
 }
 
-/// Makes the handler of an operation, and for a saga that of its answers.
+/// Builds the handler of an operation. For a saga, also builds the handler of its answer route.
 type Mount = Box<dyn FnOnce(&Operation, &Assembly) -> (MethodRouter, Option<MethodRouter>) + Send>;
 
 impl Routes {
-    /// No routes yet; `title` is the name of the service in OpenAPI.
+    /// Creates an empty set of routes. `title` is the name of the service in OpenAPI.
     pub fn new(title: impl Into<String>) -> Self {
         Self {
             title: title.into(),
@@ -120,8 +120,8 @@ impl Routes {
     /// Sets the function that determines the principal of a request from its headers. Layers find the principal
     /// in the [context](catga_core::Context), and each principal has its own idempotency keys.
     ///
-    /// Without this function, or if it returns `None`, a request has no principal. It rejects no request:
-    /// [`callers`](Self::callers) does.
+    /// Without this function, or if it returns `None`, a request has no principal. It never rejects a request; use
+    /// [`callers`](Self::callers) for that.
     ///
     /// ```
     /// # use catga_http::Routes;
@@ -143,7 +143,8 @@ impl Routes {
     /// Adds an axum router. Its handlers get the node as `State<Node>`; its requests are measured and
     /// logged like all others. Its fallback is ignored: see [`fallback`](Self::fallback).
     ///
-    /// On a server with [callers](Self::callers) its routes need one, whom the messages of its handlers inherit.
+    /// On a server with [callers](Self::callers), its routes need a caller. Messages sent by its handlers inherit that
+    /// caller.
     ///
     /// # Panics
     /// As [`Router::merge`] does: if two routers have the same route, or both have a fallback. The server panics in
@@ -179,7 +180,7 @@ impl Routes {
         Ok(routes.assemble(node, &RouteSettings::default())?.regular)
     }
 
-    /// True if the program determines who calls.
+    /// True if the program authenticates callers or reads a principal.
     pub(crate) fn knows_callers(&self) -> bool {
         self.access.has_callers() || self.principal.is_some()
     }

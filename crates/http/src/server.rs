@@ -15,13 +15,11 @@ use crate::{AdminToken, Routes, ServeError, from_env};
 
 /// Serves `routes` until the process is asked to stop, then drains the node and returns.
 ///
-/// It listens on the port `PORT` (5001) of the address `BIND` (`localhost`, which is 127.0.0.1 and ::1,
-/// because most requests need no authentication). If peers reach the node at a port already, it serves
-/// there. Operators with the token in `ADMIN_TOKEN`, or else in the file `admin-token` of the node's data
-/// directory, may change the cluster (see [`Server::admin`]). With `BACKUP_DIR`
-/// they may also make backups there, of which the newest `BACKUP_KEEP` are kept (all of them). SIGTERM and
-/// Ctrl-C drain the server; a second signal stops it at once. [`Server`] has more options, and lists the
-/// other variables.
+/// It listens on `PORT` (5001) at `BIND` (`localhost`: 127.0.0.1 and ::1). If the node already has a port for its
+/// peers, it serves there. Operators authenticate with `ADMIN_TOKEN`, or else with the file `admin-token` in the
+/// node's data directory (see [`Server::admin`]). They can make backups in `BACKUP_DIR`, which keeps the newest
+/// `BACKUP_KEEP` (by default all). SIGTERM and Ctrl-C drain the server; a second signal stops it immediately.
+/// [`Server`] has more options, and lists the other variables.
 ///
 /// # Errors
 /// When the routes or the environment are invalid, when the port is in use, when a second signal arrived,
@@ -48,7 +46,7 @@ async fn serve_by_environment(node: Node, routes: Routes) -> Result<(), ServeErr
     };
     let served = server.run().await;
     let cannot_listen = matches!(served, Err(ServeError::PortInUse(_) | ServeError::Listen { .. }));
-    // Its peers would take the end of the process for a crash, and keep it as a member.
+    // Otherwise its peers would treat the exit as a crash, and keep it as a member.
     if cannot_listen && node.cluster().status().members.len() > 1 {
         node.shutdown().await;
     }
@@ -86,7 +84,7 @@ pub struct Server {
 }
 
 impl Server {
-    /// A server as [`serve`] runs it.
+    /// Creates a server with the default options. Unlike [`serve`], it loads no admin token file.
     pub fn new(node: Node, routes: Routes) -> Self {
         Self {
             node,
@@ -105,8 +103,8 @@ impl Server {
         }
     }
 
-    /// The address to listen on. With port 0 it is any free port, and the endpoint of the node tells which.
-    /// If peers reach the node at another address already, they still do.
+    /// Sets the address to listen on. Port 0 picks a free port, which the node's endpoint then reports. If the node
+    /// already listens for peers at another address, it keeps doing so.
     pub fn listen(mut self, address: SocketAddr) -> Self {
         self.address = Some(address);
         self
@@ -126,9 +124,8 @@ impl Server {
         self
     }
 
-    /// How long a connection is kept open between requests: 75 s. It must be longer than load balancers and
-    /// proxies keep their connections to the node, which is often 60 s: a request that arrives while the
-    /// node closes the connection is lost.
+    /// How long a connection is kept open between requests: 75 s. It must exceed the idle timeout of load balancers
+    /// and proxies, often 60 s, since a request that arrives while the node closes the connection is lost.
     ///
     /// At the [limit of connections](Self::connections_max) it is no longer than
     /// [`header_wait`](Self::header_wait).
@@ -153,8 +150,8 @@ impl Server {
         self
     }
 
-    /// How long the body of a request may take to arrive: 30 s. What is left of it after the response may
-    /// take as long again.
+    /// How long the body of a request may take to arrive: 30 s. Discarding an unread rest after the response has the
+    /// same timeout.
     pub fn body_wait(mut self, wait: Duration) -> Self {
         self.limits.body_wait = wait;
         self
@@ -174,8 +171,8 @@ impl Server {
         self
     }
 
-    /// Believes the `X-Forwarded-For` of these addresses or networks, such as `10.0.0.0/8`. [Rates](Routes::rate) then
-    /// count for the last address before them. Without this, all clients of a proxy have its address.
+    /// Trusts the `X-Forwarded-For` of these addresses or networks, such as `10.0.0.0/8`. [Rates](Routes::rate) then
+    /// apply to the last address before them. Without this, all clients behind a proxy share its address.
     pub fn trust_proxies(mut self, proxies: impl IntoIterator<Item = impl Into<String>>) -> Self {
         self.proxies = Some(proxies.into_iter().map(Into::into).collect());
         self
@@ -216,9 +213,8 @@ impl Server {
     /// How long a draining server still serves, so that load balancers notice that it is not ready: 0.5 s.
     /// A load balancer that probes every 10 s and waits for three failures needs 30 s.
     ///
-    /// Two further steps take as long, but at most 0.5 s: the server rejects new requests with 503 before
-    /// it closes the listener; and a member of a cluster stays for the quorum of others that drain at the
-    /// same time.
+    /// Two later steps each take the same time, up to 0.5 s. First, the server rejects new requests with 503 before it
+    /// closes the listener. Second, a cluster member stays up so that other draining members keep their quorum.
     pub fn grace(mut self, grace: Duration) -> Self {
         self.grace = Some(grace);
         self

@@ -17,7 +17,7 @@ pub(crate) const LAST_EVENT_ID: HeaderName = HeaderName::from_static("last-event
 /// Keeps a silent connection open.
 pub(crate) const COMMENT: &str = ":\n\n";
 
-/// Tells a client that its id is of a journal before a restore, and clears that id.
+/// Tells a client that its event id predates a restore, and clears that id.
 pub(crate) const RESET: &str = "event: reset\nid:\ndata: {}\n\n";
 
 pub(crate) fn is_accepted(request: &HeaderMap) -> bool {
@@ -35,7 +35,7 @@ pub(crate) fn last_id<T: FromStr>(request: &HeaderMap) -> Result<Option<T>, Inva
 
 /// An event of the type `message`, which browsers deliver to `onmessage`.
 pub(crate) fn message(id: impl std::fmt::Display, json: &str) -> String {
-    // Only JSON that a program has written itself has lines.
+    // Only raw JSON from the program can contain line breaks.
     format!("id: {id}\ndata: {}\n\n", json.replace(['\r', '\n'], " "))
 }
 
@@ -53,7 +53,7 @@ pub(crate) fn response(events: Body) -> Response {
     let headers = response.headers_mut();
     headers.insert(CONTENT_TYPE, HeaderValue::from_static(MEDIA_TYPE));
     headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-cache"));
-    // nginx would collect the events.
+    // nginx would otherwise buffer the events.
     headers.insert("x-accel-buffering", HeaderValue::from_static("no"));
     response
 }

@@ -24,11 +24,10 @@ tokio::task_local! {
 
 /// The HTTP port of a node that is starting.
 ///
-/// A node starts once it has reached a quorum of its peers, so they must reach it before it serves. They
-/// connect at `/catga/peer`, as they do later. Probes get the answer that the node is alive and not ready,
-/// all other requests 503. A [`Server`](crate::Server) then takes the listener over and keeps the port. The
-/// connections of peers stay open, and clients that have connected before still get one response. A dropped
-/// `StartupListener` stops accepting in the same way.
+/// A node starts only after it has reached a quorum, so peers must be able to connect before it serves. They connect
+/// at `/catga/peer`, as they do later. Probes report the node as alive but not ready, and all other requests get 503.
+/// A [`Server`](crate::Server) then takes over the listener and keeps the port. Peer connections stay open, and
+/// already connected clients still get one response. Dropping a `StartupListener` stops accepting in the same way.
 pub struct StartupListener {
     address: SocketAddr,
     /// Requests the listener from the task that accepts. None once it was taken. If this is dropped, the
@@ -41,8 +40,8 @@ pub struct StartupListener {
 pub type Entrance = StartupListener;
 
 impl StartupListener {
-    /// Gives the listeners that `opening` opens the allowed origins in `variables`, in place of those of the process. So
-    /// no backend has to pass on the settings of HTTP.
+    /// Makes listeners opened within `opening` read their CORS origins from `variables` instead of the process
+    /// environment. Backends then need not pass on HTTP settings.
     #[doc(hidden)]
     pub fn with_variables<F: Future>(
         variables: Environment,

@@ -1,4 +1,4 @@
-//! Limits the open streams and long polls of a server, and ends them in time.
+//! Limits the open streams and long polls of a server, and ends them on drain or when the credential ends.
 
 mod changes;
 
@@ -30,7 +30,7 @@ const STREAMS_OF_CLIENT_MAX: usize = 16;
 /// Proxies close a connection that is silent for a minute.
 const COMMENT_INTERVAL: Duration = Duration::from_secs(15);
 
-/// The milliseconds after which a browser connects again: soon after an orderly end, later after a failure.
+/// The browser's reconnect delay in milliseconds: short after an orderly end, longer after a failure.
 const RETRY_AFTER_END: &str = "retry: 100\n\n";
 const RETRY_AFTER_FAILURE: &str = "retry: 1000\n\n";
 
@@ -148,7 +148,7 @@ impl OpenCounts {
 }
 
 impl OpenStream {
-    /// The output of `work`; none if the stream must end before. Do not call it again after that.
+    /// Runs `work`, or returns None if the stream must end first. Must not be called again after None.
     pub(crate) async fn unless_ended<T>(&mut self, work: impl Future<Output = T>) -> Option<T> {
         tokio::select! {
             biased;
@@ -157,7 +157,7 @@ impl OpenStream {
         }
     }
 
-    /// Sends `first` and then `events`, each of which is made only when the client has room for it.
+    /// Sends `first` and then `events`. The next event is produced only when the client can receive it.
     pub(crate) fn respond(
         self,
         first: &str,

@@ -62,7 +62,7 @@ fn switch_protocols(host: &dyn Host, upgrade: OnUpgrade, accept: AcceptPeer) -> 
         match upgrade.await {
             Ok(upgraded) => {
                 let closed = accept(connection(upgraded));
-                // It holds the node, which a long connection must not keep alive.
+                // `accept` holds the node, which a long-lived connection must not keep alive.
                 drop(accept);
                 closed.await;
             }
@@ -77,7 +77,7 @@ fn switch_protocols(host: &dyn Host, upgrade: OnUpgrade, accept: AcceptPeer) -> 
     response
 }
 
-/// The connection below HTTP, preceded by what hyper has read after the head.
+/// Returns the underlying connection, preceded by the bytes that hyper read past the head.
 fn connection(upgraded: Upgraded) -> Connection {
     match upgraded.downcast::<TokioIo<ClientStream>>() {
         Ok(Parts { io, read_buf, .. }) if read_buf.is_empty() => io.into_inner().into_inner(),

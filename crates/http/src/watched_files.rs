@@ -3,7 +3,7 @@ use std::time::Duration;
 
 use catga_host::Host;
 
-/// How old the last look at the files may be.
+/// The minimum time between two reads of the files.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Reads the texts of the files. It blocks.
@@ -13,8 +13,8 @@ type Parse<T> = Box<dyn Fn(&[String]) -> Result<T, String> + Send + Sync>;
 
 /// A value from small local files, which is replaced when their texts change.
 ///
-/// The request that needs the value reads the files, so a change is never missed by more than a second, also not
-/// after a time without requests. Texts are compared, since times of modification may be too coarse.
+/// The request that needs the value reads the files, so the value is never more than a second stale, even after an
+/// idle period. Contents are compared, since modification times may be too coarse.
 pub(crate) struct WatchedFiles<T> {
     host: Arc<dyn Host>,
     read: Read,

@@ -37,7 +37,7 @@ pub struct Caller {
     request: Arc<Parts>,
 }
 
-/// What the guard of a route leaves in the request.
+/// The request extension that the guard of a route inserts.
 #[derive(Clone)]
 pub(super) struct AuthenticatedCaller {
     pub(super) principal: Principal,
@@ -56,8 +56,8 @@ impl Caller {
         }
     }
 
-    /// Ready once the credential has expired, is revoked, cannot be checked, or has lost a grant. It is checked
-    /// each minute. A handler that lasts, such as that of a WebSocket, should end then.
+    /// Completes once the credential has expired, is revoked, cannot be checked, or has lost a grant. The credential
+    /// is rechecked every minute. A long-running handler, such as a WebSocket, should then end.
     pub fn ended(&self) -> impl Future<Output = ()> + Send + use<> {
         let Self { authenticated: AuthenticatedCaller { principal, guard }, request } =
             self.clone();
@@ -78,8 +78,8 @@ impl Deref for Caller {
     }
 }
 
-/// The caller, and what the headers of its request say: correlation id, trace, position and deadline. A key that is
-/// added to this context belongs to the caller.
+/// Builds a context from the caller and the request headers: correlation id, trace, position and deadline. An
+/// idempotency key added to this context is scoped to the caller.
 impl From<Caller> for Context {
     fn from(caller: Caller) -> Self {
         let mut headers = CallHeaders::read(&caller.request.headers, false);
@@ -107,7 +107,7 @@ impl<S: Sync> OptionalFromRequestParts<S> for Caller {
     }
 }
 
-/// Without the request, which has the credential.
+/// Omits the request, which contains the credential.
 impl fmt::Debug for Caller {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("Caller").field(&self.authenticated.principal).finish()

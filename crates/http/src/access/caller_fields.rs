@@ -13,7 +13,7 @@ pub(crate) struct CallerFields {
     pub(crate) tenant: Option<String>,
 }
 
-/// The name of such a field, and its value for one caller.
+/// The name of a server-filled field, and its value for one caller.
 pub(crate) type FilledField<'a> = (&'a str, Arc<str>);
 
 impl CallerFields {
@@ -22,7 +22,7 @@ impl CallerFields {
     }
 
     /// # Errors
-    /// When the fields would not identify this caller. At startup it is not always known who has a tenant.
+    /// When the fields would not identify this caller. Startup checks cannot always know which callers have a tenant.
     pub(crate) fn values(
         &self,
         admitted: &AdmittedClient,
@@ -51,8 +51,8 @@ impl CallerFields {
 
     /// Checks that the decoded `message` has exactly the `filled` values.
     ///
-    /// Decoding may change them: the ids `007` and `7` are one number. And if the schema names a field otherwise than
-    /// serde does, the client has set it.
+    /// Decoding may change a value: the ids `007` and `7` are the same number. Also, if the schema and serde name a
+    /// field differently, the decoded value comes from the client.
     pub(crate) fn verify(
         message: &impl Serialize,
         filled: &[FilledField<'_>],

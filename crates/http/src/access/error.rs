@@ -8,11 +8,11 @@ use crate::problem::Problem;
 /// Why a request is not admitted.
 #[derive(Clone, Debug)]
 pub(crate) enum AccessError {
-    /// It has no credential, or a wrong one.
+    /// The credential is missing or invalid.
     Unauthenticated(String),
     /// The caller lacks a permission.
     Denied(String),
-    /// A rate is exceeded for this time.
+    /// A rate limit is exceeded. The duration is the time until a retry can succeed.
     RateLimited(String, Duration),
     /// The credential cannot be checked now.
     Unavailable(String),

@@ -9,30 +9,30 @@ use crate::callers::Throttle;
 use crate::rates::Limit;
 use crate::{Principal, Rate};
 
-/// How often the credential of a lasting response is checked again.
+/// How often the credential of a long-running response is rechecked.
 pub(crate) const RECHECK_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Limits the checks of a credential whose expiry moves with each one.
+/// Prevents a busy loop if each recheck returns a slightly later expiry.
 const RECHECK_INTERVAL_MIN: Duration = Duration::from_millis(100);
 
-/// Whom a route admits.
+/// The clients that a route admits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Audience {
-    /// Also requests without a credential.
+    /// All clients, with or without a credential.
     Anyone,
-    /// Authenticated callers; anyone on a server without them.
+    /// Authenticated callers, or all clients if the server has no authentication.
     Callers,
     /// As `Callers`, and the admin token.
     CallersAndOperators,
-    /// The admin token, and callers with the grant of operators.
+    /// The admin token, and callers with the operator grant.
     Operators,
 }
 
-/// Who has sent a request that is admitted.
+/// The sender of an admitted request.
 #[derive(Clone, Debug)]
 pub(crate) enum AdmittedClient {
     Anonymous,
-    /// It has the admin token.
+    /// The client sent the admin token.
     Operator,
     Caller(Principal),
 }
@@ -41,9 +41,9 @@ pub(crate) enum AdmittedClient {
 pub(crate) struct Guard {
     pub(crate) access: Arc<Access>,
     audience: Audience,
-    /// The route, in errors.
+    /// The name of the route in error messages.
     subject: String,
-    /// A caller needs all of them.
+    /// A caller needs all of these grants.
     grants: Vec<String>,
     limits: Vec<Limit>,
 }
@@ -63,7 +63,7 @@ impl Guard {
         self
     }
 
-    /// Limits the requests of this route, besides the rate of all routes.
+    /// Adds a rate limit for this route, on top of the server-wide limit.
     pub(crate) fn limited_to(mut self, rate: Option<Rate>) -> Self {
         self.limits.extend(rate.map(|rate| self.access.rates.add(rate)));
         self
@@ -122,7 +122,7 @@ impl Guard {
         Ok(admitted)
     }
 
-    /// Ready once the credential in `request` no longer gives `caller` with all its grants.
+    /// Completes once the credential in `request` no longer authenticates `caller` with all its grants.
     pub(crate) async fn credential_ended(&self, mut caller: Principal, request: &Parts) {
         let Access { host, callers: Some(callers), .. } = &*self.access else { return };
         loop {

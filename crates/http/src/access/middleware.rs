@@ -29,8 +29,8 @@ pub(crate) fn guarded(router: Router, guard: Guard) -> Router {
 async fn admit(State(guard): State<Arc<Guard>>, request: Request, next: Next) -> Response {
     let (mut parts, body) = request.into_parts();
     let sender = match guard.identify(&parts).await {
-        // The login page must load with the cookie of a session that has ended.
-        // During an outage a caller must not become a guest, whose idempotency keys are others.
+        // The login page must load with an expired session cookie. An outage is still an error: a caller must not be
+        // treated as anonymous, which would change the owner of its idempotency keys.
         Err(error @ (AccessError::Unauthenticated(_) | AccessError::Denied(_)))
             if guard.admits_anyone() =>
         {
@@ -63,7 +63,7 @@ async fn admit(State(guard): State<Arc<Guard>>, request: Request, next: Next) ->
     response.map(|body| Body::new(BodyInCall { body, call }))
 }
 
-/// A streamed body, whose messages inherit the caller as those of its handler do.
+/// A streamed body that is polled within the call, so that messages sent from it inherit the caller.
 struct BodyInCall {
     body: Body,
     call: CurrentCall,

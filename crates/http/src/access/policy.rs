@@ -1,10 +1,10 @@
 use super::{Audience, CallerFields};
 use crate::Rate;
 
-/// The end of each error of an option that has no effect without callers. One advice follows all of them.
+/// The suffix of errors about options that need callers. The advice is appended once, to the last such error.
 pub(crate) const NEEDS_CALLERS: &str = "needs callers";
 
-/// What a route of a message says about its callers.
+/// The access rules of a message route.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Policy {
     pub(crate) is_open: bool,

@@ -37,7 +37,7 @@ pub(super) const OPERATION: BuiltIn = BuiltIn {
 struct BackupMade {
     /// Its number in the backup directory.
     number: u64,
-    /// The position of the journal up to which it goes.
+    /// The last journal position that it includes.
     position: String,
     /// When it was started.
     at: String,
@@ -55,12 +55,11 @@ struct BackupMade {
     new_bytes: u64,
 }
 
-/// Where the node makes its backups. Its volume may be unmounted while the node runs: then no directory is
-/// created in its place.
+/// The backup directory of the node. It is not recreated if its volume is unmounted while the node runs.
 #[derive(Clone, Debug)]
 pub(crate) struct BackupDirectory {
     backups: Backups,
-    /// The directory had backups when the server started, or has been given one since.
+    /// True if the directory had backups at startup, or a backup has been made since.
     had_backups: Arc<AtomicBool>,
 }
 
@@ -75,7 +74,7 @@ impl BackupDirectory {
         Self { backups, had_backups: Arc::new(had_backups.into()) }
     }
 
-    /// Why the directory is not what it was; none if it is.
+    /// Returns an error text if the directory is unreadable or has lost its backups.
     fn missing(&self, node: &Node) -> Option<String> {
         let dir = self.backups.dir();
         match Backups::are_in(&*node.host().files(), dir) {

@@ -152,8 +152,8 @@ async fn change(
     }
 }
 
-/// Reads the position of an event and its number within the effect. The number is required: without it, another event
-/// of the effect could be meant.
+/// Parses the position of an event and its index within the effect. The index is required, since an effect may have
+/// several events.
 fn parse(event: &str) -> Result<(Position, u32), String> {
     let event = event.trim();
     let cursor: HistoryCursor = event.parse().map_err(|error| format!("`{event}` is {error}"))?;
@@ -163,7 +163,7 @@ fn parse(event: &str) -> Result<(Position, u32), String> {
     Ok((cursor.position(), index))
 }
 
-/// An unknown subscriber or event is a missing resource here.
+/// Maps an unknown subscriber or event to 404.
 fn problem(fault: &Fault, trace: u128) -> Response {
     let problem = match fault.code() {
         FaultCode::InvalidMessage => {

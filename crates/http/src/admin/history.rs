@@ -1,7 +1,6 @@
 //! The history for operators: events, streams, and former states of aggregates.
 //!
-//! These paths are common in services. So they are not reserved: a route of the program hides the one that is
-//! served here.
+//! Services often use these paths, so they are not reserved: a route of the program shadows the built-in route.
 
 mod aggregates;
 mod difference;
@@ -37,10 +36,10 @@ use crate::observer::trace_of;
 use crate::schema::named;
 use crate::sse;
 
-/// The events of a page, unless the request says another number.
+/// The default page size.
 const LIMIT: usize = 100;
 
-/// What the history routes need besides a node.
+/// The state of the history routes.
 #[derive(Clone)]
 pub(super) struct HistoryState {
     aggregates: Arc<Aggregates>,
@@ -66,7 +65,7 @@ pub(super) fn routes() -> [(BuiltIn, MethodRouter<AdminState>); 5] {
     ]
 }
 
-/// True if the route exists only for aggregates that the program names.
+/// True if the route serves states, which requires an aggregate registered by `Routes::history`.
 pub(super) fn is_about_states(operation: &BuiltIn) -> bool {
     [STATE.path, DIFFERENCE.path].contains(&operation.path)
 }
@@ -212,7 +211,7 @@ async fn effect(
         if offset == Offset::ZERO || offset > applied.offset {
             let what =
                 format!("nothing is recorded at {position}: this node has applied up to {applied}");
-            // The position may belong to another incarnation, which `events` would say.
+            // `events` fails with a better error if the position belongs to another incarnation.
             state.node.events().after(position).page(1).await?;
             return Err(Rejection::Missing(what));
         }
@@ -272,7 +271,7 @@ async fn difference(
             Some(Point(from)) => from,
             None => At::Version(to.version - 1),
         };
-        // Before the first event there is nothing, which is worth a comparison.
+        // Version 0 has no state, but can still be compared.
         let from = match at(from).await {
             Err(StateError::NoVersion { version: 0, .. }) => None,
             Err(StateError::Forgotten { .. }) if !is_chosen => None,
@@ -325,7 +324,7 @@ impl AdminState {
         let next = parameters.finish()?;
         if sse::is_accepted(&request.headers) {
             if is_back {
-                // A client that connects again would get the same events.
+                // A reconnecting client would get the same events again.
                 let why = "live events come oldest first: leave it out, or read pages without \
                            `Accept: text/event-stream`";
                 return Err(Rejection::invalid("backwards", why));
@@ -338,7 +337,7 @@ impl AdminState {
         Ok(Json(EventList { events, next, has_more: page.has_more }).into_response())
     }
 
-    /// The trace of a request, and its head.
+    /// Returns the trace id and the head of a request.
     fn open(&self, request: Request) -> (u128, Parts) {
         let trace = trace_of(&request).unwrap_or_else(|| self.observer.new_trace());
         (trace, request.into_parts().0)
@@ -349,13 +348,13 @@ fn respond(response: Result<Response, Rejection>, trace: u128) -> Response {
     response.unwrap_or_else(|rejection| rejection.problem(trace).into_response())
 }
 
-/// Finds a stream by its category and key, as people write them.
+/// Finds a stream by category and key. Accepts an unescaped `/` in the key, and uppercase UUIDs.
 async fn existing_stream(node: &Node, category: &str, key: &str) -> Result<StreamName, Rejection> {
     let stored = |key: &str| StreamName::from_stored(format!("{category}/{key}"));
     let key = key.trim();
     let is_uuid =
         key.len() == 36 && key.bytes().all(|byte| byte == b'-' || byte.is_ascii_hexdigit());
-    // The slash may divide the parts of the key, or be in one of them.
+    // A slash may separate the parts of the key, or belong to one part.
     let names = [stored(key), StreamName::new(category, key)].into_iter();
     for stream in names.chain(is_uuid.then(|| stored(&key.to_ascii_lowercase()))) {
         let newest = node.events().stream_named(stream.clone()).backwards().page(1).await?;
@@ -366,11 +365,11 @@ async fn existing_stream(node: &Node, category: &str, key: &str) -> Result<Strea
     Err(StateError::NoStream { stream: stored(key) }.into())
 }
 
-/// Where a reader goes on: the same request with another bound.
+/// The query parameters of a request, used to build the link to the next page.
 pub(super) struct NextPage(Vec<(String, String)>);
 
 impl NextPage {
-    /// A reference that is relative to the request.
+    /// Returns the relative URL of the next page, with `bound` set to `next`.
     fn with(self, bound: &str, next: HistoryCursor) -> String {
         let mut query = form_urlencoded::Serializer::new("?".to_owned());
         query.extend_pairs(self.0.iter().filter(|(name, _)| name != bound));

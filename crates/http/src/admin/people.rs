@@ -78,7 +78,7 @@ async fn rotate(State(state): State<AdminState>, request: Request) -> Response {
     let trace = state.trace(&request);
     match state.node.rotate_person_keys().await {
         Ok(rotated) => Json(Rotated { rotated }).into_response(),
-        // The caller must choose another node, and not retry here.
+        // 409, because the caller must choose another node instead of retrying here.
         Err(fault) if fault.code() == FaultCode::NotLeader => {
             let (code, message) = (fault.code().as_str(), fault.message());
             Problem::new(StatusCode::CONFLICT, code, message, trace).into_response()

@@ -1,4 +1,4 @@
-//! What the routes of sagas, sends and schedules share.
+//! Helpers for the routes of sagas, sends and schedules.
 
 use axum::Json;
 use axum::extract::Request;
@@ -30,7 +30,7 @@ pub(super) fn page(query: &mut Parameters) -> (String, usize) {
     (from, query.one(LIMIT.name, |text| limit(text.trim())).unwrap_or(100))
 }
 
-/// The schema of a reply whose type is that of the library.
+/// The schema of a reply whose type has no `ToSchema`: any object.
 pub(super) fn object(_: &mut Schemas) -> RefOr<Schema> {
     RefOr::T(Schema::Object(ObjectBuilder::new().schema_type(Type::Object).build()))
 }

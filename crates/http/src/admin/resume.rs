@@ -1,4 +1,4 @@
-//! Lets the jobs of a restored backup run.
+//! Resumes the sagas, sends and schedules of a restored backup.
 
 use axum::extract::{Request, State};
 use axum::http::Method;

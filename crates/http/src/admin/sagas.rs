@@ -124,7 +124,7 @@ struct SagaPath {
 }
 
 impl SagaPath {
-    /// The saga of this path and of the principal, which is the last parameter that is read.
+    /// Returns the saga for this path and the `principal` parameter. Consumes `query`: read other parameters first.
     fn saga<'n>(
         &self,
         state: &'n AdminState,

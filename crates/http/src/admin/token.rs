@@ -8,7 +8,7 @@ use sha2::{Digest, Sha256};
 
 use crate::callers::bearer;
 
-/// The file in a data directory.
+/// The name of the token file in a data directory.
 const FILE: &str = "admin-token";
 
 const TOKEN_BYTES_MIN: usize = 16;
@@ -37,7 +37,7 @@ pub enum AdminTokenError {
 }
 
 impl AdminToken {
-    /// The token in `token`, without white space around it.
+    /// Uses `token`, trimmed of surrounding white space.
     ///
     /// # Errors
     /// When it is shorter than 16 bytes.
@@ -68,9 +68,9 @@ impl AdminToken {
         }
     }
 
-    /// The token in the file `admin-token` of the node's data directory, as of [`kept_in`](Self::kept_in); none
-    /// if the node stores nothing on disk. Where the file cannot be used, as on a full disk, the node serves
-    /// without operator routes, and a warning says why.
+    /// Loads the token from the file `admin-token` in the node's data directory, using [`kept_in`](Self::kept_in).
+    /// Returns None if the node has no data directory. If the file cannot be used, such as on a full disk, this logs a
+    /// warning and returns None, so the node serves without operator routes.
     pub fn of_node(node: &Node) -> Option<Self> {
         let path = node.data_dir()?.join(FILE);
         let warn = |error: &AdminTokenError| match error {
@@ -98,7 +98,7 @@ impl AdminToken {
         }
     }
 
-    /// Compares hashes: the time that this takes reveals nothing, because a client cannot choose a hash.
+    /// Compares hashes, so timing reveals nothing: a client cannot choose a hash.
     fn matches(&self, given: &str) -> bool {
         <[u8; 32]>::from(Sha256::digest(given)) == self.0
     }
@@ -113,7 +113,7 @@ fn create_file(path: &Path) -> io::Result<String> {
         std::fs::create_dir_all(dir)?;
     }
     let unfinished = path.with_extension("new");
-    // A crash may have left one, whose permissions are anything.
+    // A crash may have left this file behind, with unknown permissions.
     if let Err(error) = std::fs::remove_file(&unfinished)
         && error.kind() != io::ErrorKind::NotFound
     {

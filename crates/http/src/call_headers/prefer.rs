@@ -7,10 +7,9 @@ const WAIT_MAX: Duration = Duration::from_secs(300);
 #[derive(Debug, PartialEq)]
 pub(crate) enum WaitPreference {
     Applied(Duration),
-    /// It cannot be met, which is no error (RFC 7240, 2).
+    /// The value is unusable, which is not an error (RFC 7240, 2).
     Ignored,
-    /// A word in place of the number. If it were ignored, the author of the client would not notice that it
-    /// has no effect.
+    /// The value is a word instead of a number. It is rejected so that the client's author notices the mistake.
     Invalid(&'static str),
 }
 

@@ -57,7 +57,7 @@ pub struct ApiKeysError {
 }
 
 impl ApiKeys {
-    /// The keys in the file at `path`.
+    /// Uses the keys in the file at `path`.
     ///
     /// # Errors
     /// When the file cannot be read or is invalid.
@@ -67,14 +67,14 @@ impl ApiKeys {
         Ok(Self { path, prefix: String::new() })
     }
 
-    /// Puts `prefix` before the ids of these callers, so that they differ from those of another kind.
+    /// Prefixes the ids of these callers, so that they cannot collide with ids from other kinds of credential.
     pub fn prefix(mut self, prefix: impl Into<String>) -> Self {
         self.prefix = prefix.into();
         self
     }
 
     /// Generates a key for `caller`, and adds its hash to the file at `path`, which is created if it is missing.
-    /// The key itself is not stored. It blocks.
+    /// The key itself is not stored. This call blocks.
     ///
     /// # Errors
     /// When the caller or the file is invalid, or the file cannot be written.

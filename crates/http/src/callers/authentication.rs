@@ -6,7 +6,7 @@ use catga_host::Host;
 use super::authenticator::ProgramVerifier;
 use super::{Authenticator, CredentialOptions, Verifier};
 
-/// Makes the verifier of a running server, or says what is wrong with its options.
+/// Starts a verifier, or returns why its options are invalid.
 type Start = Box<dyn FnOnce(&Arc<dyn Host>) -> Result<Box<dyn Verifier>, String> + Send>;
 
 /// One kind of credential, for [`Routes::callers`](crate::Routes::callers): API keys, tokens, certificates, or an
@@ -24,7 +24,7 @@ type Start = Box<dyn FnOnce(&Arc<dyn Host>) -> Result<Box<dyn Verifier>, String>
 pub struct Authentication {
     pub(super) start: Start,
     pub(super) prefix: String,
-    /// Some if settings can change it.
+    /// Set if the configuration can override these options.
     pub(super) options: Option<CredentialOptions>,
 }
 
@@ -36,7 +36,7 @@ impl Authentication {
         Self { start, prefix: String::new(), options: None }
     }
 
-    /// Puts `prefix` before the ids of these callers, so that they differ from those of another kind.
+    /// Prefixes the ids of these callers, so that they cannot collide with ids from other kinds of credential.
     pub fn prefix(mut self, prefix: impl Into<String>) -> Self {
         self.prefix = prefix.into();
         self

@@ -12,9 +12,9 @@ use crate::access::AccessError;
 /// How long an authenticator of the program may take.
 const AUTHENTICATION_WAIT: Duration = Duration::from_secs(10);
 
-/// Finds the caller of a request by a credential of the program's own, such as a session cookie.
+/// Authenticates a request by a custom credential, such as a session cookie.
 ///
-/// An async function of the request's head is one:
+/// An async function that takes the request head implements this trait:
 ///
 /// ```
 /// use catga::axum::http::request::Parts;
@@ -55,7 +55,7 @@ pub trait Authenticator: Send + Sync + 'static {
 
 /// A function whose future may borrow the request.
 pub trait AuthenticatorFn<'a>: Fn(&'a Parts) -> Self::Future {
-    /// What the function returns.
+    /// The future that the function returns.
     type Future: Future<Output = Result<Option<Principal>, AuthenticationError>> + Send;
 }
 
@@ -76,7 +76,7 @@ impl<F: for<'a> AuthenticatorFn<'a> + Send + Sync + 'static> Authenticator for F
     }
 }
 
-/// Why an [`Authenticator`] has no caller for a credential. The client gets the text.
+/// Why an [`Authenticator`] did not accept a credential. The text is sent to the client.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{reason}")]
 pub struct AuthenticationError {

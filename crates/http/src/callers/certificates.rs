@@ -11,7 +11,7 @@ use super::{Authentication, Found, Principal, Tenants, Throttle, Verifier};
 use crate::access::AccessError;
 use crate::https::ClientCertificate;
 
-/// Authenticates callers by their client certificates, whose CAs [`Https::clients`](crate::Https::clients) names.
+/// Authenticates callers by client certificates from the CAs set by [`Https::clients`](crate::Https::clients).
 ///
 /// Each certificate of these CAs is a caller. Its id is the first URI among the alternative names, such as a SPIFFE
 /// id; else the first DNS name; else the common name.
@@ -29,7 +29,7 @@ pub struct Certificates {
 }
 
 impl Certificates {
-    /// Callers without grants.
+    /// Creates the authentication. Callers have no grants by default.
     pub fn new() -> Self {
         Self::default()
     }
@@ -45,7 +45,7 @@ impl Certificates {
         self
     }
 
-    /// Puts `prefix` before the ids of these callers, so that they differ from those of another kind.
+    /// Prefixes the ids of these callers, so that they cannot collide with ids from other kinds of credential.
     pub fn prefix(mut self, prefix: impl Into<String>) -> Self {
         self.prefix = prefix.into();
         self

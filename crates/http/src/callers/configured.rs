@@ -37,7 +37,7 @@ const KEYS_FILE: &str = "CATGA__HTTP__API_KEYS__FILE";
 const KEYS_PREFIX: &str = "CATGA__HTTP__API_KEYS__PREFIX";
 const KEYS_PATHS: [&str; 2] = ["http.api_keys.file", "http.api_keys.prefix"];
 
-/// Changes the tokens and the API keys among `callers`, or adds them. Returns why settings are incomplete or ambiguous.
+/// Overrides or adds the tokens and API keys in `callers`. Returns errors for incomplete or ambiguous settings.
 pub(crate) fn configure(callers: &mut Vec<Authentication>, variables: &Environment) -> Vec<String> {
     let applied = [
         (configure_tokens(callers, variables), &of_tokens::PATHS[..]),
@@ -53,7 +53,7 @@ pub(crate) fn configure(callers: &mut Vec<Authentication>, variables: &Environme
     faults
 }
 
-/// Names the settings that give all callers but one a prefix. None if only the program can add them.
+/// Returns an error that names the missing prefix settings. None if none are missing, or settings cannot add them.
 fn missing_prefixes(callers: &[Authentication], variables: &Environment) -> Option<String> {
     let sets_keys = variables.contains(KEYS_FILE) || variables.contains(KEYS_PREFIX);
     let sets_tokens = of_tokens::ALL.iter().any(|name| variables.contains(name));
@@ -62,7 +62,7 @@ fn missing_prefixes(callers: &[Authentication], variables: &Environment) -> Opti
         let mut options = without.iter().filter_map(|caller| caller.options.as_ref());
         options.any(|options| matches!(options, CredentialOptions::ApiKeys(_)) == are_keys)
     };
-    // The callers that only the program has keep their ids.
+    // Advises prefixes only for configured callers, so that the program's own callers keep their ids.
     let settings = [
         (sets_keys && has(true), "`http.api_keys.prefix`, such as to `key:`", &KEYS_PATHS[..]),
         (
@@ -79,7 +79,7 @@ fn missing_prefixes(callers: &[Authentication], variables: &Environment) -> Opti
     Some(format!("{why}: set {}", needed.join(", and ")))
 }
 
-/// The errors of prefixes with their origins, if a setting has a prefix.
+/// Validates the prefixes if a setting defines any. Each error names the origin of the setting.
 fn invalid_prefixes(callers: &[Authentication], variables: &Environment) -> Vec<String> {
     let mut faults = Vec::new();
     if variables.is_set(KEYS_PREFIX) || variables.is_set(of_tokens::PREFIX) {
@@ -98,7 +98,7 @@ fn configure_tokens(
     callers: &mut Vec<Authentication>,
     variables: &Environment,
 ) -> Result<(), Box<dyn Error>> {
-    // A blank prefix counts too: the server must not run open if that is all that the section has.
+    // A blank prefix counts too: a section with only that setting must not leave the server unauthenticated.
     if of_tokens::ALL.iter().any(|name| variables.contains(name)) {
         #[cfg(not(feature = "tokens"))]
         return Err("`http.tokens` needs a program with the feature `tokens` of `catga`".into());
@@ -135,7 +135,7 @@ fn configure_keys(
     Ok(())
 }
 
-/// Replaces the only caller `of_kind` by what `make` makes of it, or adds one.
+/// Replaces the only caller that matches `of_kind` with the result of `make`, or adds a caller if none matches.
 fn replace<T>(
     callers: &mut Vec<Authentication>,
     (section, prefix): (&str, Option<String>),

@@ -5,7 +5,7 @@ use catga_core::{Context, Grants, Timestamp};
 /// The longest id, tenant and prefix.
 const NAME_BYTES_MAX: usize = 255;
 
-/// The most bytes of all grants of a caller. They are sent to the leader with each command.
+/// The maximum total size of a caller's grants. They are sent to the leader with each command.
 const GRANTS_BYTES_MAX: usize = 16 << 10;
 
 /// An authenticated caller.
@@ -30,7 +30,7 @@ pub struct Principal {
 }
 
 impl Principal {
-    /// A caller without a tenant and without grants.
+    /// Creates a caller without a tenant and without grants.
     pub fn new(id: impl Into<Arc<str>>) -> Self {
         Self { id: id.into(), tenant: None, grants: Grants::NONE, until: None }
     }
@@ -77,7 +77,7 @@ impl Principal {
                 "a tenant must be 1 to {NAME_BYTES_MAX} bytes without control characters"
             ));
         }
-        // A request between nodes has up to four more bytes for each.
+        // Forwarding between nodes adds up to four bytes per grant.
         match self.grants.iter().map(|grant| grant.len() + 4).sum() {
             0..=GRANTS_BYTES_MAX => Ok(()),
             bytes => Err(format!(

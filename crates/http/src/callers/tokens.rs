@@ -27,8 +27,8 @@ use crate::access::AccessError;
 
 /// Authenticates callers by the JSON Web Tokens (RFC 7519) of one issuer, sent as `Authorization: Bearer TOKEN`.
 ///
-/// The id of a caller is the claim `sub`, and its grants are those in `scope`, `scp` and `roles`. The issuer's keys
-/// are read every five minutes, and when none of them verifies a token.
+/// The id of a caller is the claim `sub`, and its grants come from `scope`, `scp` and `roles`. The issuer's keys are
+/// reloaded every five minutes, and when none of them verifies a token.
 ///
 /// ```
 /// use catga_http::{Routes, Tokens};
@@ -73,7 +73,7 @@ impl Tokens {
         self
     }
 
-    /// Reads the audience from this claim in place of `aud`, which is then ignored. Dots lead into objects.
+    /// Reads the audience from this claim instead of `aud`, which is then ignored. Dots select nested fields.
     ///
     /// The access tokens of Amazon Cognito name their app client in `client_id`:
     ///
@@ -86,19 +86,19 @@ impl Tokens {
         self
     }
 
-    /// Takes the tenant from this claim, which each token must then have. Dots lead into objects.
+    /// Takes the tenant from this claim, which each token must then have. Dots select nested fields.
     pub fn tenant(mut self, claim: impl Into<String>) -> Self {
         self.rules.tenant = Some(claim.into());
         self
     }
 
-    /// Takes grants from this claim too: a list, or a text with blanks between them. Dots lead into objects.
+    /// Also takes grants from this claim: a list, or a space-separated string. Dots select nested fields.
     pub fn grants_in(mut self, claim: impl Into<String>) -> Self {
         self.rules.grants.push(claim.into());
         self
     }
 
-    /// Puts `prefix` before the ids of these callers, so that they differ from those of another kind.
+    /// Prefixes the ids of these callers, so that they cannot collide with ids from other kinds of credential.
     pub fn prefix(mut self, prefix: impl Into<String>) -> Self {
         self.prefix = prefix.into();
         self
@@ -139,7 +139,7 @@ impl TokenVerifier {
         let Some(token) = bearer(&request.headers).filter(is_jwt) else {
             return Ok(Found::Nothing);
         };
-        // By ring, which is twice as fast as sha2 on processors without SHA instructions.
+        // Uses ring, which is twice as fast as sha2 on processors without SHA instructions.
         let hash = digest(&SHA256, token.as_bytes());
         let hash = hash.as_ref().try_into().expect("SHA-256 has 32 bytes");
         if let Some(caller) = self.keys.current().and_then(|keys| keys.remembered(&hash))

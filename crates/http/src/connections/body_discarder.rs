@@ -16,7 +16,7 @@ use super::request_phase::RequestPhase;
 /// How much of a body is discarded at most.
 const UNREAD_BYTES_MAX: usize = 1 << 30;
 
-/// Discards what handlers leave unread of the request bodies of one connection.
+/// Discards the unread parts of the request bodies on one connection.
 ///
 /// A client may send the whole body before it reads the response, and loses the response if the connection
 /// closes meanwhile (RFC 9112, section 9.6). So the rest is discarded in the background, and the connection

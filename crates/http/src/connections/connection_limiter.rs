@@ -26,8 +26,8 @@ const SPARE: usize = 64;
 
 /// Limits the number of open connections.
 ///
-/// All connections together take at most half of the files that the process may open: the rest is for its
-/// data and its peers. A connection that has never sent a request is evicted to make room for a new one.
+/// Connections use at most half of the process's open-file limit. The rest is for data files and peers. A connection
+/// that has never sent a request is evicted to make room for a new one.
 pub(crate) struct ConnectionLimiter {
     regular: Arc<PermitPool>,
     spare: Arc<PermitPool>,
@@ -40,7 +40,7 @@ struct PermitPool {
     max: usize,
     in_use: AtomicUsize,
     next_id: AtomicU64,
-    /// Evicts a connection without a request so far, by the id of its permit.
+    /// The eviction senders of connections that have sent no request yet, by permit id.
     evictable: Mutex<BTreeMap<u64, oneshot::Sender<()>>>,
 }
 
@@ -103,7 +103,7 @@ impl PermitPool {
 
     /// Grants a free permit, or evicts a connection. Only the task that accepts connections calls it.
     fn acquire(self: &Arc<Self>, is_spare: bool) -> Option<ConnectionPermit> {
-        // Until the evicted connection has closed, there is one above the limit.
+        // The count exceeds the limit by one until the evicted connection has closed.
         if self.in_use.load(Ordering::Relaxed) >= self.max && !self.evict_oldest() {
             return None;
         }

@@ -11,9 +11,8 @@ use super::request_phase::RequestPhase;
 
 /// The timer for the request heads of one connection, on the host's clock.
 ///
-/// hyper sets a deadline for the head of each request, and almost none of them passes. A connection
-/// therefore keeps one sleep running, and begins another only when it has ended: a request does not touch
-/// the timers of the runtime.
+/// hyper sets a deadline for each request head, and almost none expires. So a connection keeps one sleep running, and
+/// starts another only after it ends. A request then does not touch the runtime's timers.
 pub(crate) struct HeadTimer {
     /// The instant at which the host's clock was zero.
     base: Instant,
@@ -21,7 +20,7 @@ pub(crate) struct HeadTimer {
     state: Arc<TimerState>,
 }
 
-/// How long a client may send nothing.
+/// The timeouts for reading a request head.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct HeadTimeouts {
     /// Until the first byte of a head; hyper knows only this timeout.

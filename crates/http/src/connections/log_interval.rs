@@ -1,7 +1,7 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-/// Limits a log line that each connection could cause to one a minute.
+/// Rate-limits a per-connection log line to once a minute.
 #[derive(Debug, Default)]
 pub(crate) struct LogInterval {
     /// In milliseconds on the host's clock.

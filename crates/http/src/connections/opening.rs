@@ -1,4 +1,4 @@
-//! Tells TLS from plain HTTP on one port, by the first byte of a connection.
+//! Distinguishes TLS from plain HTTP on one port, by the first byte of a connection.
 
 use std::{fmt, io};
 
@@ -17,7 +17,7 @@ const HANDSHAKE: u8 = 22;
 
 /// The server side of TLS. It is a trait, so that only the feature `https` depends on rustls.
 pub(crate) trait Encryption: fmt::Debug + Send + Sync + 'static {
-    /// Makes the handshake. Returns the decrypted connection, and what each of its requests carries.
+    /// Performs the handshake. Returns the decrypted connection, and the extensions to add to each request.
     fn accept(
         &self,
         connection: Connection,
@@ -25,14 +25,14 @@ pub(crate) trait Encryption: fmt::Debug + Send + Sync + 'static {
 
     fn verifies_clients(&self) -> bool;
 
-    /// A problem for `/health`.
+    /// A warning for `/health`.
     fn warning(&self) -> Option<String>;
 }
 
 /// A connection that is ready for HTTP.
 pub(super) struct ReadyConnection {
     pub(super) connection: Connection,
-    /// The first byte of a plain connection to a server with TLS, which has been read.
+    /// The first byte of a plain connection, if TLS detection consumed it.
     pub(super) plain_start: Option<u8>,
     pub(super) extensions: Extensions,
 }
@@ -42,7 +42,7 @@ impl ReadyConnection {
         Self { connection, plain_start: None, extensions: Extensions::new() }
     }
 
-    /// Waits for the first byte as long as for a request, and for the handshake as long as for a head.
+    /// Detects TLS. Waits up to the idle timeout for the first byte, and up to the head timeout for the handshake.
     pub(super) async fn detect(
         mut connection: Connection,
         tls: &dyn Encryption,

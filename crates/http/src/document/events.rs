@@ -1,4 +1,4 @@
-//! What OpenAPI says about a route that serves events.
+//! The OpenAPI description of a route that serves events.
 
 use utoipa::openapi::path::{Operation, OperationBuilder, ParameterBuilder, ParameterIn};
 use utoipa::openapi::schema::{

@@ -1,4 +1,4 @@
-//! What OpenAPI says about a route whose handler is a saga.
+//! The OpenAPI description of a route whose handler is a saga.
 
 use utoipa::openapi::path::{OperationBuilder, ParameterBuilder, ParameterIn};
 use utoipa::openapi::{Required, Response};

@@ -1,4 +1,4 @@
-//! What OpenAPI says about credentials.
+//! The OpenAPI security schemes and requirements.
 
 use utoipa::openapi::path::Operation;
 use utoipa::openapi::schema::ComponentsBuilder;
@@ -20,7 +20,7 @@ impl<'a> Security<'a> {
         Self { access, callers: callers.unwrap_or_default() }
     }
 
-    /// Lists the credentials of which `operation` needs one, with the grants as role names (OpenAPI 3.1, 4.8.30).
+    /// Lists the credentials that `operation` accepts, with the grants as role names (OpenAPI 3.1, 4.8.30).
     pub(super) fn require(
         &self,
         mut operation: Operation,

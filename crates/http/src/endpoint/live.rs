@@ -21,7 +21,8 @@ use crate::dispatch::AskQuery;
 use crate::etag::EntityTag;
 use crate::{sse, streams};
 
-/// A slow query pauses so many times as long as it has run, so that its streams leave time for other requests.
+/// After each run, a query pauses for this multiple of its run time, so that slow queries cannot starve other
+/// requests.
 const PAUSE_FACTOR: u32 = 9;
 
 const PAUSE_MAX: Duration = Duration::from_secs(1);

@@ -12,7 +12,7 @@ use crate::params::Params;
 use crate::params::param_value::Param;
 
 impl<M: catga_core::Request> Endpoint<M> {
-    /// `invalid` has what is wrong with the headers, so that all errors are reported together.
+    /// Reads the message. `invalid` holds the header errors, so that all errors are reported together.
     pub(super) async fn message<D: Dispatch<M>>(
         &self,
         parts: &mut Parts,
@@ -56,10 +56,10 @@ impl<M: catga_core::Request> Endpoint<M> {
     }
 }
 
-/// The `filled` fields that are no parameters of the path.
+/// Returns the `filled` fields that are not path parameters.
 ///
 /// # Errors
-/// When the path has another value for one.
+/// When a path parameter differs from its filled value.
 fn outside_path<'f>(
     filled: &'f [FilledField<'f>],
     path: &[Param<'_>],

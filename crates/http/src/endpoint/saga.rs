@@ -1,5 +1,5 @@
-//! Serves the `Location` of a saga. It joins the saga with its recorded command, so that the layers of the program
-//! decide who gets the answer.
+//! Serves the `Location` of a saga. It resends the recorded command to join the saga, so that the program's layers
+//! authorize access to the answer.
 
 use axum::http::HeaderValue;
 use axum::http::header::CACHE_CONTROL;
@@ -40,7 +40,7 @@ impl<M: Command> Endpoint<M> {
         let (node, key) =
             (&self.observer.node, read_key(parts, headers).map_err(CallError::Invalid)?);
         let saga = node.sagas().get(M::NAME, &key, headers.context().owner_of_key());
-        // The key of a saga never expires. So after this, the call cannot begin one.
+        // The key of a saga never expires. So if the saga exists now, the call below cannot start a new one.
         let status = saga.status().await.map_err(CallError::Fault)?;
         let mut answer = None;
         if status.answer.is_some() || headers.context().deadline.is_some() {
@@ -53,7 +53,7 @@ impl<M: Command> Endpoint<M> {
             // Only a call that has passed the layers has a report.
             answer = match report.and(fault_code(&replied.answer)) {
                 Some(FaultCode::SagaRunning) => None,
-                // It is the command of a later run, or this release encodes it with other fields.
+                // The recorded command belongs to a later run, or this release encodes it with other fields.
                 Some(FaultCode::PayloadMismatch) => status.answer_of::<M>(),
                 _ => Some(replied.answer),
             };
@@ -65,7 +65,7 @@ impl<M: Command> Endpoint<M> {
     }
 }
 
-/// The key in the query string, or all that is wrong with the request.
+/// Returns the key in the query string, or all errors of the request.
 fn read_key(parts: &Parts, headers: &mut CallHeaders) -> Result<String, Vec<Invalid>> {
     let mut invalid = std::mem::take(&mut headers.invalid);
     let mut params = form_urlencoded::parse(parts.uri.query().unwrap_or_default().as_bytes());

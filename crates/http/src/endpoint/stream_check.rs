@@ -11,7 +11,7 @@ use crate::Problem;
 use crate::access::AdmittedClient;
 use crate::dispatch::AskQuery;
 
-/// Such a query, without its type.
+/// A type-erased query that authorizes the readers of a stream.
 pub(crate) trait StreamCheck: Send + Sync {
     /// Succeeds if the query has a reply for this caller.
     fn check<'a>(

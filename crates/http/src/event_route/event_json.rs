@@ -5,7 +5,7 @@ use catga_runtime::{HistoryCursor, Node, payload_json};
 use serde::Serialize;
 use utoipa::ToSchema;
 
-/// An event of a stream. It has nothing of the call that recorded it, which may be that of another caller.
+/// An event of a stream. Omits the metadata of the call that recorded it, which may belong to another caller.
 #[derive(Serialize, ToSchema)]
 #[schema(description = "An event of a stream")]
 pub(crate) struct EventJson {
@@ -26,7 +26,7 @@ struct WithData<T> {
     data: T,
 }
 
-/// Writes the events of one type; none for another one.
+/// Serializes an event of one type. Returns None for other types.
 type Writer = fn(&RecordedEvent) -> Option<Result<String, Fault>>;
 
 /// Writes the events of an aggregate as JSON, by their types: in their current shape, with personal data decrypted.

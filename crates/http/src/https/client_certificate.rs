@@ -7,14 +7,14 @@ use webpki::EndEntityCert;
 use super::TlsServer;
 use super::common_name::common_name;
 
-/// How long a verification holds. A connection may outlast its certificate, or the trust in its CA.
+/// How long a verification is cached. A connection may outlast its certificate, or the trust in its CA.
 const VERIFIED_FOR: Duration = Duration::from_secs(30);
 
-/// The certificate whose key the client of one connection has proved to hold.
+/// The certificate with which the client of one connection authenticated.
 pub(crate) struct ClientCertificate {
     chain: Vec<CertificateDer<'static>>,
     server: TlsServer,
-    /// Until when the name needs no verification.
+    /// The verified name, and when the verification expires.
     verified: Mutex<Option<(Duration, Arc<str>)>>,
 }
 
@@ -23,7 +23,8 @@ impl ClientCertificate {
         Self { chain, server, verified: Mutex::default() }
     }
 
-    /// The name in the certificate. It is verified at the first request too: a resumed session skips that.
+    /// Returns the name in the certificate. Verifies it on the first request too, since a resumed TLS session does
+    /// not.
     ///
     /// # Errors
     /// Why the certificate is not valid now, or has no name.

@@ -97,7 +97,7 @@ impl<'de, A: MapAccess<'de>> MapAccess<'de> for MergedMap<'_, A> {
 
     fn next_value_seed<T: DeserializeSeed<'de>>(&mut self, seed: T) -> Result<T::Value, A::Error> {
         match self.value.take() {
-            // The map hides that both errors have the same type.
+            // Both errors have the same type, but the generic `MapAccess` hides that.
             Some(value) => seed.deserialize(value).map_err(serde::de::Error::custom),
             None => self.json.next_value_seed(seed),
         }

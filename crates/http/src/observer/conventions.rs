@@ -14,7 +14,7 @@ use prometheus_client::registry::Unit;
 use super::{RouteLabels, RouteMetrics};
 use crate::call_headers::CallHeaders;
 
-/// Those of the conventions, and three below: most requests take less than their first one.
+/// The buckets of the conventions, plus three smaller ones, since most requests take less than 5 ms.
 const BUCKETS: [f64; 17] = [
     0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.075, 0.1, 0.25, 0.5, 0.75, 1.0, 2.5, 5.0,
     7.5, 10.0,

@@ -27,7 +27,7 @@ enum Texts<'p> {
     All(&'p [Param<'p>]),
 }
 
-/// Where to look up the shape, which only a type that accepts any value needs.
+/// Where to look up the shape. The lookup is lazy, since most types do not need it.
 #[derive(Clone, Copy)]
 enum ShapeSource<'p> {
     Field(&'p Fields, &'p str),
@@ -39,7 +39,7 @@ impl<'p> ParamValue<'p> {
         Self { texts: Texts::One(text), shape: ShapeSource::Field(fields, name) }
     }
 
-    /// The value of a list, or of a field that was given more than once. No texts are an empty list.
+    /// The value of a list, or of a repeated field. Empty `texts` mean an empty list.
     pub(crate) fn all(fields: &'p Fields, name: &'p str, texts: &'p [Param<'p>]) -> Self {
         Self { texts: Texts::All(texts), shape: ShapeSource::Field(fields, name) }
     }
@@ -51,7 +51,7 @@ impl<'p> ParamValue<'p> {
         }
     }
 
-    /// The single text; repeating it is no error.
+    /// Returns the single text. Identical repetitions are allowed.
     fn text(self) -> Result<&'p str, Error> {
         match self.texts {
             Texts::One(text) => Ok(text),

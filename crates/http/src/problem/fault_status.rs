@@ -30,7 +30,7 @@ pub(crate) fn of_code(code: FaultCode) -> StatusCode {
         | FaultCode::SagaFailed
         | FaultCode::WrongState => StatusCode::CONFLICT,
         FaultCode::NotFound | FaultCode::Forgotten => StatusCode::NOT_FOUND,
-        // Only at the route of the saga. A handler that passes the fault on has not finished, which is 504.
+        // Applies only to the saga's own route. If a handler propagates this fault, its outcome is unknown: 504.
         FaultCode::SagaRunning => StatusCode::ACCEPTED,
         FaultCode::PersonErased => StatusCode::GONE,
         FaultCode::Overloaded

@@ -11,10 +11,10 @@ use super::Rate;
 
 const BUCKETS_MAX: usize = 100_000;
 
-/// The least time between two searches for full buckets, each of which reads the whole table.
+/// The minimum time between sweeps for full buckets. Each sweep scans the whole table.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A rate, and the id that sets its buckets apart from those of others.
+/// A rate, and the id that separates its buckets from those of other limits.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Limit {
     id: u32,
@@ -27,7 +27,7 @@ pub(super) type RateExceeded = (Rate, Duration);
 pub(super) struct Buckets<K>(Mutex<Table<K>>);
 
 struct Table<K> {
-    /// By limit and key; a missing bucket is full. The keys that find no room share the bucket without a key.
+    /// By limit and key; a missing bucket is full. Once the table is full, new keys share the bucket `None`.
     full_at: HashMap<(u32, Option<K>), Duration>,
     swept_at: Duration,
 }
@@ -85,7 +85,7 @@ impl<K: Clone + Eq + Hash + Send + 'static> Buckets<K> {
         });
     }
 
-    /// Locks the table, and forgets the full buckets when that is due.
+    /// Locks the table, and removes full buckets if a sweep is due.
     fn lock(&self, now: Duration) -> MutexGuard<'_, Table<K>> {
         let mut table = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if now.saturating_sub(table.swept_at) >= SWEEP_INTERVAL {

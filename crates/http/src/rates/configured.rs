@@ -49,7 +49,7 @@ impl RateOptions {
     }
 }
 
-/// The errors of rates that no option of the program resolves.
+/// Returns the errors of rate settings that are invalid regardless of the program's options.
 pub(crate) fn contradictions(variables: &Environment) -> impl Iterator<Item = StartFault> {
     [ALL, FAILED].into_iter().filter_map(|section| section.contradiction(variables))
 }

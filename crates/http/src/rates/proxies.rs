@@ -9,7 +9,7 @@ use axum::http::request::Parts;
 pub(crate) const EXPECTED_PROXY: &str =
     "it must be an IP address or a network, such as 10.0.0.7, 10.0.0.0/8 or fd00::/8";
 
-/// The networks whose `X-Forwarded-For` is believed.
+/// The networks whose `X-Forwarded-For` is trusted.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Proxies(pub(crate) Vec<Network>);
 
@@ -49,8 +49,8 @@ fn bits(address: IpAddr) -> u128 {
 impl Proxies {
     /// The last address before the trusted proxies; none if the connection has no known address.
     ///
-    /// Each proxy appends its peer to `X-Forwarded-For`, and what comes before may be made up. An IPv6 address is cut
-    /// to its /64, since one client has all of those.
+    /// Each proxy appends its peer to `X-Forwarded-For`, and earlier entries may be forged. An IPv6 address is
+    /// truncated to its /64, since one client controls that whole range.
     pub(super) fn client(&self, request: &Parts) -> Option<IpAddr> {
         let ConnectInfo(peer) = request.extensions.get::<ConnectInfo<SocketAddr>>()?;
         let lists = request.headers.get_all("x-forwarded-for").iter().rev();

@@ -23,7 +23,7 @@ use crate::saga_accepted::answer_path;
 use crate::streams::StreamLimiter;
 use crate::{RoutesError, admin, cluster_status, document, drain, health, reconnect, upgrade};
 
-/// What the routes of one server share.
+/// The state shared by the routes of one server.
 pub(crate) struct Assembly {
     pub(crate) node: Node,
     pub(crate) observer: Arc<Observer>,
@@ -126,14 +126,14 @@ impl Routes {
 }
 
 impl Assembly {
-    /// Only a server with a route that streams has them.
+    /// Returns the stream limiter. It starts on first use, so only servers with streaming routes have one.
     pub(crate) fn streams(&self) -> Arc<StreamLimiter> {
         Arc::clone(
             self.streams.get_or_init(|| StreamLimiter::start(&self.node, &self.settings.drain)),
         )
     }
 
-    /// `outer` observes what is outside of the layers of the program.
+    /// Builds the routers. `outer` observes requests outside the program's layers.
     fn apps(&self, mut routes: Routes, document: String, outer: &Arc<Observer>) -> Routers {
         let Self { node, access, settings, .. } = self;
         let (layers, version) = (std::mem::take(&mut routes.layers), routes.version.clone());
@@ -150,7 +150,7 @@ impl Assembly {
         }
         let (health, peers) = (health::router(node, version, settings, access), peers(node));
         let spare = connection_limiter::router(node.host(), health.clone().merge(peers.clone()));
-        // Peers are not observed: their connections last.
+        // Peer connections are long-lived, so they are not observed.
         let always = observed(health, outer).merge(peers);
         let regular = regular.merge(always.clone());
         let close = |router| drain::close_connections(router, settings.drain.clone());

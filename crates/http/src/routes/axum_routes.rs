@@ -39,7 +39,7 @@ impl Routes {
         self
     }
 
-    /// Serves the paths that no route has, `/` included. On a server with [callers](Self::callers) it needs one.
+    /// Serves unmatched paths, including `/`. On a server with [callers](Self::callers), it needs a caller.
     pub fn fallback<S>(mut self, service: S) -> Self
     where
         S: Service<Request, Error = Infallible> + Clone + Send + Sync + 'static,

@@ -33,8 +33,8 @@ pub(super) struct AccessOptions {
 
 impl Routes {
     /// Authenticates callers by one kind of credential: [`ApiKeys`](crate::ApiKeys), `Tokens`, `Certificates`, or an
-    /// [`Authenticator`](crate::Authenticator) of the program. Call it once for each kind; the first one whose
-    /// credential a request has decides.
+    /// [`Authenticator`](crate::Authenticator) of the program. Call it once for each kind. The first kind whose
+    /// credential is in the request decides.
     ///
     /// Every route then needs a caller, unless it is [open](crate::Route::open). Metrics, status and OpenAPI need a
     /// caller or the admin token. Probes stay open.
@@ -82,8 +82,8 @@ impl Routes {
         self
     }
 
-    /// Limits the requests of each caller to all routes together, and without a caller those of each address. Further
-    /// requests get 429 with `Retry-After`. Each node counts by itself. Probes and operators are not limited.
+    /// Limits the requests to all routes together per caller, or per address for anonymous requests. Further requests
+    /// get 429 with `Retry-After`. Each node counts independently. Probes and operators are not limited.
     pub fn rate(mut self, rate: Rate) -> Self {
         self.access.rates.all = Some(rate);
         self
@@ -144,7 +144,7 @@ impl AccessOptions {
         faults
     }
 
-    /// Starts the authentication, and adds what is wrong with it to `faults`.
+    /// Starts the authentication, and adds its errors to `faults`.
     pub(super) fn start(
         self,
         node: &Node,

@@ -36,8 +36,8 @@ impl Routes {
         self
     }
 
-    /// As [`events`](Self::events), for the callers to whom `query` replies. Its fields come from the path and the
-    /// credential, its rejection is the response, and the options of its route apply.
+    /// As [`events`](Self::events), but only for callers for whom `query` succeeds. The query's fields come from the
+    /// path and the credential. Its rejection becomes the response, and the options of its route apply.
     ///
     /// ```
     /// # use catga_core::{Aggregate, Query};
@@ -69,7 +69,7 @@ impl EventsOperation {
         Self { path, category: A::CATEGORY, policy, writers: EventWriters::of::<A>(), check: None }
     }
 
-    /// Adds what is wrong with this route. `taken` are the paths of other routes with `GET`.
+    /// Adds the errors of this route to `faults`. `taken` are the paths of the other `GET` routes.
     pub(super) fn faults<'p>(
         &self,
         mut taken: impl Iterator<Item = &'p String>,

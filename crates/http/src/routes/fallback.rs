@@ -9,8 +9,8 @@ use crate::observer::{Observer, trace_of};
 use crate::problem::Problem;
 use crate::reply::set_position;
 
-/// Serves what `router` does not match: the routes in `hidden`, and then the fallback of the program. Without one, `/`
-/// redirects to the API, and other paths get a problem document (404), as other methods do (405 with `Allow`).
+/// Serves requests that `router` does not match: first by `hidden`, then by the program's fallback. Without a
+/// fallback, `/` redirects to Swagger UI and other paths get 404. Unsupported methods get 405 with `Allow`.
 pub(crate) fn add(
     router: Router,
     hidden: Router,

@@ -5,7 +5,7 @@ use crate::access::{Access, CallerFields, NEEDS_CALLERS};
 use crate::callers::Tenants;
 use crate::operation::Operation;
 
-/// Adds why the policy of `operation` would not protect it as it seems to.
+/// Adds an error for each option of `operation` that is contradictory or would not protect the route.
 pub(super) fn policy_faults(operation: &Operation, access: &Access, faults: &mut Vec<String>) {
     let Operation { method, path, message, fields, policy, .. } = operation;
     let mut add = |fault: &str| faults.push(format!("{method} {path}: {fault}"));

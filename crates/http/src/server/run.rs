@@ -117,7 +117,7 @@ impl Server {
     }
 }
 
-/// Signals within this time are one request: `timeout` of coreutils, for example, signals the process and
+/// Signals within this time count as one stop request. For example, coreutils' `timeout` signals both the process and
 /// its group.
 const SAME_REQUEST: Duration = Duration::from_millis(500);
 
@@ -182,7 +182,7 @@ async fn drain(
         );
     }
     if node.cluster().status().members.len() > 1 {
-        // Other members may be draining too. Their requests need a quorum, and so this node.
+        // Other members may be draining too, and their requests need this node for a quorum.
         host.sleep(grace).await;
     }
     node.shutdown().await;

@@ -3,7 +3,7 @@ use std::io;
 use catga_host::{BoxFuture, StopSignals};
 use catga_runtime::Node;
 
-/// What stops a server: a signal to the process, or a future of the program.
+/// The trigger that stops a server: a process signal, or a future of the program.
 pub(crate) enum ShutdownSignal {
     Signals(StopSignals),
     /// None once it has ended.
@@ -20,7 +20,7 @@ impl ShutdownSignal {
         }
     }
 
-    /// Ends with the next request to stop. A future makes one request, signals any number.
+    /// Waits for the next stop request. A future triggers once; signals can trigger repeatedly.
     ///
     /// # Cancel safety
     /// A signal is not lost when the future is dropped.

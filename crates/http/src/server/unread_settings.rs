@@ -1,4 +1,4 @@
-//! Finds settings that an operator has given and the program has not read, so that a server does not run open by mistake.
+//! Detects settings that the program has not read, so that a server does not run unauthenticated by mistake.
 
 use std::env;
 use std::path::Path;
@@ -8,11 +8,12 @@ use catga_runtime::Node;
 
 use crate::ServeError;
 
-/// The sections of the settings of callers: without separators, as in a variable, and with a setting as an example.
+/// The sections that configure callers. Each has its name without separators, its variable name, and an example
+/// setting.
 const OF_CALLERS: [(&str, &str, &str); 2] =
     [("httptokens", "TOKENS", "ISSUER"), ("httpapikeys", "API_KEYS", "FILE")];
 
-/// For a server without callers: fails if a variable was meant to set them, and warns of an unread file.
+/// For a server without callers: fails if a variable was meant to configure them, and warns of an unread `catga.toml`.
 pub(super) fn check(node: &Node) -> Result<(), ServeError> {
     let is_configured = node.configured_variables().is_some();
     let meant = names().find_map(|name| Some((setting_of_callers(visible_name(&name))?, name)));
@@ -47,7 +48,7 @@ pub(super) fn check(node: &Node) -> Result<(), ServeError> {
     Ok(())
 }
 
-/// Warns of variables that are not found under their names, such as `ADMIN_TOKEN` after a byte-order mark.
+/// Warns of variable names with invisible characters, such as a byte-order mark before `ADMIN_TOKEN`.
 pub(super) fn warn_of_invisible_characters() {
     for name in names().filter(|name| visible_name(name) != name) {
         tracing::warn!(
@@ -57,7 +58,7 @@ pub(super) fn warn_of_invisible_characters() {
     }
 }
 
-/// Warns of variables that were meant to choose the backend, in a program that has chosen another itself.
+/// Warns of backend variables that have no effect because the program chose its own backend.
 pub(super) fn warn_of_backend_variables(node: &Node) {
     // A configuration applies them, or warns.
     if node.configured_variables().is_some() {
@@ -89,8 +90,8 @@ fn names() -> impl Iterator<Item = String> {
     env::vars_os().map(|(name, _)| name.to_string_lossy().into_owned())
 }
 
-/// The variable of callers that `name` resembles. Ignores the case and the separators of words. A name without `CATGA`
-/// must begin with `HTTP__`, since other programs have variables that begin with `HTTP_`.
+/// Returns the caller setting that `name` resembles, ignoring case and word separators. A name without `CATGA` must
+/// begin with `HTTP__`, since other programs use variables that begin with `HTTP_`.
 fn setting_of_callers(name: &str) -> Option<String> {
     let (name, mut path) = (name.to_ascii_lowercase(), String::new());
     if !name.starts_with("catga") && !name.starts_with("http__") {

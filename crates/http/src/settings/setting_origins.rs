@@ -4,7 +4,7 @@ use std::fmt::Display;
 
 use catga_host::Environment;
 
-/// Appends the lines or the variables that set `paths`. A configuration has the origin of a setting under its path.
+/// Appends the file lines or variables that set `paths`. `variables` stores each origin under the setting's path.
 pub(crate) fn with_origins(
     text: impl Display,
     variables: &Environment,

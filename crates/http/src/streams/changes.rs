@@ -9,7 +9,7 @@ use tokio::sync::watch;
 /// Limits how often a live query runs.
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Tells the live queries of a server when the journal, a projection or a table has moved.
+/// Notifies the live queries of a server when the journal, a projection or a table has advanced.
 ///
 /// It does not track which views a query reads: a handler may read them through other services, tasks or the history,
 /// and a missed one would leave a client with an old reply forever.
@@ -29,12 +29,12 @@ impl ChangeNotifier {
         Arc::new(Self { node: node.clone(), progress, sampler: Mutex::new(sampler) })
     }
 
-    /// Gets each change that a query which runs after this call does not see.
+    /// Subscribes to changes. The receiver sees every change that a query run after this call could miss.
     pub(crate) fn subscribe(&self) -> watch::Receiver<u64> {
         self.progress.subscribe()
     }
 
-    /// Waits a bounded time until all views show `seen`. A query itself waits only for those of its own service.
+    /// Waits a bounded time until all views reach `seen`. A query itself waits only for the views of its own service.
     pub(crate) async fn reach(&self, seen: Position) {
         let (node, mut changes) = (&self.node, self.subscribe());
         let is_behind = || {

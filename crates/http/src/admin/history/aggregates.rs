@@ -23,7 +23,6 @@ impl Aggregates {
         self.0.is_empty()
     }
 
-    /// The aggregate of a category.
     pub(super) fn get(&self, category: &str) -> Result<&dyn StateReader, Rejection> {
         self.0.get(category).map(|aggregate| &**aggregate).ok_or_else(|| {
             let known: Vec<_> = self.0.keys().copied().collect();

@@ -2,17 +2,17 @@ use serde::Serialize;
 use serde_json::Value;
 use utoipa::ToSchema;
 
-/// A place at which two states differ.
+/// A value that differs between two states.
 #[derive(Debug, PartialEq, Serialize, ToSchema)]
 #[schema(as = HistoryStateChange)]
 pub(super) struct Change {
-    /// The place, as a JSON pointer (RFC 6901); empty for the whole state.
+    /// The path of the value, as a JSON pointer (RFC 6901); empty for the whole state.
     #[schema(example = "/items/0/quantity")]
     path: String,
-    /// What was there; missing if nothing was.
+    /// The old value; absent if it was added.
     #[serde(skip_serializing_if = "Option::is_none")]
     before: Option<Value>,
-    /// What is there; missing if nothing is.
+    /// The new value; absent if it was removed.
     #[serde(skip_serializing_if = "Option::is_none")]
     after: Option<Value>,
 }
@@ -24,7 +24,7 @@ pub(super) fn changes(before: Option<&Value>, after: &Value) -> Vec<Change> {
     changes
 }
 
-/// Adds the changes at `path` and below. The depth is that of a state, which serde has written.
+/// Adds the changes at `path` and below. The recursion is no deeper than serde's when it serialized the state.
 fn compare(
     path: &mut String,
     before: Option<&Value>,

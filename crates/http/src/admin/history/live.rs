@@ -20,14 +20,13 @@ use crate::sse;
 /// The maximum number of live readers of a node.
 pub(super) const READERS_MAX: usize = 64;
 
-/// The time between two checks whether the node drains.
+/// How often a reader checks whether the node is draining.
 const LOOK: Duration = Duration::from_secs(1);
 
-/// The checks without an event after which a comment keeps the connection open. Proxies close a silent one after
-/// a minute.
+/// The number of idle checks before a keep-alive comment is sent. Proxies close a silent connection after a minute.
 const SILENT_LOOKS: u32 = 15;
 
-/// Answers with the events, and then with those that come.
+/// Streams the recorded events, and then new events as they are recorded.
 pub(super) fn respond(
     state: &AdminState,
     mut events: Events,
@@ -44,7 +43,7 @@ pub(super) fn respond(
             last.map_err(|why| Rejection::Invalid(vec![Invalid::header("Last-Event-ID", why)]))?;
         events = events.after(last);
     }
-    // A client connects again after a response that fails in its middle, and would do so forever.
+    // Fails before the stream starts. After a mid-stream failure, the client would reconnect forever.
     events.check_places()?;
     let reader = LiveHistory {
         events: events.live(),

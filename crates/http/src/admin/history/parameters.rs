@@ -5,12 +5,12 @@ use catga_runtime::{At, HistoryCursor};
 use super::{NextPage, Rejection};
 use crate::invalid::Invalid;
 
-/// The query string of a request. A parameter that the route does not take is rejected: without a misspelled
-/// filter, the answer would be another one.
+/// The query string of a request. Unknown parameters are rejected, since ignoring a misspelled filter would silently
+/// change the result.
 pub(crate) struct Parameters {
-    /// An empty value counts as none, since forms send them.
+    /// An empty value counts as absent, since forms send empty values.
     given: Vec<(String, String)>,
-    /// What the route takes.
+    /// The parameter names that the route accepts.
     known: Vec<&'static str>,
     invalid: Vec<Invalid>,
 }
@@ -32,7 +32,7 @@ impl Parameters {
         Self { given: given.collect(), known: Vec::new(), invalid: Vec::new() }
     }
 
-    /// The invalid values. Unknown parameters are ignored, as those of a query are.
+    /// Returns the invalid values. Ignores unknown parameters, as query routes do.
     pub(crate) fn into_invalid(self) -> Vec<Invalid> {
         self.invalid
     }
@@ -113,7 +113,7 @@ pub(super) struct Point(pub(super) At);
 
 impl Point {
     pub(super) fn parse(text: &str) -> Result<Self, String> {
-        // A date could be a position as well, but no incarnation has so few digits.
+        // A date also parses as a position, but no incarnation has so few digits.
         let at = match text {
             _ if text.bytes().all(|byte| byte.is_ascii_digit()) => At::Version(version(text)?),
             _ if is_date(text) || text.contains(':') => At::Time(time(text)?),

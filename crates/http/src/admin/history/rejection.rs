@@ -5,11 +5,11 @@ use catga_runtime::StateError;
 use crate::invalid::Invalid;
 use crate::problem::Problem;
 
-/// Why the history has no answer to a request.
+/// Why a history request failed.
 #[derive(Debug)]
 pub(in crate::admin) enum Rejection {
     Invalid(Vec<Invalid>),
-    /// What was asked for does not exist.
+    /// The requested resource does not exist.
     Missing(String),
     Fault(Fault),
 }

@@ -6,18 +6,17 @@ use utoipa::ToSchema;
 
 use super::difference::Change;
 
-/// Some recorded events, and where the next ones are.
+/// A page of recorded events.
 #[derive(Debug, Serialize, ToSchema)]
 #[schema(as = HistoryPage)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct EventList {
     /// The events.
     pub(super) events: Vec<Event>,
-    /// The query string of the next page, to resolve against the URL of this one. After the newest event, it
-    /// is where later ones will be.
+    /// The query string of the next page, relative to the request URL. On the last page, it points to future events.
     #[schema(example = "?limit=100&after=1a2b-0-ff")]
     pub(super) next: String,
-    /// False if there is nothing more now. A page may be empty while there is more, if few events match.
+    /// False if there are no more events yet. If few events match, a page may be empty although more follow.
     pub(super) has_more: bool,
 }
 
@@ -50,7 +49,7 @@ pub(super) struct Event {
     name: String,
     /// The version of its schema.
     schema: u32,
-    /// The time at the node that was called.
+    /// The time of the command, by the clock of the node that received it.
     at: String,
     /// The tags.
     tags: Vec<String>,
@@ -108,7 +107,7 @@ pub(super) struct PastState {
     /// The last event in the state.
     #[serde(flatten)]
     version: StateVersion,
-    /// The state, as its type writes it.
+    /// The serialized state.
     state: Value,
 }
 
@@ -138,17 +137,17 @@ impl StateVersion {
     }
 }
 
-/// What differs between two states of an aggregate.
+/// The differences between two states of an aggregate.
 #[derive(Debug, Serialize, ToSchema)]
 #[schema(as = HistoryStateChanges)]
 pub(super) struct StateChanges {
     /// The stream of the aggregate.
     #[schema(example = "order/17")]
     pub(super) stream: String,
-    /// The first state; null for none, before the first event.
+    /// The first state; null before the first event.
     pub(super) from: Option<StateVersion>,
     /// The second state.
     pub(super) to: StateVersion,
-    /// Each place at which they differ.
+    /// The values that differ.
     pub(super) changes: Vec<Change>,
 }

@@ -40,7 +40,7 @@ struct Entry {
     sha256: String,
 }
 
-/// Reads the text with all its lines, so that errors have the right numbers.
+/// Reads the file without dropping blank lines, so that errors have the right line numbers.
 pub(super) fn read(path: &Path) -> io::Result<String> {
     let mut bytes = Vec::new();
     File::open(path)?.take(FILE_BYTES_MAX as u64 + 1).read_to_end(&mut bytes)?;
@@ -51,7 +51,7 @@ pub(super) fn read(path: &Path) -> io::Result<String> {
 }
 
 /// # Errors
-/// What is invalid. It quotes no key that was pasted into the file.
+/// When the text is invalid. The error never quotes a key that was pasted into the file.
 pub(super) fn parse(text: &str) -> Result<KeyTable, String> {
     parse_entries(text).map_err(|error| without_keys(&error))
 }

@@ -1,4 +1,4 @@
-//! Validates the claims of a token (RFC 7519, 4.1), and makes a caller of them.
+//! Validates the claims of a token (RFC 7519, 4.1), and builds a caller from them.
 
 use catga_core::Timestamp;
 use serde_json::Value;
@@ -45,7 +45,7 @@ impl ClaimRules {
         Ok(())
     }
 
-    /// The caller in `claims`, whose signature and issuer are verified.
+    /// Builds the caller from `claims`. The signature and the issuer must already be verified.
     ///
     /// # Errors
     /// Which claim is missing or wrong.
@@ -88,7 +88,7 @@ pub(super) fn is_same_issuer(one: &str, other: &str) -> bool {
     one.trim_end_matches('/') == other.trim_end_matches('/')
 }
 
-/// The claim with this name, which may be a URL with dots; else the one at this path.
+/// Finds the claim with exactly this name, which may be a URL with dots. Otherwise treats the name as a path.
 fn find<'c>(claims: &'c Claims, name: &str) -> Option<&'c Value> {
     claims.get(name).or_else(|| {
         let mut path = name.split('.');
@@ -97,7 +97,7 @@ fn find<'c>(claims: &'c Claims, name: &str) -> Option<&'c Value> {
     })
 }
 
-/// A time in seconds, which may have a fraction.
+/// Converts seconds, which may be fractional, to milliseconds.
 fn millis(time: &Value) -> Option<u64> {
     time.as_f64().map(|seconds| (seconds * 1e3) as u64)
 }
@@ -110,7 +110,7 @@ fn name(value: &Value) -> Option<String> {
     }
 }
 
-/// One text, or those in a list.
+/// Reads a string or a list of strings.
 fn texts(value: &Value) -> Vec<&str> {
     match value {
         Value::Array(items) => items.iter().filter_map(Value::as_str).collect(),

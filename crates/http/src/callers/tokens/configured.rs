@@ -8,7 +8,7 @@ use crate::callers::configured::of_tokens::{
 };
 
 impl Tokens {
-    /// The tokens of the program with each option that a setting has, or those of the settings alone.
+    /// Overrides the program's token options with the settings, or builds the options from the settings alone.
     pub(in crate::callers) fn configured(
         of_program: Option<Self>,
         variables: &Environment,

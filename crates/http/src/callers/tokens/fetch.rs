@@ -24,7 +24,7 @@ const FETCH_WAIT: Duration = Duration::from_secs(5);
 
 const DOCUMENT_BYTES_MAX: usize = 1 << 20;
 
-/// A URL whose content cannot be changed on its way: `https`, or `http` on this machine.
+/// A URL that is safe from tampering in transit: `https`, or `http` on loopback.
 #[derive(Debug)]
 pub(super) struct SecureUrl(Uri);
 

@@ -25,21 +25,21 @@ struct Key {
     public: PublicKey,
 }
 
-/// There is no shared secret: a service that can verify such a token can forge one.
+/// Symmetric keys are not supported: a service that can verify such a token can also forge one.
 #[derive(Debug, PartialEq, Eq)]
 enum PublicKey {
     Rsa {
         n: Vec<u8>,
         e: Vec<u8>,
     },
-    /// An uncompressed point, as `P384`.
+    /// An uncompressed point. `P384` has the same format.
     P256(Vec<u8>),
     P384(Vec<u8>),
     Ed25519(Vec<u8>),
 }
 
 impl KeySet {
-    /// Reads the keys for signatures, and ignores others (RFC 7517, 5).
+    /// Parses the signing keys, and ignores other keys (RFC 7517, 5).
     ///
     /// # Errors
     /// When `json` is no key set, or has no usable key.
@@ -63,7 +63,7 @@ impl KeySet {
     }
 
     /// # Errors
-    /// Why the signature is not one of the issuer.
+    /// When no key of the issuer verifies the signature.
     pub(super) fn verify(&self, jwt: &Jwt<'_>) -> Result<(), String> {
         if !ALGORITHMS.contains(&jwt.algorithm.as_str()) {
             let all = ALGORITHMS.join(", ");
@@ -90,11 +90,11 @@ impl Key {
             let text = text(name)?.trim_end_matches('=').replace('+', "-").replace('/', "_");
             URL_SAFE_NO_PAD.decode(text).ok()
         };
-        // Some write a zero before a number whose first bit is set (RFC 7518, 6.3.1.1).
+        // Some issuers prepend a zero byte to a number whose top bit is set (RFC 7518, 6.3.1.1).
         let number = |name: &str| -> Option<Vec<u8>> {
             Some(bytes(name)?.into_iter().skip_while(|byte| *byte == 0).collect())
         };
-        // Some write a coordinate like a number, and not in the size of the curve (RFC 7518, 6.2.1.2).
+        // Some issuers do not pad a coordinate to the size of the curve (RFC 7518, 6.2.1.2).
         let coordinate = |name: &str, size: usize| {
             let number = number(name)?;
             Some([vec![0; size.checked_sub(number.len())?], number].concat())

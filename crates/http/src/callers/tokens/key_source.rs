@@ -9,7 +9,7 @@ use super::claims::is_same_issuer;
 use super::fetch::{Fetcher, SecureUrl};
 use super::key_set::KeySet;
 
-/// The location as the program gives it.
+/// The configured location of the keys.
 #[derive(Clone, Debug)]
 pub(super) enum KeyLocation {
     Discovery,

@@ -1,4 +1,4 @@
-//! Keeps the keys of an issuer current, and remembers the tokens that they have verified.
+//! Refreshes the keys of an issuer, and caches verified tokens.
 
 use std::collections::HashMap;
 use std::sync::{Arc, PoisonError, RwLock};
@@ -17,20 +17,20 @@ use crate::callers::STALE_KEYS_MAX;
 
 const REFRESH_INTERVAL: Duration = Duration::from_secs(300);
 
-/// The pause after each attempt, so that made-up tokens cannot flood the issuer.
+/// The pause after each refresh, so that forged tokens cannot flood the issuer.
 const REFRESH_PAUSE: Duration = Duration::from_secs(10);
 
-/// How long a request waits for an attempt, which makes two requests of at most 5 s.
+/// How long a request waits for a refresh, which makes two requests of at most 5 s each.
 const REFRESH_WAIT: Duration = Duration::from_secs(11);
 
 const REMEMBERED_MAX: usize = 10_000;
 
-/// A task reads the keys, so that a client that disconnects cannot cancel that.
+/// Holds the keys. A separate task refreshes them, so that a disconnecting client cannot cancel a refresh.
 pub(super) struct KeyStore {
     host: Arc<dyn Host>,
     issuer: String,
     state: watch::Receiver<State>,
-    /// Asks the task for an attempt.
+    /// Requests a refresh from the task.
     wanted: Arc<Notify>,
     task: std::sync::Mutex<Task>,
 }
@@ -41,11 +41,11 @@ struct State {
     keys: Option<(Arc<Keys>, Duration)>,
     /// When the last attempt ended.
     attempted_at: Option<Duration>,
-    /// Since when attempts fail, and the last reason.
+    /// The time of the first failure in a row, and the latest error.
     failure: Option<(Timestamp, String)>,
 }
 
-/// One version of the key set. The tokens that it has verified are forgotten with it.
+/// One version of the key set. Its cache of verified tokens is dropped with it.
 pub(super) struct Keys {
     set: KeySet,
     /// The callers by the SHA-256 of their tokens.
@@ -62,15 +62,15 @@ impl KeyStore {
         Self { host: Arc::clone(host), issuer: issuer.to_owned(), state, wanted, task }
     }
 
-    /// None if the keys were never read, or too long ago.
+    /// Returns the keys, or None if they were never loaded or are stale.
     pub(super) fn current(&self) -> Option<Arc<Keys>> {
         let state = self.state.borrow();
         let (keys, read_at) = state.keys.as_ref()?;
         (self.host.now().saturating_sub(*read_at) <= STALE_KEYS_MAX).then(|| Arc::clone(keys))
     }
 
-    /// The keys that verify the signature of `jwt`. They are read again if they do not: an issuer may replace a key
-    /// and keep its id, or name no ids.
+    /// Verifies the signature of `jwt`, and returns the key set used. Refreshes the keys after any failure, since an
+    /// issuer may replace a key and keep its id, or use no ids.
     pub(super) async fn verify(&self, jwt: &Jwt<'_>) -> Result<Arc<Keys>, AccessError> {
         let check = || self.current().map(|keys| (keys.set.verify(jwt), keys));
         let mut state = self.state.clone();
@@ -83,7 +83,7 @@ impl KeyStore {
             let _ = timeout(&*self.host, REFRESH_WAIT, state.changed()).await;
             checked = check();
         }
-        // During an outage a token with an unknown id may have a new key, so it is not called invalid.
+        // While refreshes fail, an unknown key id may belong to a new key, so the token is not reported as invalid.
         let has_failed = state.borrow().failure.is_some();
         let has_key = |keys: &Keys| jwt.key_id.as_deref().is_none_or(|id| keys.set.has(id));
         match checked {
@@ -118,7 +118,7 @@ async fn refresh(
 ) {
     loop {
         let read = source.read(&*host).await;
-        // This attempt serves the requests that have asked for one meanwhile.
+        // Clears refresh requests that arrived during this refresh.
         std::pin::pin!(wanted.notified()).enable();
         let interval = if read.is_ok() { REFRESH_INTERVAL } else { REFRESH_PAUSE };
         let (paused, due) = (host.sleep(REFRESH_PAUSE), host.sleep(interval));
@@ -165,7 +165,7 @@ impl Keys {
     pub(super) fn remember(&self, hash: [u8; 32], caller: &Principal, now_ms: u64) {
         let mut remembered = self.remembered.write().unwrap_or_else(PoisonError::into_inner);
         if remembered.len() >= REMEMBERED_MAX {
-            // Room for many, so that this is rare. A forgotten token is only verified again.
+            // Evicts a quarter or more, so that eviction is rare. An evicted token is simply verified again.
             let mut room = REMEMBERED_MAX * 3 / 4;
             remembered.retain(|_, caller| {
                 let is_kept = room > 0 && caller.until.is_some_and(|it| now_ms < it.as_millis());
