@@ -52,7 +52,7 @@ impl Config {
     /// Deserializes a section that was [declared](Loader::section).
     ///
     /// # Errors
-    /// When it was not declared, or with another type that its values do not fit.
+    /// When the section was not declared, or its values do not deserialize as `T`.
     pub fn section<T: DeserializeOwned>(&self, path: &str) -> Result<T, ConfigError> {
         let key = SettingKey::parse(path);
         if !self.sections.contains(&key) {
@@ -66,8 +66,8 @@ impl Config {
         value.filter(|_| reader.faults.is_empty()).ok_or(ConfigError { faults: reader.faults })
     }
 
-    /// The environment, in which each setting of the framework is under the name of its variable. It is for functions
-    /// such as `Postgres::from_variables`. For their errors, the origin of each such setting is under its path.
+    /// Returns the environment with each framework setting stored under its variable name, for functions such as
+    /// `Postgres::from_variables`. The origin of each setting is stored under its path, for error messages.
     pub fn variables(&self) -> &Environment {
         &self.variables
     }
@@ -82,7 +82,7 @@ impl Config {
         &self.listing
     }
 
-    /// The probable mistakes that are no errors, such as a misspelled `CATGA_CONFIG`. A node logs them at its start.
+    /// Probable mistakes that are not errors, such as a misspelled `CATGA_CONFIG`. A node logs them at startup.
     ///
     /// ```
     /// let loader = catga_config::Config::loader().variables([("CATGA_CONFG", "shop.toml")]);

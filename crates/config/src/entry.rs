@@ -1,4 +1,4 @@
-//! The values of all sources, in one form.
+//! A common representation of the values from all sources.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -35,8 +35,7 @@ impl fmt::Display for Origin {
     }
 }
 
-/// The place of a setting in the tree. Names are compared without case, `_` and `-`, so that `Nats__TlsCa` is
-/// `nats.tls_ca`.
+/// The path of a setting. Names are compared ignoring case, `_` and `-`, so `Nats__TlsCa` equals `nats.tls_ca`.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SettingKey {
     /// The names as they are written.
@@ -56,7 +55,7 @@ impl SettingKey {
         child
     }
 
-    /// The key that names a file with the value of this one.
+    /// Returns the `…_file` key, whose value names a file that holds this setting.
     pub(crate) fn of_file(&self) -> Self {
         let mut key = self.clone();
         key.names.last_mut().into_iter().for_each(|name| name.push_str("_file"));
@@ -74,7 +73,7 @@ impl SettingKey {
         self.folded.starts_with(&section.folded)
     }
 
-    /// The number of typing errors between two keys.
+    /// The edit distance between two keys.
     pub(crate) fn distance(&self, other: &Self) -> usize {
         strsim::osa_distance(&self.folded.join("."), &other.folded.join("."))
     }
@@ -83,7 +82,7 @@ impl SettingKey {
         self.folded.last() == other.folded.last()
     }
 
-    /// True if the name suggests a secret, whatever the type of its field is.
+    /// True if the name suggests a secret, regardless of the field's type.
     pub(crate) fn looks_secret(&self) -> bool {
         let words = ["secret", "password", "passphrase", "token", "key", "credential"];
         self.folded.iter().any(|name| words.iter().any(|word| name.contains(word)))
@@ -94,7 +93,7 @@ fn folded(name: &str) -> String {
     name.to_lowercase().replace(['_', '-'], "")
 }
 
-/// `name` as it is spelled among the `variants` of an enum, since a variable may have it in another case.
+/// Returns the variant that matches `name`, ignoring case, `_` and `-`. Falls back to `name`.
 pub(crate) fn variant_name<'n>(name: &'n str, variants: &[&'n str]) -> &'n str {
     let same = variants.iter().copied().filter(|variant| folded(variant) == folded(name));
     let nearest = same.min_by_key(|it| (*it != name, !it.eq_ignore_ascii_case(name)));
@@ -129,12 +128,12 @@ pub(crate) enum Value {
     Text(String),
     /// A number or a boolean of TOML.
     Literal(String),
-    /// An array of TOML without arrays and tables in it.
+    /// A TOML array of scalars.
     List(Vec<Value>),
 }
 
 impl Value {
-    /// The value as a variable would have it.
+    /// The value in the text form of a variable.
     pub(crate) fn text(&self) -> String {
         match self {
             Self::Text(text) | Self::Literal(text) => text.clone(),

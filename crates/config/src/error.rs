@@ -4,7 +4,7 @@ use std::fmt;
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ConfigError {
-    /// Each error, with the line or the variable that has it.
+    /// The errors, each with its file line or variable.
     pub faults: Vec<String>,
 }
 

@@ -10,7 +10,7 @@ use toml::de::{DeTable, DeValue};
 use crate::Origin;
 use crate::entry::{SettingKey, SourceEntry, Value};
 
-/// The most bytes of a file.
+/// The maximum size of a file.
 const BYTES_MAX: usize = 64 << 10;
 
 /// Reads a text without its byte-order mark.
@@ -52,7 +52,7 @@ struct Parser<'a> {
 }
 
 impl Parser<'_> {
-    /// The parser of TOML limits the depth.
+    /// The TOML parser limits the recursion depth.
     fn add_table(&mut self, key: &SettingKey, table: &DeTable<'_>) {
         for (name, value) in table {
             self.add(key.child(name.get_ref()), value);

@@ -18,11 +18,11 @@ pub(crate) enum ValueKind {
     Bytes,
     Time,
     IpAddress,
-    /// A blank one is an error.
+    /// A secret. A blank value is an error.
     Secret,
     /// Addresses of servers, which may contain passwords.
     Connection,
-    /// Any text: its component logs an invalid one, and the node starts.
+    /// Any text. The component logs an invalid value, and the node still starts.
     Unchecked,
 }
 
@@ -34,7 +34,7 @@ impl ValueKind {
         matches!(self, Self::Secret | Self::Connection)
     }
 
-    /// Says what is wrong with a value. The rules are those of variables, for all sources.
+    /// Validates a value. All sources follow the rules for variables.
     pub(crate) fn check(self, entry: &SourceEntry) -> Result<(), String> {
         if matches!(entry.value, Value::List(_)) && !matches!(self, Self::List | Self::Connection) {
             return Err("it must be one value, not a list".to_owned());
@@ -65,7 +65,7 @@ impl ValueKind {
     }
 }
 
-/// Parses a time with units, such as `500ms` or `1m 30s`. A number alone is none, except for 0.
+/// Parses a duration with units, such as `500ms` or `1m 30s`. A bare number other than 0 returns None.
 pub fn parse_duration(text: &str) -> Option<Duration> {
     let time = Environment::from_iter([(NAME, text)]).duration(NAME, TIME).ok()??;
     (time.is_zero() || text.contains(char::is_alphabetic)).then_some(time)

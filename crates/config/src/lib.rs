@@ -1,6 +1,6 @@
 //! One tree of settings from code, a TOML file and the environment. Each value has an origin.
 //!
-//! [`Loader`] reads and checks all sources, and returns a [`Config`]. That gives the settings of the framework to their
+//! [`Loader`] reads and checks all sources, and returns a [`Config`]. The `Config` passes framework settings to their
 //! components as [variables](Config::variables), and deserializes the [sections](Config::section) of the program.
 
 mod config;

@@ -6,11 +6,11 @@ use crate::Origin;
 pub struct ListedSetting {
     /// Its path, such as `limits.deadline`.
     pub path: String,
-    /// Its value; without an origin the built-in one, if there is one.
+    /// Its value. If no source sets it, the default, if there is one.
     pub value: Option<String>,
     /// The source of the value; none if no source sets it.
     pub origin: Option<Origin>,
-    /// The values of the sources with a lower rank.
+    /// The values of lower-priority sources.
     pub overridden: Vec<(Origin, String)>,
 }
 

@@ -16,7 +16,7 @@ use crate::{Config, ConfigError, Origin, file, section};
 /// The file that is read if it exists, in the working directory.
 const DEFAULT_FILE: &str = "catga.toml";
 
-/// The sections that close a server, each with the settings that it needs.
+/// The sections that enable authentication, each with its required settings.
 const OF_CALLERS: [(&str, &str); 2] =
     [("http.tokens", "`issuer` and `audience`"), ("http.api_keys", "`file`")];
 
@@ -28,7 +28,7 @@ pub struct Loader {
     sections: Vec<(SettingKey, CheckSection)>,
     file: Option<PathBuf>,
     text: Option<String>,
-    /// None for those of the process.
+    /// None for the process environment.
     variables: Option<Variables>,
     allows_other_sections: bool,
 }
@@ -36,7 +36,7 @@ pub struct Loader {
 type CheckSection = fn(&mut SettingReader<'_>, &SettingKey);
 
 impl Loader {
-    /// Sets the value of a setting, such as `limits.deadline`, as a variable would have it.
+    /// Sets a setting, such as `limits.deadline`. The value has the same text form as in a variable.
     pub fn set(mut self, path: &str, value: impl fmt::Display) -> Self {
         let (key, value) = (SettingKey::parse(path), Value::Text(value.to_string()));
         self.values.retain(|entry| entry.key != key);
@@ -79,7 +79,8 @@ impl Loader {
     /// Reads and checks all sources.
     ///
     /// # Errors
-    /// All at once: files that cannot be read, unknown names, invalid values, and settings with two values in one source.
+    /// When a file cannot be read, a name is unknown, a value is invalid, or one source gives a setting two values.
+    /// All errors are reported together, unless the TOML file cannot be read or parsed.
     pub fn load(&self) -> Result<Config, ConfigError> {
         let mut variables = self.variables.clone().unwrap_or_else(of_process);
         let own: Vec<_> = self.sections.iter().map(|(key, _)| key.clone()).collect();
@@ -87,7 +88,7 @@ impl Loader {
         let sections: Vec<_> =
             paths.map(|it| SettingKey::parse(it.path).root()).chain(own.clone()).collect();
 
-        // Without the file, its values would be reported as missing.
+        // Fails early: without the file, all its values would be reported as missing.
         let (file, FileContents { mut entries, empty_tables }) =
             self.read_file(&variables).map_err(|fault| ConfigError { faults: vec![fault] })?;
         let mut faults = Vec::new();
@@ -99,7 +100,7 @@ impl Loader {
         let mut reader = SettingReader { faults, ..SettingReader::new(&entries) };
         for setting in SETTINGS {
             variables.remove(setting.variable);
-            // The origin is stored under the path. One without a dot could be a variable of the program.
+            // The origin is stored under the path. A path without a dot could collide with a variable of the program.
             let has_origin = setting.path.contains('.');
             if has_origin {
                 variables.remove(setting.path);
@@ -128,7 +129,7 @@ impl Loader {
             return Ok((None, file::parse(DEFAULT_FILE.as_ref(), text)?));
         }
         let variables = Environment::from_iter(variables.clone());
-        // The file that was meant may have the settings of callers.
+        // An error, because the intended file may configure authentication.
         if variables.contains("CATGA_CONFIG") && !variables.is_set("CATGA_CONFIG") {
             return Err("CATGA_CONFIG is blank; name the file of settings, or unset it".to_owned());
         }
@@ -145,7 +146,7 @@ impl Loader {
     }
 }
 
-/// The errors for tables of callers that the file has and no source fills.
+/// Returns an error for each authentication table that is empty in the file and that no other source fills.
 fn empty_sections_of_callers(
     empty_tables: &[(SettingKey, Origin)],
     entries: &[SourceEntry],

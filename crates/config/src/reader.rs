@@ -12,13 +12,13 @@ pub(crate) struct SettingReader<'a> {
     pub(crate) entries: &'a [SourceEntry],
     /// The keys of all settings that were looked for.
     pub(crate) known: Vec<SettingKey>,
-    /// The sections whose keys cannot be checked, since an error has ended their reading.
+    /// The sections whose keys cannot be checked, because an error stopped their deserialization.
     pub(crate) unread: Vec<SettingKey>,
     pub(crate) listing: Vec<ListedSetting>,
     pub(crate) faults: Vec<String>,
 }
 
-/// The value that a setting has.
+/// The effective value of a setting.
 #[derive(Clone)]
 pub(crate) struct FoundValue {
     pub(crate) entry: SourceEntry,
@@ -31,7 +31,7 @@ impl<'a> SettingReader<'a> {
         Self { entries, known, unread, listing: Vec::new(), faults: Vec::new() }
     }
 
-    /// The value of a setting of the framework, as its variable would have it, and its origin.
+    /// Returns the value of a framework setting in the text form of a variable, and its origin.
     pub(crate) fn setting(&mut self, setting: &Setting) -> Option<(String, Origin)> {
         let (key, kind) = (SettingKey::parse(setting.path), setting.kind);
         let rules = LookupRules {
@@ -117,7 +117,7 @@ impl<'a> SettingReader<'a> {
         });
     }
 
-    /// Reports the values that no setting has read. With `sections`, those outside of them are only listed.
+    /// Reports the values that no setting has read. If `sections` is given, values outside them are only listed.
     pub(crate) fn reject_unknown(&mut self, sections: Option<&[SettingKey]>) {
         for entry in self.entries {
             let SourceEntry { key, origin, .. } = entry;
@@ -140,7 +140,7 @@ impl<'a> SettingReader<'a> {
         if let Some(inner) = self.known.iter().find(|known| known.is_in(key)) {
             return format!("it is a section, with settings such as `{inner}`");
         }
-        // The right name in the wrong section is nearer than most typing errors.
+        // The right name in the wrong section counts as closer than most typos.
         let distance = |known: &&SettingKey| match key.distance(known) {
             distance if key.has_last_name_of(known) => (distance.min(3), distance),
             distance => (distance, distance),

@@ -5,7 +5,7 @@ use serde::de::{Deserialize, Deserializer, Visitor};
 /// The name by which the deserializer of sections recognizes a [`Secret`].
 pub(crate) const TYPE_NAME: &str = "catga::Secret";
 
-/// A field of a section whose value no listing, error or `Debug` output shows.
+/// A secret field of a section. Its value never appears in listings, errors or `Debug` output.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Secret(String);
 

@@ -1,4 +1,4 @@
-//! Deserializes a section of the program. The type says what each text is, so a variable can be a number or a list.
+//! Deserializes a section of the program. The target type decides how text is parsed, such as into a number or a list.
 
 mod access;
 mod deserializer;
@@ -19,18 +19,18 @@ pub(crate) fn read<T: DeserializeOwned>(
     SettingDeserializer::new(reader, key.clone(), false).run(|place| T::deserialize(place)).ok()
 }
 
-/// A place in the tree, which is a value or a section.
+/// Deserializes one node of the settings tree: a value or a section.
 struct SettingDeserializer<'r, 'a> {
     reader: &'r mut SettingReader<'a>,
     key: SettingKey,
     rules: LookupRules,
-    /// Set once it was looked for, and for an item of a list.
+    /// Set after the first lookup, and from the start for a list item.
     found: Option<FoundValue>,
 }
 
 #[derive(Debug)]
 enum Error {
-    /// The reader has the fault.
+    /// The error is already in the reader's `faults`.
     Reported,
     Missing(&'static str),
     Invalid(String),
@@ -42,7 +42,7 @@ impl<'r, 'a> SettingDeserializer<'r, 'a> {
         Self { reader, key, rules, found: None }
     }
 
-    /// Runs `deserialize`, and reports its error with the place and the origin.
+    /// Runs `deserialize`, and reports its error with the key and the origin.
     fn run<T>(
         mut self,
         deserialize: impl FnOnce(&mut Self) -> Result<T, Error>,
@@ -75,7 +75,7 @@ impl<'r, 'a> SettingDeserializer<'r, 'a> {
         Err(Error::Reported)
     }
 
-    /// True if a source has a value at exactly this place.
+    /// True if a source has a value for exactly this key.
     fn has_value(&self) -> bool {
         let file = self.rules.may_be_file.then(|| self.key.of_file());
         let is_here =
@@ -91,7 +91,7 @@ impl<'r, 'a> SettingDeserializer<'r, 'a> {
         self.reader.entries.iter().filter(|entry| !entry.is_blank_variable())
     }
 
-    /// The names in this section, as the file writes them if it has them.
+    /// The keys directly in this section, preferring the file's spelling.
     fn children(&self) -> Vec<SettingKey> {
         let mut children = Vec::new();
         for entry in self.entries().filter(|entry| entry.key.is_in(&self.key)) {
@@ -101,7 +101,7 @@ impl<'r, 'a> SettingDeserializer<'r, 'a> {
         children
     }
 
-    /// Reports the keys that the file has in this map and that count as one name. They would become one entry.
+    /// Reports map keys in the file that differ only in case, `_` or `-`, since they would merge into one entry.
     fn reject_merged_keys(&mut self) {
         let mut seen: Vec<(SettingKey, &String)> = Vec::new();
         let entries = self.reader.entries;
@@ -123,8 +123,8 @@ impl<'r, 'a> SettingDeserializer<'r, 'a> {
         }
     }
 
-    /// The section of the variant that the highest source has set; none if that source names a variant by a value.
-    /// The settings of other variants in lower sources are overridden.
+    /// Returns the section of the enum variant that the highest-priority source sets, or None if that source names the
+    /// variant by a plain value. Settings of other variants in lower sources are overridden.
     fn choose_variant(&mut self) -> Option<SettingKey> {
         let depth = self.key.names.len();
         let is_inside = |entry: &&SourceEntry| entry.key == self.key || entry.key.is_in(&self.key);
@@ -162,7 +162,8 @@ impl<'r, 'a> SettingDeserializer<'r, 'a> {
         }
     }
 
-    /// After an invalid value this goes on with the default, so that the other fields are checked too.
+    /// Parses the value. Reports an invalid value and continues with the default, so that other fields are checked
+    /// too.
     fn parse<T: Default>(
         &mut self,
         expected: &str,

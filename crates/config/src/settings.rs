@@ -9,9 +9,9 @@ pub(crate) struct Setting {
     /// The variable under which its component reads it.
     pub(crate) variable: &'static str,
     pub(crate) kind: ValueKind,
-    /// The built-in value, for listings; empty if there is none, or if it depends on other settings.
+    /// The default value, for listings. Empty if there is none, or if it depends on other settings.
     pub(crate) default: &'static str,
-    /// True if a blank value is an error, since a server without the setting admits or reveals more.
+    /// True if a blank value is an error, because the setting protects the server.
     pub(crate) is_protection: bool,
 }
 

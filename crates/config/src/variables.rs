@@ -14,7 +14,7 @@ pub(crate) type Variables = BTreeMap<String, OsString>;
 /// The variable that names the file of settings.
 const CONFIG: &str = "CATGA_CONFIG";
 
-/// The values of the variables that name a setting, or anything else in `catga` or in one of `sections`.
+/// Returns the variables that name a setting, begin with `CATGA__`, or belong to one of `sections`.
 pub(crate) fn entries(
     variables: &Variables,
     sections: &[SettingKey],
@@ -24,7 +24,7 @@ pub(crate) fn entries(
     for (name, value) in variables {
         let visible = visible_name(name);
         if visible != name {
-            // To apply it could move a node that has run without it to other data or another cluster.
+            // Never applied: a node that has run without it could be moved to other data or another cluster.
             let is_setting =
                 visible == CONFIG || alias(visible).or_else(|| nested(visible, sections)).is_some();
             if is_setting && variables.get(visible) != Some(value) {
@@ -50,7 +50,7 @@ pub(crate) fn entries(
     entries
 }
 
-/// A warning for each variable that resembles `CATGA_CONFIG`, unless that is set.
+/// Returns a warning for each variable that resembles `CATGA_CONFIG`, unless `CATGA_CONFIG` is set.
 pub(crate) fn misspellings_of_config(variables: &Variables) -> Vec<String> {
     let is_near = |name: &&String| {
         let name = folded_name(name);
@@ -80,7 +80,8 @@ fn alias(name: &str) -> Option<SettingKey> {
     })
 }
 
-/// Only `__` separates names, so `CATGA_PORT`, which Kubernetes sets for a service `catga`, is no setting.
+/// Parses a nested name. Only `__` separates names, so `CATGA_PORT` (set by Kubernetes for a service `catga`) is
+/// ignored.
 fn nested(name: &str, sections: &[SettingKey]) -> Option<SettingKey> {
     let name = name.to_lowercase();
     let path = name.strip_prefix("catga__");

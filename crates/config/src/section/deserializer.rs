@@ -163,7 +163,7 @@ impl<'de> Deserializer<'de> for &mut SettingDeserializer<'_, '_> {
         let keys: Vec<_> = fields.iter().map(|field| self.key.child(field)).collect();
         let mut set = Vec::new();
         for (index, key) in keys.iter().enumerate() {
-            // serde lists aliases as fields, and one may be only another spelling.
+            // serde lists aliases as fields, and an alias may differ only in case, `_` or `-`.
             if keys[..index].contains(key) {
                 continue;
             }

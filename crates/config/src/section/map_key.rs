@@ -4,7 +4,7 @@ use serde::de::{Deserializer, Error as _, Unexpected, Visitor};
 use super::Error;
 use crate::entry::variant_name;
 
-/// The name of a field or the key of a map, deserialized as the type that asks for it.
+/// A field name or map key, deserialized as the requested type.
 pub(super) struct MapKey<'n>(pub(super) &'n str);
 
 macro_rules! parsed {
