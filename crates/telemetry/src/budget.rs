@@ -3,11 +3,11 @@ use std::time::Duration;
 
 const SECOND_US: u64 = 1_000_000;
 
-/// Allows a number of events a second, and as many at once (the generic cell rate algorithm).
+/// A rate limit of N events per second, with a burst of N (the generic cell rate algorithm).
 #[derive(Debug)]
 pub(crate) struct Budget {
     interval_us: u64,
-    /// When the budget is whole again.
+    /// When the budget is full again.
     refilled_at_us: AtomicU64,
 }
 

@@ -27,7 +27,7 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for Tracer {
         let call = self.0.exporter.as_ref().and_then(|_| CallContext::current().trace);
         let Some(call) = call.filter(|call| call.flags & SAMPLED != 0) else { return };
         let Some(opened) = context.span(id) else { return };
-        // The enclosing span is the parent only within the same call: a nested command is in between otherwise.
+        // The enclosing span is the parent only within the same call. Otherwise a nested command lies between them.
         let enclosing = opened.parent().and_then(|parent| {
             let extensions = parent.extensions();
             let parent = extensions.get::<ProgramSpan>().filter(|parent| parent.call == call)?;
@@ -61,7 +61,7 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for Tracer {
 }
 
 impl ProgramSpan {
-    /// The span without an earlier value of `field`.
+    /// Removes any earlier value of `field`, and returns the span.
     fn without(&mut self, field: &Field) -> &mut Span {
         self.span.attributes.retain(|(key, _)| *key != field.name());
         &mut self.span

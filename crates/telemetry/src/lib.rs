@@ -1,10 +1,10 @@
 //! Logs and traces. Programs use this crate as `catga::telemetry`.
 //!
-//! A [`Tracer`] is a layer of the program's `tracing` subscriber. A node looks for it there when it starts, and
-//! measures nothing without one. With one, it notes times and makes [`Span`]s afterwards, only of the calls that its
+//! A [`Tracer`] is a layer of the program's `tracing` subscriber. A node looks for the layer at startup, and measures
+//! nothing without it. With it, the node records timestamps, and later builds [`Span`]s only for the calls that its
 //! [`NodeTracer`] keeps.
 //!
-//! This crate knows no nodes, journals or requests.
+//! This crate does not depend on nodes, journals or requests.
 
 mod budget;
 mod exporter;

@@ -21,7 +21,7 @@ use self::lines::{LineWriter, LogFormat};
 use self::raft_stop::WithoutRaftStop;
 use crate::Tracer;
 
-/// The target of the warnings about the variables of the log.
+/// The log target of warnings about logging variables.
 const TARGET: &str = "catga::logging";
 
 /// How long the program waits for pending lines before it exits.

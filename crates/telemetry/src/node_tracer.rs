@@ -8,22 +8,22 @@ use catga_host::Host;
 use crate::budget::Budget;
 use crate::{Span, Tracer};
 
-/// The bit of the trace flags.
+/// The sampled bit of the trace flags.
 pub(crate) const SAMPLED: u8 = 1;
 
-/// How many traces a node samples in a second, and how many more because their callers have sampled them.
+/// How many traces a node samples per second. Traces sampled by callers have a separate budget of the same size.
 const SAMPLED_PER_SECOND: u64 = 200;
 
-/// How many failures a node keeps in a second, of each kind of [`Work`].
+/// How many failed calls a node keeps per second, for each kind of [`Work`].
 const FAILED_PER_SECOND: u64 = 100;
 
-/// The same for slow calls.
+/// How many slow calls a node keeps per second, for each kind of work.
 const SLOW_PER_SECOND: u64 = 50;
 
 /// Decides which calls of one node are logged and exported.
 ///
 /// A trace is sampled once, where it enters the cluster. Its flag then travels with the call and its events, so all
-/// nodes export their parts. Each node also keeps what was slow or has failed on it.
+/// nodes export their parts. Each node also keeps its own slow and failed calls.
 #[derive(Debug)]
 pub struct NodeTracer {
     tracer: Tracer,
@@ -35,7 +35,7 @@ pub struct NodeTracer {
     slow: [Budget; 3],
 }
 
-/// Each kind has its own budgets, so that it cannot crowd out the others.
+/// A kind of traced work. Each kind has its own budgets, so that it cannot crowd out the others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Work {
     /// An HTTP request.
@@ -46,7 +46,7 @@ pub enum Work {
     Job,
 }
 
-/// The place of a span in its trace, before it is known whether it is exported.
+/// An open span: its ids, before the decision whether to export it.
 #[derive(Clone, Copy, Debug)]
 pub struct OpenSpan {
     trace: TraceContext,
@@ -106,7 +106,7 @@ impl NodeTracer {
         Some(span)
     }
 
-    /// Decides whether the trace of a caller is sampled, where it enters the cluster without a span of its own.
+    /// Makes the sampling decision for a caller's trace that enters the cluster without an entry span.
     pub fn admit(&self, caller: TraceContext) -> TraceContext {
         if self.is_exporting() { self.sample(caller, true, self.host.now()) } else { caller }
     }
@@ -135,7 +135,7 @@ impl NodeTracer {
         Some(OpenSpan { trace, parent: parent.map(|parent| parent.span_id) })
     }
 
-    /// True if a call that took this long is reported as slow. That uses up a part of the budget.
+    /// True if a call that took this long is reported as slow. A true result consumes budget.
     pub fn keeps_slow(&self, work: Work, took: Duration) -> bool {
         took >= self.tracer.0.slow_threshold && self.slow[work as usize].take(self.host.now())
     }

@@ -92,7 +92,7 @@ impl BatchSender {
     }
 }
 
-/// The wait that the collector asks for, or else `usual`; and up to a quarter more, so that nodes retry apart.
+/// Returns the collector's `Retry-After`, or else `usual`, plus up to 25% jitter.
 fn delay(usual: Duration, error: &ExportError) -> Duration {
     let wait = error.retry_after.map_or(usual, |asked| asked.min(RETRY_AFTER_MAX));
     let random = RandomState::new().hash_one(()) as u8;

@@ -1,9 +1,9 @@
 use catga_host::Environment;
 
-/// Chooses the traces that are exported although they are fast and succeed.
+/// Samples traces for export. Slow and failed calls are kept separately.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct Sampler {
-    /// True if the `traceparent` of a request decides for it.
+    /// True if the sampled flag in a request's `traceparent` decides.
     pub(crate) is_parent_based: bool,
     ratio: f64,
 }

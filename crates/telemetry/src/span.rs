@@ -3,7 +3,7 @@ use std::time::Duration;
 
 use catga_core::{NodeName, TraceContext};
 
-/// A longer text in a span is cut.
+/// Longer texts in a span are truncated.
 const TEXT_BYTES_MAX: usize = 1024;
 
 /// A span that has ended.
@@ -14,15 +14,15 @@ pub struct Span {
     pub trace: TraceContext,
     /// The id of its parent; none for the root of a trace.
     pub parent: Option<u64>,
-    /// What was done, without ids.
+    /// The name of the operation, without ids.
     pub name: Cow<'static, str>,
     /// Its role in the trace.
     pub kind: SpanKind,
-    /// On the clock of the host; since the Unix epoch once it is exported.
+    /// The start time: on the host's clock, and since the Unix epoch once exported.
     pub start: Duration,
     /// How long it took.
     pub duration: Duration,
-    /// The node that did it; none for the node that exports it.
+    /// The node that did the work. None for the exporting node.
     pub node: Option<NodeName>,
     /// Its attributes.
     pub attributes: Vec<(&'static str, Value)>,
@@ -37,7 +37,7 @@ pub enum SpanKind {
     Internal = 1,
     /// Answers another process.
     Server = 2,
-    /// Handles an event, for which its cause does not wait.
+    /// Handles an event asynchronously.
     Consumer = 5,
 }
 

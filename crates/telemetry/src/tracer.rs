@@ -23,7 +23,7 @@ pub(crate) struct SharedTracer {
     pub(crate) sampler: Sampler,
     /// None without a collector.
     pub(crate) exporter: Option<Arc<dyn Exporter>>,
-    /// What is wrong with the variables. There is no subscriber yet when they are read.
+    /// Warnings about the variables, logged later since no subscriber exists when they are read.
     warnings: Vec<String>,
     warned: Once,
     /// Ids are hashes of a counter under a random key: `Host::random` is a system call.
@@ -56,7 +56,7 @@ impl Tracer {
         })))
     }
 
-    /// Sends the spans that are left, for at most `wait`. Later ones are dropped.
+    /// Exports the remaining spans, for at most `wait`. Later spans are dropped.
     pub fn shut_down(&self, wait: Duration) {
         if let Some(exporter) = &self.0.exporter {
             exporter.shut_down(wait);

@@ -27,7 +27,7 @@ impl FromStr for LogFormat {
     }
 }
 
-/// Takes whole lines: the layer of `fmt` writes each event by one call, on the thread that logs it.
+/// Writes whole lines. The `fmt` layer writes each event in one call, on the thread that logs it.
 #[derive(Clone, Debug)]
 pub(super) struct LineWriter {
     writer: BackgroundWriter,

@@ -1,4 +1,4 @@
-//! Keeps the consequences of an orderly stop of Raft out of the log.
+//! Filters out the errors that an orderly Raft shutdown causes.
 
 use std::fmt;
 
@@ -7,13 +7,13 @@ use tracing::{Event, Level, Subscriber};
 use tracing_subscriber::Layer;
 use tracing_subscriber::layer::Context;
 
-/// Parts of the errors that say only that the task of Raft has ended. If it has failed, `RaftCore::main error` has the
+/// Fragments of errors that say only that the Raft task has ended. If it failed, `RaftCore::main error` logs the
 /// reason.
 const WITHOUT_REASON: [&str; 3] =
     ["failed to receive from RaftCore", "with_raft_state: rx recv error", " to RaftCore; when:"];
 
-/// Drops the errors that `openraft` logs for a request that arrives while it shuts down, such as a heartbeat of the
-/// leader. If Raft has failed, such an error ends with the reason in place of "raft stopped", and stays.
+/// Drops the errors that `openraft` logs for requests that arrive during shutdown, such as a heartbeat of the leader.
+/// If Raft has failed, such an error ends with the reason instead of "raft stopped", and is kept.
 pub(super) struct WithoutRaftStop;
 
 impl<S: Subscriber> Layer<S> for WithoutRaftStop {

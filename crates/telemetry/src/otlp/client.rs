@@ -25,7 +25,7 @@ const RESPONSE_BYTES_MAX: usize = 64 << 10;
 
 /// Posts batches to the collector, each on a new connection. It follows no redirects and uses no proxy.
 pub(super) struct CollectorClient {
-    /// Not that of the program, which may be busy or gone. It is some until the drop.
+    /// A separate runtime, since the program's may be busy or gone. None only during drop.
     runtime: Option<Runtime>,
     /// Some for `https`.
     tls: Option<TlsConnector>,

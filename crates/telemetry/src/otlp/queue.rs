@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::Span;
 use crate::exporter::Exporter;
 
-/// How spans wait for their request.
+/// The options for queueing and batching spans.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct BatchOptions {
     pub(super) queue_spans: usize,
@@ -55,7 +55,7 @@ impl SpanQueue {
         }
     }
 
-    /// Waits for `time`; false as soon as the queue closes.
+    /// Waits for `time`. Returns false as soon as the queue closes.
     pub(super) fn stays_open_for(&self, time: Duration) -> bool {
         !self.wait(time, |state| state.is_closed).is_closed
     }

@@ -12,7 +12,7 @@ use percent_encoding::percent_decode_str;
 
 use super::queue::BatchOptions;
 
-/// Variables that would have an effect with an SDK of OpenTelemetry, and the values that describe this exporter.
+/// OpenTelemetry SDK variables that this exporter ignores: the name, the value that needs no warning, and the reason.
 const IGNORED: [(&str, &str, &str); 8] = [
     ("OTEL_METRICS_EXPORTER", "none", "collectors read the metrics at /metrics"),
     ("OTEL_LOGS_EXPORTER", "none", "the log goes to standard error"),
@@ -24,7 +24,7 @@ const IGNORED: [(&str, &str, &str); 8] = [
     ("OTEL_CONFIG_FILE", "", "only variables are read"),
 ];
 
-/// The name of an option of the exporter: that for traces if it is set, else that for all signals.
+/// The variable name of an exporter option: the traces-specific name if it is set, else the general name.
 macro_rules! option {
     ($variables:expr, $name:literal) => {
         Some(concat!("OTEL_EXPORTER_OTLP_TRACES_", $name))
@@ -38,7 +38,7 @@ pub(super) struct OtlpSettings {
     pub(super) endpoint: Uri,
     pub(super) headers: HeaderMap,
     pub(super) timeout: Duration,
-    /// The file of the CAs; none for those of the system.
+    /// The CA file. None uses the system's CAs.
     pub(super) certificate: Option<PathBuf>,
     pub(super) resource: Vec<(String, String)>,
     pub(super) batching: BatchOptions,
@@ -91,7 +91,7 @@ impl OtlpSettings {
         }))
     }
 
-    /// For the log: a query may have a token.
+    /// Returns the endpoint for logs. The query string is omitted, since it may contain a token.
     pub(super) fn endpoint_without_query(&self) -> String {
         self.endpoint.to_string().split('?').next().unwrap_or_default().to_owned()
     }
@@ -118,7 +118,7 @@ fn endpoint(variables: &Environment) -> Result<Option<Uri>, String> {
     }
     let url = url.parse::<Uri>().ok().filter(|url| {
         let (host, authority) = (url.host().unwrap_or_default(), url.authority());
-        // Neither a user, nor a port that is no number.
+        // Rejects user info and non-numeric ports.
         let is_plain = authority.is_some_and(|authority| {
             !authority.as_str().contains('@') && (authority == host || authority.port().is_some())
         });

@@ -30,7 +30,7 @@ struct PartialSuccess {
     error_message: String,
 }
 
-/// How many spans a successful response has rejected, and why; none if it has taken all.
+/// Returns how many spans the collector rejected in a successful response, and why. None if it accepted all.
 pub(super) fn rejected(response: Bytes) -> Option<(usize, String)> {
     let partial = Response::decode(response).ok()?.partial_success?;
     let spans = usize::try_from(partial.rejected_spans).ok().filter(|spans| *spans > 0)?;
