@@ -1,6 +1,6 @@
 //! Tables: projections into a database instead of memory.
 //!
-//! Each table has one [`folder`](self::folder), which writes on its own thread, and a few threads that run [queries].
+//! Each table has one [`projector`](self::projector), which writes on its own thread, and a few threads that run [queries].
 //! In a simulation these are ordinary tasks and the rows are in memory, since a database cannot open files on a
 //! simulated disk. A restarted simulated node therefore folds all events again to restore its rows.
 
