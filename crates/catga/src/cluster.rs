@@ -234,7 +234,8 @@ impl Cluster {
                 (Some(name), Some(at)) => format!("its name is {name}, and it listens on {at}"),
             };
             let why = format!(
-                "none of them is this node's: {own}; set NODE_ID or PORT to that of a member"
+                "cannot identify this node in the member list: {own}; set NODE_ID to a member's name, or PORT to a \
+                 port that only one member has"
             );
             faults.push(invalid_option("members", &self.members.join(", "), &why));
         }

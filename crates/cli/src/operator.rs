@@ -34,7 +34,7 @@ pub struct Target {
 /// The part of a list that is shown.
 #[derive(Debug, Args)]
 pub struct Paging {
-    /// Where to begin, as printed after the previous page.
+    /// The start of the page: the `--from` value printed after the previous page.
     #[arg(long, allow_hyphen_values = true)]
     from: Option<String>,
     /// The maximum number of items.

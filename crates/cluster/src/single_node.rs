@@ -94,6 +94,7 @@ async fn open_on_this_thread(
 }
 
 fn belongs_to_cluster(dir: &DataDir, members: &str) -> Fault {
+    // `crates/catga/src/tools/sagas.rs` matches on the wording of this error.
     let message = format!(
         "the data directory {} is that of a node in a cluster of {members}: start the node as a \
          member of that cluster, or give this process its own directory",

@@ -23,7 +23,7 @@ pub fn setting_faults(variables: &Environment) -> Vec<StartFault> {
                 (format!("`{value}`"), expected.to_owned())
             }
             ServeError::AdminToken(error @ AdminTokenError::TooShort(_)) => {
-                ("so short".to_owned(), error.to_string())
+                ("shorter than the minimum length".to_owned(), error.to_string())
             }
             error => ("this value".to_owned(), error.to_string()),
         };

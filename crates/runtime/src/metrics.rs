@@ -348,13 +348,13 @@ impl CertificateMetrics {
         let metrics = Self::default();
         registry.register_with_unit(
             "certificate_expires_in",
-            "How long this node's certificate is valid",
+            "Time until this node's certificate expires",
             Unit::Seconds,
             metrics.expires.clone(),
         );
         registry.register(
             "certificate_refused",
-            "1 while the newest files of TLS cannot be used, and older ones are",
+            "1 if the newest TLS files cannot be loaded and the node still uses the previous ones",
             metrics.refused.clone(),
         );
         metrics

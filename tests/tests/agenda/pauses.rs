@@ -81,7 +81,7 @@ fn keep_stands_before_an_await_of_no_step() {
         keep_and_compensate(saga);
         std::future::pending().await
     });
-    assert_keeps("something that is no step", function);
+    assert_keeps("a future that is not a saga step", function);
 }
 
 #[test]

@@ -44,7 +44,7 @@ fn a_removed_step_is_still_compensated() {
 fn a_changed_input_is_found_by_the_rehearsal_and_can_be_accepted() {
     run(1, async |host| {
         let mut app = asleep(&host).await;
-        let why = r#"`note` is recorded with {"text":"b"}, and the function asks for it with {"text":"B"}"#;
+        let why = r#"`note` is recorded with {"text":"b"}, but the function now requests it with {"text":"B"}"#;
         app.power_cut().await;
         app.function = function!(|saga, _, _| saga.send(note("B")).await);
         let rehearsal =

@@ -24,7 +24,7 @@ fn awaiting_no_step_pauses() {
         saga.run("a", || partner.call("a")).await?;
         partner.call("slow").await
     });
-    assert_pauses("after `a` the function awaits something that is no step", function);
+    assert_pauses("after `a` the function awaits a future that is not a saga step", function);
 }
 
 #[test]
@@ -32,7 +32,7 @@ fn awaiting_no_step_beside_a_step_pauses() {
     let function = function!(|saga, partner, _| {
         join(saga.send(tell("slow")), partner.host.sleep(SECOND)).await.0
     });
-    assert_pauses("awaits something that is no step", function);
+    assert_pauses("awaits a future that is not a saga step", function);
 }
 
 #[test]
@@ -58,7 +58,10 @@ fn a_decision_by_the_clock_pauses() {
         saga.sleep(2 * MINUTE).await;
         ok("")
     });
-    assert_pauses("recorded is `a`, and the same build asks for `never`", function);
+    assert_pauses(
+        "step `a` is recorded, but a replay by the same build requests `never`",
+        function,
+    );
 }
 
 #[test]

@@ -339,7 +339,7 @@ fn all_invalid_options_are_reported_together() {
         assert!(why.contains("CLUSTER_SECRET"), "{why}");
         let other_members = Cluster::new("c", [endpoint(1), endpoint(2)]).data_dir("/data");
         let why = refusal(cluster.start_with(0, shop(), other_members.trust_network()).await);
-        assert!(why.contains("none of them is this node's"), "{why}");
+        assert!(why.contains("cannot identify this node in the member list"), "{why}");
     });
 }
 

@@ -80,11 +80,15 @@ impl Backend for Cluster {
         if members.len().is_multiple_of(2) && !members.is_empty() {
             tracing::warn!(
                 members = members.len(),
-                "an even number of members tolerates no more failures than one member less"
+                "an even number of members tolerates no more failures than a cluster with one member fewer"
             );
         }
         if let Some(Err(error)) = &self.secret {
-            faults.push(invalid_option("secret", "so short", &error.to_string()));
+            faults.push(invalid_option(
+                "secret",
+                "shorter than the minimum length",
+                &error.to_string(),
+            ));
         }
         let (election, heartbeat) = (self.election_timeout, self.heartbeat_interval);
         if heartbeat < Duration::from_millis(1)
@@ -197,8 +201,8 @@ fn check_place(files: &dyn Files, dir: &Path) -> Result<(), Fault> {
     let other = others.iter().map(|name| Path::new(DATA).join(name)).find(|other| identity(other));
     match other {
         Some(other) if !identity(dir) => Err(Fault::invalid(format!(
-            "the place of this node among the members says that its data is in {}, which does not exist, and \
-             {} has the data of a node: set NODE_ID to the name of this node",
+            "this node's position in the member list selects the data directory {}, which has no node data, but \
+             {} does; the list may have been reordered: set NODE_ID to the name of this node",
             dir.display(),
             other.display()
         ))),

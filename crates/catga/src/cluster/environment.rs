@@ -344,7 +344,11 @@ mod tests {
             (Cluster::new("c", [""; 0]), "`members` is not set: ", "CLUSTER_MEMBERS"),
             (Cluster::new("c", ["here"]), "option `members` cannot be here: ", "CLUSTER_MEMBERS"),
             (Cluster::new("c", ["http://node1:5001"]), "`secret` is not set: ", "CLUSTER_SECRET"),
-            (local().secret("short"), "option `secret` cannot be so short: ", "CLUSTER_SECRET"),
+            (
+                local().secret("short"),
+                "option `secret` cannot be shorter than the minimum length: ",
+                "CLUSTER_SECRET",
+            ),
             (local().address("x"), "option `address` cannot be x: ", "CLUSTER_ADDRESS"),
             (
                 local().engine_version_max(0),

@@ -56,16 +56,17 @@ fn choose(
     let is_cluster = cluster.is_some() || values.is_set("cluster.members");
     let is_on_servers = servers.is_some() || values.is_set("journal.in");
     if is_cluster && is_on_servers {
-        let why = "a node is a member of a Raft cluster (`cluster.members`), or has its journal on servers \
-                   (`journal.in`), and this one would be both";
-        return Err(invalid("backend", "both", why));
+        let why = "a node is either a member of a Raft cluster (`cluster.members`) or has its journal on servers \
+                   (`journal.in`); configure only one of them";
+        return Err(invalid("backend", "both a Raft cluster and a journal on servers", why));
     }
     let mut used = if data.is_some() || is_cluster { OF_DATA.to_vec() } else { Vec::new() };
     if is_cluster {
         let storage = |data| with_storage(values, data);
         let cluster = Cluster::configured(cluster, data, values, storage, &mut node.name);
-        node.backend =
-            AnyBackend::new(cluster.map_err(|why| invalid("cluster", "configured", why))?);
+        node.backend = AnyBackend::new(
+            cluster.map_err(|why| invalid("cluster", "used with these settings", why))?,
+        );
         used.push("cluster.");
     } else if is_on_servers {
         #[cfg(not(feature = "servers"))]
@@ -77,7 +78,8 @@ fn choose(
         #[cfg(feature = "servers")]
         {
             let servers = crate::Servers::configured(servers, data, values, &mut node.name);
-            let servers = servers.map_err(|why| invalid("journal", "configured", why))?;
+            let servers =
+                servers.map_err(|why| invalid("journal", "used with these settings", why))?;
             used.extend(["app", "journal."]);
             if servers.has_links() {
                 used.extend([

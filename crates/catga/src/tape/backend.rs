@@ -58,8 +58,8 @@ impl Servers {
                 Some(data) => log_checks(&host, MachineNeeds::from(data)),
                 None => tracing::warn!(
                     %node,
-                    "this node has no data directory, which is for trying out: it keeps the whole history in \
-                     memory, and reads it again at each start"
+                    "this node has no data directory, so it keeps the whole history in \
+                     memory and reads it again at each start; set a data directory for production"
                 ),
             }
             #[cfg(all(feature = "http", feature = "nats"))]

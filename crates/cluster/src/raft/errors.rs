@@ -60,7 +60,10 @@ pub(crate) fn unconfirmed(why: impl std::fmt::Display) -> Fault {
 
 /// The fault of a read index that the leader did not return.
 pub(crate) fn no_read_index(why: impl std::fmt::Display) -> Fault {
-    Fault::new(FaultCode::LogUnavailable, format!("the leader returned no read index: {why}"))
+    Fault::new(
+        FaultCode::LogUnavailable,
+        format!("cannot confirm that this node is up to date: {why}"),
+    )
 }
 
 fn forwarded<E>(forward: &ForwardToLeader<TypeConfig>, error: E) -> AttemptError<E> {

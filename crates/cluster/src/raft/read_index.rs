@@ -122,9 +122,10 @@ impl ReadIndexer {
     async fn ask(&self) -> Result<LogId, Fault> {
         let (waiter, answered) = oneshot::channel();
         self.waiting.try_send(waiter).map_err(|error| match error {
-            TrySendError::Full(_) => {
-                Fault::new(FaultCode::Overloaded, "too many reads wait for the leader")
-            }
+            TrySendError::Full(_) => Fault::new(
+                FaultCode::Overloaded,
+                "too many reads are waiting for a read index from the leader; retry later",
+            ),
             TrySendError::Closed(_) => errors::no_read_index("the log has stopped"),
         })?;
         answered.await.unwrap_or_else(|_| Err(errors::no_read_index("the log has stopped")))
@@ -138,7 +139,7 @@ impl ReadIndexer {
             Select2::First(Ok(_)) => Ok(log_index(&index)),
             Select2::First(Err(_)) => Err(errors::no_read_index("the log has stopped")),
             Select2::Second(()) => {
-                Err(errors::no_read_index("this node did not apply the entries up to it in time"))
+                Err(errors::no_read_index("timed out applying the log up to the read index"))
             }
         }
     }

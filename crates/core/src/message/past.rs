@@ -30,7 +30,7 @@ pub trait Past: DeserializeOwned + 'static {
 
 /// An event to which the past schema `P` can be upcast, by `From<P>`.
 #[diagnostic::on_unimplemented(
-    message = "`{Self}` cannot be made of `{P}`",
+    message = "`{Self}` cannot be upcast from the past schema `{P}`",
     label = "no conversion from this past schema",
     note = "write `impl From<{P}> for {Self}`"
 )]

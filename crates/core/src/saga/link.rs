@@ -160,7 +160,7 @@ impl LinkState {
             None => "before its first result".to_owned(),
         };
         self.violate(format!(
-            "{place} the function awaits something that is no step; put it into `saga.run(…)`, or use \
+            "{place} the function awaits a future that is not a saga step; wrap it in `saga.run(…)`, or use \
              `saga.sleep(…)`"
         ));
     }

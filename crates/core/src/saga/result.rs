@@ -93,7 +93,12 @@ impl StepResult {
             Self::Reply(reply) => F::decode(&reply).map(Ok),
             Self::Rejection(error) => F::decode(&error).map(|error| Err(Failure::Domain(error))),
             Self::Fault(fault) => Ok(Err(Failure::Fault(fault))),
-            Self::Event(event) => return Err(format!("it is the event `{}`", event.name)),
+            Self::Event(event) => {
+                return Err(format!(
+                    "the recorded result is the event `{}`, not an answer",
+                    event.name
+                ));
+            }
         };
         decoded.map_err(|error| error.to_string())
     }
@@ -104,7 +109,7 @@ impl StepResult {
                 event.decode().map(Ok).map_err(|error| error.to_string())
             }
             Self::Fault(fault) => Ok(Err(fault)),
-            _ => Err(format!("it is no event `{}`", E::NAME)),
+            _ => Err(format!("the recorded result is not the event `{}`", E::NAME)),
         }
     }
 

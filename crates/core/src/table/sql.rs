@@ -57,13 +57,13 @@ const fn check_values(sql: &str, values: usize) -> Result<(), &'static str> {
         let end = skip(bytes, at);
         if end > at {
             if has_ended && is_quote(bytes[at]) {
-                return Err("write each statement by itself");
+                return Err("the SQL has more than one statement: pass each statement separately");
             }
             at = end;
             continue;
         }
         if has_ended {
-            return Err("write each statement by itself");
+            return Err("the SQL has more than one statement: pass each statement separately");
         }
         let next = if at + 1 < bytes.len() { bytes[at + 1] } else { b' ' };
         let before = if at > 0 { bytes[at - 1] } else { b' ' };
@@ -72,7 +72,7 @@ const fn check_values(sql: &str, values: usize) -> Result<(), &'static str> {
             b'$' if next.is_ascii_digit() => {
                 let number = number_at(bytes, at + 1);
                 if number == 0 || number > values {
-                    return Err("it has more placeholders than values: `$1` is the first value");
+                    return Err("a placeholder has no matching value: `$1` is the first value");
                 }
             }
             b'?' => return Err("write `$1`, `$2` and so on for the values, in place of `?`"),
@@ -196,13 +196,13 @@ mod tests {
             check("select $1::text, a->>'$2', \"$3\" -- $4\n /* $5 */ from a;\n-- end", 1),
             "fine"
         );
-        assert!(check("select $1, $2", 1).contains("more placeholders"));
-        assert!(check("select $0", 1).contains("more placeholders"));
+        assert!(check("select $1, $2", 1).contains("no matching value"));
+        assert!(check("select $0", 1).contains("no matching value"));
         assert!(check("select $1, $3", 3).contains("without a placeholder"));
         assert!(check("select '$1'", 1).contains("without a placeholder"));
         assert!(check("select ?", 1).contains("in place of `?`"));
         assert!(check("select :name", 1).contains("in place of names"));
-        assert!(check("select 1; select 2", 0).contains("by itself"));
+        assert!(check("select 1; select 2", 0).contains("more than one statement"));
     }
 
     #[test]

@@ -228,7 +228,9 @@ impl fmt::Display for TableError {
             Self::OtherSchema => {
                 f.write_str("its rows were made by another schema: raise its version")
             }
-            Self::Fenced => f.write_str("another process writes to it: stop that process"),
+            Self::Fenced => {
+                f.write_str("another process writes to this table's database: stop that process")
+            }
             Self::TooLarge(limit) => {
                 write!(f, "the result has more than {limit}: use `limit`, or read it in parts")
             }

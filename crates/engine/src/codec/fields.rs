@@ -35,7 +35,8 @@ impl<'a> Fields<'a> {
         if self.0.is_empty() {
             return Ok(None);
         }
-        let key = u32::try_from(self.varint()?).map_err(|_| malformed("a field number"))?;
+        let key =
+            u32::try_from(self.varint()?).map_err(|_| malformed("an invalid field number"))?;
         let value = match key & 7 {
             VARINT => Value::Varint(self.varint()?),
             FIXED64 => Value::Fixed(u64::from_le_bytes(self.chunk()?)),
@@ -44,10 +45,10 @@ impl<'a> Fields<'a> {
                 self.chunk::<4>()?;
                 Value::Other
             }
-            _ => return Err(malformed("a wire type")),
+            _ => return Err(malformed("an invalid wire type")),
         };
         match key >> 3 {
-            0 => Err(malformed("a field number")),
+            0 => Err(malformed("an invalid field number")),
             number => Ok(Some(Field { number, value })),
         }
     }
@@ -64,7 +65,7 @@ impl<'a> Fields<'a> {
                 return Ok(number);
             }
         }
-        Err(malformed("a number that does not end"))
+        Err(malformed("an unterminated varint"))
     }
 
     fn chunk<const BYTES: usize>(&mut self) -> Result<[u8; BYTES]> {
@@ -86,7 +87,7 @@ impl<'a> Field<'a> {
     pub(super) fn number(&self) -> Result<u64> {
         match self.value {
             Value::Varint(number) => Ok(number),
-            _ => Err(malformed("a field that must be a number")),
+            _ => Err(malformed("a field of the wrong wire type (expected varint)")),
         }
     }
 
@@ -97,14 +98,14 @@ impl<'a> Field<'a> {
     pub(super) fn fixed(&self) -> Result<u64> {
         match self.value {
             Value::Fixed(number) => Ok(number),
-            _ => Err(malformed("a field that must be a fixed number")),
+            _ => Err(malformed("a field of the wrong wire type (expected fixed64)")),
         }
     }
 
     pub(super) fn bytes(&self) -> Result<&'a [u8]> {
         match self.value {
             Value::Bytes(bytes) => Ok(bytes),
-            _ => Err(malformed("a field that must be bytes")),
+            _ => Err(malformed("a field of the wrong wire type (expected bytes)")),
         }
     }
 

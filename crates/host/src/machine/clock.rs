@@ -17,14 +17,17 @@ pub(super) fn check(dir: &Path) -> MachineCheck {
 fn evaluate(now: SystemTime, newest: Option<SystemTime>) -> MachineCheck {
     let since_epoch = now.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
     let time = jiff::Timestamp::try_from(now)
-        .map_or_else(|_| "no time".to_owned(), |now| format!("{now:.0}"));
+        .map_or_else(|_| "(out of range)".to_owned(), |now| format!("{now:.0}"));
     let why = "set the clock, because certificates and the times of events depend on it";
     let behind = newest.and_then(|newest| newest.duration_since(now).ok()).unwrap_or_default();
     let (severity, found) = if since_epoch < EARLIEST {
-        (Severity::Error, format!("it says {time}: {why}"))
+        (Severity::Error, format!("the system time {time} is in the past: {why}"))
     } else if behind > TOLERANCE {
         let behind = Duration::from_secs(behind.as_secs());
-        (Severity::Warning, format!("it says {time}, but the data is {behind:?} newer: {why}"))
+        (
+            Severity::Warning,
+            format!("the system time {time} is {behind:?} behind the newest data file: {why}"),
+        )
     } else {
         (Severity::Good, time)
     };

@@ -17,13 +17,15 @@ fn evaluate(limit: Option<u64>) -> MachineCheck {
         "raise the hard limit (LimitNOFILE= of systemd, `ulimit -Hn`, --ulimit nofile= of Docker)";
     let (severity, found) = match limit {
         None => (Severity::Good, "unlimited".to_owned()),
-        Some(limit @ ENOUGH..) => (Severity::Good, format!("{limit} at once")),
-        Some(limit @ LEAST..) => {
-            (Severity::Warning, format!("{limit} at once, which limits the connections: {how}"))
-        }
-        Some(limit) => {
-            (Severity::Error, format!("{limit} at once, and a node needs {LEAST}: {how}"))
-        }
+        Some(limit @ ENOUGH..) => (Severity::Good, format!("the limit is {limit}")),
+        Some(limit @ LEAST..) => (
+            Severity::Warning,
+            format!("the limit is {limit}, which restricts the number of connections: {how}"),
+        ),
+        Some(limit) => (
+            Severity::Error,
+            format!("the limit is {limit}, but a node needs at least {LEAST}: {how}"),
+        ),
     };
     MachineCheck::new("open files", severity, found)
 }

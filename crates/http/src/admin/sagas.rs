@@ -97,14 +97,14 @@ const CANCEL: BuiltIn = BuiltIn {
 const SKIP: BuiltIn = BuiltIn {
     path: "/cluster/sagas/{command}/{key}/skip",
     name: "SkipSagaStep",
-    summary: "Goes on without the step or the compensation that blocks a saga",
+    summary: "Skips the step or the compensation that blocks a saga",
     ..RETRY
 };
 
 const ACCEPT: BuiltIn = BuiltIn {
     path: "/cluster/sagas/{command}/{key}/accept",
     name: "AcceptSagaStep",
-    summary: "Lets a recorded step stand for the one with another input",
+    summary: "Accepts a recorded step in place of the step whose input or name has changed",
     ..RETRY
 };
 

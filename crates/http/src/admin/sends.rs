@@ -39,7 +39,7 @@ const SHOW: BuiltIn = BuiltIn {
     path: "/cluster/sends/{name}",
     name: "ShowSend",
     summary: "Shows a send that has not run",
-    params: &[("name", "Its name, as the list has it")],
+    params: &[("name", "The name of the send, as shown in the list of sends")],
     query: &[],
     answer: "Its `command`, `payload`, `due`, `attempts` and `lastError`",
     ..LIST
@@ -49,7 +49,7 @@ const RETRY: BuiltIn = BuiltIn {
     method: Method::POST,
     path: "/cluster/sends/{name}/retry",
     name: "RetrySend",
-    summary: "Runs a send that has failed now",
+    summary: "Retries a failed send immediately",
     status: "204",
     answer: "The request is recorded",
     reply: None,

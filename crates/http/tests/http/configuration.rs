@@ -88,7 +88,7 @@ async fn invalid_settings_name_their_origins_and_do_not_stop_a_node_without_a_se
         ("", ("Http__CorsOrigins", "shop.example"), "`shop.example` (Http__CorsOrigins)"),
         ("trusted_proxies = ['nginx']", ("", ""), "`nginx` (catga.toml:2)"),
         ("idle_timeout = '0s'", ("", ""), "`0` (catga.toml:2)"),
-        ("admin_token = 'hunter2'", ("", ""), "so short (catga.toml:2)"),
+        ("admin_token = 'hunter2'", ("", ""), "shorter than the minimum length (catga.toml:2)"),
         ("rate.per_second = 1", (per_minute, "1"), &format!("(catga.toml:2, {per_minute})")),
         ("failed_authentications = { per_second = 1, per_minute = 1 }", ("", ""), "(catga.toml:2)"),
     ] {

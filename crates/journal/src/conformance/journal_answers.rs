@@ -130,7 +130,7 @@ pub async fn journal_5_a_commit_without_a_verdict_says_what_is_known<H: JournalH
             (Err(fault), Some(_), None) => ensure!(
                 5,
                 fault.outcome() == Outcome::Unknown,
-                "{id} is recorded, and its caller heard {fault}"
+                "{id} is recorded, but its commit failed with a definite outcome: {fault}"
             ),
             (Err(_), None, None) => {}
             (answer, one, two) => {
@@ -179,7 +179,7 @@ pub async fn journal_6_a_commit_waits_a_bounded_time<H: JournalHarness>(mut harn
     ensure!(
         6,
         fault.code() == FaultCode::Overloaded && fault.outcome() == Outcome::NotExecuted,
-        "a commit that found no room heard {fault}"
+        "a commit over the limit must fail as overloaded and not executed, but failed with: {fault}"
     );
     harness.resume();
     for pending in held {
@@ -190,7 +190,7 @@ pub async fn journal_6_a_commit_waits_a_bounded_time<H: JournalHarness>(mut harn
             Err(fault) => ensure!(
                 6,
                 fault.code() == FaultCode::Overloaded,
-                "a commit that waited heard {fault}"
+                "a queued commit may fail only as overloaded, but failed with: {fault}"
             ),
         }
     }

@@ -68,5 +68,5 @@ pub(super) fn disk(shared: &ReplicaShared) -> Result<&ReplicaDisk, Fault> {
     shared
         .disk
         .as_ref()
-        .ok_or_else(|| Fault::internal("cannot transfer snapshot pieces: the replica has no disk"))
+        .ok_or_else(|| Fault::internal("cannot access checkpoint files: the replica has no disk"))
 }

@@ -253,7 +253,9 @@ impl DurableState {
         let mut memtable = Memtable::default();
         for next in self.archive.records_after(Offset::ZERO) {
             let (offset, bytes) = next?;
-            let record = Record::decode(bytes).ok_or_else(|| index.foreign("a record"))?;
+            let record = Record::decode(bytes).ok_or_else(|| {
+                index.foreign("cannot decode a history record to rebuild the index")
+            })?;
             memtable.add_record(offset, &record);
             if offset.0.is_multiple_of(BATCH) {
                 index = index.with_changes(Memtable::merge([&memtable.take()].into_iter())).await?;

@@ -47,7 +47,8 @@ pub(super) fn mismatch(id: MessageId, key: Option<&IdempotencyKey>) -> Fault {
 pub(super) fn ambiguous_payload(id: MessageId, key: Option<&IdempotencyKey>) -> Fault {
     let what = named(id, key);
     let message = format!(
-        "{what} was used before with another payload, or with the same in another order; look at the state before you send a new command"
+        "{what} was used before with another payload, or with the same payload in another order; \
+         check the state before you send a new command"
     );
     Fault::new(FaultCode::PayloadMismatch, message).with_outcome(Outcome::Unknown)
 }
@@ -64,7 +65,7 @@ pub(super) fn expired(id: MessageId) -> Fault {
         FaultCode::Expired,
         format!(
             "the journal no longer remembers the id {id}, so it is unknown whether the command was \
-             executed; look at the state before you send a new command"
+             executed; check the state before you send a new command"
         ),
     )
 }
@@ -82,5 +83,5 @@ pub(crate) fn too_late() -> Fault {
 }
 
 pub(crate) fn unencodable(name: &str, error: impl std::fmt::Display) -> Fault {
-    Fault::internal(format!("cannot encode what belongs to `{name}`: {error}"))
+    Fault::internal(format!("cannot encode the command `{name}`: {error}"))
 }

@@ -161,6 +161,6 @@ impl Committer {
 pub(crate) fn changed_meanwhile() -> Fault {
     Fault::new(
         FaultCode::Contention,
-        "the send or saga has changed meanwhile; read its status and try again",
+        "the send, saga or inbox offset was changed concurrently; read its current state and try again",
     )
 }

@@ -33,7 +33,7 @@ fn unreadable_outcome<M: Request>(
     };
     let message = format!(
         "`{}` is recorded at offset {offset} and is not executed again, but its recorded {what} \
-         cannot be decoded: {error}; look at the state before you send a new command",
+         cannot be decoded: {error}; check the state before you send a new command",
         M::NAME
     );
     Fault::new(FaultCode::Unreadable, message).with_outcome(Outcome::Unknown)

@@ -33,7 +33,9 @@ impl Order {
         let [effect] = <[Effect; 1]>::try_from(entry.effects)
             .map_err(|effects| format!("it has {} effects, not one", effects.len()))?;
         if effect.directive.is_some() {
-            return Err("the effect of a handler has no directive".to_owned());
+            return Err(
+                "its effect has a directive, which is not allowed in a handler's effect".to_owned()
+            );
         }
         Ok(Self { effect, term: order.term, on_conflict: order.on_conflict() })
     }

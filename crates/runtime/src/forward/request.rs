@@ -223,7 +223,9 @@ fn read_effect(entry: &Bytes) -> Result<Effect, ReadRequestError> {
         None => false,
         Some(Directive::OpenSession { .. }) => true,
         Some(Directive::RaiseEngine { .. } | Directive::CloseSession { .. }) => {
-            return Err(malformed("only the leader commits such a directive"));
+            return Err(malformed(
+                "its directive raises the engine version or closes a session, which only the leader may propose",
+            ));
         }
     };
     let is_internal = |condition: &Condition| match condition {
@@ -237,7 +239,9 @@ fn read_effect(entry: &Bytes) -> Result<Effect, ReadRequestError> {
             is_of_person(record) || is_of_agenda(&record.key) || is_registration(&record.key)
         });
     if decided || (opens && !effect.events.is_empty()) {
-        return Err(malformed("its effect needs a handler"));
+        return Err(malformed(
+            "its effect has conditions, records or events that only a handler may produce",
+        ));
     }
     Ok(effect)
 }
@@ -246,7 +250,7 @@ impl ForwardedCommand {
     fn read(command: wire::Command, remaining: Duration) -> Result<Self, &'static str> {
         let id: MessageId = command.id.ok_or("it has no id")?.into();
         if command.kept.len() > KEPT_MAX {
-            return Err("it acknowledges too many ids one by one");
+            return Err("its session acknowledgement lists too many individual message ids");
         }
         let placement = command.placement();
         let text = |text: Option<String>| text.map(Arc::from);

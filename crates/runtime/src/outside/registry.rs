@@ -29,7 +29,8 @@ impl Dependencies {
         for (name, dependency) in &self.all {
             faults.extend(dependency.take_conflicts().into_iter().map(|setting| {
                 let why = format!(
-                    "its guards set different values with `.{setting}(…)`, and share one; set it once, or use two names"
+                    "guards with this name share their settings, but set different values with `.{setting}(…)`; \
+                     set it once, or give the guards different names"
                 );
                 StartFault::BadOption { option: "outside", value: (*name).to_owned(), why }
             }));

@@ -228,7 +228,7 @@ impl Checkpointer {
     fn log_failure(&self, error: &dyn fmt::Display) {
         let projection = self.key.projection;
         if self.failing.swap(true, Ordering::Relaxed) {
-            tracing::debug!(projection, %error, "cannot write a checkpoint again");
+            tracing::debug!(projection, %error, "still cannot write a checkpoint");
         } else {
             tracing::warn!(
                 projection, %error,
@@ -257,12 +257,15 @@ fn restored_copy(
     store: &ViewStore,
     key: &CheckpointKey,
 ) -> Result<Option<Box<dyn ErasedProjection>>, String> {
-    let unreadable = |error: &dyn fmt::Display| format!("cannot read the last one: {error}");
+    let unreadable =
+        |error: &dyn fmt::Display| format!("cannot read the previous checkpoint: {error}");
     let found = store.read(key).map_err(|error| unreadable(&error))?;
     let (offset, state) = found.ok_or_else(|| unreadable(&"the file is missing"))?;
     match catch_unwind(AssertUnwindSafe(|| cell.restored(offset, &state))) {
         Ok(restored) => restored.map_err(|error| unreadable(&error)),
-        Err(panic) => Err(format!("its `restore` panicked: {}", panic_message(&*panic))),
+        Err(panic) => {
+            Err(format!("the projection's `restore` panicked: {}", panic_message(&*panic)))
+        }
     }
 }
 

@@ -230,8 +230,9 @@ impl Function {
                 && let Some(number) = self.unclaimed.with_compensation(catalog, request, history)
             {
                 let reason = format!(
-                    "the new step `{name}` has the compensation of the recorded step `{}`, which could undo it; \
-                     `sagas accept` takes it as renamed, and `sagas skip` runs it as another step",
+                    "the new step `{name}` has the same compensation as the recorded step `{}`, so compensating \
+                     that step could also revert the new one; run `sagas accept` if the step was renamed, \
+                     or `sagas skip` to run it as a separate step",
                     history.step(number).plan.label()
                 );
                 return Err(Blocker {
@@ -246,8 +247,8 @@ impl Function {
                 let (recorded, asked) =
                     (input_text(&history.step(number).plan.input), input_text(&command.payload));
                 let reason = format!(
-                    "`{}` is recorded with {recorded}, and the function asks for it with {asked}; `sagas accept` lets \
-                     the recorded step stand for it, and `sagas skip` runs it as another step",
+                    "`{}` is recorded with {recorded}, but the function now requests it with {asked}; run \
+                     `sagas accept` to keep the recorded step, or `sagas skip` to run it as a separate step",
                     command.name
                 );
                 return Err(Blocker {
@@ -262,7 +263,8 @@ impl Function {
         {
             let asked = self.new.values().next().map(|request| format!("`{}`", request.label()));
             return Err(Blocker::by_code(format!(
-                "recorded is `{}`, and the same build asks for {}; the function must not read clocks, random numbers, \
+                "the function is not deterministic: step `{}` is recorded, but a replay by the same build requests \
+                 {}; the function must not read clocks, random numbers, \
                  views or settings outside of `saga.run(…)`",
                 history.step(number).plan.label(),
                 asked.as_deref().unwrap_or("no such step"),

@@ -114,7 +114,10 @@ impl Instance {
         let first = page.events.first().map(|event| decode::<SagaEvent>(stream, &event.payload));
         match first.transpose()?.and_then(|event| event.change) {
             Some(SagaChange::Began(began)) => Ok(began.input),
-            _ => Err(unreadable(stream, "its first event is not its begin")),
+            _ => Err(unreadable(
+                stream,
+                "the stream does not start with the event that begins the saga",
+            )),
         }
     }
 
@@ -217,7 +220,7 @@ impl Instance {
         let was_blocked = self.stored.as_ref().is_some_and(|(_, stored)| stored.block.is_some());
         if let Some(block) = self.record.block.as_ref().filter(|_| !was_blocked) {
             let state = self.record.state().as_str();
-            tracing::error!(saga = %self.id, state, reason = block.reason, "a saga cannot go on");
+            tracing::error!(saga = %self.id, state, reason = block.reason, "a saga is blocked; see `sagas show`");
         }
         self.stored = (!self.has_ended()).then(|| (offset, self.record.clone()));
     }

@@ -110,7 +110,8 @@ impl OwnershipEpoch<'_> {
         tracing::error!(
             subscriber,
             error,
-            "{FAILURES} events failed before by the same cause: waiting until one is delivered; check what the \
+            "delivery is suspended: events of at least {FAILURES} streams failed in a row with the same cause; \
+             retrying with backoff; check the services that the \
              subscriber calls"
         );
         let give_up_at = self.committer.host.now().saturating_add(OUTAGE_WAIT_MAX);

@@ -80,7 +80,11 @@ fn each_bug_of_a_saga_is_found_with_its_fault() {
             "step `charge` is rejected",
             "is stuck: the compensation `refund`",
         ),
-        (Bug::NotDeterministic, "step `label/0`", "is paused: recorded is `label/0`"),
+        (
+            Bug::NotDeterministic,
+            "step `label/0`",
+            "is paused: the function is not deterministic: step `label/0` is recorded",
+        ),
     ] {
         let test = || place(move || Shop::with(bug));
         test().then_each(all_or_nothing);

@@ -56,11 +56,11 @@ impl MembershipChanger {
             MembershipChange::Promote(_) if votes => return StepOutcome::Done,
             MembershipChange::Lead(_) if id == metrics.id => return StepOutcome::Done,
             MembershipChange::Promote(_) if !is_reachable(&*self.peers, &stored, id) => {
-                return again("it cannot be reached");
+                return again("the leader cannot reach the learner");
             }
             MembershipChange::Promote(_) => match lag(metrics, id) {
                 Some((has, last)) => {
-                    let why = format!("it has {has} of {last} entries and is catching up");
+                    let why = format!("the learner has {has} of {last} entries and is catching up");
                     return StepOutcome::Again { why };
                 }
                 None => (ChangeMembers::AddVoterIds(BTreeSet::from([id])), true),
@@ -75,7 +75,7 @@ impl MembershipChanger {
                 return StepOutcome::Rejected { why };
             }
             MembershipChange::Lead(_) if lag(metrics, id).is_some() => {
-                return again("it is catching up");
+                return again("the member is still catching up with the leader's log");
             }
             MembershipChange::Lead(_) => {
                 return self.transfer_leadership(|other| other == id).await;
