@@ -5,7 +5,7 @@ use tokio::runtime::{Builder, Handle, Runtime};
 /// Its clock is virtual: sleeps and timeouts end at once, in the right order.
 ///
 /// # Panics
-/// In an asynchronous test: await the future there.
+/// If it is called in an asynchronous test: await the future there.
 #[track_caller]
 pub fn block_on<F: Future>(future: F) -> F::Output {
     assert!(

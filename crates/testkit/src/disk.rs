@@ -1,9 +1,8 @@
 //! The simulated disk of a machine, and all states that a power loss can leave it in.
 //!
-//! [`SimDisk`] holds the files of a [`VirtualHost`](crate::VirtualHost). Its state follows from the changes
-//! made to it: the contents as they are read, the durable contents, and the changes between them. So a
-//! [`Recording`] of the changes can be replayed, and [`CrashStates`] returns, for each change, disks as
-//! they could be after a power loss.
+//! [`SimDisk`] holds the files of a [`VirtualHost`](crate::VirtualHost). Its state is the readable contents, the
+//! durable contents, and the unsynced changes. The state depends only on the changes made, so a [`Recording`] can be
+//! replayed. [`CrashStates`] returns the disks that a power loss after each change can leave.
 
 mod change;
 mod content;

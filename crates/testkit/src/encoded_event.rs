@@ -66,7 +66,7 @@ pub(crate) fn reader<M: Message>() -> DecodePayload {
     Value::read::<M::Format>
 }
 
-/// The event as it was before a journal recorded it.
+/// Converts a recorded event back into a new event.
 pub(crate) fn unrecorded(event: &RecordedEvent) -> NewEvent {
     NewEvent {
         stream: event.meta.stream.clone(),

@@ -4,8 +4,8 @@ use crate::encoded_event::EncodedEvent;
 
 /// Events of any types, in order. [`events!`](crate::events!) creates it.
 ///
-/// They are encoded as those of a handler: in their format, with their streams and tags. Events are
-/// compared by these, so they need neither `PartialEq` nor `Debug`.
+/// They are encoded like a handler's events, with their format, stream and tags. The encoded forms are compared, so
+/// events need neither `PartialEq` nor `Debug`.
 #[derive(Clone, Debug, Default)]
 pub struct Events(pub(crate) Vec<EncodedEvent>);
 

@@ -171,7 +171,7 @@ impl Given {
         derive_uuid(INCARNATION, self.message_id(), counter, self.now).into()
     }
 
-    /// The id of the command under test, after those of the events.
+    /// The id of the command under test, which follows the ids of the given events.
     fn message_id(&self) -> MessageId {
         MessageId::new(SessionId(1), self.past.offset().next().0)
     }

@@ -19,7 +19,7 @@ use crate::encoded_event::EncodedEvent;
 ///
 /// A directory beside the tests has a small file for each event and version. The first run writes it from the
 /// sample, and you commit it. From then on [`check`](Self::check) fails if a change of a type would break the
-/// history of a running system. Files of former versions stay, and are read by the past schemas.
+/// history of a running system. Files of former versions stay, and are read with past schemas.
 ///
 /// ```no_run
 /// # use catga::prelude::*;
@@ -55,7 +55,7 @@ pub struct Golden {
     folds: Vec<Fold>,
 }
 
-/// An event of today.
+/// An event in its current schema.
 #[derive(Debug)]
 struct Sample {
     event: EncodedEvent,
@@ -70,8 +70,7 @@ struct Fold {
 }
 
 impl Golden {
-    /// Checks the files in `dir`, which belongs to one test alone. A relative path begins at the crate, where
-    /// Cargo runs its tests.
+    /// Checks the files in `dir`, which no other test may use. A relative path begins at the crate's directory.
     pub fn in_dir(dir: impl Into<PathBuf>) -> Self {
         Self {
             dir: dir.into(),
@@ -124,8 +123,8 @@ impl Golden {
         self
     }
 
-    /// Whether missing files are written. By default they are, unless the variable `CI` is set: what is written
-    /// there is never committed.
+    /// Sets whether missing files are written. By default they are, unless the variable `CI` is set: files written in
+    /// CI are never committed.
     #[must_use]
     pub fn write_missing(mut self, writes: bool) -> Self {
         self.writes = writes;
@@ -135,9 +134,9 @@ impl Golden {
     /// Reads all files, and writes those that are missing.
     ///
     /// # Panics
-    /// With all that is wrong, and how to correct it:
+    /// In these cases; the message lists all problems and their fixes:
     ///
-    /// - A file cannot be read by today's types, or no type reads it.
+    /// - The current types cannot decode a file, or no type matches its event.
     /// - A field of a file is read by no type any more, such as after it was renamed. If that is intended, name the
     ///   field in the list `unread` of the file.
     /// - An event that an aggregate or a projection folds has no sample.
@@ -175,7 +174,7 @@ impl EventVisitor for Events<'_> {
     }
 }
 
-/// True if the variable `CI` has this value on a machine that runs tests for others.
+/// True if this value of the variable `CI` indicates a CI run.
 fn is_ci(variable: Option<&str>) -> bool {
     let value = variable.unwrap_or_default().trim();
     !["", "0", "false"].iter().any(|off| value.eq_ignore_ascii_case(off))

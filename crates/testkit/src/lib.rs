@@ -80,7 +80,7 @@
 //! [`run`](run()) gives a test a [`VirtualHost`]: a day passes at once, the wall clock can go backwards,
 //! the machine can crash. The same seed gives the same run, with the same [`Trace`].
 //!
-//! A test with real sockets puts the clocks of a [`SkippingHost`] forward instead.
+//! A test with real sockets advances the clocks of a [`SkippingHost`] instead.
 //!
 //! # Simulated disks
 //!

@@ -24,8 +24,8 @@
 //! sent before it. Names are resolved at once, unless [`SimNetwork::set_name_service`] sets another
 //! behaviour.
 //!
-//! Time is that of tokio, which should be paused. Its timers have a resolution of one millisecond: what
-//! arrives within one millisecond is delivered at its end, in the right order.
+//! The network uses the clock of tokio, which should be paused. Its timers have a resolution of one millisecond: data
+//! that arrives within a millisecond is delivered at its end, in order.
 
 mod address;
 mod attempt;

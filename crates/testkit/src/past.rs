@@ -68,7 +68,7 @@ impl PastEvents {
     }
 }
 
-/// For transactions under test.
+/// Serves the reads of transactions under test.
 impl Source for PastEvents {
     fn read_stream<'a>(
         &'a self,

@@ -3,7 +3,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use catga_core::{CipherError, Format, Person, PersonCipher, Personal, StreamKey, Wire, person_id};
 
-/// Returns `value` as a handler under test encrypts it for the person `id`, to give or expect such events.
+/// Encrypts `value` for the person `id` as a handler under test does, for given or expected events.
 ///
 /// ```
 /// use catga::Personal;
@@ -25,7 +25,7 @@ pub(crate) fn test_person(id: &Arc<str>) -> Person {
     Person::new(id.clone(), Bytes::from_static(b"test"), Arc::new(NoCipher))
 }
 
-/// Leaves the text as it is, so that a failed test shows it.
+/// Does not encrypt, so that a failed test shows the plain text.
 #[derive(Debug)]
 pub(crate) struct NoCipher;
 

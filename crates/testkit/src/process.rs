@@ -15,7 +15,7 @@ pub(crate) struct Process {
 #[derive(Default)]
 struct State {
     is_paused: bool,
-    /// Counts the processes of the machine: the adopted tasks of earlier ones have ended.
+    /// Incremented when a process ends, which ends its adopted tasks.
     generation: u64,
     tasks: u64,
     /// Tasks that were woken while the process was paused.
@@ -40,7 +40,7 @@ enum Action {
 }
 
 impl Process {
-    /// Pauses `task` with the process. The host that spawns it also ends it.
+    /// Makes `task` pause with the process. The host that spawns it also ends it.
     pub(crate) fn wrap(self: &Arc<Self>, task: BoxFuture<'static, ()>) -> BoxFuture<'static, ()> {
         let number = self.lock().next_task();
         Box::pin(ProcessTask {
@@ -51,7 +51,7 @@ impl Process {
         })
     }
 
-    /// Pauses and ends `task` with the process, whatever spawns it.
+    /// Makes `task` pause and end with the process, even if other code spawns it.
     pub(crate) fn adopt(self: &Arc<Self>, task: BoxFuture<'static, ()>) -> BoxFuture<'static, ()> {
         let mut state = self.lock();
         let (number, generation) = (state.next_task(), state.generation);

@@ -24,7 +24,7 @@ use crate::{Given, block_on};
 
 /// A saga under test, from [`Given::when_saga`].
 ///
-/// Each run has its own node and service, and virtual time. It ends a day after the last saga, so that late
+/// Each run has its own node and service, and virtual time. It ends a day after the last saga ends, so that late
 /// compensations and the sends of that day have run.
 ///
 /// ```
@@ -131,7 +131,7 @@ impl<S: Service, C: Command> SagaTest<S, C> {
         self
     }
 
-    /// Cancels the saga in each run, this long after it has begun. A saga without an end needs it.
+    /// Cancels the saga in each run, this long after it has begun. Required for a saga that never ends.
     pub fn cancel_after(mut self, time: Duration) -> Self {
         self.scenario.add(time, ScenarioAction::Cancel);
         self
@@ -143,8 +143,8 @@ impl<S: Service, C: Command> SagaTest<S, C> {
         self
     }
 
-    /// Adds a run in which `step` does not run, and has the result `rejection`. A command without a name of its own is
-    /// called by that of its type, such as `stock.reserve`.
+    /// Adds a run in which `step` returns `rejection` without running. An unnamed command step has the name of its
+    /// command, such as `stock.reserve`.
     ///
     /// # Panics
     /// If the rejection is transient, or cannot be encoded in the format of the saga's command.

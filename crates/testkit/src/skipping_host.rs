@@ -1,4 +1,4 @@
-//! The real machine with clocks that a test can put forward.
+//! The real machine with clocks that a test can advance.
 
 use std::io;
 use std::net::SocketAddr;
@@ -11,8 +11,8 @@ use tokio::sync::watch;
 /// With [real costs](SkippingHost::with_real_costs), shorter sleeps take their real time.
 const SKIPPED_SLEEP_MIN: Duration = Duration::from_secs(2);
 
-/// The real machine with clocks that a test can put forward. It is for tests with real sockets, in which the paused
-/// time of tokio would jump while a socket is busy. Clones share their clocks.
+/// The real machine with clocks that a test can advance. It is for tests with real sockets, in which the paused time
+/// of tokio would jump while a socket is busy. Clones share their clocks.
 ///
 /// ```
 /// use std::time::Duration;
@@ -45,14 +45,14 @@ impl SkippingHost {
         Self { real, skipped, has_real_costs: false }
     }
 
-    /// Makes commands cost what they do on the real host, for benchmarks. A node gets the same threads with the same
-    /// priorities, and sleeps below two seconds are not skipped.
+    /// Keeps the performance of the real host, for benchmarks. A node gets the same threads with the same priorities,
+    /// and sleeps below two seconds are not skipped.
     #[must_use]
     pub fn with_real_costs(self) -> Self {
         Self { has_real_costs: true, ..self }
     }
 
-    /// Lets `time` pass at once. A command in flight may miss its deadline.
+    /// Advances the clocks by `time`. A command in flight may miss its deadline.
     pub fn skip(&self, time: Duration) {
         self.skipped.send_modify(|skipped| *skipped += time);
     }

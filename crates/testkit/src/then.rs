@@ -19,7 +19,7 @@ use crate::given::Given;
 /// expected and the actual value.
 #[derive(Debug)]
 pub struct Then<R, E> {
-    /// What ran, for messages.
+    /// The name of the command or function under test, for panic messages.
     pub(crate) name: String,
     pub(crate) given: Given,
     pub(crate) answer: Answer<R, E>,
@@ -43,9 +43,9 @@ impl<R, E> Then<R, E> {
         &self.staged.conditions
     }
 
-    /// The events so far, with those that were recorded here, for the next command.
+    /// Returns a `Given` for the next command, with the given and the newly recorded events.
     ///
-    /// Create the views of the service again, because they do not change.
+    /// Create the views of the service again, because existing views are not updated.
     pub fn and(self) -> Given {
         let Self { mut given, staged, readers, .. } = self;
         given.append(staged.events, readers);

@@ -8,8 +8,8 @@ use tokio::time::Instant;
 
 /// The events of a run, in order and with their virtual time. Two runs with one seed have the same trace.
 ///
-/// By default it keeps only a hash, which is cheap. Clones share the trace; [`named`](Self::named) ones add
-/// a name to each line, so that several machines can share it.
+/// By default it keeps only a hash, which is cheap. Clones share the trace; [`named`](Self::named) clones add a name
+/// to each line, so that several machines can share it.
 ///
 /// ```
 /// use catga_testkit::Trace;
@@ -40,7 +40,7 @@ impl Trace {
     /// An empty trace.
     pub fn new() -> Self {
         let state = TraceState {
-            // That of std is fast even without optimisation, and its keys are constant.
+            // The hasher of std is fast even without optimisation, and its keys are constant.
             hasher: DefaultHasher::new(),
             notes: 0,
             clock: Clock::default(),
@@ -60,8 +60,8 @@ impl Trace {
         self.lock().lines.get_or_insert_default();
     }
 
-    /// Adds a line. Its time is that of the current tokio runtime, in milliseconds since the first line;
-    /// outside a runtime it does not advance.
+    /// Adds a line with the time of the current tokio runtime, in milliseconds since the first line. Outside a runtime
+    /// the time does not advance.
     pub fn note(&self, what: impl fmt::Display) {
         let mut state = self.lock();
         let state = &mut *state;

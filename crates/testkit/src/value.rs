@@ -156,7 +156,7 @@ impl<'de> Visitor<'de> for AnyVisitor {
     }
 }
 
-/// Encoded again, a decoded payload has the same meaning in its format.
+/// Re-encodes a decoded payload, preserving its meaning in its format.
 impl Serialize for Value {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         match self {

@@ -25,10 +25,9 @@ use crate::tasks::{SpawnedTask, Tasks};
 /// them, unless the machine is part of a simulated [network](Self::in_network).
 ///
 /// [`crash`](Self::crash) ends the process of the machine, and [`power_cut`](Self::power_cut) also loses
-/// unsynced changes on the [disk](Self::disk). A later process finds what is left, on this machine or on
-/// [another with its disk](Self::with_disk). [`pause`](Self::pause) suspends the process. The process
-/// consists of the tasks that were [spawned](Host::spawn) or [adopted](Host::adopt) here, without the
-/// future of the test itself.
+/// unsynced changes on the [disk](Self::disk). A later process finds the surviving data, on this machine or on
+/// [another with its disk](Self::with_disk). [`pause`](Self::pause) suspends the process. The process consists of the
+/// tasks that were [spawned](Host::spawn) or [adopted](Host::adopt) here, without the future of the test itself.
 ///
 /// [`run`](crate::run()) creates a machine. In a `#[tokio::test(start_paused = true)]`, use
 /// [`new`](Self::new).
@@ -49,12 +48,11 @@ pub struct VirtualHost {
     process: Arc<Process>,
     disk: SimDisk,
     network: Option<NetworkInterface>,
-    /// How many calls are ending the process. Tasks that use the host while they are dropped must not power
-    /// it on.
+    /// The number of running `stop` calls. Tasks that use the host while they are dropped must not power it on.
     ending: AtomicU64,
 }
 
-/// Derives the seed of the disk from that of the machine. Odd, so that different seeds stay different.
+/// Multiplies the machine's seed to derive the disk's seed. Odd, so that different seeds stay different.
 const DISK_SEED: u64 = 0x9e37_79b9_7f4a_7c15;
 
 impl VirtualHost {
@@ -76,7 +74,7 @@ impl VirtualHost {
         Self::build(seed, disk, None)
     }
 
-    /// A machine with a disk, which is called `name` in `network`. [`connect`](Host::connect) accepts
+    /// A machine called `name` in `network`, with the given disk. [`connect`](Host::connect) accepts
     /// addresses such as `node1:5001`, and [`listen`](Host::listen) uses only the port of its address.
     /// Events are traced in the network's trace, under the name of the machine.
     ///
@@ -210,8 +208,7 @@ impl VirtualHost {
 
     async fn stop(&self, lost: Lost) {
         let _ending = StopGuard::begin(&self.ending);
-        // First, because a dead process has no further effect, whatever its tasks do while they are
-        // dropped.
+        // Disconnects first, so that the tasks cannot send anything while they are dropped.
         self.network.iter().for_each(|network| match lost {
             Lost::None => network.end_process(),
             _ => network.power_off(),
@@ -230,8 +227,8 @@ impl VirtualHost {
         millis(self.now())
     }
 
-    /// Names the release that runs on this machine, by a number above zero. A saga pauses if the same release asks for
-    /// other steps than it has recorded. By default each start counts as another release.
+    /// Sets the build id of the release on this machine, a number above zero. A saga pauses if a replay by the same
+    /// release requests steps that differ from the recorded steps. By default each start counts as a new release.
     pub fn set_build_id(&self, id: u64) {
         self.build_id.store(id, Ordering::Relaxed);
     }
@@ -264,7 +261,7 @@ impl Host for VirtualHost {
     }
 
     fn wall_ms(&self) -> u64 {
-        // Wraps if the wall clock is set to a time before that of the start.
+        // The base has wrapped if the wall clock was set to less than the uptime.
         self.wall_base_ms.load(Ordering::Relaxed).wrapping_add(self.now_ms())
     }
 

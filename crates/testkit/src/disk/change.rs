@@ -15,14 +15,13 @@ pub(super) type FileId = u64;
 pub(super) enum DiskChange {
     Content(FileId, ContentChange),
     Name(NameChange),
-    /// A sync of a file: all changes up to `upto` are durable, or will never be if it failed.
+    /// A sync of a file. On success, all changes up to `upto` are durable; on failure, they never will be.
     Synced {
         file: FileId,
         upto: u64,
         succeeded: bool,
     },
-    /// A sync of a directory: all changes of its names up to `upto` are durable, or will never be if it
-    /// failed.
+    /// A sync of a directory. On success, its name changes up to `upto` are durable; on failure, they never will be.
     DirSynced {
         dir: Arc<Path>,
         upto: u64,
@@ -101,14 +100,14 @@ impl NameChange {
     }
 }
 
-/// What a name refers to.
+/// The target of a name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum DirEntry {
     File(FileId),
     Dir,
 }
 
-/// The line of a trace. It has the length and the hash of written data.
+/// Formats a trace line. Written data is shown as its length and hash.
 impl fmt::Display for DiskChange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

@@ -31,7 +31,7 @@ impl Content {
         self.used * BLOCK
     }
 
-    /// Fills `buffer`. False if the file ends before.
+    /// Fills `buffer`. Returns false if the file is too short.
     pub(super) fn read(&self, buffer: &mut [u8], at: u64) -> bool {
         if at.checked_add(buffer.len() as u64).is_none_or(|end| end > self.len) {
             return false;
@@ -117,7 +117,7 @@ impl Content {
         self.len = len;
     }
 
-    /// Flips the bits of `mask`, if the file is that long.
+    /// Flips the bits of `mask` in the byte at `at`, if it exists.
     pub(super) fn flip(&mut self, at: u64, mask: u8) {
         let mut byte = [0];
         if self.read(&mut byte, at) {
@@ -125,7 +125,7 @@ impl Content {
         }
     }
 
-    /// Hashes the bytes, however they are stored.
+    /// Hashes the bytes, independently of which blocks are allocated.
     pub(super) fn hash(&self, hasher: &mut impl Hasher) {
         hasher.write_u64(self.len);
         for (number, block) in &*self.blocks {

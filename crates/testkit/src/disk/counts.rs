@@ -1,4 +1,4 @@
-/// What happened to a disk. A test of one of these events should check that its count is not zero.
+/// Counts the events of a disk. A test of one of these events should check that its count is not zero.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Counts {
@@ -24,13 +24,13 @@ pub struct Counts {
     pub lost_lengths: u64,
     /// Changes of names that were lost.
     pub lost_names: u64,
-    /// Calls that failed for want of space.
+    /// Calls that failed because the disk was full.
     pub full: u64,
     /// Calls that failed because of a [`Fault`](super::Fault).
     pub faults: u64,
-    /// Reads among them.
+    /// Reads that failed because of a fault.
     pub failed_reads: u64,
-    /// Writes among them.
+    /// Writes that failed because of a fault.
     pub failed_writes: u64,
     /// Bits that were flipped.
     pub flips: u64,

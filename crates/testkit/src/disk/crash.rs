@@ -8,7 +8,7 @@ use super::state::{DiskState, Image};
 /// A disk writes a sector atomically: a torn write consists of whole sectors.
 const SECTOR: u64 = 512;
 
-/// What a crash loses of the changes that are not durable.
+/// Which unsynced changes a crash loses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Lost {
     /// All of them.
@@ -27,11 +27,11 @@ enum Fate {
     Lost,
 }
 
-/// How a crash selects the changes of one file, or those of names.
+/// Selects which content changes of one file, or which name changes, survive a crash.
 ///
-/// Two patterns are equally frequent: only the newest changes are lost, or any.
+/// Both patterns are equally likely.
 enum LossPattern {
-    /// The changes before this one are kept, those after it are lost.
+    /// Earlier changes are kept, the change at this index is torn, and later changes are lost.
     Cut(usize),
     /// Each change is kept with this probability, in eighths.
     Each(u8),

@@ -12,8 +12,8 @@ use super::state::DiskState;
 /// The possible states of a disk after a power loss at any moment of a [`Recording`]: before the first
 /// change, and after each.
 ///
-/// For each moment there is one state that has lost everything that was not durable, one that has kept it,
-/// and the requested number of random ones. If everything was durable, there is only one state.
+/// Each moment has one state that lost all unsynced changes, one that kept them, and the requested number of random
+/// states. If everything was durable, there is only one state.
 ///
 /// The images share their contents with the recording, so that thousands of them need little memory, even
 /// for large files.
@@ -61,10 +61,10 @@ pub struct CrashStates {
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct CrashState {
-    /// How many of the recorded changes preceded the power loss. A promise must be kept if the disk had
-    /// [recorded](SimDisk::recorded) at most as many when it was made.
+    /// How many of the recorded changes preceded the power loss. An acknowledged write must survive if
+    /// [recorded](SimDisk::recorded) was at most this number at its acknowledgement.
     pub after: usize,
-    /// What was lost of the changes that were not durable.
+    /// Which unsynced changes were lost.
     pub lost: Lost,
     /// The disk after the power loss. Its syncs take no time.
     pub disk: SimDisk,

@@ -7,7 +7,6 @@ use std::sync::Arc;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Call {
-    /// Opening or making a file.
     /// Opening or creating a file.
     Open,
     /// Reading from a file.
@@ -75,8 +74,8 @@ impl Fault {
         Self { trigger: Trigger::Every, ..self }
     }
 
-    /// Only calls on matching files or directories count and fail. The path is absolute, and the one under
-    /// which the file was opened.
+    /// Limits the fault to calls on matching files or directories. `matches` gets the absolute path under which the
+    /// file was opened.
     #[must_use]
     pub fn on(self, matches: impl Fn(&Path) -> bool + Send + Sync + 'static) -> Self {
         Self { matches: Arc::new(matches), ..self }
@@ -118,11 +117,11 @@ impl Faults {
         self.0.clear();
     }
 
-    /// The error with which this call must fail, if it must.
+    /// Returns the error to inject into this call, if any.
     pub(super) fn check(&mut self, call: Call, path: &Path) -> Option<io::Error> {
         let mut error = None;
         self.0.retain_mut(|fault| {
-            // Every fault counts the call, also those after the one that fails it.
+            // Every matching fault counts the call, even if an earlier fault already fails it.
             if fault.call != call || !(fault.matches)(path) {
                 return true;
             }

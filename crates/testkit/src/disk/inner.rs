@@ -21,7 +21,7 @@ use crate::Trace;
 pub(super) struct DiskInner {
     pub(super) state: DiskState,
     pub(super) random: Rng,
-    /// Counts the processes that have used the disk: the handles of earlier ones are invalid.
+    /// Incremented when a process ends, which invalidates its handles.
     pub(super) generation: u64,
     /// The number of open handles of each file.
     pub(super) open: BTreeMap<FileId, usize>,
@@ -141,8 +141,7 @@ impl DiskInner {
         Ok(file)
     }
 
-    /// Writes as much as there is space for. If the write must fail, it writes a random part from the
-    /// beginning.
+    /// Writes as much as fits. With an injected fault, it writes a random prefix.
     pub(super) fn write(
         &mut self,
         file: FileId,

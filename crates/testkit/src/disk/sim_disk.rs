@@ -18,9 +18,9 @@ use crate::Trace;
 /// The disk of a simulated machine. It outlives the processes of the machine, loses unsynced changes in a
 /// [crash](Self::crash), and can be full, slow or broken.
 ///
-/// It keeps the contract of [`Files`](catga_host::Files) and no more: the seed decides what the contract
-/// leaves open. Clones are the same disk. Relative paths begin at `/`, the only directory of a new disk; by
-/// convention, data is in `/data`.
+/// It guarantees only the contract of [`Files`](catga_host::Files); the seed decides all unspecified behaviour. Clones
+/// are the same disk. Relative paths begin at `/`, the only directory of a new disk; by convention, data is in
+/// `/data`.
 ///
 /// Syncs take time on the clock of tokio, which should be paused. Its timers have a resolution of one
 /// millisecond.
@@ -107,12 +107,12 @@ impl SimDisk {
         self.lock().sync_time = range;
     }
 
-    /// Adds a fault. Each fault counts calls by itself.
+    /// Adds a fault. Each fault counts calls separately.
     pub fn fail(&self, fault: Fault) {
         self.lock().faults.add(fault);
     }
 
-    /// Removes all faults. What a failed sync covered is still not durable.
+    /// Removes all faults. Changes covered by a failed sync still do not become durable.
     pub fn heal(&self) {
         self.lock().faults.clear();
     }
@@ -175,12 +175,12 @@ impl SimDisk {
         self.lock().state.digest()
     }
 
-    /// True if a power loss would change nothing: everything was synced, or given up by a failed sync.
+    /// True if no change is pending: each was synced, or covered by a failed sync.
     pub fn is_durable(&self) -> bool {
         self.lock().state.is_durable()
     }
 
-    /// What has happened to the disk.
+    /// The event counts of the disk.
     pub fn counts(&self) -> Counts {
         self.lock().counts
     }
@@ -201,13 +201,13 @@ impl SimDisk {
         inner.recording = Some(Recording::of(inner.state.clone()));
     }
 
-    /// The number of recorded changes. A promise must be kept from the number on that it has when it is
-    /// made. Zero without a recording.
+    /// The number of recorded changes; zero without a recording. A write that is acknowledged now must survive in all
+    /// crash states from this number on.
     pub fn recorded(&self) -> usize {
         self.lock().recording.as_ref().map_or(0, Recording::len)
     }
 
-    /// The recording so far, which continues; None unless [`record`](Self::record) was called.
+    /// A copy of the recording so far; None unless [`record`](Self::record) was called. Recording continues.
     pub fn recording(&self) -> Option<Recording> {
         self.lock().recording.clone()
     }

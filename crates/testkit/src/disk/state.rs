@@ -45,7 +45,7 @@ impl Image {
 }
 
 impl DiskState {
-    /// A state without any other changes.
+    /// A state without pending changes.
     pub(super) fn durable(seq: u64, next_file: FileId, durable: Image) -> Self {
         let live = durable.clone();
         Self { seq, next_file, live, durable, contents: BTreeMap::new(), names: Vec::new() }

@@ -1,5 +1,4 @@
-//! Syncs take time. A sync whose time has passed has taken effect, even if its process ended before it was
-//! notified.
+//! Syncs take time. A sync takes effect when it is due, even if its process ends before it gets the result.
 
 use std::io;
 use std::path::Path;

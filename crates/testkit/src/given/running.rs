@@ -15,9 +15,9 @@ use crate::then::Then;
 impl Given {
     /// Lets `service` handle `message`, a command or a query.
     ///
-    /// It does what a node does: it validates the message, runs the handler once in a transaction, and
-    /// records the result if it counts. The message and the answer are encoded and decoded, as between two
-    /// nodes. Timers that the handler awaits are virtual, and end at once.
+    /// Like a node, it validates the message, runs the handler once in a transaction, and records the effect if its
+    /// conditions hold. The message and the answer are encoded and decoded, as between two nodes. Timers that the
+    /// handler awaits are virtual, and end at once.
     ///
     /// # Panics
     /// If the handler panics, if encoding fails, or in an asynchronous test.
@@ -97,7 +97,7 @@ impl Given {
     /// ```
     ///
     /// # Panics
-    /// If it panics, or in an asynchronous test.
+    /// If the function panics, or in an asynchronous test.
     #[must_use = "nothing is checked yet: go on with `.then_…`"]
     #[track_caller]
     pub fn when_calling<R, E: DomainError>(
@@ -142,7 +142,7 @@ impl Given {
         Then { name: name.to_owned(), given, answer, staged, readers }
     }
 
-    /// What a node records of the result of a handler.
+    /// Returns the answer and the effect that a node would record for the result of a handler.
     fn settle<R, E: DomainError>(
         &self,
         name: &str,

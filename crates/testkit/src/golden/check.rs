@@ -11,7 +11,7 @@ use super::{Golden, Sample};
 use crate::clock::START;
 use crate::value::Value;
 
-/// Returns what is wrong, and what was written.
+/// Returns a message for each problem and each written file.
 pub(super) fn check(golden: &Golden) -> Vec<String> {
     if golden.types.is_empty() {
         return vec!["nothing is checked: add a `sample` of each event".to_owned()];
@@ -37,7 +37,7 @@ pub(super) fn check(golden: &Golden) -> Vec<String> {
     // An unusable file may be the one that seems to be missing.
     if !has_unusable {
         for (event, samples) in by_event(&golden.samples) {
-            // What is wrong may change the event, and then its files.
+            // Fixing a problem may change the event, and so the files that it needs.
             if !wrong.contains(&event.0) {
                 found.extend(add_missing(golden, event, &samples, &files));
             }
@@ -46,7 +46,7 @@ pub(super) fn check(golden: &Golden) -> Vec<String> {
     found
 }
 
-/// Checks that today's types read all of the file.
+/// Checks that the current types read every sample and field of the file.
 fn check_file(stored: &StoredEvents, types: &[EventType]) -> Vec<String> {
     let (name, version, path) = (&*stored.file.event, stored.file.version, stored.path.display());
     let what = format!("`{name}` version {version}");
@@ -101,7 +101,7 @@ fn check_file(stored: &StoredEvents, types: &[EventType]) -> Vec<String> {
     found.into_iter().collect()
 }
 
-/// How to make `ty` read an event again.
+/// Returns advice on how to make `ty` read an event again.
 fn fix(ty: &EventType, name: &str, version: u32) -> String {
     if (ty.has_past)(name, version) {
         return "A past schema must stay as the events were written: correct it, or its `From`"
@@ -118,7 +118,7 @@ fn fix(ty: &EventType, name: &str, version: u32) -> String {
     }
 }
 
-/// How to make `ty` read a field again; FIELD stands for its name.
+/// Returns advice on how to make `ty` read a field again; FIELD stands for its name.
 fn fix_lost(ty: &EventType, name: &str, version: u32) -> String {
     if (ty.has_past)(name, version) {
         return "add it to the past schema".to_owned();
@@ -130,7 +130,7 @@ fn fix_lost(ty: &EventType, name: &str, version: u32) -> String {
     }
 }
 
-/// The event as a journal would return it. Its place is of no importance.
+/// The event as a journal would return it, with an arbitrary stream and position.
 fn recorded(name: &str, version: u32, payload: &[u8]) -> RecordedEvent {
     let stream = StreamName::from_stored("sample/1");
     RecordedEvent {
@@ -174,7 +174,7 @@ fn by_event(samples: &[Sample]) -> BTreeMap<(String, u32), Vec<&Sample>> {
     events
 }
 
-/// Adds the samples to their file that it lacks. Returns what was written, or that it should have been.
+/// Adds missing samples to their file. Returns a message if the file was written, or needs to be.
 fn add_missing(
     golden: &Golden,
     (name, version): (String, u32),

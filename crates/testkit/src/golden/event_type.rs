@@ -6,7 +6,7 @@ use catga_core::{Format, RecordedEvent, StreamEvent, encoded, panic_message};
 
 use crate::value::{DecodePayload, Value};
 
-/// A type of events, without its generic parameter.
+/// A type-erased event type.
 #[derive(Clone, Copy)]
 pub(super) struct EventType {
     pub(super) id: TypeId,
@@ -47,7 +47,7 @@ impl EventType {
         }
     }
 
-    /// Decodes the event, upcasts it, and returns the digest of its encoded form today.
+    /// Decodes the event, upcasts it, and returns the digest of its current encoding.
     ///
     /// # Errors
     /// The reason why it cannot be read.

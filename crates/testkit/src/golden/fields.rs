@@ -1,8 +1,7 @@
 //! The fields of a payload, and whether a type reads them.
 //!
-//! Serde skips a field that it does not know, and never says so. So each field is replaced by values of two kinds.
-//! If the types read the same event all the same, none of them reads the field. That holds for past schemas, aliases
-//! and flattened fields as well.
+//! Serde skips unknown fields silently. So each field is replaced by two values of different types. If the decoded
+//! event stays the same, no type reads the field. This also works for past schemas, aliases and flattened fields.
 
 use std::collections::BTreeSet;
 
@@ -11,13 +10,13 @@ use catga_core::RecordedEvent;
 use super::event_type::EventType;
 use crate::value::Value;
 
-/// The names of a field from the outside in; none stands for each element of a list.
+/// The path of a field, outermost name first; `None` stands for each element of a list.
 pub(super) type FieldPath = Vec<Option<String>>;
 
-/// The maximum number of fields of a sample, since each is tried.
+/// The maximum number of fields of a sample, since each is probed.
 pub(super) const FIELDS_MAX: usize = 1000;
 
-/// The paths of all fields. A field comes before those within it.
+/// The paths of all fields. A field precedes its nested fields.
 pub(super) fn fields(value: &Value) -> BTreeSet<FieldPath> {
     let mut fields = BTreeSet::new();
     collect(value, &mut Vec::new(), &mut fields);
@@ -58,7 +57,7 @@ pub(super) fn describe(path: &FieldPath) -> String {
     })
 }
 
-/// The fields of `event` that none of `types` reads, without those within them.
+/// The fields of `event` that none of `types` reads, without their nested fields.
 pub(super) fn unread(event: &RecordedEvent, types: &[EventType]) -> Vec<FieldPath> {
     let probes: Vec<_> = types.iter().filter_map(|ty| Probe::new(event, *ty)).collect();
     // Without a probe it is unknown what a type reads.
@@ -75,12 +74,12 @@ pub(super) fn unread(event: &RecordedEvent, types: &[EventType]) -> Vec<FieldPat
     unread
 }
 
-/// Tries out which fields of an event a type reads.
+/// Detects which fields of an event a type reads.
 struct Probe<'a> {
     event: &'a RecordedEvent,
     ty: EventType,
     value: Value,
-    /// What the type reads of the unchanged event.
+    /// The digest of the unchanged event as the type reads it.
     expected: u64,
     encode: fn(&Value) -> Option<Vec<u8>>,
 }
@@ -94,7 +93,7 @@ impl<'a> Probe<'a> {
     }
 
     fn reads(&self, path: &FieldPath) -> bool {
-        // No type but one that takes anything accepts both.
+        // A typed field cannot accept both a string and a list.
         let others = [Value::Text("\u{1}".to_owned()), Value::List(vec![Value::Nothing])];
         !others.iter().all(|other| self.is_same(&replaced(&self.value, path, other)))
     }

@@ -15,7 +15,7 @@ pub(super) struct StoredEvents {
     pub(super) payloads: Vec<Vec<u8>>,
 }
 
-/// Reads all files in `dir`, by name; for each that is unusable, why.
+/// Reads all JSON files in `dir`, sorted by name. An unusable file yields an error.
 pub(super) fn read_all(dir: &Path) -> Vec<Result<StoredEvents, String>> {
     let names = match fs::read_dir(dir) {
         Ok(entries) => entries.map(|entry| Ok(entry?.path())).collect::<io::Result<Vec<_>>>(),
@@ -27,7 +27,7 @@ pub(super) fn read_all(dir: &Path) -> Vec<Result<StoredEvents, String>> {
         Ok(paths) => paths,
         Err(error) => return vec![Err(format!("cannot list the directory: {error}"))],
     };
-    // Editors leave copies with other endings, and a README may explain the files.
+    // Skips editor backups and READMEs.
     paths.retain(|path| path.extension().is_some_and(|end| end.eq_ignore_ascii_case("json")));
     paths.sort();
     paths.into_iter().map(read).collect()
@@ -74,7 +74,7 @@ impl StoredEvents {
     }
 }
 
-/// The value for people: ids and bytes are hexadecimal, as in a dump of a journal.
+/// Converts the value to readable JSON: ids and bytes are hexadecimal, as in a journal dump.
 fn to_json(value: &Value) -> Json {
     match value {
         Value::Nothing => Json::Null,

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use super::event_type::EventType;
 use super::fields::{FieldPath, fields};
 
-/// A payload, as far as it is compared with others.
+/// The digest and the fields of a payload, for comparison.
 #[derive(Debug)]
 struct Form {
     digest: u64,
@@ -22,8 +22,8 @@ impl Form {
 
 /// The indexes of the samples whose form is not among the `stored` payloads.
 ///
-/// The values of a sample may change in each run, such as a new id. So a stored payload stands for a sample with the
-/// same fields, but for one only: several samples of one event may show the variants of an enum.
+/// The values of a sample may change in each run, such as a new id. So a stored payload matches a sample with the same
+/// fields. It matches only one sample, because several samples may cover the variants of an enum.
 pub(super) fn missing(samples: &[(&[u8], EventType)], stored: &[Vec<u8>]) -> Vec<usize> {
     let Some((_, ty)) = samples.first() else { return Vec::new() };
     let mut stored: Vec<_> = stored.iter().map(|payload| Form::of(payload, *ty)).collect();
@@ -36,7 +36,7 @@ pub(super) fn missing(samples: &[(&[u8], EventType)], stored: &[Vec<u8>]) -> Vec
     rest.retain(|(_, form)| {
         let similar = stored.iter().enumerate();
         let similar = similar.filter(|(_, stored)| stored.fields.is_superset(&form.fields));
-        // The smallest one leaves the others to samples with more fields.
+        // Takes the smallest match, to leave larger payloads for samples with more fields.
         let closest = similar.min_by_key(|(_, stored)| stored.fields.len()).map(|(index, _)| index);
         closest.map(|index| stored.swap_remove(index)).is_none()
     });

@@ -35,7 +35,7 @@ impl NetworkState {
         self.close(Socket { connection, side });
     }
 
-    /// Closes the port, if the listener `id` still has it.
+    /// Closes the port, if the listener `id` still owns it.
     pub(super) fn stop_listening(&mut self, machine: MachineId, port: u16, id: u64) {
         let listeners = &mut self.machines[machine].listeners;
         if listeners.get(&port).is_none_or(|listening| listening.id != id) {
@@ -60,7 +60,7 @@ impl NetworkState {
         }
     }
 
-    /// The ends on `machine`, in order.
+    /// The connection ends on `machine`, in order.
     pub(super) fn sockets_of(&self, machine: MachineId) -> Vec<Socket> {
         let all = self.connections.iter().flat_map(|(connection, it)| {
             let sides = [Side::Caller, Side::Listener];

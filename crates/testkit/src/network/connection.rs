@@ -5,10 +5,10 @@ use tokio::time::Instant;
 
 use super::machine::MachineId;
 
-/// The most bytes in one direction that are written and not acknowledged.
+/// The maximum number of unacknowledged bytes in one direction.
 pub(super) const WINDOW_BYTES: usize = 256 * 1024;
 
-/// The most bytes of one segment.
+/// The maximum size of a segment.
 pub(super) const CHUNK_BYTES: usize = 64 * 1024;
 
 /// One end of a connection.
@@ -53,7 +53,7 @@ pub(super) struct End {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum EndState {
-    /// The listener does not know yet that the caller has the connection.
+    /// The caller is connected, but the connection is not in the listener's backlog yet.
     Accepting,
     Open,
     /// The other end has sent a reset. `after_eof`: it had shut down writing before.
@@ -66,14 +66,14 @@ pub(super) enum EndState {
     PoweredOff,
 }
 
-/// What one end sends.
+/// The sending state of one end.
 #[derive(Default)]
 pub(super) struct Pipe {
     /// In flight, in order.
     pub(super) segments: VecDeque<Segment>,
     /// The first segment was blocked, and the others wait for its retransmission.
     pub(super) is_held: bool,
-    /// An event for the delivery exists.
+    /// A delivery event is scheduled.
     pub(super) is_scheduled: bool,
     pub(super) sent_fin: bool,
     pub(super) sent_reset: bool,
@@ -100,7 +100,7 @@ pub(super) struct Segment {
 }
 
 pub(super) enum Payload {
-    /// The caller has the connection: this listener can accept it.
+    /// Completes the handshake: this listener can accept the connection.
     Established {
         listener: u64,
     },
@@ -110,7 +110,7 @@ pub(super) enum Payload {
 }
 
 impl Connection {
-    /// The connection when the caller has got its response.
+    /// Creates the connection as it is when the caller receives the response.
     pub(super) fn new(caller: (MachineId, u16), listener: (MachineId, u16)) -> Self {
         let end = |(machine, port), state| End {
             machine,

@@ -1,4 +1,4 @@
-/// What happened in a network. A test of one of these events should check that its count is not zero.
+/// Counts the events of a network. A test of one of these events should check that its count is not zero.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Counts {
@@ -14,13 +14,13 @@ pub struct Counts {
     pub resets: u64,
     /// Bytes that were delivered to an open connection.
     pub bytes: u64,
-    /// Chunks in which they were delivered.
+    /// Chunks in which those bytes were delivered.
     pub chunks: u64,
     /// Writes that were split in two.
     pub splits: u64,
     /// Segments and connection attempts that were held back by a cut or a power loss.
     pub held_back: u64,
-    /// Writes that waited for a full buffer.
+    /// Writes that waited because the buffer was full.
     pub waits: u64,
     /// Name lookups.
     pub lookups: u64,

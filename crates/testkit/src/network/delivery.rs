@@ -108,7 +108,7 @@ impl NetworkState {
             Some(listening) => {
                 end.state = EndState::Open;
                 listening.backlog.push_back(connection);
-                // All of them are woken, and the first that is polled accepts.
+                // Wakes all `accept` calls; the first to be polled gets the connection.
                 self.wakes.extend(std::mem::take(&mut listening.waiting).into_values());
             }
         }
@@ -149,7 +149,7 @@ impl NetworkState {
         self.send_ack(connection, side);
     }
 
-    /// Retransmits what was held in the directions that `is_meant` selects and that are open now.
+    /// Retransmits held data in the open directions that `is_meant` selects.
     pub(super) fn release(&mut self, is_meant: impl Fn(MachineId, MachineId) -> bool) {
         let connections: Vec<_> = self.connections.keys().copied().collect();
         for connection in connections {

@@ -86,7 +86,7 @@ impl NetworkInterface {
         }
     }
 
-    /// Ends the process. The kernel stays.
+    /// Ends the process. The machine keeps running.
     pub(crate) fn end_process(&self) {
         self.if_own(|net| net.end_process(self.machine));
     }

@@ -23,7 +23,7 @@ pub(super) struct Machine {
     /// The address before the machine was moved.
     pub(super) former_ip: Option<Ipv4Addr>,
     pub(super) is_up: bool,
-    /// The host that controls the machine. A replaced host does not any more.
+    /// The id of the host that controls the machine. It changes when the host is replaced.
     pub(super) owner: u64,
     /// Counts the processes of the machine.
     pub(super) generation: u64,

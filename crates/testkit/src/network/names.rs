@@ -57,7 +57,7 @@ impl NetworkState {
         })
     }
 
-    /// Gives a machine without power another address, if possible one that another machine had before.
+    /// Gives a machine without power another address, preferably the former address of a moved machine.
     pub(super) fn move_machine(&mut self, machine: MachineId) {
         assert!(!self.machines[machine].is_up, "only a machine without power can move");
         let ip = match self.left_ips.pop_front() {

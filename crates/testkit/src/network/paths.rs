@@ -40,7 +40,7 @@ impl Paths {
         self.between.entry((from, to)).or_default().latency = Some(range);
     }
 
-    /// Returns true if the direction was not in this state.
+    /// Returns true if the state of the direction changed.
     pub(super) fn set_cut(&mut self, from: MachineId, to: MachineId, cut: bool) -> bool {
         let path = self.between.entry((from, to)).or_default();
         from != to && std::mem::replace(&mut path.cut, cut) != cut

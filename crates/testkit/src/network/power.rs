@@ -5,7 +5,7 @@ use super::machine::{MACHINES_MAX, Machine, MachineId};
 use super::state::NetworkState;
 
 impl NetworkState {
-    /// Adds a machine, or replaces the one with the same name. Returns the id of its new owner.
+    /// Adds a machine, or replaces the one with the same name. Returns its id and the id of its new owner.
     pub(super) fn attach(&mut self, name: &str) -> (MachineId, u64) {
         assert!(
             !name.is_empty() && !name.contains([':', '/', '[', ']']),
@@ -29,7 +29,7 @@ impl NetworkState {
         (machine, owner)
     }
 
-    /// Ends the process. Its kernel closes what was open.
+    /// Ends the process and closes its listeners and connections.
     pub(super) fn end_process(&mut self, machine: MachineId) {
         self.machines[machine].generation += 1;
         self.close_all(machine);

@@ -13,7 +13,7 @@ use super::state::{NetworkEvent, NetworkState};
 const ACK_BYTES: usize = WINDOW_BYTES / 4;
 
 impl NetworkState {
-    /// The state of an end that a process should have open.
+    /// The state of an end; an error if its process no longer has it open.
     fn state(&self, socket: Socket) -> io::Result<EndState> {
         match self.connections.get(&socket.connection).map(|it| it.end(socket.side).state) {
             Some(state @ (EndState::Open | EndState::Reset { .. })) => Ok(state),
@@ -42,7 +42,7 @@ impl NetworkState {
             self.send_ack(connection, side.other());
             return Poll::Ready(Ok(()));
         }
-        // Data before a reset counts, and so does a shutdown before it.
+        // Data and an EOF that arrived before a reset are still returned.
         if end.eof {
             return Poll::Ready(Ok(()));
         }
@@ -144,7 +144,7 @@ impl NetworkState {
         }
     }
 
-    /// Acknowledges what was read from the writer `side`, if it is enough.
+    /// Acknowledges the bytes read from the writer `side`, once they reach `ACK_BYTES`.
     pub(super) fn send_ack(&mut self, connection: u64, side: Side) {
         let Some(it) = self.connections.get_mut(&connection) else { return };
         let (writer, reader) = it.direction(side);

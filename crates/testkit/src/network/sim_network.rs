@@ -61,7 +61,7 @@ impl SimNetwork {
         Self { net: Arc::new(Mutex::new(NetworkState::new(seed, trace.named("net")))) }
     }
 
-    /// Sets the latency of all paths without their own.
+    /// Sets the default latency of all paths.
     pub fn set_latency(&self, range: RangeInclusive<Duration>) {
         self.with(|net| net.paths.latency = range);
     }
@@ -170,7 +170,7 @@ impl SimNetwork {
         self.with(|net| net.connections.values().map(|it| it.open_ends(machine)).sum())
     }
 
-    /// What has happened in the network.
+    /// The event counts of the network.
     pub fn counts(&self) -> Counts {
         self.with(|net| net.counts)
     }
@@ -234,7 +234,7 @@ impl NetworkState {
                 self.note(format_args!("heal {from} {to}"));
             }
         }
-        // Together, because a connection attempt needs both directions.
+        // Releases all directions together, because a connection attempt needs both.
         self.release(|from, to| directions.contains(&(from, to)));
     }
 

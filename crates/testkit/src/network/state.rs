@@ -24,7 +24,7 @@ pub(super) struct NetworkState {
     pub(super) name_service: NameService,
     /// The former addresses of machines that have moved.
     pub(super) left_ips: VecDeque<Ipv4Addr>,
-    /// How many new addresses machines that moved have got.
+    /// The number of new addresses assigned to moved machines.
     pub(super) moves: u16,
     pub(super) attempts: BTreeMap<u64, Attempt>,
     pub(super) connections: BTreeMap<u64, Connection>,
@@ -32,7 +32,7 @@ pub(super) struct NetworkState {
     events: BTreeMap<(Instant, u64), NetworkEvent>,
     /// The last id that was assigned.
     last_id: u64,
-    /// Wakes the event loop, and when it will wake by itself.
+    /// The waker of the event loop; `armed` is the deadline of its timer.
     event_loop: Option<Waker>,
     armed: Option<Instant>,
     /// Woken after the lock is released, because the woken tasks may lock it.
@@ -108,8 +108,7 @@ impl NetworkState {
         self.schedule(Instant::now() + delay, event);
     }
 
-    /// Processes all events that are due, and returns when the next one is. `event_loop` is woken for an
-    /// earlier one.
+    /// Processes all due events, and returns the time of the next. Scheduling an earlier event wakes `event_loop`.
     pub(super) fn run_due(&mut self, event_loop: &Waker) -> Option<Instant> {
         let now = Instant::now();
         // New events are not earlier, so they need not wake the event loop.

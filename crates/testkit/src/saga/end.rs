@@ -6,7 +6,7 @@ use catga_core::{Aggregate, Answer, Command, Projection, RecordedEvent, Staged, 
 use crate::encoded_event::{reader, unrecorded};
 use crate::{Given, IntoEvents, Then};
 
-/// What one run of a [`SagaTest`](crate::SagaTest) has left, after all compensations.
+/// The result of one run of a [`SagaTest`](crate::SagaTest), after all compensations.
 pub struct SagaEnd<S, C: Command> {
     /// Its `given` has the events of the run too.
     then: Then<C::Reply, C::Error>,
@@ -36,8 +36,8 @@ impl<S, C: Command> SagaEnd<S, C> {
         self.then.answer()
     }
 
-    /// Checks the events since the begin of the saga, as [`Then::then_events`] does. Those of
-    /// [`publish_after`](crate::SagaTest::publish_after) are among them.
+    /// Checks the events since the saga began, as [`Then::then_events`] does. They include the events of
+    /// [`publish_after`](crate::SagaTest::publish_after).
     ///
     /// # Panics
     /// If they differ; the message lists the differences.

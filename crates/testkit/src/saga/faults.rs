@@ -1,4 +1,4 @@
-//! The faults of runs. Each run may show steps that no earlier one had, which then get faults too.
+//! Enumerates the faults to inject. If a run reaches new steps, further runs inject faults into those.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::fmt;
@@ -6,10 +6,10 @@ use std::fmt;
 use bytes::Bytes;
 use catga_runtime::Moment;
 
-/// The most faults of a run. A saga that answers each failure with another step would have no last run otherwise.
+/// The maximum number of faults in a run. It bounds the search if a saga handles each failure with a new step.
 const FAULTS_MAX: usize = 3;
 
-/// A step or its compensation, which is the same in all runs.
+/// Identifies a step or its compensation across runs.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Step {
     pub(super) label: String,
@@ -32,12 +32,12 @@ pub(super) enum StepFault {
     Cancelled,
 }
 
-/// An effect of a saga after that of its begin.
+/// An effect of a saga, other than the effect that begins it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Effect {
     /// From 1.
     pub(super) number: usize,
-    /// What was attempted last before it.
+    /// The last step attempted before this effect.
     pub(super) step: Option<Step>,
 }
 
@@ -58,7 +58,7 @@ pub(super) struct ObservedRun {
 
 pub(super) struct FaultSearch {
     pub(super) has_every_fault: bool,
-    /// With the label of the step.
+    /// The rejections to inject, each with the label of its step.
     rejections: Vec<(String, StepFault)>,
     runs: VecDeque<Vec<InjectedFault>>,
     known: BTreeSet<Step>,
@@ -78,12 +78,12 @@ impl FaultSearch {
         self.rejections.push((label.to_owned(), StepFault::Rejected(code, rejection)));
     }
 
-    /// The faults of the next run. Runs with fewer come first.
+    /// The faults of the next run. Runs with fewer faults come first.
     pub(super) fn next_run(&mut self) -> Option<Vec<InjectedFault>> {
         self.runs.pop_front()
     }
 
-    /// Adds the runs for what the run with `faults` was the first to show.
+    /// Adds runs for the steps and effects that first appeared in the run with `faults`.
     pub(super) fn extend(&mut self, faults: &[InjectedFault], observed: ObservedRun) {
         if faults.len() == FAULTS_MAX {
             return;
@@ -114,7 +114,7 @@ impl FaultSearch {
     }
 
     fn faults_of(&self, step: &Step) -> Vec<StepFault> {
-        // A compensation that is rejected or given up is stuck, whatever the program does.
+        // A compensation that is rejected or given up is always stuck, so these faults are not injected.
         let is_step = !step.is_compensation;
         let rejections =
             self.rejections.iter().filter(|(label, _)| is_step && *label == step.label);
@@ -132,7 +132,7 @@ impl FaultSearch {
         rejections.map(|(_, fault)| fault.clone()).chain(others).collect()
     }
 
-    /// Fails if no run had a rejection that the test has named.
+    /// Fails if no run reached the step of a requested rejection.
     pub(super) fn check_rejections(&self) -> Result<(), String> {
         let labels: BTreeSet<_> = self
             .known

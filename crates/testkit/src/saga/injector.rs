@@ -15,7 +15,7 @@ use super::scenario::RunningSaga;
 /// The error of each injected failure.
 pub(super) const INJECTED: &str = "a fault that the test has injected";
 
-/// The attempts that fail if a step fails briefly.
+/// The number of attempts that fail if a step fails briefly.
 const BRIEF_FAILURES: u32 = 2;
 
 pub(super) struct Injector {
@@ -30,7 +30,7 @@ struct State {
     /// The label and its occurrence, by saga, run and number of the step.
     occurrences: BTreeMap<(String, u64, u32), (String, usize)>,
     attempts: BTreeMap<Step, u32>,
-    /// The effects that were committed.
+    /// The number of committed effects.
     committed: usize,
     late: Vec<AttemptFuture>,
 }
@@ -108,7 +108,7 @@ impl SagaHook for Injector {
         let failure = || -> AttemptFuture {
             Box::pin(ready(Err(AttemptError::Transient(INJECTED.to_owned()))))
         };
-        // A step with a time limit must reach it before the saga is paused.
+        // A step with a time limit must time out before the saga is paused.
         let no_answer = || -> AttemptFuture {
             if attempt.has_time_limit { Box::pin(pending()) } else { failure() }
         };

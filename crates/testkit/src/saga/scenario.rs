@@ -1,4 +1,4 @@
-//! The course of one run, whatever the types of the service and the command are.
+//! Executes one run, independently of the types of the service and the command.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,16 +16,16 @@ use crate::{Given, VirtualHost};
 /// The idempotency key of the saga under test.
 const KEY: &str = "test";
 
-/// Virtual time passes only when all tasks wait, so everything that is due has run after this.
+/// A sleep that lets all due work run, since virtual time advances only when all tasks wait.
 const MOMENT: Duration = Duration::from_millis(1);
 
-/// Shorter than on other nodes, since each attempt takes real time.
+/// Shorter than the default, since each attempt takes real time.
 const RETRY_PERIOD: Duration = Duration::from_mins(10);
 
 /// Long enough for the compensations that are sent once more after a day, and for their retries.
 const AFTERMATH: Duration = Duration::from_hours(25);
 
-/// The sagas and events that are read at once.
+/// The page size for reading sagas and events.
 const PAGE: usize = 1000;
 
 #[derive(Debug)]
@@ -39,7 +39,7 @@ pub(super) struct Scenario {
     pub(super) given: Given,
     pub(super) time_limit: Duration,
     command: &'static str,
-    /// Ordered by their time since the begin of the saga.
+    /// Ordered by their time since the saga began.
     actions: Vec<(Duration, ScenarioAction)>,
 }
 
@@ -74,7 +74,7 @@ impl Scenario {
     /// Starts a node that has the given events.
     pub(super) async fn start(&self, builder: Builder) -> Result<RunningSaga, String> {
         let (host, mut limits, given) = (VirtualHost::new(1), Limits::default(), &self.given);
-        // So that a replay must ask for the recorded steps.
+        // With a fixed build id, a replay that diverges from the recorded steps pauses the saga.
         host.set_build_id(1);
         host.set_wall(given.past.events().first().map_or(given.now(), |first| first.meta.at));
         limits.retry_period = RETRY_PERIOD;
@@ -97,7 +97,7 @@ impl Scenario {
         })
     }
 
-    /// Lets the time pass until nothing is left to do, and returns the events of the run.
+    /// Advances time until all work is done, and returns the events of the run.
     pub(super) async fn finish(
         &self,
         saga: &RunningSaga,
@@ -165,8 +165,8 @@ impl RunningSaga {
         }
     }
 
-    /// Waits until all sagas have ended, and lets the late attempts arrive. Returns a saga that is still open at the
-    /// time `until` since the begin.
+    /// Waits until all sagas have ended, and runs the late attempts. Returns a saga that is still open `until` after
+    /// the start.
     async fn wait_for_end(
         &self,
         until: Duration,
@@ -183,7 +183,7 @@ impl RunningSaga {
                 if !reason.contains(INJECTED) {
                     return Err(format!("`{}` is {}: {reason}", saga.command, saga.state.as_str()));
                 }
-                // As an operator would.
+                // Cancels the saga, as an operator would.
                 self.handle_of(saga).cancel("a step was given up").await.map_err(node_failed)?;
                 pause = MOMENT;
             }

@@ -6,7 +6,7 @@ use super::Then;
 
 /// Checks of the answer.
 impl<R: fmt::Debug, E: DomainError> Then<R, E> {
-    /// Checks that it replied `expected`.
+    /// Checks that the handler replied `expected`.
     ///
     /// # Panics
     /// If it did not.
@@ -20,7 +20,7 @@ impl<R: fmt::Debug, E: DomainError> Then<R, E> {
         self
     }
 
-    /// Checks that it was rejected with `expected`.
+    /// Checks that the handler returned the rejection `expected`.
     ///
     /// # Panics
     /// If it did not.
@@ -34,7 +34,7 @@ impl<R: fmt::Debug, E: DomainError> Then<R, E> {
         self
     }
 
-    /// Checks that it was rejected with an error that has the code `expected`.
+    /// Checks that the handler returned a rejection with the code `expected`.
     ///
     /// # Panics
     /// If it did not.
@@ -62,10 +62,10 @@ impl<R: fmt::Debug, E: DomainError> Then<R, E> {
         self.then_rejected_as(expected)
     }
 
-    /// Checks that it failed with a fault that has the code `expected`.
+    /// Checks that the answer is a fault with the code `expected`.
     ///
     /// # Panics
-    /// If it did not.
+    /// If it is not.
     #[track_caller]
     pub fn then_fault(self, expected: FaultCode) -> Self {
         let fault = self.answer.as_ref().err().and_then(Failure::fault);
@@ -77,7 +77,7 @@ impl<R: fmt::Debug, E: DomainError> Then<R, E> {
     /// The reply, for other checks.
     ///
     /// # Panics
-    /// If it has no reply.
+    /// If the answer is a rejection or a fault.
     #[track_caller]
     pub fn into_reply(self) -> R {
         self.expect_answer("into_reply", self.answer.is_ok(), format_args!("a reply"));

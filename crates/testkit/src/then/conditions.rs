@@ -10,10 +10,10 @@ use crate::past::PastEvents;
 impl<R: fmt::Debug, E: DomainError> Then<R, E> {
     /// Checks the conditions of the effect, in any order.
     ///
-    /// [`then_conflicts_with`](Self::then_conflicts_with) checks what they are for.
+    /// [`then_conflicts_with`](Self::then_conflicts_with) checks the conflicts that they detect.
     ///
     /// # Panics
-    /// If there are others.
+    /// If the conditions differ.
     #[track_caller]
     pub fn then_conditions(self, expected: impl IntoIterator<Item = Condition>) -> Self {
         let mut unmet: Vec<_> = self.staged.conditions.clone();
@@ -64,7 +64,7 @@ impl<R: fmt::Debug, E: DomainError> Then<R, E> {
     /// ```
     ///
     /// # Panics
-    /// If the effect would count.
+    /// If there is no conflict.
     #[track_caller]
     pub fn then_conflicts_with(self, others: impl IntoEvents) -> Self {
         let after = self.after(others);
@@ -78,7 +78,7 @@ impl<R: fmt::Debug, E: DomainError> Then<R, E> {
         self
     }
 
-    /// Checks that the effect counts although another command records these events first.
+    /// Checks that the effect does not conflict with another command that records these events first.
     ///
     /// # Panics
     /// If it would conflict.
@@ -95,7 +95,7 @@ impl<R: fmt::Debug, E: DomainError> Then<R, E> {
         self
     }
 
-    /// The past with the events of another command.
+    /// The given events, followed by the events of another command.
     #[track_caller]
     fn after(&self, others: impl IntoEvents) -> PastEvents {
         self.given.clone().events(others).into_past()

@@ -7,8 +7,8 @@ use super::Then;
 
 /// Checks of the sends.
 impl<R: fmt::Debug, E: DomainError> Then<R, E> {
-    /// Checks that the handler has sent and unsent what `expected` does: the same commands, times and names, in the
-    /// same order.
+    /// Checks that the handler made the same sends and unsends as `expected`: the same commands, times and names, in
+    /// the same order.
     ///
     /// ```
     /// # use catga::prelude::*;
