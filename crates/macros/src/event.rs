@@ -139,7 +139,7 @@ pub(crate) fn expand(input: TokenStream) -> TokenStream {
     let stream = stream_of(&root, &item, &options, &mut errors);
     let tags = tags_of(&root, &item, &options, &mut errors);
     let is_ephemeral = options.ephemeral.is_some();
-    // Reported already for an ephemeral event.
+    // `past` on an ephemeral event was reported already.
     let schemas = if is_ephemeral { &[] } else { &*options.past };
     let past = past_of(&root, schemas);
     let check = check_past(&root, "check_shapes", ident, schemas);

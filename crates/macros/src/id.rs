@@ -62,7 +62,7 @@ pub(crate) fn expand(input: TokenStream) -> TokenStream {
                 #root::StreamKey::parts(&self.0, part);
             }
         }
-        // `for<'a>` leaves the bound to each use, so that an id may contain a type that is no value in SQL.
+        // `for<'a>` defers the bound to each use, so that an id may wrap a type without `ToSqlValue`.
         #[automatically_derived]
         impl #root::ToSqlValue for #ident
         where

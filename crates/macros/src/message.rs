@@ -18,7 +18,7 @@ pub(crate) struct MessageOptions {
 }
 
 impl MessageOptions {
-    /// Parses a common option. Returns false for another one.
+    /// Parses a common option. Returns false for any other option.
     pub(crate) fn read(&mut self, name: &Ident, input: ParseStream) -> syn::Result<bool> {
         match name.to_string().as_str() {
             "name" => self.name = Some(stored_name(name, input, "name = \"order.create\"")?),

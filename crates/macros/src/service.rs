@@ -20,7 +20,7 @@ use methods::methods;
 use settings::ServiceSettings;
 use subscriber::Subscriber;
 
-/// What the methods need of the impl block under `#[service]`.
+/// The parts of the `#[service]` impl block that code generation for its methods needs.
 struct Block {
     /// The root of all generated paths.
     root: TokenStream,

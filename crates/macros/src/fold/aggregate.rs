@@ -123,7 +123,7 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> TokenStream {
     }
 }
 
-/// `impl Folds` of one step.
+/// Generates `impl Folds` for one method.
 fn folds(
     root: &TokenStream,
     state: &Type,

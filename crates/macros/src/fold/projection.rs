@@ -97,8 +97,8 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> TokenStream {
     }
 }
 
-/// `Projection::save` and `restore`. Both use the span of the state's type, so that a missing serde trait is reported
-/// there, and once.
+/// Generates `Projection::save` and `restore`. Both use the span of the state's type, so that a missing serde trait is
+/// reported there, and only once.
 fn checkpoint(root: &TokenStream, state: &Type) -> TokenStream {
     quote! {
         fn save(

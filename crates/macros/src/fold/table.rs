@@ -13,7 +13,7 @@ use crate::syntax::options::{Options, value, version};
 
 const FOLD: FoldKind = FoldKind { attribute: "table", can_construct: false, returns_rows: true };
 
-/// The most characters of a name, which is a part of file names.
+/// The maximum length of a table name, which is used in file names.
 const NAME_MAX: usize = 48;
 
 pub(crate) fn expand(options: TokenStream, item: TokenStream) -> TokenStream {
@@ -98,7 +98,7 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> TokenStream {
     }
 }
 
-/// Parses `= "sales"`. The name is a part of file names, of which some file systems ignore the case.
+/// Parses `= "sales"`. The name must be lowercase: it is used in file names, and some file systems ignore case.
 fn table_name(option: &Ident, input: ParseStream) -> syn::Result<LitStr> {
     let text: LitStr = value(option, input, "name = \"sales\"")?;
     let value = text.value();
@@ -113,10 +113,10 @@ fn table_name(option: &Ident, input: ParseStream) -> syn::Result<LitStr> {
     Ok(text)
 }
 
-/// The text of a schema: that of the file if it ends in `.sql`, else the statements themselves.
+/// Generates the schema text: the file's content if `schema` ends in `.sql`, otherwise `schema` itself.
 fn schema_text(schema: &LitStr) -> TokenStream {
     match schema.value().trim_end().to_ascii_lowercase().ends_with(".sql") {
-        // With the span of the option, so that the path begins beside the file that contains it.
+        // The span makes the path relative to the source file with the attribute.
         true => quote_spanned!(schema.span()=> ::core::include_str!(#schema)),
         false => quote!(#schema),
     }

@@ -120,8 +120,8 @@ impl Handler {
         let Self { method, message, tx, answer, cfgs } = self;
         let Block { root, service, generics, .. } = block;
         let (impl_generics, _, where_clause) = generics.split_for_impl();
-        // The spans make the compiler point at the argument that decides the scope, and at the
-        // method's signature when its future is not `Send` or is not the message's answer.
+        // The spans make the compiler point at the argument that decides the scope, and at the method's signature if
+        // its future is not `Send` or has the wrong output type.
         let (scope, argument, pass) = match tx {
             Some(saga) if is_saga(saga) => (
                 relocated(quote!(#root::Journalled), saga),

@@ -15,10 +15,10 @@ use crate::syntax::spans::{located, relocated};
 /// A subscriber method.
 pub(super) struct Subscriber {
     pub(super) method: Ident,
-    /// None if it is missing, which was reported.
+    /// None if the name is missing; that error was reported already.
     pub(super) name: Option<LitStr>,
     event: Type,
-    /// The arguments after it, in order.
+    /// The arguments after the event, in order.
     others: Vec<ExtraArgument>,
     /// The return type.
     output: Type,
@@ -32,7 +32,7 @@ pub(super) struct Subscriber {
     cfgs: Vec<Attribute>,
 }
 
-/// Another argument than the event, with its type.
+/// An argument after the event, with its type.
 enum ExtraArgument {
     Delivery(Type),
     Tx(Type),
@@ -52,7 +52,7 @@ enum StartFrom {
     Start,
 }
 
-/// What happens to the events behind a dead letter.
+/// What happens to the later events of a stream after a dead letter.
 #[derive(Clone, Copy)]
 enum OnFailure {
     Park,
@@ -221,7 +221,7 @@ impl Subscriber {
             Some(_) => quote!(tx: &'a mut #root::Tx),
             None => quote!((): ()),
         };
-        // The spans make the compiler point at the argument that is not what it must be.
+        // The spans make the compiler point at an argument of the wrong type.
         let pass = self.others.iter().map(|other| match other {
             ExtraArgument::Delivery(ty) => relocated(quote!(, delivery), ty),
             ExtraArgument::Tx(ty) => relocated(quote!(, tx), ty),
@@ -231,8 +231,7 @@ impl Subscriber {
                 Output = ::core::result::Result<(), #root::SubscriberError>,
             > + ::core::marker::Send + 'a
         };
-        // The spans make the compiler point at the method when its future is not `Send`, and at
-        // what it returns when that is no result of a subscriber.
+        // The spans make the compiler point at the method if its future is not `Send`, and at an invalid return type.
         let future = relocated(future, method);
         let outcome = relocated(quote!(outcome.map_err(#root::SubscriberError::new)), &self.output);
         quote! {
@@ -251,7 +250,7 @@ impl Subscriber {
     }
 }
 
-/// Sorts the arguments after the event; none if one of them was reported.
+/// Classifies the arguments after the event. Returns `None` if any is invalid.
 fn others(
     arguments: &[&Type],
     each: Option<Each>,

@@ -10,12 +10,12 @@ use syn::{Attribute, LitInt, LitStr, Meta, Path, Token, parenthesized, token};
 use crate::syntax::errors::Errors;
 use crate::syntax::names::{did_you_mean, listed};
 
-/// The options that an attribute supports, and those that were parsed.
+/// The supported and the parsed options of an attribute.
 pub(crate) struct Options {
     /// The name of the attribute, for errors.
     attribute: &'static str,
     known: &'static [&'static str],
-    /// Those of `known` that may be repeated.
+    /// The options in `known` that may be repeated.
     repeatable: &'static [&'static str],
     seen: Vec<String>,
     root: Option<Path>,
