@@ -2,17 +2,17 @@ use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
 use std::hint::black_box;
 
-/// The system allocator, which also counts the allocations of each thread. A test program that calls
-/// [`allocated`] has it as its `#[global_allocator]`.
+/// The system allocator, which also counts the allocations of each thread. A test program that calls [`allocated`]
+/// must use it as its `#[global_allocator]`.
 #[derive(Clone, Copy, Debug)]
 pub struct CountingAllocator;
 
 /// The allocations of a thread.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Allocated {
-    /// The size of the largest one, in bytes. It reveals a length that was trusted without a check.
+    /// The size of the largest allocation, in bytes. It reveals a length that was trusted without a check.
     pub largest: usize,
-    /// The size of all together, freed ones included.
+    /// The total size of all allocations, including freed ones.
     pub total: usize,
 }
 
@@ -23,7 +23,7 @@ thread_local! {
 /// Runs `run`, and returns its result and the allocations of this thread.
 ///
 /// # Panics
-/// If the program has another allocator than [`CountingAllocator`].
+/// If the global allocator is not [`CountingAllocator`].
 pub fn allocated<T>(run: impl FnOnce() -> T) -> (T, Allocated) {
     ALLOCATED.set(Allocated::default());
     drop(black_box(Box::new([0_u8; 2])));

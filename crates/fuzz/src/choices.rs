@@ -48,7 +48,7 @@ impl<'a> Choices<'a> {
     pub fn below(&mut self, end: usize) -> usize {
         let wide = u32::from_be_bytes([0, self.byte(), self.byte(), self.byte()]) as usize;
         let narrow = wide >> 16;
-        // The first byte decides on a small range, because a short input may have no other.
+        // A small range uses only the first byte, because a short input may end after it.
         if end <= 1 {
             0
         } else if end <= 256 {

@@ -5,7 +5,7 @@ macro_rules! target {
     ($iterations:expr, $bytes:expr, $try:expr) => {{
         let mut trials = $crate::Trials::begin($try);
         let target = $crate::bolero::check!();
-        // Only random inputs have the lower limit.
+        // `$bytes` limits only random inputs; corpus files may be larger.
         let target = target.with_iterations($iterations).with_max_len($crate::FILE_MAX);
         let target = target.with_generator($crate::Inputs { bytes_max: $bytes });
         target.for_each(move |input: &Vec<u8>| trials.run(input))

@@ -4,8 +4,8 @@ use std::panic::{AssertUnwindSafe, RefUnwindSafe, UnwindSafe, catch_unwind, resu
 use std::path::PathBuf;
 use std::{env, fmt};
 
-/// The folder for the results of a run, set by `cargo xtask fuzz`: `tried` has the number of inputs, `now`
-/// the current input, which remains if the process crashes or hangs, and `found` the shortest input that
+/// The variable in which `cargo xtask fuzz` passes the folder for results. The file `tried` has the number of inputs.
+/// `now` has the current input, and remains if the process crashes or hangs. `found` has the shortest input that
 /// panicked.
 const RECORD: &str = "CATGA_FUZZ_RECORD";
 
@@ -34,7 +34,7 @@ struct Record {
 }
 
 impl<F: FnMut(&[u8])> Trials<F> {
-    /// Runs `test` from now on.
+    /// Creates a runner for `test`.
     pub fn begin(test: F) -> Self {
         let record = env::var_os(RECORD).map(|dir| Record::in_dir(dir.into()));
         Self { test, record }
