@@ -38,7 +38,7 @@ pub enum ServerError {
         node: String,
         /// The expected state, such as `become ready`.
         expected: &'static str,
-        /// How long it was waited for.
+        /// The time waited.
         waited: Duration,
         /// The log file.
         log: PathBuf,

@@ -1,4 +1,4 @@
-//! The `main` of a program: reads its options and settings, and runs what they ask for.
+//! The `main` of a program: reads its options and settings, and runs the selected task.
 
 #[cfg(test)]
 mod deployments;
@@ -32,8 +32,8 @@ use crate::finish;
 
 type Outcome = Result<ExitCode, Box<dyn Error>>;
 
-/// Starts a program as its arguments and variables say: one node, all nodes of a cluster on this machine, `doctor`,
-/// or a command for operators. `--help` lists the options and the variables.
+/// Starts a program according to its arguments and variables: one node, all nodes of a cluster on this machine,
+/// `doctor`, or an operator command. `--help` lists the options and the variables.
 ///
 /// ```no_run
 /// use catga::Routes;
@@ -52,9 +52,9 @@ pub struct Launcher {
     application: Application,
 }
 
-/// What a program has told the launcher about itself.
+/// The program's configuration of the launcher.
 struct Application {
-    /// Its name and all of its arguments.
+    /// The program's name and all of its arguments.
     command: clap::Command,
     cluster_id: &'static str,
     services: Arc<dyn Fn(Builder) -> Builder + Send + Sync>,
@@ -62,7 +62,7 @@ struct Application {
     routes_of_callers: Option<Box<dyn Fn() -> Routes>>,
     cluster: Box<dyn Fn(Cluster) -> Cluster>,
     readers: Option<EventReaders>,
-    /// The paths of the settings that are errors, each with the reason.
+    /// The paths of the rejected settings, each with the reason.
     refused: Vec<(&'static str, String)>,
     title: &'static str,
     welcome: Box<dyn Fn(&LocalCluster) -> String>,
@@ -79,8 +79,8 @@ impl Launcher {
     /// description in `--help`. They cannot be required, since the commands for operators do not take them. A
     /// process that runs all nodes passes its arguments to each.
     ///
-    /// The names `nodes`, `port`, `join`, `memory`, `tls`, `with-parent` and `short-log` are reserved, and so are
-    /// those of the commands. A program that uses one exits with an error.
+    /// The names `nodes`, `port`, `join`, `memory`, `tls`, `with-parent` and `short-log` are reserved, and so are the
+    /// names of the commands. A program that uses one exits with an error.
     ///
     /// ```no_run
     /// /// The shop.
@@ -149,7 +149,7 @@ impl Launcher {
         self
     }
 
-    /// Sets the routes that replace [the others](Self::routes) if the settings have tokens or API keys.
+    /// Sets the routes that replace [the default routes](Self::routes) if the settings have tokens or API keys.
     pub fn routes_of_callers(mut self, routes: impl Fn() -> Routes + 'static) -> Self {
         self.application.routes_of_callers = Some(Box::new(routes));
         self
@@ -161,21 +161,21 @@ impl Launcher {
         self
     }
 
-    /// Names the types with which the program reads its events, as [`Program::reading`] does.
+    /// Sets the types with which the program reads its events, as [`Program::reading`] does.
     pub fn reading(mut self, readers: EventReaders) -> Self {
         self.application.readers = Some(readers);
         self
     }
 
-    /// Makes the setting at `path`, such as `http.tokens.tenant_claim`, an error that says `why`. `cluster.id` and
-    /// `journal.in` always are.
+    /// Rejects the setting at `path`, such as `http.tokens.tenant_claim`, with the reason `why`. `cluster.id` and
+    /// `journal.in` are always rejected.
     pub fn refusing(mut self, path: &'static str, why: &str) -> Self {
         self.application.refused.push((path, why.to_owned()));
         self
     }
 
-    /// Adds to what is printed once all nodes on this machine are ready: a `title` in place of the program's name,
-    /// and a `text` below the list of the nodes, such as requests to try.
+    /// Customizes the message printed once all nodes on this machine are ready: `title` replaces the program's name,
+    /// and `text` follows the list of nodes, for example with requests to try.
     pub fn welcome(
         mut self,
         title: &'static str,
@@ -186,7 +186,7 @@ impl Launcher {
         self
     }
 
-    /// Runs what the arguments ask for, on a runtime of its own. Writes an error to standard error.
+    /// Runs the task that the arguments select, on a new runtime. Writes any error to standard error.
     ///
     /// # Panics
     /// If it is called in a runtime of tokio.
@@ -203,8 +203,8 @@ impl Launcher {
     }
 
     /// Checks the options, and runs `task` in place of the nodes, such as a test that starts processes of its own.
-    /// The task gets the number of `--nodes` and `DATA_DIR`. No file of settings is read, since its data directory
-    /// may have real data. `doctor` and the commands for operators run as with [`run`](Self::run), without the task.
+    /// The task gets the number of `--nodes` and `DATA_DIR`. No settings file is read, since its data directory may
+    /// have real data. `doctor` and the operator commands run as with [`run`](Self::run), without the task.
     ///
     /// ```no_run
     /// catga_fleet::Launcher::parse("shop", "shop").run_instead(async |nodes, dir| {
@@ -240,7 +240,7 @@ impl Application {
         self.command.get_name()
     }
 
-    /// Returns the program as the commands for operators know it.
+    /// Describes the program for the operator commands.
     fn program(&self) -> Program {
         let services = Arc::clone(&self.services);
         let program = Program::new(self.name(), self.cluster_id)
@@ -250,7 +250,7 @@ impl Application {
     }
 }
 
-/// Runs `main` on the same runtime as `#[tokio::main]`, which panics if TOKIO_WORKER_THREADS is blank.
+/// Runs `main` on a runtime like that of `#[tokio::main]`. The macro would panic on a blank TOKIO_WORKER_THREADS.
 fn block_on(main: Pin<Box<dyn Future<Output = Outcome> + '_>>) -> ExitCode {
     let run = || -> Outcome {
         let expected = "it must be a number of threads, such as 4";

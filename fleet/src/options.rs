@@ -14,7 +14,7 @@ pub struct ServerOptions {
     pub dir: PathBuf,
     /// The log file. Defaults to the path of `dir` with the suffix `.log`.
     pub log: PathBuf,
-    /// Logs at the program's default level. Otherwise only warnings, unless RUST_LOG is set.
+    /// Logs at the program's default level. If false, logs only warnings, unless RUST_LOG is set.
     pub verbose: bool,
     /// Keeps a short log, so that a node that was down needs a snapshot.
     pub short_log: bool,
@@ -22,7 +22,7 @@ pub struct ServerOptions {
     pub join: bool,
     /// The directory of the certificates, for TLS between the nodes.
     pub tls: Option<PathBuf>,
-    /// The address to listen on, which must be one of this machine.
+    /// The address to listen on, which must belong to this machine.
     pub host: IpAddr,
     /// A command line that precedes the program, for instance to run it in a network namespace. It must
     /// replace itself by the program (exec) instead of waiting for it.

@@ -18,7 +18,7 @@ use catga_cli::client::{Call, Client};
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(2);
 /// How long a process may take to become ready, or to shut down.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(120);
-/// How many ports are tried when another program takes them.
+/// How many ports are tried if other programs take them.
 pub(super) const PORT_ATTEMPTS: usize = 8;
 
 /// A process of the service. It is killed when this is dropped, and exits when its parent is killed.
@@ -121,7 +121,7 @@ impl Server {
         let mut command = Command::new(words.next().unwrap_or(program));
         command.args(words);
         command.env_remove("BIND").env_remove("CLUSTER_MEMBERS");
-        // These come first: after `--` in the arguments, they would be values.
+        // These options come first: after a `--` in the arguments, they would be parsed as values.
         command
             .arg("--with-parent")
             .args(options.short_log.then_some("--short-log"))
@@ -262,7 +262,7 @@ impl Server {
             return Ok(());
         }
         let (status, output) = self.wait_until_exited().await?;
-        // Before a process handles signals, SIGTERM ends it directly.
+        // SIGTERM terminates a process that has not installed its signal handlers yet.
         let by_signal = status.signal() == Some(Signal::TERM.as_raw());
         if status.success() || by_signal { Ok(()) } else { Err(self.exited(status, output)) }
     }

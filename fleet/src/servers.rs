@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use super::server::{POLL_INTERVAL, PORT_ATTEMPTS, TIMEOUT, free_port};
 use super::{Server, ServerError, ServerOptions, Status};
 
-/// How long the rest of the servers may take to become ready after one has exited.
+/// How long the remaining servers may take to become ready after one has exited.
 const REST_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// How long a process that is exiting may take to unlock its data directory.
@@ -88,7 +88,7 @@ impl Servers {
         &mut self.0
     }
 
-    /// Returns the server with an index.
+    /// Returns the server at `index`.
     ///
     /// # Panics
     /// If the index is out of bounds.
@@ -96,8 +96,7 @@ impl Servers {
         &mut self.0[index]
     }
 
-    /// Returns the data directories of these servers that a process has locked, and does not unlock within half a
-    /// second.
+    /// Returns the data directories of these servers that stay locked for half a second.
     ///
     /// # Cancel safety
     /// Nothing is lost.
@@ -147,12 +146,12 @@ impl Servers {
         }
     }
 
-    /// Waits like [`wait_until_ready`](Self::wait_until_ready), but goes on without processes that
-    /// exit, while they are a minority. Returns why they did.
+    /// Waits like [`wait_until_ready`](Self::wait_until_ready), but tolerates the exit of a minority of the processes.
+    /// Returns the error of each exit.
     ///
     /// # Errors
-    /// The first reason when the others are not ready soon after: a new cluster begins with all members.
-    /// Also when they are not ready in time.
+    /// The first exit, if the other servers are not ready soon after it: a new cluster needs all members to bootstrap.
+    /// Also when the servers are not ready in time.
     ///
     /// # Cancel safety
     /// Cancel-safe.
@@ -215,7 +214,7 @@ impl Servers {
         while since.elapsed() < TIMEOUT {
             let statuses = self.statuses().await;
             let leaders = statuses.iter().filter(|(_, status)| status.is_leader);
-            // A deposed leader may still report itself, with an older term.
+            // A deposed leader may still claim leadership, with an older term.
             if let Some((index, status)) = leaders.max_by_key(|(_, status)| status.term) {
                 return Ok((*index, status.term));
             }

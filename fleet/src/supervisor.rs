@@ -20,13 +20,13 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How long a killed node stays down, so that the user can see the other nodes serve.
 const RESTART_DELAY: Duration = Duration::from_secs(2);
 
-/// What to do about a port that is taken.
+/// The advice for a port that is in use.
 const FREE_PORTS: &str = "\nmove all nodes to free ports, for instance with --port 6001; a second cluster also \
                           needs a directory of its own, for instance DATA_DIR=data2";
 
-/// Runs `servers`, whose data and logs are in `dir`, until a signal comes or the majority is lost, and shuts them
-/// down. Restarts the nodes that are killed. Once the nodes are ready, prints what `welcome` returns for them and the
-/// index of their leader.
+/// Runs `servers`, whose data and logs are in `dir`, until a signal arrives or the majority is lost, and shuts them
+/// down. Restarts killed nodes. Once the nodes are ready, calls `welcome` with them and the index of their leader, and
+/// prints the result.
 ///
 /// ```no_run
 /// use catga_fleet::{ServerOptions, Servers, StatusAccess, supervise};
@@ -48,7 +48,7 @@ pub async fn supervise(
     welcome: impl FnOnce(&Servers, Option<usize>) -> String,
 ) -> Result<ExitCode, Box<dyn Error>> {
     let mut stop = StopSignals::listen()?;
-    // Otherwise the nodes of another cluster there would be taken for those of this one.
+    // Checks the ports first: another cluster's nodes on these ports would be mistaken for ours.
     for server in servers.all() {
         if let Err(error) = TcpListener::bind(server.address()) {
             let (name, port) = (&server.options().node, server.address().port());
@@ -56,8 +56,8 @@ pub async fn supervise(
         }
     }
     let count = servers.all().len();
-    // Otherwise the nodes would write their errors into the logs of the running ones. A majority can start without
-    // the others.
+    // Checks the locks first: new nodes would write their errors into the logs of running nodes. A locked minority is
+    // only a warning, because the majority can start.
     let in_use = servers.dirs_in_use().await;
     if let Some(first) = in_use.first() {
         let why = format!(
@@ -77,7 +77,7 @@ pub async fn supervise(
     };
     if failures.is_none() {
         print("\nDraining all nodes; a second signal kills them.\n");
-        // A killed node that would have been restarted is no failure.
+        // A killed node that awaits its restart does not count as a failure.
         for number in 0..count {
             let server = servers.server_mut(number);
             if server.check_running().is_err_and(|why| why.killed().is_some()) {

@@ -83,7 +83,7 @@ impl Members {
     /// Finds a member by its name, its port, or both.
     ///
     /// # Errors
-    /// When no member or several match, or the name and the port are those of different members.
+    /// When no member or several match, or the name and the port belong to different members.
     pub(super) fn find(&self, name: Option<&str>, port: Option<u16>) -> Result<Member, String> {
         let all = self.all();
         let named = name.map(|name| {
@@ -144,7 +144,7 @@ impl Members {
         }
     }
 
-    /// Returns a node that joins these members, and that they reach at `address`.
+    /// Returns a node that joins these members and is reachable at `address`.
     pub(super) fn joining_node(&self, name: String, port: u16, address: String) -> Member {
         Member { all: self.clone(), name, port, address, tls: None }
     }
@@ -189,8 +189,8 @@ impl Member {
         self.tls.is_some() || variables.is_set("CLUSTER_TLS_CA")
     }
 
-    /// Returns the service that signs certificates for new nodes. It needs the private key of the CA, in the
-    /// directory of the certificates or by an environment variable.
+    /// Returns the service that signs certificates for new nodes. It needs the private key of the CA, from the
+    /// certificate directory or an environment variable.
     pub(super) fn enrolment(
         &self,
         wiring: &mut Wiring,

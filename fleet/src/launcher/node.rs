@@ -68,7 +68,7 @@ pub(super) async fn serve(application: &Application, options: NodeOptions) -> Ou
         (application.services)(Catga::builder()).name(options.name).config(&settings.config);
     // A signal must stop the node also while it waits for its peers, which may take minutes.
     let builder = builder.signals(StopSignals::listen()?);
-    // Join tokens are for certificates, so nodes without TLS have no use for them.
+    // Join tokens are exchanged for certificates, so only nodes with TLS serve enrolment.
     let (builder, routes) = match &options.storage {
         Storage::Cluster(member, _) if member.has_tls(variables) => {
             let (member, id, variables) =

@@ -35,7 +35,7 @@ const CLUSTER_VARIABLES: [&str; 7] = [
 /// single node without a cluster. The API is documented at /swagger-ui.
 #[derive(Args)]
 #[command(after_help = VARIABLES, args_conflicts_with_subcommands = true)]
-// A group has the name of its struct, which the options of a program may have too.
+// clap names a group after its struct, which could collide with the program's own `Options`.
 #[group(skip)]
 pub(super) struct Options {
     #[command(subcommand)]
@@ -108,7 +108,7 @@ impl Options {
     /// Returns the arguments of the program `name`: these options, and those that `add_own` adds.
     ///
     /// # Errors
-    /// When an option or a command of the program has the name of one of the launcher.
+    /// When an option or a command of the program has a name that the launcher reserves.
     pub(super) fn command_with(
         name: &'static str,
         add_own: fn(clap::Command) -> clap::Command,
@@ -191,7 +191,8 @@ impl Options {
             let storage = Storage::Cluster(member, dir);
             return Ok(Task::RunNode(NodeOptions { name, storage, with_parent, settings }));
         }
-        // PORT is where the node listens. Behind another address, only its name identifies the member.
+        // PORT is the listening port. With CLUSTER_ADDRESS it may differ from the member's port, so only the name is
+        // matched.
         let has_own_address = variables.is_set("CLUSTER_ADDRESS");
         let port = port.filter(|_| !has_own_address);
         let (name, storage) = match (is_standalone, port) {
@@ -298,8 +299,8 @@ impl Options {
     }
 }
 
-/// Checks that `dir` can hold the data directories of all nodes. In that of one node they would form a
-/// new, empty cluster.
+/// Checks that `dir` can hold the data directories of all nodes. Inside the data directory of one node, they would
+/// form a new, empty cluster.
 fn check_parent_dir(dir: &Path) -> Result<(), String> {
     let is_of_node = |dir: &Path| dir.join("identity").is_file();
     let why = if is_of_node(dir) && !is_of_node(&dir.join("node1")) {

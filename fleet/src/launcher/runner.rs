@@ -35,11 +35,11 @@ pub(super) struct Runner {
     pub(super) dir: PathBuf,
     /// The directory of the certificates, for TLS between the nodes.
     pub(super) tls: Option<PathBuf>,
-    /// What each node reads again.
+    /// The settings; each node reads them again.
     pub(super) settings: Box<Settings>,
 }
 
-/// Runs the nodes until a signal comes or the majority is lost, and shuts them down.
+/// Runs the nodes until a signal arrives or the majority is lost, and shuts them down.
 pub(super) async fn run(application: &Application, runner: Runner) -> Outcome {
     let count = runner.members.all().len();
     let arguments = || forwarded(env::args_os().skip(1));
@@ -63,7 +63,7 @@ pub(super) fn forwarded(arguments: impl Iterator<Item = OsString>) -> Vec<OsStri
         .collect()
 }
 
-/// The status is never taken to be open: callers or a layer of the routes may refuse the request for it.
+/// Never returns `Open`: authentication or a layer of the routes may reject the status request.
 pub(super) fn status_access(settings: &Settings) -> StatusAccess {
     match settings.has_https() {
         true => StatusAccess::Closed,

@@ -20,11 +20,11 @@ pub(super) struct Settings {
 }
 
 impl Settings {
-    /// Reads all sources. If the node `has_parent`, that process has chosen its data directory. A single
-    /// node listens on `default_port`, unless a setting has another.
+    /// Reads all sources. With `has_parent`, the parent process has chosen the data directory. A single node listens
+    /// on `default_port`, unless a setting overrides it.
     ///
     /// # Errors
-    /// When settings are invalid: their variables or lines are named.
+    /// When settings are invalid. The error names their variables or lines.
     pub(super) fn read(
         application: &Application,
         has_parent: bool,
@@ -65,7 +65,7 @@ impl Settings {
         self.config.variables()
     }
 
-    /// True if requests need a caller, because of the settings or the routes.
+    /// True if the settings or the routes require authentication.
     pub(super) fn serves_callers(&self) -> bool {
         self.routes_have_callers || self.has_callers()
     }
@@ -101,8 +101,8 @@ impl Settings {
     }
 }
 
-/// The variables of the process that concern this service. Those of a journal on servers and `CLUSTER_ID` belong to
-/// other programs.
+/// Keeps the environment variables that apply to this service. `CLUSTER_ID` and the variables for a journal on servers
+/// belong to other programs.
 pub(super) fn own_variables(
     mut variables: Vec<(String, OsString)>,
     has_parent: bool,
@@ -125,7 +125,7 @@ pub(super) fn own_variables(
         && !process.is_set(KEYS)
     {
         let keys = i32::try_from(keys.get()).unwrap_or(i32::MAX);
-        // As the last one, it replaces a blank variable.
+        // It comes last, so it overrides a blank variable.
         variables.push((KEYS.to_owned(), keys.to_string().into()));
     }
     variables

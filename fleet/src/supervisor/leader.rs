@@ -10,18 +10,18 @@ use tokio::time::{sleep, timeout};
 
 use crate::{Server, ServerError, Servers};
 
-/// How the supervisor may read the status of the nodes, to name their leader.
+/// How the supervisor reads the status of the nodes, to find their leader.
 #[derive(Debug)]
 pub enum StatusAccess {
     /// Every client may read it.
     Open,
     /// With the `ADMIN_TOKEN` of these variables, or with the token that a node has created.
     Operator(Environment),
-    /// Not at all, as with a certificate that need not be for `localhost`.
+    /// The status is not read, for example because the HTTPS certificate may not cover `localhost`.
     Closed,
 }
 
-/// How long an operator asks the nodes for their leader.
+/// How long the nodes are polled for their leader with the admin token.
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(10);
 
 const REQUEST_TIMEOUT: Duration = Duration::from_millis(500);
@@ -48,7 +48,7 @@ pub(super) async fn find(
                 let leader = status(server, variables).await.filter(|status| status.is_leader);
                 leaders.extend(leader.map(|status| (status.term, index)));
             }
-            // A deposed leader may still report itself, with an older term.
+            // A deposed leader may still claim leadership, with an older term.
             if let Some((_, index)) = leaders.into_iter().max() {
                 return index;
             }
