@@ -160,7 +160,7 @@ mod tests {
         }
     }
 
-    /// The counts of findings if `a` and `bb` were acknowledged and the list has `listed`.
+    /// Returns the counts of findings if `a` and `bb` were acknowledged and the list has `listed`.
     fn counts(listed: &[&str]) -> [usize; 4] {
         let orders = ["a", "bb"].map(|key| AcknowledgedOrder {
             key: key.to_owned(),

@@ -34,7 +34,7 @@ pub(super) struct Counts {
     /// Kills while a node received a snapshot.
     pub(super) kills_during_catch_up: usize,
     pub(super) longest_restart: Duration,
-    /// The number of terms that began.
+    /// The number of terms that began during the test.
     pub(super) elections: u64,
     pub(super) outages: Outages,
     pub(super) findings: Findings,

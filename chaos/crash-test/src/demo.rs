@@ -23,7 +23,7 @@ pub struct Demo {
     pub dir: Option<PathBuf>,
     /// How often the leader is killed.
     pub kills: usize,
-    /// The least number of orders to place.
+    /// The minimum number of orders to place.
     pub orders: usize,
 }
 
@@ -54,7 +54,7 @@ pub async fn demo(demo: Demo) -> Result<ExitCode, Box<dyn Error>> {
         true => vec![ServerOptions::new(program, dir)],
         false => ServerOptions::cluster(program, &dir),
     };
-    // The clients have no credentials, and are faster than any rate limit.
+    // Ignores the settings file: the clients have no credentials, and would exceed any rate limit.
     let without_file = |options: ServerOptions| options.variable("CATGA_CONFIG", "/dev/null");
     let options: Vec<_> = options.into_iter().map(without_file).collect();
     let tested = tokio::select! {
@@ -98,7 +98,7 @@ async fn test(demo: &Demo, options: Vec<ServerOptions>) -> Result<Report, Box<dy
     Ok(report)
 }
 
-/// Creates a progress bar on standard error, which is hidden if that is no terminal.
+/// Creates a progress bar on standard error, hidden if that is not a terminal.
 fn progress_bar(orders: usize) -> ProgressBar {
     let bar = ProgressBar::with_draw_target(Some(orders as u64), ProgressDrawTarget::stderr());
     let style = ProgressStyle::with_template("{bar:30} {pos}/{len} {msg}");

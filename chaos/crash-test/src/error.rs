@@ -2,7 +2,7 @@ use std::time::Duration;
 
 use catga_fleet::ServerError;
 
-/// Why a crash test could not run. Anomalies are no errors: they are in its report.
+/// Why a crash test could not run. Anomalies are not errors: they are in its report.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {

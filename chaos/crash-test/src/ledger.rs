@@ -14,7 +14,7 @@ pub struct Ledger {
     pub clients: Vec<ClientRecord>,
 }
 
-/// The acknowledged orders of one client, which is the only one that orders for its customer.
+/// The acknowledged orders of one client. No other client orders for its customer.
 #[derive(Debug)]
 pub struct ClientRecord {
     /// The customer id.

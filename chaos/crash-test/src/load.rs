@@ -51,7 +51,7 @@ impl Load {
         self.phase.send_replace(Phase::Running);
     }
 
-    /// Waits until each client has finished its current request, and returns what was acknowledged.
+    /// Waits until each client has finished its current request, and returns the acknowledged orders.
     pub(super) async fn finish(mut self) -> Result<Ledger, JoinError> {
         self.phase.send_replace(Phase::Finished);
         let mut clients = Vec::new();

@@ -11,7 +11,7 @@ pub struct Order {
     pub status: OrderStatus,
     /// The product.
     pub product_id: String,
-    /// How many of it.
+    /// The quantity of the product.
     pub quantity: u32,
     /// The customer.
     pub customer_id: String,

@@ -10,7 +10,7 @@ use crate::order::{Order, OrderStatus};
 use crate::retry::{Response, send_until_answered};
 use catga_cli::client::{Answer, Client};
 
-/// What the clients of a crash test do now.
+/// The current phase of the clients of a crash test.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Phase {
     /// They send requests.
@@ -21,12 +21,12 @@ pub(super) enum Phase {
     Finished,
 }
 
-/// How many of a hundred requests cancel an order.
+/// The percentage of requests that cancel an order.
 const CANCELS: usize = 10;
-/// How many of a hundred requests replay an answered key.
+/// The percentage of requests that replay an answered key.
 const REPLAYS: usize = 4;
 
-/// An anomaly was reported; the client stops, since all that follows from it would be reported too.
+/// An anomaly was reported. The client stops, so that it does not report follow-up anomalies.
 struct Aborted;
 
 /// A client that places orders for its customer, cancels some, and replays some answered keys.
@@ -107,7 +107,7 @@ impl OrderClient {
         replay(&mut self.http, order, customer, counters).await.ok_or(Aborted)
     }
 
-    /// Returns the acknowledgement, or reports an anomaly if its HTTP or order status is another.
+    /// Returns the acknowledgement, or reports an anomaly if the HTTP status or the order status differs.
     fn expect(
         &self,
         key: &str,

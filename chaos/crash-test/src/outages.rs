@@ -10,12 +10,12 @@ pub(super) struct Outages {
 #[derive(Debug)]
 struct Outage {
     since: Instant,
-    /// When the process had exited. Requests sent before may have been answered before.
+    /// When the process exited. Requests sent earlier may have been answered before the kill.
     exited: Instant,
 }
 
 impl Outages {
-    /// Begins an outage with a kill at `since`, after which the process had exited at `exited`.
+    /// Begins an outage: the kill was at `since`, and the process exited at `exited`.
     pub(super) fn begin(&mut self, since: Instant, exited: Instant) {
         // A second kill before any acknowledgement continues the same outage.
         let since = self.current.as_ref().map_or(since, |outage| outage.since);

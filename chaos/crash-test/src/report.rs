@@ -30,7 +30,7 @@ pub struct Report {
     pub replayed_elsewhere: usize,
     /// Replayed keys that were first answered before a kill.
     pub replayed_after_kill: usize,
-    /// Elections, with those that no candidate won: each begins a term.
+    /// Elections, including those without a winner: each begins a term.
     pub elections: u64,
     /// The longest time from a kill to the next acknowledged order.
     pub longest_outage: Duration,

@@ -4,9 +4,9 @@ use std::time::{Duration, Instant};
 use crate::counters::Counters;
 use catga_cli::client::{Answer, Call, Client, RequestError};
 
-/// How long a request is repeated before the crash test fails: many times the duration of a restart.
+/// How long a request is retried before the crash test fails: many times the duration of a restart.
 const TIMEOUT: Duration = Duration::from_secs(90);
-/// The delay before the first repetition, and before each later one.
+/// The delay before the first retry, and before each later retry.
 const DELAYS: [Duration; 2] = [Duration::from_millis(2), Duration::from_millis(20)];
 
 /// The answer to a request that may have taken several attempts.
@@ -20,7 +20,7 @@ pub(super) struct Response {
     pub(super) retries: u32,
 }
 
-/// Repeats `call` until a node answers it. After [`TIMEOUT`] it reports an anomaly and returns None.
+/// Retries `call` until a node answers it. After [`TIMEOUT`] it reports an anomaly and returns None.
 pub(super) async fn send_until_answered(
     client: &mut Client,
     call: &Call,

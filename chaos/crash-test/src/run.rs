@@ -16,8 +16,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(1);
 const STALL_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long the service is idle before a burst, so that it has written everything.
 const IDLE_TIME: Duration = Duration::from_millis(250);
-/// How long to wait until a restarted node receives a snapshot. It needs none if the log has all that
-/// it lacks.
+/// How long to wait until a restarted node receives a snapshot. It gets none if it can catch up from the log.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The progress of a crash test.
