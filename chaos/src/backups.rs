@@ -14,7 +14,7 @@ use serde::Deserialize;
 
 use crate::cluster::{Cluster, OPERATOR_TOKEN};
 
-/// Requests backups until the time is over, and records and returns them.
+/// Requests backups until the deadline, and records and returns them.
 ///
 /// # Errors
 /// If a backup cannot be recorded.
@@ -81,8 +81,8 @@ fn describe(answer: &Result<Answer, RequestError>) -> String {
     }
 }
 
-/// Returns true if faults explain the error: the node has no quorum, has no space, is shutting
-/// down, or still makes an earlier backup whose request timed out.
+/// Returns true if faults explain the error: the node has no quorum, has no space, is shutting down, or is still
+/// writing an earlier backup whose request timed out.
 fn is_excused(answer: &Answer) -> bool {
     let is_in_use = || String::from_utf8_lossy(&answer.body).contains("are in use");
     answer.is_retryable() || (answer.status == StatusCode::CONFLICT && is_in_use())

@@ -20,7 +20,7 @@ pub(crate) struct Cluster {
     nodes: Vec<Mutex<Node>>,
     addresses: Vec<SocketAddr>,
     pub(crate) interconnect: Interconnect,
-    /// Why the nodes have no separate disks, if so.
+    /// Why the nodes have no separate disks; None if they have.
     pub(crate) no_disks_reason: Option<String>,
     failures: Lock<Vec<String>>,
 }
@@ -30,7 +30,7 @@ pub(crate) struct Node {
     pub(crate) server: Server,
     pub(crate) disk: Option<Disk>,
     pub(crate) is_full: bool,
-    /// It was replaced and has no vote yet.
+    /// The node was replaced and is not a voter yet.
     pub(crate) is_new: bool,
     /// Time of its last unexpected exit.
     ended: Option<Instant>,
@@ -142,8 +142,7 @@ impl Cluster {
         held
     }
 
-    /// Returns the node that reports to lead, with its term; of several, the one with the latest
-    /// term.
+    /// Returns the node that claims leadership in the highest term, and that term.
     pub(crate) async fn leader(&self) -> Option<(usize, u64)> {
         let mut leader = None::<(usize, u64)>;
         for (number, address) in self.addresses.iter().enumerate() {
@@ -281,8 +280,7 @@ impl Node {
         Self { server, disk, is_full: false, is_new: false, ended: None, launcher }
     }
 
-    /// Restarts the node with `words` before the name of its program, such as a program that
-    /// changes a limit.
+    /// Restarts the node with the command prefix `words`, such as a program that changes a limit.
     pub(crate) fn restart_by<S: Into<OsString>>(
         &mut self,
         words: impl IntoIterator<Item = S>,
@@ -293,12 +291,12 @@ impl Node {
         Ok(self.server.spawn()?)
     }
 
-    /// Restarts the node without additional words.
+    /// Restarts the node without an additional command prefix.
     pub(crate) fn restart(&mut self) -> Result<()> {
         self.restart_by::<OsString>([])
     }
 
-    /// Leaves `left` bytes on the disk. Returns false if the node has no separate disk.
+    /// Fills the disk until `left` bytes are free. Returns false if the node has no separate disk.
     pub(crate) fn fill(&mut self, left: u64) -> Result<bool> {
         let Some(disk) = &self.disk else { return Ok(false) };
         disk.fill(left).map_err(|why| anyhow!(why))?;

@@ -88,7 +88,7 @@ pub struct Counts {
     pub backups_failed: u64,
     /// Backups restored into new clusters.
     pub restores: u64,
-    /// Last terms of the runs, which count elections.
+    /// Sum of the final terms of the runs, which counts elections.
     pub terms: u64,
     /// Longest time from the last fault to an acknowledged command.
     pub longest_recovery_ms: u64,
@@ -214,13 +214,13 @@ impl Counts {
 
 impl AddAssign for Counts {
     fn add_assign(&mut self, other: Self) {
-        // All fields are numbers, so JSON saves a list of their names.
+        // All fields are numbers, so iterating over JSON avoids listing them.
         let numbers = |counts: &Self| serde_json::to_value(counts).unwrap_or_default();
         let (mut sum, more) = (numbers(self), numbers(&other));
         for (name, count) in sum.as_object_mut().into_iter().flatten() {
             let number = |count: &Value| count.as_u64().unwrap_or_default();
             let (one, other) = (number(count), number(&more[name]));
-            // Durations are maxima.
+            // The `longest_*` fields are maxima, not sums.
             let links_between =
                 if name.starts_with("longest") { one.max(other) } else { one + other };
             *count = links_between.into();

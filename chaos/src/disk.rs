@@ -9,8 +9,7 @@ use crate::command::call;
 
 /// A disk for one node: an ext4 file system in a file, mounted through a loop device.
 ///
-/// On a power cut, the file contains what the disk would, without unsynced writes. Unmounted when
-/// dropped; the file stays.
+/// A power cut discards unsynced writes, as on a real disk. The disk is unmounted when dropped; the file stays.
 #[derive(Debug)]
 pub(crate) struct Disk {
     at: PathBuf,
@@ -83,7 +82,7 @@ impl Disk {
         filled().map_err(|error| format!("{}: {error}", ballast.display()))
     }
 
-    /// Frees the space, durably: otherwise a power cut would restore the file.
+    /// Frees the space durably: otherwise a power cut would restore the ballast file.
     pub(crate) fn free(&self) -> Result<(), String> {
         match fs::remove_file(self.ballast()) {
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(()),

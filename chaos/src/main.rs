@@ -14,12 +14,12 @@ use tokio::signal::unix::{SignalKind, signal};
 
 /// Exit code for a failure of the harness.
 const NO_VERDICT: u8 = 3;
-/// Duration from which on each kind of fault must have happened.
+/// In a run of at least this duration, each kind of fault must happen.
 const LONG: Duration = Duration::from_secs(150);
 
 /// Injects faults into an order cluster and checks the histories of its clients.
 ///
-/// `cargo xtask chaos --over nats` does the like for nodes over NATS.
+/// `cargo xtask chaos --over nats` does the same for nodes over NATS.
 ///
 /// Exit code: 0 if all checks pass, 1 if one fails or is undecided, 3 if the harness fails.
 #[derive(Debug, Parser)]

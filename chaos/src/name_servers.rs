@@ -126,7 +126,7 @@ async fn serve(socket: UdpSocket, is_first: bool, zone: Zone, seen: watch::Recei
     let mut answers = JoinSet::new();
     let mut question = [0; MESSAGE_BYTES];
     loop {
-        // The error of an answer whose recipient is gone is reported here.
+        // `recv_from` fails if an earlier answer could not be delivered.
         let Ok((bytes, from)) = socket.recv_from(&mut question).await else { continue };
         let service = *seen.borrow();
         let delay = match service {
@@ -162,7 +162,7 @@ fn answer(question: &[u8], zone: &Zone, service: NameService) -> Option<Vec<u8>>
     let host = number.and_then(|number: usize| zone.hosts.get(number.checked_sub(1)?));
     let host = host.map(|host| if service == NameService::Wrong { zone.dead } else { *host });
     let found = host.filter(|_| kind == A);
-    // A response, with recursion available; code 3 says that there is no such name.
+    // Flags of a response with recursion available; code 3 is NXDOMAIN.
     let code = if host.is_some() { 0x80 } else { 0x83 };
     let mut answer = question[..2].to_vec();
     answer.extend([0x81, code, 0, 1, 0, u8::from(found.is_some()), 0, 0, 0, 0]);

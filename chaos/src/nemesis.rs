@@ -102,7 +102,7 @@ pub(crate) enum FaultOutcome {
 /// Faults that share a resource and must not overlap.
 pub(crate) type Lane = &'static [Nemesis];
 
-/// Faults of different lanes overlap.
+/// The lanes, which run concurrently.
 pub(crate) const LANES: [Lane; 4] = [
     &[
         Nemesis::KillLeader,
@@ -229,7 +229,7 @@ enum Target {
 struct TargetNodes<'a> {
     numbers: Vec<usize>,
     nodes: Vec<MutexGuard<'a, Node>>,
-    /// Whether the first one reports to lead.
+    /// Whether the first node claims leadership.
     leads: bool,
 }
 
@@ -241,7 +241,7 @@ impl Target {
     /// Returns the nodes in ascending order. Without a leader, a random node takes its place.
     async fn choose(self, cluster: &Cluster, rng: &mut Rng) -> Vec<usize> {
         let count = cluster.len();
-        // Always draw, so that the leader does not change later choices of the seed.
+        // Always draws, so that later random choices do not depend on the current leader.
         let drawn = rng.usize(..count);
         let mut shuffled: Vec<_> = (0..count).collect();
         rng.shuffle(&mut shuffled);
@@ -288,7 +288,7 @@ fn drawn(rng: &mut Rng, from: u64, to: u64) -> Duration {
     Duration::from_millis(rng.u64(from..=to))
 }
 
-/// `node1, node3`.
+/// Formats node numbers as `node1, node3`.
 fn names(numbers: &[usize]) -> String {
     let names: Vec<_> = numbers.iter().map(|number| format!("node{}", number + 1)).collect();
     names.join(", ")

@@ -7,9 +7,8 @@ use crate::command::call;
 
 /// A network namespace for each node, and a bridge that connects them and the clients.
 ///
-/// A link can be cut in one direction: the sender gets an unused hardware address of the receiver.
-/// Unlike an unreachable route, this reports no error to the sender, as with a cut cable. Removed
-/// when dropped.
+/// A link can be cut in one direction: the sender's ARP entry for the receiver gets an unused hardware address. As
+/// with a cut cable, the sender gets no error. The namespaces are removed when this is dropped.
 #[derive(Debug)]
 pub(crate) struct Network {
     /// Prefix of all names of this run.

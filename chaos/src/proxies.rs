@@ -16,8 +16,8 @@ use self::pipe::pipe;
 /// proxies' addresses as those of the members; the sender of a connection is identified by the
 /// owner of its socket.
 ///
-/// A cut link stops bytes, not packets: connections are still accepted, and silent. Stopped when
-/// dropped.
+/// A cut link stops bytes, not packets: connections are still accepted, but carry no data. The proxies stop when this
+/// is dropped.
 #[derive(Debug)]
 pub(crate) struct Proxies {
     /// Address of each node's proxy.
@@ -58,7 +58,7 @@ impl LinkStates {
         self.links[from][to]
     }
 
-    /// Returns the resets in both directions.
+    /// Returns the number of resets in both directions.
     fn resets(&self, (from, to): (usize, usize)) -> u64 {
         self.resets[from][to] + self.resets[to][from]
     }

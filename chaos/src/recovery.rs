@@ -22,11 +22,10 @@ const RECOVERY_WAIT: Duration = Duration::from_secs(15);
 const READY_WAIT: Duration = Duration::from_secs(60);
 /// Time limit for every ready node to acknowledge a command.
 const SERVE_WAIT: Duration = Duration::from_secs(15);
-/// Time limit for a list, including retries.
+/// Time limit for listing a customer's orders, including retries.
 const LIST_WAIT: Duration = Duration::from_secs(30);
 
-/// Waits until every node has acknowledged an order. Returns how long that took, or what does not
-/// serve.
+/// Waits until every node has acknowledged an order. Returns how long that took, or which node does not serve.
 ///
 /// # Errors
 /// If the harness fails.
@@ -136,7 +135,7 @@ fn operation(node: usize, order: &str, action: Action) -> Operation {
 }
 
 /// Waits until all nodes have the same position and hash, shuts them down, verifies their data, and
-/// writes their journals to `dir`. Returns what failed.
+/// writes their journals to `dir`. Returns the failures.
 ///
 /// # Errors
 /// If the harness fails.

@@ -8,7 +8,7 @@ use catga_cli::client::{Answer, Call, Client as Connection, RequestError};
 use serde::Deserialize;
 use serde_json::json;
 
-/// The used fields of problem details.
+/// The fields of problem details that the harness uses.
 #[derive(Debug, Deserialize)]
 struct Problem {
     r#type: String,
@@ -103,7 +103,7 @@ pub(crate) async fn retry_until_answered(
     }
 }
 
-/// Returns the outcome as the client knows it.
+/// Returns the outcome from the client's point of view.
 fn outcome(action: &Action, answer: &Result<Answer, RequestError>) -> Outcome {
     let answer = match answer {
         Ok(answer) => answer,

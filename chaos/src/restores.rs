@@ -16,7 +16,7 @@ use crate::plan::Plan;
 use crate::recovery::read_back;
 use crate::requests::{self, retry_until_answered};
 
-/// Number of commands to retry, the last ones before a backup.
+/// Number of commands to retry: the last commands answered before a backup.
 const RETRIES: usize = 300;
 /// Time limit of a request, including retries.
 const REQUEST_WAIT: Duration = Duration::from_secs(30);
@@ -26,7 +26,7 @@ pub(crate) fn dir(run: &Path) -> PathBuf {
     run.join("restored")
 }
 
-/// Verifies the completed backups and restores some. Returns how many, and what failed.
+/// Verifies the completed backups and restores some. Returns the number of restores, and the failures.
 ///
 /// # Errors
 /// If the harness fails.
@@ -120,7 +120,7 @@ async fn start_one_by_one(servers: &mut Servers) -> Result<(), ServerError> {
     Ok(())
 }
 
-/// Unanswered commands that were answered before the backup. Returns those that got no answer.
+/// Retries commands that were answered before the backup. Returns a failure for each unanswered retry.
 async fn retry_commands(
     nodes: &[SocketAddr],
     recorder: &Recorder,
@@ -147,7 +147,7 @@ async fn retry_commands(
     Ok(silent)
 }
 
-/// Creates an order at each node. Returns the nodes that do not accept one.
+/// Creates an order at each node. Returns a failure for each node that does not accept it.
 ///
 /// Not recorded in the history: the id may equal that of an order that was created after the
 /// backup.

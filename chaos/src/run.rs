@@ -21,7 +21,7 @@ use crate::schedule::{self, FaultLog};
 /// processes are always removed.
 ///
 /// # Errors
-/// If the harness fails, which is no verdict.
+/// If the harness fails; the run then has no verdict.
 ///
 /// # Cancel safety
 /// Dropping the future stops the run without a verdict.
@@ -73,8 +73,8 @@ pub async fn run(plan: &Plan) -> Result<Report> {
     Ok(report)
 }
 
-/// Runs clients under faults, then ends all faults. Returns the faults, and the time until all
-/// nodes served or why some do not.
+/// Runs clients under faults, then ends all faults. Returns the fault log, and either the time until all nodes served
+/// or the reason why a node does not.
 async fn run_faults(
     plan: &Plan,
     cluster: &Cluster,

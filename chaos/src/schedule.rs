@@ -24,7 +24,7 @@ pub(crate) struct FaultLog {
     pub(crate) backups: Vec<Backup>,
 }
 
-/// Injects faults until the time is over, and records them in the directory `run`. Faults of one
+/// Injects faults for the duration `lasts`, and records them in the directory `run`. Faults of one
 /// lane are sequential; lanes and backups run in parallel.
 ///
 /// # Errors

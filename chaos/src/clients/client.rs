@@ -32,7 +32,7 @@ pub(super) struct Client {
     recorder: Arc<Recorder>,
     rng: Rng,
     keys: u64,
-    /// Newest position that it has seen.
+    /// Newest position that this client has seen.
     seen: Option<Position>,
     /// Requests with keys, for retries. Some are old, because a deduplication table may lose
     /// entries late, for example through a snapshot.
@@ -46,7 +46,7 @@ struct Request {
     action: Action,
     key: Option<String>,
     attempts: u32,
-    /// Whether it was answered: then retries have no effect.
+    /// Whether the request was answered; if so, retries have no effect.
     answered: bool,
     /// Whether the payload differs from the first attempt.
     is_changed: bool,
@@ -102,7 +102,7 @@ impl Client {
             if let Some(request) = self.next_request() {
                 self.execute(request, &running).await?;
             }
-            // Slowly enough to keep the history checkable.
+            // Throttles the client, so that the history stays small enough to check.
             tokio::time::sleep(Duration::from_millis(self.rng.u64(2..40))).await;
         }
         Ok(())
@@ -143,7 +143,7 @@ impl Client {
                 let (level, token) = match self.rng.u8(..3) {
                     0 => (Level::Local, None),
                     1 => (Level::Linearizable, None),
-                    // Its own token or that of another client.
+                    // Uses its own session token or another client's, whichever is newer.
                     _ => (Level::Session, self.seen.max(entry.seen)),
                 };
                 let action = Action::Get { id, level, token };

@@ -13,7 +13,7 @@ pub(crate) struct SharedOrders(Mutex<Generations>);
 struct Generations {
     number: u64,
     since: Option<Instant>,
-    /// Orders of the last generation, then those of the current one.
+    /// Orders of the previous generation, followed by the current generation.
     orders: Vec<SharedOrder>,
 }
 
@@ -25,7 +25,7 @@ pub(crate) struct SharedOrder {
     pub(crate) quantity: u32,
     /// Known after the first reply.
     pub(crate) id: Option<String>,
-    /// Newest position that a client has seen of it, as a session token for others.
+    /// Newest position that any client has seen for this order; other clients use it as a session token.
     pub(crate) seen: Option<Position>,
     operations: usize,
 }
@@ -44,7 +44,7 @@ impl SharedOrders {
         if shared.since.is_none_or(|since| since.elapsed() > LASTS) {
             shared.begin(rng);
         }
-        // Sometimes an order of the last generation, whose state must be unchanged.
+        // Sometimes an order of the previous generation, whose state must be unchanged.
         let old = shared.orders.len() - ORDERS;
         let number = match rng.usize(..8) {
             0 if old > 0 => rng.usize(..old),

@@ -9,7 +9,7 @@ use super::liveness::{check_alive, wait_until_alive};
 use super::{FaultOutcome, Target, drawn, names};
 use crate::cluster::Cluster;
 
-/// Time limit for a connection; after that the node accepts no more.
+/// Time limit for connecting; a timeout means that the node accepts no more connections.
 const CONNECT_WAIT: Duration = Duration::from_millis(200);
 
 /// Restarts a node with a low limit of open files, and opens more idle connections than that, as

@@ -5,7 +5,7 @@ use super::partition::links_between;
 use super::{FaultOutcome, Target, drawn, names};
 use crate::cluster::Cluster;
 
-/// Repeatedly isolates a node, about as fast as elections take place.
+/// Repeatedly isolates a node, for about the duration of an election each time.
 pub(super) async fn inject(cluster: &Cluster, rng: &mut Rng) -> Result<FaultOutcome> {
     let victim = Target::Any.choose(cluster, rng).await[0];
     let times = rng.usize(4..=12);

@@ -16,8 +16,8 @@ const HEAD_BYTES: usize = 64;
 /// Time limit for a node to report the missing segment.
 const NOTICE: Duration = Duration::from_secs(30);
 
-/// Kills a node and deletes a segment of its log. The node must not start on the rest, which may
-/// lack acknowledged entries and votes, and is replaced.
+/// Kills a node and deletes a segment of its log. The node must refuse to start, because it may have lost acknowledged
+/// entries and votes. It is then replaced.
 pub(super) async fn inject(cluster: &Cluster, rng: &mut Rng) -> Result<FaultOutcome> {
     let victims = Target::Any.choose(cluster, rng).await;
     let Some(victim) = victims.first().copied() else {

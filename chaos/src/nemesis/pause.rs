@@ -4,8 +4,8 @@ use fastrand::Rng;
 use super::{FaultOutcome, Nemesis, Target, drawn, names};
 use crate::cluster::Cluster;
 
-/// Pauses processes, as a long garbage collection or the migration of a virtual machine does:
-/// afterwards the process believes that no time has passed.
+/// Pauses processes, as a long garbage collection or the migration of a virtual machine does. They resume with stale
+/// state.
 pub(super) async fn inject(
     cluster: &Cluster,
     rng: &mut Rng,

@@ -4,7 +4,7 @@ use fastrand::Rng;
 use super::{FaultOutcome, Target, drawn, names};
 use crate::cluster::Cluster;
 
-/// Kills nodes simultaneously, discards what their disks had not synced, and restarts them.
+/// Kills nodes simultaneously, discards their unsynced writes, and restarts them.
 pub(super) async fn inject(
     cluster: &Cluster,
     rng: &mut Rng,
@@ -20,7 +20,7 @@ pub(super) async fn inject(
     for node in &mut held {
         node.server.kill()?;
     }
-    // Before anything else, because the kernel continues to write.
+    // Cuts the power immediately, because the kernel continues to write back.
     for node in &mut held {
         if let Some(disk) = &mut node.disk {
             disk.cut_power().map_err(|why| anyhow!(why))?;

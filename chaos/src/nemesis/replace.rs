@@ -120,8 +120,8 @@ async fn wait_until_voter(cluster: &Cluster, victim: usize) -> bool {
 
 /// Returns true if the node with the status `own` is a voter.
 ///
-/// Other nodes may still list the removed member under the same name. Only a leader that knows the
-/// new node sends to it, so a leader of the same term lists the new one.
+/// Other nodes may still list the removed member under the same name. Only a leader that knows the new node replicates
+/// to it, so a leader in the node's term lists the new member.
 fn votes(own: &Status, leader: &Status) -> bool {
     let lists = |status: &Status| {
         status.members.iter().any(|member| member.id == own.node_id && member.has_vote)

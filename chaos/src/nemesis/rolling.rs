@@ -6,8 +6,7 @@ use super::FaultOutcome;
 use super::stop::stop;
 use crate::cluster::Cluster;
 
-/// Time limit for a node to become ready before the next one is stopped; with other faults it may
-/// fail.
+/// Time limit for a node to become ready before the next is stopped. Other faults may keep it from becoming ready.
 const WAIT: Duration = Duration::from_secs(3);
 
 /// Restarts all nodes one after the other.
