@@ -3,7 +3,7 @@ use catga_host::Host;
 use crate::Violation;
 use crate::client::Endpoint;
 
-/// A client that sends a small part of the load, beside those that place orders.
+/// A client that adds a little load beside the order clients.
 pub(crate) trait BackgroundClient: Send + 'static {
     /// The name of its task.
     const NAME: &'static str;

@@ -1,4 +1,4 @@
-//! Many commands at once on one stream, whose answers tell which state each has seen.
+//! Sends concurrent commands to one stream. Each answer shows which state its command saw.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,20 +17,20 @@ use crate::oracle::Oracle;
 const STREAM: &str = "busy";
 const GUARD: &str = "guard";
 
-/// The most commands that are sent at once.
+/// The maximum number of concurrent commands.
 const BURST_MAX: usize = 12;
 
-/// A command on the busy stream. The reply is the number of its events, with that of this command.
+/// A command on the busy stream. The reply is the stream's event count, including the new event.
 #[derive(Command, Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[command(name = "busy.act", reply = u64, error = Seen)]
 pub(crate) enum BusyCommand {
     /// Adds an event.
     Add,
-    /// Adds an event if the stream `guard` has so many.
+    /// Adds an event if the stream `guard` has exactly this many events.
     AddIf(u64),
     /// Adds an event to the stream `guard` alone.
     Disturb,
-    /// Adds nothing. The answer is a rejection with the number of events, which is not recorded.
+    /// Adds nothing. Returns the event count in a rejection that is not recorded.
     Look,
 }
 
@@ -44,7 +44,7 @@ pub(crate) struct Seen(u64);
 #[event(name = "busy.added", stream = Events, key = stream)]
 pub(crate) struct Added {
     stream: String,
-    /// The number of events of the stream `guard`, on which this one depends.
+    /// The event count of the stream `guard` that this event's command required.
     guard: Option<u64>,
 }
 
@@ -59,7 +59,7 @@ impl Events {
     }
 }
 
-/// The events of the stream `guard`, and how many others were recorded although it had changed.
+/// Counts the events of the stream `guard`, and the events recorded despite a failed condition on it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Guard {
     events: u64,
@@ -114,7 +114,7 @@ impl BusyStream {
     }
 }
 
-/// Sends the commands.
+/// Sends bursts of commands to the busy stream.
 #[derive(Debug)]
 pub(crate) struct BusyStreamClient {
     oracle: Arc<Oracle>,
@@ -149,7 +149,7 @@ impl BackgroundClient for BusyStreamClient {
             join_all(acts.into_iter().map(send)).await
         });
         let Some(answered) = answered.await else { return Ok(()) };
-        // Commands of one burst may see each other or not, so each is compared with earlier bursts.
+        // Commands of one burst run in any order, so each is compared only with earlier bursts.
         let before = self.answers.most;
         for (act, answer) in answered {
             let seen = match answer {
@@ -163,7 +163,7 @@ impl BackgroundClient for BusyStreamClient {
         Ok(())
     }
 
-    /// Waits long enough to cause a small part of the load only.
+    /// Keeps this client's share of the load small.
     async fn pause(&mut self, host: &dyn Host) {
         host.sleep(Duration::from_millis(self.rng.u64(100..500))).await;
     }

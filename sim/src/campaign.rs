@@ -38,7 +38,7 @@ impl From<Run> for SeedResult {
 }
 
 /// # Errors
-/// If an invariant was violated, or if something that the campaign should cover never happened.
+/// If an invariant was violated, or if a coverage count stayed zero.
 pub(crate) fn run(options: &Options) -> Result<()> {
     let jobs = jobs(options)?;
     let next = AtomicU64::new(options.from);
@@ -122,7 +122,7 @@ fn reproduce_command(seed: u64, options: &Options) -> String {
     format!("cargo xtask sim {nodes} --seed {seed} --ticks {ticks}{bug} --lines")
 }
 
-/// Returns the lowest of `seeds` for which `look` finds something, with what it found.
+/// Returns the lowest of `seeds` for which `look` returns a value, with that value.
 ///
 /// # Errors
 /// If the number of cores cannot be determined.

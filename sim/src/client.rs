@@ -66,7 +66,7 @@ pub(crate) struct Client {
     pending: VecDeque<(Action, u32)>,
     /// Products of acknowledged orders.
     known: Vec<String>,
-    /// Off if idempotency keys expire soon: then a retry could create a second order.
+    /// False if idempotency keys expire soon, because a retry could then create a second order.
     retries: bool,
 }
 

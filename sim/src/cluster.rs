@@ -38,7 +38,6 @@ use crate::run::{Nodes, Plan, Run};
 use crate::tuning::Tuning;
 use crate::{Coverage, Violation};
 
-/// Number of nodes.
 const NODES: usize = 3;
 
 pub(crate) fn run(plan: Plan) -> Run {
@@ -125,7 +124,7 @@ impl ClusterSimulation {
         let watching = self.monitor();
         self.start_clients();
         self.start_background_clients();
-        // Mostly inject faults into a running cluster, sometimes into its bootstrap.
+        // Faults usually start once the cluster serves, sometimes during its bootstrap.
         if self.rng.u8(0..4) > 0 {
             self.all_serve().await?;
         }
@@ -152,7 +151,7 @@ impl ClusterSimulation {
         self.check_state().await?;
         self.check_engine_version(&builds).await?;
         self.check_idle().await?;
-        // After a power cut of all nodes, everything must still be there.
+        // All acknowledged data must survive a power cut of all nodes.
         for machine in &*self.machines {
             machine.end(true).await;
         }
@@ -223,7 +222,6 @@ impl ClusterSimulation {
         }
     }
 
-    /// Starts the clients beside those that place orders.
     fn start_background_clients(&mut self) {
         let rng = self.rng.fork();
         self.start_background(rng, Arc::clone(&self.faulty_client));
@@ -238,7 +236,7 @@ impl ClusterSimulation {
         self.start_background(rng, Arc::new(Mutex::new(client)));
     }
 
-    /// Starts a client, whose node is another one at each step.
+    /// Starts a client that picks a random node for each step.
     fn start_background<C: BackgroundClient>(&self, mut rng: Rng, client: Arc<Mutex<C>>) {
         let (machines, host) = (Arc::clone(&self.machines), Arc::clone(&self.host));
         let oracle = Arc::clone(&self.oracle);

@@ -78,13 +78,13 @@ pub struct Coverage {
     pub no_room: u64,
     /// How often each invariant was evaluated.
     pub evaluated: Evaluations,
-    /// What only several nodes go through.
+    /// Counts that apply only to a cluster.
     pub cluster: ClusterCoverage,
-    /// What only sagas go through.
+    /// Counts that apply only to the saga scenario.
     pub sagas: SagaCoverage,
 }
 
-/// What only several nodes go through.
+/// Counts that apply only to a cluster.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 #[non_exhaustive]

@@ -61,7 +61,7 @@ impl CrashRecording {
         self.recording.len()
     }
 
-    /// Number of log segments that the node began to fill with zeros.
+    /// Number of log segments that the node began to zero-fill.
     pub fn zeroed_segments(&self) -> usize {
         self.zeroed_segments
     }

@@ -25,7 +25,7 @@ struct DetectedFailpoint {
     said: String,
 }
 
-/// Number of nodes and simulated milliseconds: a single node shows bugs of its storage sooner.
+/// Returns the number of nodes and simulated milliseconds for `bug`. A single node exposes storage bugs sooner.
 fn setting(bug: Failpoint) -> (u8, u64) {
     match bug {
         Failpoint::AckBeforeSync
@@ -84,7 +84,7 @@ fn what(bug: Failpoint) -> &'static str {
     }
 }
 
-/// Describes a bug that only the scenario of sagas shows.
+/// Describes a bug that only the saga scenario exposes.
 pub(crate) fn of_sagas(bug: Failpoint) -> Option<&'static str> {
     Some(match bug {
         Failpoint::StepBeforePlan => "a step of a saga begins before its plan is recorded",

@@ -62,7 +62,7 @@ impl Lane {
     fn noted(&mut self, _event: &Noted) {}
 }
 
-/// Panics without a message on standard error, which would be taken for a failure of the run.
+/// Panics without printing to standard error, where the message would look like a failure of the run.
 pub(crate) fn panic_quietly(what: &str) -> ! {
     std::panic::resume_unwind(Box::new(format!("on purpose: {what}")))
 }

@@ -58,7 +58,7 @@ pub enum Invariant {
     Reads,
     /// I5: a reply belongs to its own request.
     Replies,
-    /// I6: each step of a saga stands or is compensated.
+    /// I6: each step of a saga either stays in effect or is compensated.
     Sagas,
     /// I8: a snapshot equals a replay of the entries that it replaces.
     Snapshots,

@@ -45,7 +45,7 @@ impl LateRetries {
 impl BackgroundClient for LateRetries {
     const NAME: &'static str = "late-retries";
 
-    /// Creates an order, mostly under a key that was used before.
+    /// Creates an order, usually under a key that was used before.
     async fn step(&mut self, node: &impl Endpoint, host: &dyn Host) -> Result<(), Violation> {
         let (now, kept) = (host.now(), self.retention * RETENTIONS);
         self.keys.retain(|key| now < key.since + kept);

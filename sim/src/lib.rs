@@ -5,7 +5,7 @@
 //! seed. The nemesis injects power cuts, crashes, pauses, partitions, slow links, clock jumps, and
 //! full, slow, failing or corrupted disks. Meanwhile clients create, cancel and read orders and
 //! retry until they get an answer, and a service whose own code panics runs beside them. Each
-//! module of `invariants` checks one guarantee. With `--sagas` the cluster runs a shop of sagas instead.
+//! module of `invariants` checks one guarantee. With `--sagas` the cluster runs a saga-based shop instead.
 //!
 //! `cargo xtask sim --seeds N --from S` runs many seeds; the tests run a fixed set.
 

@@ -38,8 +38,8 @@ pub(crate) struct Options {
     /// Failpoint to activate, such as ack-before-quorum; an unknown name lists all
     #[arg(long, value_parser = bug)]
     bug: Option<Failpoint>,
-    /// Activates each failpoint, searches for the first seed that detects it, and writes the
-    /// results to this file; with --sagas those of sagas, else the others
+    /// Activates each failpoint, searches for the first seed that detects it, and writes the results to this file;
+    /// --sagas selects the saga failpoints instead of the others
     #[arg(long, alias = "planted", value_name = "FILE")]
     #[arg(conflicts_with_all = ["seed", "seeds", "from", "bug"])]
     failpoints: Option<std::path::PathBuf>,
@@ -58,7 +58,7 @@ pub(crate) struct Options {
 }
 
 impl Options {
-    /// The arguments that choose the same scenario.
+    /// Returns the command line arguments that select this scenario.
     fn scenario(&self) -> String {
         if self.sagas { "--sagas".to_owned() } else { format!("--nodes {}", self.nodes) }
     }

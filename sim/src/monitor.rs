@@ -37,13 +37,13 @@ impl Monitor {
         Arc::new(Self { oracle: Arc::clone(oracle), limits, seen: Mutex::default() })
     }
 
-    /// A node has applied up to an offset, with this rolling hash.
+    /// Checks the rolling hash that a node reports at its applied offset.
     pub(crate) fn observe_hash(&self, name: impl FnOnce() -> String, applied: (Offset, u64)) {
         let seen = &mut *self.lock();
         self.check(seen.hashes.observe(name, applied, &mut seen.evaluated));
     }
 
-    /// Node `number` reports in its process `incarnation` that it leads in `term`.
+    /// Records that process `incarnation` of node `number` reports being the leader in `term`.
     pub(crate) fn leads(&self, number: usize, incarnation: u64, term: u64) {
         let seen = &mut *self.lock();
         self.check(seen.leaders.observe(number, incarnation, term, &mut seen.evaluated));

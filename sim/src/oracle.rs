@@ -11,8 +11,8 @@ use crate::{Coverage, Violation};
 /// The trace line that marks a violation.
 pub(crate) const VIOLATION: &str = "an invariant is violated";
 
-/// The expected state of all orders, from what clients sent and were answered, with the coverage
-/// and the first violation.
+/// Holds the expected state of all orders, derived from the clients' requests and answers. Also holds the coverage and
+/// the first violation.
 #[derive(Debug)]
 pub(crate) struct Oracle {
     known: Mutex<OracleState>,
@@ -104,7 +104,7 @@ impl OrderState {
         self.cancels.values().any(Option::is_some)
     }
 
-    /// Returns what a local read at a node that has shown the order must return at least.
+    /// Returns the oldest state that a local read may return at a node that has shown the order.
     pub(crate) fn shown_by(&self, node_index: usize) -> Self {
         let mut this = self.clone();
         if !this.cancel_shown_at.contains(&node_index) {

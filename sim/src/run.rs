@@ -33,7 +33,7 @@ use crate::{Coverage, Invariant, Violation, cluster};
 /// Parameters of a run.
 #[derive(Clone, Copy, Debug)]
 pub struct Plan {
-    /// Decides the whole run.
+    /// The seed, which determines the whole run.
     pub seed: u64,
     /// Number of nodes.
     pub nodes: Nodes,
@@ -86,7 +86,7 @@ impl Run {
         // The trace continues with the shutdown of the run.
         let is_violation = |line: &String| line.ends_with(VIOLATION);
         let end = lines.iter().position(is_violation).unwrap_or(lines.len());
-        // Lines about received chunks are frequent and say least.
+        // Lines about received chunks are frequent and uninformative.
         let telling = lines[..end].iter().filter(|line| !line.contains(" chunks, "));
         let telling: Vec<_> = telling.cloned().collect();
         self.trace_tail = telling[telling.len().saturating_sub(Self::TRACE_TAIL)..].to_vec();
@@ -96,7 +96,7 @@ impl Run {
 
 /// Simulates nodes.
 ///
-/// A run that violates an invariant is repeated with trace lines, which other runs do not keep.
+/// A run that violates an invariant is repeated to collect its trace lines.
 pub fn run(plan: Plan) -> Run {
     let first = run_once(plan);
     if first.violation.is_none() {
@@ -302,7 +302,7 @@ impl NodeSimulation {
         Ok((node, handle))
     }
 
-    /// Checks that the node has each acknowledged order once, as it was answered.
+    /// Checks that the node has each acknowledged order once and unchanged.
     async fn check(&mut self, node: &Node, handle: &JournalHandle) -> Result<(), Violation> {
         let fault = |fault: Fault| Invariant::Liveness.broken(fault.to_string());
         handle.head(ReadLevel::Linearizable).await.map_err(fault)?;

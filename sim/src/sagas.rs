@@ -1,4 +1,4 @@
-//! The program of the scenario `--sagas`: a shop whose orders are sagas, alarms that are named sends, and a schedule.
+//! The application of the scenario `--sagas`: a shop with sagas for orders, named sends for alarms, and a schedule.
 
 pub(crate) mod bank;
 pub(crate) mod client;

@@ -74,7 +74,7 @@ impl Backend for ObservedSingleNode {
         options.pace.log_kept_bytes = tuning.log_kept_bytes;
         options.replica.limits = tuning.engine_limits();
         if tuning.key_retention.is_some() && tuning.keys.is_multiple_of(2) {
-            // Such a node holds its keys in memory, where they have a limit.
+            // With this engine version the node holds its keys in memory, where their number is limited.
             options.replica.engine_version_max = KEYS_IN_STATE - 1;
         }
         options.replica.batch_effects_max = tuning.batch_effects_max;

@@ -22,7 +22,7 @@ pub(crate) struct Tuning {
     pub(crate) run_time: Duration,
     /// Retention of idempotency keys; `None` is the default of a day.
     pub(crate) key_retention: Option<Duration>,
-    /// Lower bound of the key table's capacity if they expire soon.
+    /// Minimum capacity of the key table, if keys expire soon.
     pub(crate) keys: usize,
     /// Whether disks corrupt files that a node needs to start, and fail reads and writes.
     pub(crate) corrupts_disks: bool,
@@ -38,8 +38,8 @@ impl Tuning {
         self.log_kept_bytes + 3 * self.checkpoint_bytes + 2 * self.segment_bytes as usize
     }
 
-    /// Limits of a node that starts at `now`. If keys expire soon, each start has another capacity
-    /// for them, which must not affect acknowledged commands.
+    /// Limits of a node that starts at `now`. If keys expire soon, the key table's capacity varies between starts,
+    /// which must not affect acknowledged commands.
     pub(crate) fn limits(&self, now: Duration) -> catga::Limits {
         let mut limits = catga::Limits::default();
         // Many checks wait for a dead letter.

@@ -67,8 +67,8 @@ impl Builds {
         }
     }
 
-    /// Returns true if the machine may be replaced: it comes back with the newer build, and the
-    /// cluster may activate the newer engine version while the machine is no member.
+    /// Returns true if the machine may be replaced. A replacement runs the newer build, and the cluster may activate
+    /// the newer engine version while the machine is not a member.
     pub(super) fn may_be_replaced(&self, number: usize) -> bool {
         self.anchor != Some(number) || self.others_are_newer(number)
     }

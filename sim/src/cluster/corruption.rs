@@ -85,8 +85,7 @@ impl Corruption {
     }
 }
 
-/// Chooses a byte of a log frame that was certainly synced: corruption after that is
-/// indistinguishable from an incomplete write.
+/// Chooses a byte of a synced log frame. Corruption in an unsynced frame looks like an incomplete write.
 fn in_log(disk: &SimDisk, rng: &mut Rng) -> Option<(CorruptedFile, PathBuf, u64)> {
     let mut found = Vec::new();
     for path in paths(disk, &["log"]) {

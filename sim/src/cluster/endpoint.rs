@@ -10,7 +10,7 @@ use tokio::sync::oneshot;
 use super::machine::Machine;
 use crate::client::Endpoint;
 
-/// Longer than any deadline of a client: after that the node must have crashed.
+/// Exceeds every client deadline, so a timeout means that the node crashed.
 const CALL_WAIT: Duration = Duration::from_secs(6);
 
 /// A node as called from outside its machine: the client continues when the machine stops.

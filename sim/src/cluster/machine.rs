@@ -26,20 +26,20 @@ use crate::{Coverage, Invariant, Violation};
 
 const DATA: &str = "/data";
 
-/// A simulated machine and the process of its node. Unlike the machines of the `tests` crate, it
-/// starts the process in the background, where faults occur too, and counts what was covered.
+/// A simulated machine and the process of its node. Unlike the machines of the `tests` crate, it starts the process in
+/// the background, so that faults also hit the startup. It also counts coverage.
 pub(super) struct Machine {
     pub(super) number: usize,
     pub(super) host: Arc<VirtualHost>,
     process: Arc<Mutex<Process>>,
     observations: Arc<Observations>,
-    /// Set if it runs the shop in place of the order service.
+    /// Set if the machine runs the shop instead of the order service.
     bank: OnceLock<Arc<Bank>>,
     /// The newest engine version that its build supports.
     engine: AtomicU32,
     /// Number of process starts.
     incarnations: AtomicU64,
-    /// Commands that were acknowledged while the node was a follower.
+    /// Calls that the node answered while it was not the leader.
     pub(super) forwarded: Arc<AtomicU64>,
     from_checkpoint: AtomicU64,
     /// Snapshots installed from a peer.
@@ -108,7 +108,7 @@ impl Machine {
         name(self.number)
     }
 
-    /// Lets its processes run the shop. They are one build, so a replay that differs pauses its saga.
+    /// Makes the machine run the shop. All processes share one build id, so a diverging replay pauses its saga.
     pub(super) fn run_shop(&self, bank: Arc<Bank>) {
         self.host.set_build_id(1);
         self.bank.get_or_init(|| bank);
@@ -136,7 +136,7 @@ impl Machine {
             let disk_disturbed = process.disk_disturbed;
             std::mem::replace(&mut *process, Process { disk_disturbed, ..Process::default() })
         };
-        // Outside the lock, because dropping a node takes long.
+        // Drop outside the lock, because dropping a node is slow.
         drop(former);
     }
 
@@ -154,7 +154,7 @@ impl Machine {
         self.end(false).await;
     }
 
-    /// Flips a bit of the history. Returns false if there is none.
+    /// Flips a bit in a history file. Returns false if no bit was flipped.
     pub(super) fn flip_a_bit(&self, rng: &mut Rng) -> bool {
         let disk = self.host.disk();
         let mut paths = disk.paths();
@@ -177,7 +177,7 @@ impl Machine {
         lock(&self.process).disk_disturbed = disk_disturbed;
     }
 
-    /// Returns why the process has ended; fails if it had no reason to.
+    /// Returns why the process ended. Fails if no disk fault explains it.
     pub(super) fn ended(&self) -> Result<Option<String>, Violation> {
         let disk_has_failed = self.disk_has_failed();
         let process = lock(&self.process);
@@ -190,7 +190,7 @@ impl Machine {
         }
     }
 
-    /// Returns true if the node has stopped because of a corrupted file, and names that.
+    /// Returns true if the node stopped on a corrupted file, with an error that names the data directory.
     pub(super) fn rejects_corrupt_data(&self) -> bool {
         let names_it = |why: String| why.contains(DATA);
         !self.disk_has_failed() && lock(&self.process).why_ended().is_some_and(names_it)
@@ -228,7 +228,7 @@ impl Machine {
         self.journal().map(|journal| journal.rolling_hash())
     }
 
-    /// Returns the term in which the node reports to lead.
+    /// Returns the term if the node reports that it is the leader.
     pub(super) fn leads(&self) -> Option<u64> {
         let leadership = self.journal()?.leadership();
         (leadership.role == Role::Leader).then_some(leadership.term)

@@ -36,8 +36,7 @@ pub(super) struct Nemesis<'a> {
     pub(super) builds: Builds,
     /// Delayed steps, with their times.
     scheduled: Vec<(Duration, Step)>,
-    /// A separate generator for faults of name servers and addresses, so that the other choices of
-    /// a seed stay as they are.
+    /// A separate generator for DNS and address faults, so that they do not change a seed's other choices.
     name_rng: Rng,
 }
 

@@ -18,7 +18,7 @@ pub(super) struct Replacement {
     request: Option<oneshot::Receiver<Result<(), MembershipError>>>,
     /// Time of the acknowledged removal.
     removed_at: Option<Duration>,
-    /// Pending read at the removed node: whether it was answered.
+    /// Pending read at the removed node; yields true if the read succeeded.
     read: Option<oneshot::Receiver<bool>>,
 }
 
@@ -30,7 +30,7 @@ impl Replacement {
     /// Returns true once the node has been removed and its process has ended.
     ///
     /// # Errors
-    /// If the removed node continues for too long or serves linearizable reads (I13).
+    /// If the removed node keeps running for too long or serves linearizable reads (I13).
     pub(super) fn is_done(
         &mut self,
         machines: &[Machine],

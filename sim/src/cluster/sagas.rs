@@ -1,4 +1,4 @@
-//! The scenario `--sagas`: the same machines and nemesis, with the [shop](crate::sagas) in place of the order service.
+//! The scenario `--sagas`: runs the [shop](crate::sagas) instead of the order service, under the same faults.
 
 use std::cell::RefCell;
 use std::sync::Arc;
@@ -24,7 +24,7 @@ use crate::{Invariant, Violation};
 /// The average time between two orders, and between two alarms.
 const INTERVAL_MS: u64 = 200;
 
-/// How far a wall clock is off at most. Dates and schedules wait for a clock that is behind, and so would the run.
+/// The maximum wall clock skew. A clock that is behind delays dated sends and schedules, and thus the run.
 const SKEW_MAX_MS: u64 = 1_500;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -32,7 +32,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 impl ClusterSimulation {
     pub(super) async fn run_sagas(&mut self, ticks: Duration) -> Result<(), Violation> {
         let (bank, mut rng) = (Bank::new(&self.host, &self.oracle), self.rng.fork());
-        // Checkpoints and name servers that are always slow would take most of the time.
+        // Frequent checkpoints and permanently slow name servers would dominate the run time.
         self.tuning.checkpoint_interval *= 8;
         self.tuning.names = NameService::Healthy;
         self.network.set_name_service(self.tuning.names);
@@ -109,7 +109,7 @@ impl ClusterSimulation {
         answered
     }
 
-    /// Returns the events of the shop, once nothing is open and the schedule has caught up.
+    /// Returns the events of the shop, once no saga or send is pending and the schedule has caught up.
     async fn wait_until_settled(&self) -> Result<Vec<Recorded>, Violation> {
         let (second, open) = ((self.host.wall_ms() - SKEW_MAX_MS) / 1000, RefCell::default());
         let settled = async {
@@ -124,7 +124,7 @@ impl ClusterSimulation {
         eventually(&*self.host, &self.oracle, settled, || open.take()).await
     }
 
-    /// Returns the events of the shop, or what is open.
+    /// Returns the events of the shop, or a description of the pending work.
     async fn settled(&self, second: u64) -> Result<Vec<Recorded>, String> {
         let endpoint = self.machines[self.host.random() as usize % NODES].endpoint(&self.host);
         let read = endpoint.ok_or_else(|| self.describe())?.call(read_if_settled).await;
@@ -145,7 +145,7 @@ async fn read_if_settled(node: Node) -> anyhow::Result<Vec<Recorded>> {
     let mut from = Some(String::new());
     while let Some(name) = from {
         let page = node.sends().list(&name, 1000).await?;
-        // The refund of a charge without a success is sent once more after a day.
+        // A refund stays pending if its charge never succeeded: it is sent again after a day.
         if let Some(send) = page.items.iter().find(|send| send.command != Refund::NAME) {
             anyhow::bail!("{send:?} has not run");
         }

@@ -15,7 +15,7 @@ use crate::{Invariant, Violation};
 
 pub(crate) const FILLING_BYTES: usize = 8 << 10;
 
-/// Maximum number of events that break the projection, and of those that break the subscriber.
+/// Maximum number of `BreakFold` commands, and of `BreakDelivery` commands.
 const BREAKS_MAX: u64 = 3;
 
 /// How many requests in a row may be lost after the end of all faults, while connections are
@@ -29,7 +29,7 @@ pub(crate) struct FaultyServiceClient {
     observations: Arc<Observations>,
     rng: Rng,
     triggers: u64,
-    /// Commands that must be answered in the end.
+    /// Unanswered commands, which must eventually succeed.
     pending: Vec<Trigger>,
     /// Acknowledged commands.
     done: Vec<Trigger>,
@@ -216,8 +216,7 @@ impl FaultyServiceClient {
         self.check_node_deliveries(node, host).await
     }
 
-    /// Checks that the node's own subscribers got every event, and none again after a graceful
-    /// shutdown.
+    /// Checks that the per-node subscribers got every event, and none again after a graceful shutdown.
     async fn check_node_deliveries(
         &self,
         node: &impl Endpoint,
@@ -310,7 +309,7 @@ impl BackgroundClient for FaultyServiceClient {
         }
     }
 
-    /// Waits long enough to cause a small part of the load only.
+    /// Keeps this client's share of the load small.
     async fn pause(&mut self, host: &dyn Host) {
         host.sleep(Duration::from_millis(self.rng.u64(50..400))).await;
     }

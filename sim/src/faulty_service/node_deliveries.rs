@@ -9,7 +9,7 @@ use super::Trigger;
 pub(crate) const FROM_START: &str = "faulty-from-start";
 pub(crate) const FROM_NOW: &str = "faulty-from-now";
 
-/// Deliveries to the own subscribers of one node, over all its processes.
+/// Deliveries to the per-node subscribers of one node, across restarts.
 #[derive(Debug, Default)]
 pub(crate) struct NodeDeliveries {
     from_start: Delivered,

@@ -3,7 +3,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use super::NodeDeliveries;
 
-/// What the service did on all nodes. It survives their crashes.
+/// Records the faulty service's activity on all nodes. It survives their crashes.
 #[derive(Debug, Default)]
 pub(crate) struct Observations(Mutex<ObservedState>);
 
@@ -13,7 +13,7 @@ pub(crate) struct ObservedState {
     pub(crate) panicked: BTreeSet<String>,
     /// Number of deliveries by event.
     pub(crate) taken: BTreeMap<String, u64>,
-    /// Deliveries to the own subscribers of each node, by its name.
+    /// Deliveries to the per-node subscribers, by node name.
     pub(crate) deliveries: BTreeMap<String, NodeDeliveries>,
     pub(crate) panics: u64,
     /// Handlers that never returned.
@@ -26,7 +26,7 @@ impl Observations {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Updates the deliveries to the own subscribers of `node`.
+    /// Updates the deliveries to the per-node subscribers of `node`.
     pub(crate) fn deliveries<T>(
         &self,
         node: &str,

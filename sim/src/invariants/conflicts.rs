@@ -3,10 +3,10 @@
 //!
 //! *Source.* Kung and Robinson, "On optimistic methods for concurrency control" (1981); the
 //! expected version of event stores. *Observed:* clients compete to cancel orders, each request
-//! under its own key: one succeeds, the others are rejected. Commands that are sent at once to one
-//! stream answer which version they have seen or written: each is written once, and none disappears. Versions of a stream have no gaps and
-//! no duplicates. *When:* at every answer to a cancellation; for histories at the end, and at every
-//! start of a single node.
+//! under its own key: one succeeds, the others are rejected. Concurrent commands on one stream report the version that
+//! they read or wrote: each version is written once, and none disappears. Versions of a stream have no gaps and no
+//! duplicates. *When:* at every answer to a cancellation; for histories at the end, and at every start of a single
+//! node.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,8 +16,7 @@ use super::Invariant;
 use crate::Violation;
 use crate::oracle::OracleState;
 
-/// Checks that at most one request cancelled the order, and that no request was rejected without
-/// another one.
+/// Checks that at most one request cancelled the order, and that a sole request was not rejected.
 pub(crate) fn check_one_cancellation(
     known: &mut OracleState,
     product: &str,
@@ -43,15 +42,14 @@ pub(crate) fn check_one_cancellation(
 pub(crate) struct BusyStreamReplies {
     /// The replies of all commands that added an event.
     added: BTreeSet<u64>,
-    /// The most events that a command has seen or added.
+    /// The highest event count in any answer.
     pub(crate) most: u64,
 }
 
-/// Checks the answer of a command on the busy stream: the number of events with its own, or an error with the number
-/// that it has seen. `before` is the most that was answered before it was sent.
+/// Checks the answer of a command on the busy stream. `seen` is the event count after its append, or the count in its
+/// rejection. `before` is the highest count answered before the command was sent.
 ///
-/// Each number was reached once. An answer that was made from a state that never came to be shows a number that a
-/// later command reaches again.
+/// Each count is reached once. An answer based on uncommitted state shows a count that a later command reaches again.
 pub(crate) fn check_busy_stream(
     known: &mut OracleState,
     answers: &mut BusyStreamReplies,
@@ -74,7 +72,7 @@ pub(crate) fn check_busy_stream(
     }
 }
 
-/// Checks that no event was recorded although a stream had changed on which it depends.
+/// Checks that no event was recorded despite a failed condition on another stream.
 pub(crate) fn check_guard(known: &mut OracleState, ignored: u64) -> Result<(), Violation> {
     known.coverage.evaluated.count(Invariant::Conflicts);
     match ignored {

@@ -46,7 +46,7 @@ pub(crate) fn check_durable(
     }
 }
 
-/// Checks that the journal of a single node has not gone back behind `seen`.
+/// Checks that the journal of a single node has not regressed below `seen`.
 pub(crate) fn check_not_behind(
     known: &mut OracleState,
     seen: Offset,

@@ -84,7 +84,7 @@ pub(crate) fn check_key_retention(
 /// A naive deduplication table, to check the engine's verdicts.
 #[derive(Debug, Default)]
 pub(crate) struct DeduplicationModel {
-    /// By id, without the effects that opened a session.
+    /// Offsets of effects by message id, except effects that opened a session.
     ids: BTreeMap<MessageId, Offset>,
     /// The last effect of each key, and its journal time.
     keys: BTreeMap<IdempotencyKey, (Offset, u64)>,

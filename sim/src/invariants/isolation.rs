@@ -26,8 +26,8 @@ pub(crate) struct TriggerOutcome<'a> {
     pub(crate) is_calm: bool,
 }
 
-/// Returns true if the answer is definite. A handler that panicked did nothing, but a node that
-/// resent the command after a lost connection cannot know that.
+/// Returns true if the answer is definite. A handler that panicked had no effect, but a node that resent the command
+/// after a lost connection must report an unknown outcome.
 pub(crate) fn is_definite(answer: &Answer<String>) -> bool {
     match answer {
         Err(Failure::Fault(fault)) if fault.code() == FaultCode::Panicked => {

@@ -22,7 +22,7 @@ pub(crate) struct Leaders {
 }
 
 impl Leaders {
-    /// Node `number` reports in its process `incarnation` that it leads in `term`.
+    /// Records that process `incarnation` of node `number` reports being the leader in `term`.
     pub(crate) fn observe(
         &mut self,
         number: usize,
@@ -42,7 +42,7 @@ impl Leaders {
         }
     }
 
-    /// An entry that the node called `name` proposed in `term` was applied.
+    /// Records that an entry proposed by node `name` in `term` was applied.
     pub(crate) fn committed(
         &mut self,
         name: &str,

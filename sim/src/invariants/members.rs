@@ -12,9 +12,8 @@ use std::time::Duration;
 use super::{Evaluations, Invariant};
 use crate::Violation;
 
-/// How long a removed node may continue. It asks for its membership every second, but links may be
-/// cut, and two voters without a link have no leader to answer. So the limit exceeds the fault
-/// phase of a run.
+/// How long a removed node may keep running. It checks its membership every second, but partitions can leave the
+/// cluster without a leader to answer. So the limit exceeds the fault phase of a run.
 const NOTICE_WAIT: Duration = Duration::from_secs(20);
 
 /// Checks that a removed node did not answer a read.

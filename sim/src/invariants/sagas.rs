@@ -1,5 +1,5 @@
-//! I6: each step of a saga stands or is compensated, never both, and compensations run in reverse order. So money and
-//! stock add up, and agree with the answer.
+//! I6: each step of a saga either stays in effect or is compensated, and compensations run in reverse order. So money
+//! and stock add up, and agree with the answer.
 //!
 //! *Source.* Garcia-Molina and Salem, "Sagas" (1987); oxidecomputer/steno#66. *Observed:* the payments of the bank and
 //! the events of the shop, never the records of the sagas themselves. *When:* at each charge, and at the end.
@@ -12,7 +12,7 @@ use crate::sagas::messages::{Fact, Kind, Recorded};
 use crate::sagas::payment::Payment;
 use crate::{Coverage, Violation};
 
-/// Checks that all attempts under one key ask for the same.
+/// Checks that all charges under one key have the same order and amount.
 pub(crate) fn check_same_request(
     payment: &Payment,
     order: u64,
@@ -25,7 +25,7 @@ pub(crate) fn check_same_request(
         .broken(format!("order {order} charges {cents} cents under the key of {payment:?}")))
 }
 
-/// Checks that a saga has got each event once.
+/// Checks that a saga received each event once.
 pub(crate) fn check_signals(order: u64, signals: &[Fact]) -> Result<(), Violation> {
     if (0..signals.len() as u8).all(|number| signals.contains(&Fact::Signalled(number))) {
         return Ok(());
@@ -58,10 +58,10 @@ pub(crate) fn check_order(
     Ok(())
 }
 
-/// What one run of an order has left.
+/// The facts and payments of one run of an order.
 struct Traces<'a> {
     id: u64,
-    /// With their simulated times.
+    /// Each fact with its simulated time.
     facts: Vec<(Fact, u64)>,
     payments: Vec<&'a Payment>,
 }
@@ -77,7 +77,7 @@ impl<'a> Traces<'a> {
         self.facts.iter().filter(|(fact, _)| is_meant(fact)).count()
     }
 
-    /// The price, and whether it has a child; none unless the order stands.
+    /// Returns the price and whether the order has a child, or `None` unless it is confirmed and not revoked.
     fn standing(&self) -> Option<(u64, bool)> {
         self.facts.iter().fold(None, |standing, (fact, _)| match *fact {
             Fact::Confirmed { cents, has_child } => Some((cents, has_child)),
@@ -127,7 +127,7 @@ impl<'a> Traces<'a> {
     }
 }
 
-/// The place of a step or a compensation in an order; none for other facts.
+/// Returns the rank of a step or compensation in the expected sequence, or `None` for other facts.
 fn place(fact: Fact) -> Option<u8> {
     match fact {
         Fact::Reserved(_) => Some(0),

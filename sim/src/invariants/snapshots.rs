@@ -1,6 +1,5 @@
-//! I8: a snapshot plus the entries after it equals a replay of all entries, in everything that the
-//! engine decides by: sessions, ids, keys, streams, and records with their cursors. Two checkpoints
-//! at one entry are byte-identical.
+//! I8: a snapshot plus the entries after it equals a replay of all entries. This covers all state that verdicts depend
+//! on: sessions, ids, keys, streams, and records with their cursors. Two checkpoints at one entry are byte-identical.
 //!
 //! *Source.* Double execution after a snapshot without the deduplication table; etcd #17780 (a
 //! revision that went back after a compaction). *Observed:* every checkpoint that any node writes,

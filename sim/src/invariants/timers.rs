@@ -2,7 +2,7 @@
 //! occurrence of a schedule fires once.
 //!
 //! *Source.* JasperFx/wolverine#1846 and #1272 (timers that fire twice or late). *Observed:* the events of the shop in
-//! their order, with the simulated time, which no step of a wall clock changes. *When:* at the end.
+//! their order, with the simulated time, which wall clock jumps do not affect. *When:* at the end.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use super::Invariant;
 use crate::sagas::messages::{Fact, Recorded};
 use crate::{Coverage, Violation};
 
-/// Checks the whole history, once no send waits.
+/// Checks the whole history. No send may still be pending.
 pub(crate) fn check_timers(events: &[Recorded], coverage: &mut Coverage) -> Result<(), Violation> {
     // The token and the earliest time of each armed alarm.
     let (mut armed, mut last_second) = (BTreeMap::new(), None);
@@ -19,7 +19,7 @@ pub(crate) fn check_timers(events: &[Recorded], coverage: &mut Coverage) -> Resu
         let counts = &mut coverage.sagas;
         let due_ms = match event.fact {
             Fact::Armed { token, wait_ms, is_date } => {
-                // A date is early if the wall clock of the leader is.
+                // A dated send fires early if the leader's wall clock is ahead, so its time is not checked.
                 let due_ms = if is_date { 0 } else { event.at_ms + wait_ms };
                 counts.replaced_sends +=
                     u64::from(armed.insert(event.id, (token, due_ms)).is_some());

@@ -20,7 +20,7 @@ use crate::Violation;
 pub(crate) struct RollingHashes(BTreeMap<Offset, (u64, String)>);
 
 impl RollingHashes {
-    /// The node called `name` has `hash` at `offset`.
+    /// Checks `hash` against the first hash observed at `offset`.
     pub(crate) fn observe(
         &mut self,
         name: impl FnOnce() -> String,

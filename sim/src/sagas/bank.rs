@@ -1,4 +1,4 @@
-//! The external system. It outlives all nodes, forgets no key, and is sometimes slow or down.
+//! The simulated external bank. It survives node crashes, keeps every key, and is sometimes slow or loses an answer.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -46,7 +46,7 @@ impl Bank {
         self.host.random().is_multiple_of(count)
     }
 
-    /// Returns the simulated time after a delay, so each attempt has another result.
+    /// Returns the simulated time after a delay, so each attempt has a different result.
     pub(super) async fn clock(&self, delay_ms: Range<u64>) -> Answer<u64, Rejected> {
         self.host.sleep(self.draw_time(delay_ms)).await;
         Ok(self.now_ms())
@@ -81,7 +81,7 @@ impl Bank {
         .await
     }
 
-    /// A request arrives even if its caller has gone, and its answer may get lost.
+    /// Handles a request even if the caller was dropped. The answer may get lost.
     async fn request(
         self: &Arc<Self>,
         key: Uuid,

@@ -13,19 +13,19 @@ use crate::client::Endpoint;
 const DEADLINE: Duration = Duration::from_secs(1);
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
-/// The names of alarms.
+/// The number of distinct alarm names.
 const ALARMS: u64 = 6;
 
 pub(crate) type AnsweredOrder = (Order, Answer<u64, Rejected>);
 
 pub(crate) struct SagaClient<'a, F> {
     pub(crate) host: &'a dyn Host,
-    /// Returns a random node, if that serves.
+    /// Picks a random node. Returns `None` if that node is not serving.
     pub(crate) any_node: F,
 }
 
 impl<E: Endpoint, F: Fn() -> Option<E>> SagaClient<'_, F> {
-    /// Sends an order under its key until it has the answer of the saga, and sometimes cancels it meanwhile.
+    /// Retries an order under its key until the saga answers, and sometimes cancels it meanwhile.
     pub(crate) async fn place(&self, number: u64, rng: &mut Rng) -> AnsweredOrder {
         let kinds =
             [Kind::Sleeps, Kind::AwaitsEvents, Kind::PacksParcels, Kind::HasChild, Kind::RunsAgain];
@@ -68,8 +68,8 @@ impl<E: Endpoint, F: Fn() -> Option<E>> SagaClient<'_, F> {
         }
     }
 
-    /// Arms an alarm, and sometimes replaces or removes it at about the time at which it fires. The history shows
-    /// which requests have counted.
+    /// Arms an alarm, and sometimes replaces or removes it at about its due time. The history shows which requests
+    /// took effect.
     pub(crate) async fn arm(&self, rng: &mut Rng) {
         let (id, wait_ms) = (rng.u64(..ALARMS), rng.u64(0..500));
         let armed =

@@ -2,12 +2,12 @@ use std::ops::AddAssign;
 
 use serde::{Deserialize, Serialize};
 
-/// What only the scenario of sagas goes through.
+/// Counts that apply only to the saga scenario.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 #[non_exhaustive]
 pub struct SagaCoverage {
-    /// Orders that stand.
+    /// Orders that were confirmed and not revoked.
     pub standing_orders: u64,
     /// Orders whose steps were compensated.
     pub compensated_orders: u64,
@@ -28,7 +28,7 @@ pub struct SagaCoverage {
 }
 
 impl SagaCoverage {
-    /// The other counts that a campaign of sagas must have.
+    /// The general counts that a saga campaign must also cover.
     pub(crate) const SHARED_ROWS: [&str; 12] = [
         "runs",
         "ticks",

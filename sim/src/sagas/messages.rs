@@ -19,7 +19,7 @@ pub(crate) enum Rejected {
 #[derive(Clone, Debug, Command, Serialize, Deserialize)]
 #[command(name = "shop.order", reply = u64, error = Rejected)]
 pub(crate) struct Order {
-    /// Even for those of clients. A child or a second run has the next one.
+    /// Even for a client's order. Its child or second run has `id + 1`.
     pub(crate) id: u64,
     pub(crate) kind: Kind,
     pub(crate) pieces: i64,
@@ -40,7 +40,7 @@ pub(crate) enum Kind {
     RunsAgain,
 }
 
-/// A saga of one call.
+/// A saga with a single step.
 #[derive(Command, Serialize, Deserialize)]
 #[command(name = "shop.pack", reply = u64, error = Rejected)]
 pub(crate) struct Pack {
@@ -64,12 +64,12 @@ pub(crate) struct Record {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Fact {
-    /// With the pieces.
+    /// Holds the number of pieces.
     Reserved(i64),
     Released(i64),
     /// Sends the signals for which the order waits.
     Announced,
-    /// With its number.
+    /// Holds the number of the signal.
     Signalled(u8),
     Woke {
         due_ms: u64,
@@ -89,9 +89,9 @@ pub(crate) enum Fact {
         is_date: bool,
     },
     Disarmed,
-    /// With the token.
+    /// Holds the token from `Armed`.
     Fired(u64),
-    /// With the second of the occurrence.
+    /// Holds the time of the occurrence, in seconds.
     Scheduled(u64),
 }
 
@@ -101,7 +101,7 @@ pub(crate) struct Recorded {
     pub(crate) ledger: String,
     pub(crate) id: u64,
     pub(crate) fact: Fact,
-    /// The simulated time at which the handler ran. No node has this clock.
+    /// The simulated time at which the handler ran, independent of any node's clock.
     pub(crate) at_ms: u64,
 }
 

@@ -9,7 +9,7 @@ use super::bank::Bank;
 use super::messages::{Fact, Kind, Ledger, Order, Pack, Record, Recorded, Refund, Rejected, STOCK};
 use crate::invariants::check_signals;
 
-/// The events for which an order waits.
+/// The number of events that an order waits for.
 const SIGNALS: u8 = 3;
 
 const PARCELS: u8 = 4;
@@ -111,7 +111,7 @@ impl Shop {
         let (Record { id, fact }, at_ms) = (cmd, self.bank.now_ms());
         let mut event = Recorded { ledger: "facts".to_owned(), id, fact, at_ms };
         match fact {
-            // All orders decide on one stream, so their commands conflict.
+            // All orders use one stream, so their commands conflict.
             Fact::Reserved(pieces) | Fact::Released(pieces) => {
                 "stock".clone_into(&mut event.ledger);
                 let stock = tx.open::<Ledger>("stock").await?.emit(event)?.into_state();

@@ -18,7 +18,7 @@ use crate::single_node::faulty_service;
 use crate::tuning::Tuning;
 
 impl Machine {
-    /// Starts the process in the background, unless it runs.
+    /// Starts the process in the background, unless it is already running.
     pub(in crate::cluster) fn start(&self, tuning: &Tuning) {
         let process = Arc::clone(&self.process);
         {

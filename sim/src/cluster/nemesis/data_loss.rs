@@ -13,7 +13,7 @@ impl Nemesis<'_> {
     /// Continues the replacement of a node. Returns true if none is in progress.
     ///
     /// # Errors
-    /// If the removed node continues.
+    /// If the removed node keeps running or serving reads.
     pub(in crate::cluster) async fn replace(
         &mut self,
         now: Duration,
@@ -49,7 +49,7 @@ impl Nemesis<'_> {
         corruption.count(coverage);
         machine.set_disk_disturbed(true);
         (self.corruption, self.has_lost_data) = (Some(corruption), true);
-        // A restart mostly exposes the corruption soon.
+        // Usually restart the node, so that it reads the corrupted file soon.
         if self.rng.u8(0..4) > 0 {
             coverage.power_cuts += 1;
             machine.end(true).await;
@@ -87,8 +87,7 @@ impl Nemesis<'_> {
         }
     }
 
-    /// Returns true if the other two can serve without this node and have an intact copy of its
-    /// data.
+    /// Returns true if the other two nodes can serve without this node and have an intact copy of its data.
     pub(super) fn may_be_replaced(&self, number: usize) -> bool {
         self.replacement.is_none()
             && self.builds.may_be_replaced(number)
@@ -96,7 +95,7 @@ impl Nemesis<'_> {
             && self.machines.iter().all(Machine::serves)
     }
 
-    /// Returns true if a file that the node needs may be corrupted: the others can replace it.
+    /// Returns true if a required file may be corrupted, because the node can then be replaced.
     fn may_corrupt(&self) -> bool {
         self.tuning.corrupts_disks
             && self.corruption.is_none()

@@ -18,7 +18,7 @@ impl Nemesis<'_> {
             return None;
         }
         let excluded = match (self.replaced, self.has_lost_data) {
-            // One may still be a learner, and the other may need repairs from the third.
+            // The replaced node may still be a learner, and the corrupted node may need repairs from the third.
             (Some(replaced), true) if replaced != self.corrupted => return None,
             (Some(replaced), _) => replaced,
             (None, true) => self.corrupted,

@@ -12,7 +12,7 @@ use crate::tuning::Tuning;
 /// Projections of a node; each has a task and a checkpoint file.
 const PROJECTIONS: u64 = 4;
 
-/// Subscribers of each node; each has a task and a cursor file.
+/// Per-node subscribers; each has a task and a cursor file.
 const NODE_SUBSCRIBERS: u64 = 2;
 
 /// Files that a node reserves for a full disk.
@@ -69,12 +69,12 @@ impl MeasuredNode<'_> {
             | "journal-watch" | "link deadlines" | "log-flush" | "history-repair"
             | "membership" | "raft" | "session" | "engine-upgrade" | "releases" | "agenda" => 1,
             "compaction" | "compactor" | "summarizer" | "retention" => 1,
-            // One subscriber of the cluster, and those of the node.
+            // One cluster subscriber, and the per-node subscribers.
             "subscriber" => 1 + NODE_SUBSCRIBERS,
             "cursors" => 1,
             // The name of an absent peer is resolved repeatedly.
             "name lookup" => 1 + self.peers,
-            // Stays after the first received snapshot.
+            // Keeps running after the first received snapshot.
             "snapshot-receive" => 1,
             "projection" => PROJECTIONS,
             // One connection in each direction.
@@ -87,7 +87,7 @@ impl MeasuredNode<'_> {
     /// unfinished snapshot.
     fn files_most(&self, kind: &str) -> u64 {
         match kind {
-            // The newest, and one that may be in transfer to a peer.
+            // The newest file, and an older file that may be in transfer to a peer.
             "checkpoint" | "snapshot" => 2,
             // An interrupted write leaves a temporary file until the next one.
             "view" => 2 * PROJECTIONS,
@@ -97,9 +97,8 @@ impl MeasuredNode<'_> {
             "" => 3,
             "log" => {
                 let Tuning { segment_bytes, checkpoint_bytes, log_kept_bytes, .. } = self.tuning;
-                // The retained part, and what was appended since the last but one checkpoint.
-                // Segments are at least half full; add a partial one at both ends, and the
-                // preallocated next one.
+                // The retained log, plus the appends since the second newest checkpoint. Segments are at least half
+                // full. Add a partial segment at each end, and the preallocated segment.
                 let bytes = log_kept_bytes + 2 * (*checkpoint_bytes).max(2 * FILLING_BYTES);
                 2 * bytes as u64 / segment_bytes + 4
             }
@@ -114,7 +113,7 @@ impl MeasuredNode<'_> {
         let counted = self.node.position().offset.0;
         let most = most.map_or(counted, |most| (most as u64).min(counted));
         match what {
-            // May include its own address, if it replaced a member.
+            // May include the node's own address, if the node replaced a member.
             "links" => 1 + self.peers,
             "connections of peers" => 2 * self.peers,
             "sessions" => 1 + self.peers,
