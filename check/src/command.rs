@@ -59,7 +59,7 @@ impl<'a> Command<'a> {
         can.map(|operation| operation.invoked).min().unwrap_or(self.first().invoked)
     }
 
-    /// Returns what identifies the command in a journal.
+    /// Returns the value that identifies the command in a journal.
     pub(crate) fn fingerprint(&self) -> Fingerprint<'a> {
         let first = self.first();
         match &first.action {

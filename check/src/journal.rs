@@ -23,7 +23,7 @@ pub struct Record {
     pub id: String,
     /// Time of recording.
     pub at: String,
-    /// `reply`, `rejection` or `none`.
+    /// `reply`, `refusal` (a rejection) or `none`.
     pub answered: String,
     /// The answer.
     pub answer: Value,

@@ -16,7 +16,7 @@ use crate::{
     Action, Anomaly, Finding, History, Level, Operation, Outcome, Rejection, Reply, Verdict,
 };
 
-/// Limit of search steps per order: seconds of search.
+/// Maximum search steps per order. Reaching it takes seconds.
 const ATTEMPTS: u64 = 4_000_000;
 
 /// Searches a linearization of each order.
@@ -101,7 +101,7 @@ fn timed_calls(operations: &[&Operation]) -> Vec<TimedCall<OrderCall, OrderAnswe
     calls
 }
 
-/// Reports the operation that cannot be linearized, with those before it.
+/// Reports the operation that cannot be linearized, with its last linearized predecessors.
 fn finding(order: &str, operations: &[&Operation], linearized: &[usize], stuck: usize) -> Finding {
     const SHOWN: usize = 8;
     let last = linearized.iter().rev().take(SHOWN).rev();

@@ -5,13 +5,12 @@ use std::hash::Hash;
 ///
 /// # Contract
 /// 1. `step` depends on its arguments alone.
-/// 2. For a call without an answer, `step` returns the one state that it leads to.
+/// 2. For a call without an answer, `step` returns its only possible next state.
 /// 3. If `ONCE`, repeating a call that has changed the state changes nothing, even later.
-/// 4. If `only_reads`, the call changes no state in which it gets this answer.
+/// 4. If `only_reads`, the call leaves the state unchanged whenever it returns this answer.
 pub trait Model {
-    /// True if no call can take effect twice. Then the search need not remember which calls without
-    /// a response it has linearized, because the state implies it. With many such calls, only this
-    /// makes the search feasible.
+    /// True if no call can take effect twice. The search then need not track which unanswered calls it has linearized,
+    /// because the state implies it. Without this, many unanswered calls make the search infeasible.
     const ONCE: bool;
 
     /// State of the object.

@@ -76,7 +76,7 @@ fn check_cancellations(commands: &[Command<'_>], findings: &mut Vec<Finding>) {
     }
 }
 
-/// Checks that no list contains a product twice: each is ordered by one command.
+/// Checks that no list contains a product twice, because only one command orders each product.
 fn check_lists(history: &History, findings: &mut Vec<Finding>) {
     for operation in history.operations() {
         let Outcome::Ok(Reply::Orders(orders)) = &operation.outcome else { continue };

@@ -5,7 +5,7 @@ use crate::{Outcome, Rejection, Reply, ReturnedOrder};
 
 /// A request of a client and its outcome.
 ///
-/// Each attempt is an operation of its own, also under the same key.
+/// Each attempt is a separate operation, even under the same key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Operation {
     /// Unique number in the history.
@@ -75,9 +75,9 @@ pub enum Action {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Level {
-    /// The state of the node.
+    /// The node's local state.
     Local,
-    /// Session token, or what it guarantees.
+    /// At least the position of the session token.
     Session,
     /// Everything that was acknowledged before the read.
     Linearizable,

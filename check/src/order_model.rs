@@ -17,7 +17,7 @@ pub struct OrderState {
     done: Vec<(u32, Done)>,
 }
 
-/// Number for the immutable fields of an order: id, product, quantity, customer, time.
+/// Identifies the immutable fields of an order: id, product, quantity, customer, time.
 pub type DetailsId = u32;
 
 /// A call on an order.
@@ -40,7 +40,7 @@ pub enum OrderAnswer {
     NotFound,
     /// The order was already cancelled.
     AlreadyCancelled,
-    /// Any other answer, which is always anomaly.
+    /// Any other answer, which is always an anomaly.
     Other,
 }
 

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 pub enum Outcome {
     /// The operation succeeded.
     Ok(Reply),
-    /// The service rejected it, which is recorded like a reply.
+    /// The service rejected the operation. A rejection is recorded like a reply.
     #[serde(rename = "refused")]
     Rejected(Rejection),
     /// A fault that proves that this attempt had no effect.
@@ -25,8 +25,7 @@ pub enum Reply {
     Orders(Vec<ReturnedOrder>),
 }
 
-/// An order in a reply. The type is independent of the service's, so that it does not share its
-/// errors.
+/// An order in a reply. The type is independent of the service's, so that it does not share its bugs.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ReturnedOrder {

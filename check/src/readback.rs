@@ -13,8 +13,7 @@ use crate::{
     Action, Anomaly, Finding, History, Operation, Outcome, Reply, ReturnedOrder, Status, Verdict,
 };
 
-/// Compares each list with the orders that were acknowledged before it was requested, and with all
-/// that were sent.
+/// Compares each list with the orders acknowledged before its request, and with all orders that were sent.
 pub fn readback(history: &History) -> Verdict {
     let commands = commands(history);
     let mut by_order = HashMap::<&str, Vec<&Command<'_>>>::new();

@@ -18,7 +18,7 @@ use crate::{Action, Finding, History, Operation, ParseError, Verdict, answers, o
 pub struct Backup {
     /// Number of the backup in its directory, if it succeeded.
     pub number: Option<u64>,
-    /// Which node was asked.
+    /// The node that received the request.
     pub node: u32,
     /// Time of the request, by the clock of the history.
     pub from: u64,

@@ -83,7 +83,7 @@ fn check_nodes(history: &History, findings: &mut Vec<Finding>) {
                 if furthest.is_none_or(|it| it.position < before.position) {
                     furthest = Some(before);
                 }
-                // The answer of a retried command shows the order as it was first.
+                // A retried command returns its original answer, which may be outdated.
                 let Some(seen) = progress(before).filter(|_| is_single_order(before)) else {
                     continue;
                 };

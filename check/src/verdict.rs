@@ -16,7 +16,7 @@ pub enum Verdict {
 pub struct Finding {
     /// Kind of the anomaly.
     pub anomaly: Anomaly,
-    /// In words.
+    /// Description.
     pub what: String,
     /// Numbers of the operations that show it.
     pub operations: Vec<u64>,

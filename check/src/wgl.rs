@@ -20,7 +20,7 @@ pub struct TimedCall<C, A> {
     pub invoked: u64,
     /// Time and response; `None` if the outcome is unknown.
     pub answered: Option<(u64, A)>,
-    /// What was asked.
+    /// The call with its arguments.
     pub call: C,
 }
 
@@ -40,7 +40,7 @@ pub enum Search {
     LimitExceeded,
 }
 
-/// An invocation or a return. The list contains those that are not linearized, by time.
+/// An invocation or a return. The list holds the entries of calls not yet linearized, sorted by time.
 #[derive(Clone, Copy)]
 struct Entry {
     call: usize,
@@ -50,7 +50,7 @@ struct Entry {
 struct Linearized<S> {
     call: usize,
     before: S,
-    /// No alternative need be tried here.
+    /// True if backtracking need not try an alternative to this call.
     is_final: bool,
 }
 

@@ -40,8 +40,8 @@ pub fn witness(history: &History, journals: &[Journal]) -> Verdict {
     Verdict::of(findings)
 }
 
-/// Checks that all positions belong to one incarnation: others are not comparable, and these
-/// journals never start anew.
+/// Checks that all positions belong to one incarnation. Positions of different incarnations are not comparable, and a
+/// run never recreates its journal.
 fn check_incarnation(history: &History) -> Result<(), Finding> {
     let mut first = None;
     for operation in history.operations() {

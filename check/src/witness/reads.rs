@@ -8,13 +8,12 @@ use crate::{Action, Anomaly, Finding, History, Level, Operation, Status};
 struct OrderOffsets {
     created: Option<u64>,
     cancelled: Option<u64>,
-    /// A command with unknown outcome may have done it.
+    /// A command with unknown outcome may have created the order.
     maybe_created: bool,
     maybe_cancelled: bool,
 }
 
-/// Checks that a read shows its order at an offset between the least that its level allows and the
-/// one that it reports.
+/// Checks that a read shows its order at an offset between its level's minimum and its reported position.
 pub(super) fn check(
     history: &History,
     ordered: &[OrderedCommand<'_>],

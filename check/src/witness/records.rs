@@ -99,7 +99,7 @@ impl OrderedCommand<'_> {
             "{:?} returned {:?}, but {record:?} is recorded",
             answer.action, answer.outcome
         );
-        // Lost means that its events are at no other offset either.
+        // The command is lost only if its events are at no other offset either.
         let is_there = answer.rejection().is_some()
             || journal.records.iter().any(|record| {
                 record
@@ -134,8 +134,8 @@ impl OrderedCommand<'_> {
     }
 }
 
-/// Checks that each recorded rejection belongs to a command: one that was answered with it, or one
-/// on this order with unknown outcome.
+/// Checks that each recorded rejection belongs to a command. That command either received the rejection, or targets
+/// the same order and has an unknown outcome.
 fn check_rejections(
     ordered: &[OrderedCommand<'_>],
     journal: &Journal,

@@ -3,8 +3,7 @@ use std::collections::BTreeMap;
 use super::ordered::OrderedCommand;
 use crate::{Anomaly, Finding, Rejection};
 
-/// State of an order during the replay; in `doubts`, what commands with unknown offset may have
-/// done.
+/// State of an order during the replay. In `doubts`, it holds the possible effects of commands with unknown offset.
 #[derive(Clone, Copy, Debug, Default)]
 struct ReplayedOrder {
     created: bool,
@@ -20,7 +19,7 @@ pub(super) fn check(
     let mut orders = BTreeMap::<&str, ReplayedOrder>::new();
     let mut doubts = BTreeMap::<&str, ReplayedOrder>::new();
     for one in ordered.iter().filter(|one| one.at.is_none()) {
-        // With journals there is no doubt: a command that they lack never took effect.
+        // If journals are available, a command that they lack never took effect.
         if !has_journals && one.command.may_have_run() {
             let doubt = doubts.entry(&one.command.first().order).or_default();
             match one.command.is_create() {
