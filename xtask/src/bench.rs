@@ -22,7 +22,7 @@ const OF_TABLES: &str = "tables";
 /// The benchmark of logs on other servers.
 const OF_BACKENDS: &str = "backends";
 
-/// The benchmark with the cold start of a function, whose journal is on a server.
+/// The benchmark that includes the cold start of a serverless function, whose journal is on a server.
 const OF_STARTS: &str = "start";
 
 /// Checked here, so that a wrong name fails before the build.

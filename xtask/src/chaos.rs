@@ -23,7 +23,7 @@ pub(crate) struct Args {
     rest: Vec<OsString>,
 }
 
-/// Exit code of the harness if it fails itself, which is no verdict.
+/// Exit code when the harness itself fails and so reaches no verdict.
 const NO_VERDICT: i32 = 3;
 
 /// Builds both programs and runs the harness.

@@ -20,12 +20,12 @@ pub(crate) fn run_steps() -> Result<()> {
     run_all([step(Depth::Build)])
 }
 
-/// How the program is tried.
+/// How far the README's program is compiled.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Depth {
-    /// It is checked with the packages, which reuses much of what the lints have compiled.
+    /// Runs `cargo check` against the packages, which reuses most artifacts of the lint step.
     Check,
-    /// It is built, with the packages and with the Git dependency.
+    /// Runs `cargo build` against the packages and against the Git dependency.
     Build,
 }
 
@@ -58,7 +58,7 @@ pub(crate) fn step(depth: Depth) -> Step {
     })
 }
 
-/// The version of all crates, which is that of this one.
+/// The version that all crates of the workspace share.
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// As in the workspace, so that cargo does not compile the same dependencies again.
@@ -102,7 +102,7 @@ fn write_program(
     fs::create_dir_all(dir.join("src"))?;
     fs::write(dir.join("Cargo.toml"), manifest)?;
     fs::write(dir.join("src/main.rs"), block(readme, "```rust,no_run")?)?;
-    // The versions that everything else was tested with.
+    // Use the dependency versions that the workspace was tested with.
     fs::copy(root.join("Cargo.lock"), dir.join("Cargo.lock"))?;
     Ok(())
 }

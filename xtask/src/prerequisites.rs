@@ -60,7 +60,7 @@ const DATABASES: &[Database] = &[
 /// runs without them.
 pub(crate) fn install_databases(only: Option<&str>) {
     let packages = wanted(only, |program| {
-        // Servers may be outside the path.
+        // Servers may be outside `PATH`.
         ["/usr/bin", "/usr/sbin", "/usr/local/bin"]
             .iter()
             .any(|folder| Path::new(folder).join(program).is_file())

@@ -98,7 +98,7 @@ fn invariants(path: &Path) -> Result<String> {
         number.trim_start_matches('I').parse::<u32>().unwrap_or(u32::MAX)
     };
     let mut invariants: Vec<_> = invariants.into_iter().collect();
-    // Those of another scenario.
+    // Omit the invariants of other scenarios, which were never evaluated.
     invariants.retain(|(_, count)| count.as_u64() != Some(0));
     invariants.sort_by_key(|(title, _)| number(title));
     let mut table = "| invariant | evaluations |\n|---|---:|\n".to_owned();
@@ -126,7 +126,7 @@ fn counts(path: &Path) -> Result<String> {
 const NEVER: [&str; 7] =
     ["doubled", "lost", "not_linearizable", "stale", "undecided", "violations", "wrong_replies"];
 
-/// The names of counts and invariants on the page, where those in the files are not clear by themselves.
+/// Labels on the page for the counts and invariants whose keys are not self-explanatory.
 const LABELS: [(&str, &str); 62] = [
     ("I1 acknowledged stays", "I1 acknowledged commands are durable"),
     ("I2 effects count once", "I2 commands take effect once"),

@@ -56,8 +56,8 @@ pub(crate) fn run_all(steps: impl IntoIterator<Item = Step>) -> Result<()> {
 /// Returns the cargo that started this program, or the one on the path.
 pub(crate) fn cargo() -> Command {
     let mut cargo = Command::new(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-    // `cargo run` has set these for this program. The build script of ring depends on them, so cargo would build
-    // ring and all that uses it again after each build outside of this program.
+    // `cargo run` set these variables for xtask. The build script of ring depends on them, so cargo would rebuild ring
+    // and its dependents after each build outside xtask.
     for (name, _) in env::vars_os() {
         let text = name.to_string_lossy();
         if text.starts_with("CARGO_PKG_") || text.starts_with("CARGO_MANIFEST_") {

@@ -13,7 +13,7 @@ use crate::{
 /// Options of `cargo xtask test`.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// Skip the packages, the documentation and its tests
+    /// Skip the package check, the documentation and the doc tests
     #[arg(long)]
     quick: bool,
 }

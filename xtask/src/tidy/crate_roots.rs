@@ -8,7 +8,7 @@ use super::{
     items::{Item, is_punct, items, words},
 };
 
-/// Number of lines from which on the modules should be grouped.
+/// The line count above which the modules should be grouped.
 const LONG: usize = 80;
 
 pub(super) fn check(rust: &[RustFile<'_>]) -> Vec<Finding> {

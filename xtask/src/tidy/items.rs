@@ -37,8 +37,7 @@ impl Item {
         self.tokens.last().and_then(braced)
     }
 
-    /// Returns true if braces end the item: in `use a::{b}` and in the value of a constant they do
-    /// not.
+    /// Returns true if braces end the item. They do not end `use a::{b}` or the value of a constant.
     fn ends_with_braces(&self) -> bool {
         match self.keyword().as_str() {
             "use" | "static" | "type" => false,
