@@ -1,7 +1,7 @@
 //! Real servers for tests and benchmarks: PostgreSQL, PgBouncer, Redis, NATS, RabbitMQ, Tansu for Kafka.
 //!
-//! `cargo xtask test` installs missing ones [once](install_missing), before the first test. Each test then starts a
-//! private server on a free port, which ends with the test, also if that is killed.
+//! `cargo xtask test` installs missing servers [once](install_missing), before the first test. Each test then starts a
+//! private server on a free port. The server stops when the test ends or is killed.
 
 mod install;
 mod missing;

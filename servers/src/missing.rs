@@ -4,18 +4,18 @@ use crate::install::install;
 use crate::program::ALL;
 use crate::{nats, rabbitmq, tansu};
 
-/// Installs the servers that tests need and this machine lacks. It says what it does.
+/// Installs the missing servers that tests need, and prints each installation.
 ///
-/// Packages of Debian need root. Other users and systems get those of conda-forge by `micromamba`, in a directory of
-/// their own. For all users, NATS is installed by pip and Tansu by cargo.
+/// Debian packages need root. Otherwise `micromamba` installs conda-forge packages into a private directory. NATS is
+/// always installed with pip, and Tansu with cargo.
 ///
 /// # Errors
-/// When one can be installed by neither, with what to do.
+/// When a server cannot be installed. The error says what to do.
 pub fn install_missing() -> Result<()> {
     let missing: Vec<_> = ALL.iter().filter(|program| program.directory().is_err()).collect();
     for program in missing {
         install(program)?;
-        // It is found now, or the error says where it was looked for.
+        // Verify the installation.
         program.directory()?;
     }
     rabbitmq::install_if_missing()?;

@@ -23,7 +23,7 @@ const START_TIMEOUT: Duration = Duration::from_secs(60);
 const MONITOR_TIMEOUT: Duration = Duration::from_secs(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// A private NATS server with JetStream, on free ports of 127.0.0.1. It ends when this is dropped.
+/// A private NATS server with JetStream, on free ports of 127.0.0.1. It is stopped on drop.
 ///
 /// ```no_run
 /// let server = catga_servers::Nats::start("jetstream { sync_interval: always }")?;
@@ -32,7 +32,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// ```
 #[derive(Debug)]
 pub struct Nats {
-    /// First, so that it ends before its directory is removed.
+    /// Declared first, so that the process ends before its directory is removed.
     process: Option<Process>,
     is_paused: bool,
     program: PathBuf,
@@ -58,7 +58,7 @@ impl Nats {
         Ok(server)
     }
 
-    /// Configures a server without starting it. Its data and its log are in `kept`, if that is given.
+    /// Configures a server without starting it. Its data and log are stored in `kept`, if given.
     fn create(name: &str, kept: Option<&Path>, settings: &str) -> Result<Self> {
         let program = install::find()?;
         let dir = tempfile::Builder::new().prefix("catga-nats-").tempdir()?;
@@ -118,7 +118,7 @@ impl Nats {
     /// Kills the server (SIGKILL), and waits until it has ended.
     ///
     /// # Errors
-    /// When it cannot be waited for.
+    /// When waiting for the process fails.
     pub fn kill(&mut self) -> Result<()> {
         self.is_paused = false;
         self.process.take().map_or(Ok(()), |process| process.end(Signal::KILL))
@@ -134,7 +134,7 @@ impl Nats {
         Ok(())
     }
 
-    /// Lets a suspended server continue.
+    /// Resumes a suspended server (SIGCONT).
     ///
     /// # Errors
     /// When it does not run.
@@ -167,7 +167,7 @@ impl Nats {
         self.restart()
     }
 
-    /// What the server has logged since its last start.
+    /// Returns the server's log since its last start.
     ///
     /// # Errors
     /// When it was never started.

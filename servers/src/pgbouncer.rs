@@ -15,11 +15,10 @@ use crate::{PGBOUNCER, Port, Postgres};
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// A private PgBouncer that gives each transaction any of its connections to a [`Postgres`]. It ends when this is
-/// dropped.
+/// A private PgBouncer in transaction pooling mode, in front of a [`Postgres`]. It is stopped on drop.
 #[derive(Debug)]
 pub struct PgBouncer {
-    /// First, so that it ends before its directory is removed.
+    /// Declared first, so that the process ends before its directory is removed.
     process: Process,
     port: Port,
     dir: TempDir,
@@ -33,7 +32,7 @@ impl PgBouncer {
     pub fn start(server: &Postgres) -> Result<Self> {
         let (port, user) = (Port::reserve()?, User::instead_of_root()?);
         let dir = tempfile::Builder::new().prefix("catga-pgbouncer-").tempdir()?;
-        // The reset after each transaction shows every reliance on the state of a session.
+        // The reset after each transaction exposes any reliance on session state.
         let settings = format!(
             "[databases]\npostgres = host=127.0.0.1 port={}\n[pgbouncer]\nlisten_addr = 127.0.0.1\n\
              listen_port = {}\nunix_socket_dir =\nauth_type = md5\nauth_file = users\n\
@@ -54,7 +53,7 @@ impl PgBouncer {
         Ok(pooler)
     }
 
-    /// The URL of the database, for a user who may do everything.
+    /// The URL of the database, for the superuser.
     pub fn url(&self) -> String {
         format!("postgres://{USER}:{PASSWORD}@127.0.0.1:{}/postgres", self.port.number())
     }

@@ -9,7 +9,7 @@ const PORTS: Range<u16> = 7_000..10_000;
 
 const ATTEMPTS: u16 = 256;
 
-/// A free TCP port of 127.0.0.1. No other `Port` of any process has its number, also while its server is down.
+/// A reserved TCP port of 127.0.0.1. No other `Port` in any process gets its number, even while its server is down.
 #[derive(Debug)]
 pub struct Port {
     number: u16,

@@ -21,10 +21,10 @@ pub(crate) const PASSWORD: &str = "secret";
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// How many ports are tried when another program takes them.
+/// The number of ports to try, since another program may bind a free port first.
 const PORT_ATTEMPTS: usize = 8;
 
-/// A private PostgreSQL server in a temporary directory, on a free port of 127.0.0.1. It ends when this is dropped.
+/// A private PostgreSQL server in a temporary directory, on a free port of 127.0.0.1. It is stopped on drop.
 ///
 /// ```no_run
 /// let server = catga_servers::Postgres::start(&[])?;
@@ -45,7 +45,7 @@ impl Postgres {
     /// Creates a database and starts its server with `settings`, such as `max_connections=10`.
     ///
     /// # Errors
-    /// When PostgreSQL is not installed or does not start. The error has the end of its log.
+    /// When PostgreSQL is not installed or does not start. The error has its log.
     pub fn start(settings: &[&str]) -> Result<Self> {
         let mut server = Self::create(settings)?;
         for _ in 1..PORT_ATTEMPTS {
@@ -84,7 +84,7 @@ impl Postgres {
         Ok(server)
     }
 
-    /// The URL of the database, for a user who may do everything.
+    /// The URL of the database, for the superuser.
     pub fn url(&self) -> String {
         self.url_of(USER, PASSWORD)
     }
@@ -130,12 +130,12 @@ impl Postgres {
     /// When it does not start.
     pub fn resume(&mut self) -> Result<()> {
         self.end(Signal::QUIT)?;
-        // There if the server was killed.
+        // A killed server leaves its pid file behind.
         let _ = fs::remove_file(self.state());
         let log = File::create(self.log())?;
         let mut server = Command::new(self.programs.join("postgres"));
         server.args(["-D", "data", "-p", &self.port.to_string()]);
-        // What a test writes need not survive a loss of power.
+        // Test data need not survive a power loss.
         let own = ["listen_addresses=127.0.0.1", "unix_socket_directories=", "fsync=off"];
         let settings = own.into_iter().chain(self.settings.iter().map(String::as_str));
         server.args(settings.flat_map(|setting| ["-c", setting]));
@@ -148,23 +148,23 @@ impl Postgres {
         self.settings = settings.iter().map(|&setting| setting.to_owned()).collect();
     }
 
-    /// Stops the server in order. It ends all connections.
+    /// Shuts the server down cleanly, which closes all connections.
     ///
     /// # Errors
-    /// When it cannot be waited for.
+    /// When waiting for the process fails.
     pub fn stop(&mut self) -> Result<()> {
         self.end(Signal::INT)
     }
 
-    /// Stops the server at once, as in a crash. Its next start recovers what was committed.
+    /// Stops the server immediately, as in a crash. Its next start recovers the committed transactions.
     ///
     /// # Errors
-    /// When it cannot be waited for.
+    /// When waiting for the process fails.
     pub fn crash(&mut self) -> Result<()> {
         self.end(Signal::QUIT)
     }
 
-    /// What the server has logged since its last start.
+    /// Returns the server's log since its last start.
     ///
     /// # Errors
     /// When it was never started.
@@ -206,7 +206,7 @@ impl Postgres {
 
 impl Drop for Postgres {
     fn drop(&mut self) {
-        // Then the directory is removed.
+        // Stop the server before its directory is removed.
         let _ = self.end(Signal::QUIT);
     }
 }

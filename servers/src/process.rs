@@ -9,9 +9,10 @@ use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 
 use crate::user::User;
 
-/// Becomes the server. A process beside it reads a line from this one. If there is none, this process was killed: then
-/// it ends the server and removes its directory. It is no child of the server, which could wait for it.
-/// If the server is suspended at that time, the system sends SIGHUP to both.
+/// A shell script that forks a watchdog and then execs the server. The watchdog reads a line from this process. End of
+/// input means that this process was killed: the watchdog then stops the server and removes its directory. The
+/// watchdog is not a child of the server, which might otherwise wait for it. It ignores SIGHUP, which the system sends
+/// to both if the server is suspended when this process dies.
 const SUPERVISE: &str = r#"
 directory=$1
 shift
@@ -33,12 +34,12 @@ exec "$@" 3<&-
 #[derive(Debug)]
 pub(crate) struct Process {
     child: Child,
-    /// Not in `child`, which closes it when it is waited for.
+    /// The pipe to the watchdog. Kept outside `child`, because `Child::wait` would close it.
     input: Option<ChildStdin>,
 }
 
 impl Process {
-    /// Starts `command` in `directory`, which it owns, as `user`. Its output goes to `log`.
+    /// Starts `command` as `user` in `directory`, which the watchdog may remove. Its output goes to `log`.
     pub(crate) fn start(
         command: &Command,
         directory: &Path,
@@ -49,7 +50,7 @@ impl Process {
         shell.args(["-c", SUPERVISE, "server"]).arg(directory);
         shell.arg(command.get_program()).args(command.get_args()).current_dir(directory);
         shell.stdin(Stdio::piped()).stdout(log.try_clone()?).stderr(log);
-        // A signal to the group of a test ends the test, and then this ends.
+        // A separate group: a signal to the test's group kills only the test, and the watchdog then cleans up.
         shell.process_group(0);
         if let Some(user) = user {
             user.run(&mut shell);
@@ -59,7 +60,7 @@ impl Process {
         Ok(Self { child, input })
     }
 
-    /// Returns how the server has ended, if it has.
+    /// Returns the exit status, if the server has exited.
     pub(crate) fn ended(&mut self) -> Result<Option<ExitStatus>> {
         Ok(self.child.try_wait()?)
     }
@@ -93,7 +94,7 @@ impl Process {
 
 impl Drop for Process {
     fn drop(&mut self) {
-        // Fails if it has ended.
+        // Fails if the server has already exited.
         let _ = self.child.kill();
         let _ = self.child.wait();
         if let Some(mut input) = self.input.take() {

@@ -11,13 +11,13 @@ use crate::user;
 /// A server, and where to find it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Program {
-    /// The name of the server, for people.
+    /// The display name of the server.
     pub name: &'static str,
     /// The programs that tests run. They are in one directory.
     pub programs: &'static [&'static str],
     /// The environment variable with that directory.
     pub variable: &'static str,
-    /// Where distributions install them beside the path; `*` is a version.
+    /// Directories outside `PATH` where distributions install the programs; `*` is a version.
     pub directories: &'static [&'static str],
     /// The package of Debian and its descendants.
     pub debian: &'static str,
@@ -55,15 +55,15 @@ pub const REDIS: Program = Program {
     conda: "redis-server",
 };
 
-/// All servers that tests need.
+/// The servers that `Program::directory` can find. NATS, RabbitMQ and Tansu have their own lookup.
 pub(crate) const ALL: [Program; 3] = [POSTGRES, PGBOUNCER, REDIS];
 
 impl Program {
-    /// Returns the directory with the programs: that of the [variable](Self::variable), of the path, of a package, or
-    /// of a former installation by [`install_missing`](crate::install_missing).
+    /// Returns the directory with the programs. Uses the [variable](Self::variable) if it is set. Otherwise searches
+    /// `PATH`, the package directories, and an earlier installation by [`install_missing`](crate::install_missing).
     ///
     /// # Errors
-    /// How to install them.
+    /// When the programs are not found. The error says how to install them.
     pub fn directory(&self) -> Result<PathBuf> {
         if let Some(given) = env::var_os(self.variable).filter(|given| !given.is_empty()) {
             let Some(given) = self.in_directory(Path::new(&given)) else {
@@ -89,8 +89,8 @@ impl Program {
         }
     }
 
-    /// The real directory of the programs, if they are in `place` and can run. A path often has links to only some of
-    /// them.
+    /// Returns the real directory of the programs, if they are in `place` and can run. Resolves symlinks, because
+    /// `PATH` often links to only some of the programs.
     fn in_directory(&self, place: &Path) -> Option<PathBuf> {
         let first = fs::canonicalize(place.join(self.programs[0])).ok()?;
         let directory = first.parent()?;
@@ -120,7 +120,7 @@ fn matching(pattern: &str) -> Vec<PathBuf> {
     found.into_iter().rev().map(|(_, path)| path).collect()
 }
 
-/// Where `micromamba` installs servers. PostgreSQL runs as another user than root, who must be able to read it.
+/// Returns the directory for installed servers. Root uses `/var/cache`, because PostgreSQL then runs as another user.
 pub(crate) fn private_directory() -> PathBuf {
     let cache = env::var_os("XDG_CACHE_HOME").map(PathBuf::from);
     let cache = cache.or_else(|| Some(PathBuf::from(env::var_os("HOME")?).join(".cache")));

@@ -21,7 +21,7 @@ const PROGRAM: Program = Program {
     name: "RabbitMQ",
     programs: &["rabbitmq-server"],
     variable: "RABBITMQ_BIN",
-    // Before the path, where Debian has a script that changes to the user and the directories of the service.
+    // Searched before `PATH`, where Debian's wrapper script switches to the service's user and directories.
     directories: &["/usr/lib/rabbitmq/bin"],
     debian: "rabbitmq-server",
     conda: "rabbitmq-server",
@@ -35,8 +35,8 @@ const START_TIMEOUT: Duration = Duration::from_secs(240);
 const SAVE_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// A private RabbitMQ server in a temporary directory, on a free port of 127.0.0.1. It takes some seconds to start, and
-/// ends when this is dropped.
+/// A private RabbitMQ server in a temporary directory, on a free port of 127.0.0.1. It takes some seconds to start,
+/// and is stopped on drop.
 ///
 /// ```no_run
 /// let server = catga_servers::RabbitMq::start("max_message_size = 65536")?;
@@ -47,20 +47,20 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 pub struct RabbitMq {
     programs: PathBuf,
     process: Option<Process>,
-    /// Erlang's port mapper. The server would start one that outlives it.
+    /// Erlang's port mapper. Otherwise the server would start its own, which would outlive the server.
     _epmd: Process,
-    /// Of AMQP, of the port mapper, and of Erlang's distribution.
+    /// The ports of AMQP, the port mapper, and Erlang distribution.
     ports: [Port; 3],
     dir: TempDir,
 }
 
 impl RabbitMq {
-    /// The user, who may do everything.
+    /// The administrator's user name.
     pub const USER: &str = "catga";
     /// The password of the user.
     pub const PASSWORD: &str = "secret";
 
-    /// Starts a server with more lines of `rabbitmq.conf`.
+    /// Starts a server. `settings` are appended to its `rabbitmq.conf`.
     ///
     /// # Errors
     /// When RabbitMQ is not installed or does not start. The error has its log.
@@ -119,7 +119,7 @@ impl RabbitMq {
     /// Kills the server, as `kill -9` does.
     ///
     /// # Errors
-    /// When it cannot be waited for.
+    /// When waiting for the process fails.
     pub fn kill(&mut self) -> Result<()> {
         self.process.take().map_or(Ok(()), |process| process.end(Signal::KILL))
     }
@@ -148,7 +148,7 @@ impl RabbitMq {
         server.arg(format!("RABBITMQ_DIST_PORT={}", distribution.number()));
         server.arg(format!("RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS={ERLANG}"));
         server.args(["ERL_EPMD_ADDRESS=127.0.0.1", "RABBITMQ_NODENAME=rabbit@localhost"]);
-        // The script then becomes the server, so that signals reach it.
+        // With this variable the script execs the server, so that signals reach the server.
         server.arg("RUNNING_UNDER_SYSTEMD=true").arg(self.programs.join(PROGRAM.programs[0]));
         let mut process = Process::start(&server, dir, File::create(dir.join("log"))?, None)?;
         wait_until_listening("RabbitMQ", &mut process, self.ports[0].number(), &dir.join("log"))?;
@@ -185,7 +185,7 @@ fn given() -> Option<PathBuf> {
     env::var_os(PROGRAM.variable).filter(|given| !given.is_empty()).map(PathBuf::from)
 }
 
-/// Returns the directory of the variable, of the package, of the path, or of a former installation.
+/// Finds the directory: `RABBITMQ_BIN` if set, otherwise Debian's package, `PATH` or an earlier installation.
 fn find() -> Result<PathBuf> {
     let Program { programs, variable, directories, debian, conda, .. } = PROGRAM;
     let path = env::var_os("PATH").unwrap_or_default();
@@ -203,7 +203,7 @@ fn find() -> Result<PathBuf> {
     Ok(std::path::absolute(found?)?)
 }
 
-/// The argument of `env` for a path with `programs`, where conda has Erlang too.
+/// Returns an `env` argument that prepends `programs` to `PATH`. Conda installs Erlang there too.
 fn path_with(programs: &Path) -> OsString {
     let mut path = OsString::from("PATH=");
     path.extend([programs.as_os_str(), ":".as_ref(), &env::var_os("PATH").unwrap_or_default()]);

@@ -14,7 +14,7 @@ use crate::{Port, REDIS};
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// A private Redis server in a temporary directory, on a free port of 127.0.0.1. It ends when this is dropped.
+/// A private Redis server in a temporary directory, on a free port of 127.0.0.1. It is stopped on drop.
 ///
 /// ```no_run
 /// let server = catga_servers::Redis::start(&["maxmemory 64mb"])?;
@@ -23,7 +23,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// ```
 #[derive(Debug)]
 pub struct Redis {
-    /// First, so that it ends before its directory is removed.
+    /// Declared first, so that the process ends before its directory is removed.
     process: Option<Process>,
     program: PathBuf,
     port: Port,
@@ -90,7 +90,7 @@ impl Redis {
     /// Kills the server (SIGKILL), and waits until it has ended.
     ///
     /// # Errors
-    /// When it cannot be waited for.
+    /// When waiting for the process fails.
     pub fn kill(&mut self) -> Result<()> {
         self.process.take().map_or(Ok(()), |process| process.end(Signal::KILL))
     }
@@ -103,7 +103,7 @@ impl Redis {
         self.process()?.signal(Signal::STOP)
     }
 
-    /// Lets a suspended server continue.
+    /// Resumes a suspended server (SIGCONT).
     ///
     /// # Errors
     /// When it does not run.

@@ -19,7 +19,7 @@ const VERSION: &str = "0.6.0";
 /// The environment variable with the directory of the program.
 const VARIABLE: &str = "TANSU_BIN";
 
-/// A private broker that speaks the protocol of Kafka, on a free port of 127.0.0.1. It ends when this is dropped.
+/// A private Kafka-compatible broker, on a free port of 127.0.0.1. It is stopped on drop.
 ///
 /// It is [Tansu](https://github.com/tansu-io/tansu) with its records in SQLite: neither Debian nor conda-forge has
 /// Apache Kafka.
@@ -34,7 +34,7 @@ pub struct Tansu {
     program: PathBuf,
     process: Option<Process>,
     port: Port,
-    /// The port that the broker tells its clients.
+    /// The port that the broker advertises to clients.
     advertised: u16,
     has_users: bool,
     dir: TempDir,
@@ -59,10 +59,10 @@ impl Tansu {
         format!("127.0.0.1:{}", self.port.number())
     }
 
-    /// Adds a user of SCRAM-SHA-256 and SCRAM-SHA-512. From its next start on, the broker accepts only users.
+    /// Adds a user for SCRAM-SHA-256 and SCRAM-SHA-512. After its next start, the broker requires authentication.
     ///
     /// # Errors
-    /// When the broker does not run, or accepts only users already.
+    /// When the broker does not run, or already requires authentication.
     pub fn add_user(&mut self, name: &str, password: &str) -> Result<()> {
         for mechanism in ["scram256", "scram512"] {
             let mut create = Command::new(&self.program);
@@ -76,7 +76,7 @@ impl Tansu {
         Ok(())
     }
 
-    /// From its next start on, the broker sends its clients to this port of 127.0.0.1, such as that of a proxy.
+    /// Sets the port of 127.0.0.1 that the broker advertises after its next start, such as a proxy's port.
     pub fn advertise(&mut self, port: u16) {
         self.advertised = port;
     }
@@ -84,7 +84,7 @@ impl Tansu {
     /// Kills the broker, as `kill -9` does.
     ///
     /// # Errors
-    /// When it cannot be waited for.
+    /// When waiting for the process fails.
     pub fn kill(&mut self) -> Result<()> {
         self.process.take().map_or(Ok(()), |process| process.end(Signal::KILL))
     }
@@ -95,7 +95,7 @@ impl Tansu {
     /// When it does not start.
     pub fn restart(&mut self) -> Result<()> {
         self.kill()?;
-        // Without the variables of the test, since it takes options from names such as CLUSTER_ID.
+        // Clear the environment, since Tansu reads options from generic variables such as CLUSTER_ID.
         let mut broker = Command::new("env");
         broker.arg("-i").arg(&self.program).args([
             "broker",
@@ -113,7 +113,7 @@ impl Tansu {
     }
 }
 
-/// Builds the crate of its authors, unless the program is found.
+/// Builds Tansu with `cargo install`, unless the program is found.
 pub(crate) fn install_if_missing() -> Result<()> {
     if find().is_err() && given().is_none() {
         let root = private_directory().join(PROGRAM);
@@ -135,8 +135,8 @@ fn given() -> Option<PathBuf> {
     env::var_os(VARIABLE).filter(|given| !given.is_empty()).map(PathBuf::from)
 }
 
-/// Returns the program in the directory of the variable, or that of a former installation. One in the path may have
-/// been built without SQLite.
+/// Finds the program in `TANSU_BIN` if that is set, otherwise in an earlier installation. Ignores `PATH`, where Tansu
+/// may have been built without SQLite.
 fn find() -> Result<PathBuf> {
     let directory = given().unwrap_or_else(|| private_directory().join(PROGRAM).join("bin"));
     let program = std::path::absolute(directory.join(PROGRAM))?;

@@ -33,13 +33,13 @@ impl User {
         command.uid(self.uid).gid(self.gid);
     }
 
-    /// Gives `path` to this user.
+    /// Makes this user the owner of `path`.
     pub(crate) fn own(self, path: &Path) -> io::Result<()> {
         std::os::unix::fs::chown(path, Some(self.uid), Some(self.gid))
     }
 }
 
-/// True if this process runs as root. Its own entry of `/proc` has its user; without `/proc`, a new file has.
+/// Returns true if this process runs as root. Checks the owner of `/proc/self`, or of a new file without `/proc`.
 pub(crate) fn is_root() -> bool {
     let owner = fs::metadata("/proc/self").or_else(|_| tempfile::tempfile()?.metadata());
     owner.is_ok_and(|owner| owner.uid() == 0)

@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::{Nats, POLL_INTERVAL, START_TIMEOUT};
 use crate::Port;
 
-/// Three private NATS servers that form a cluster with JetStream. They end when this is dropped.
+/// Three private NATS servers that form a cluster with JetStream. They are stopped on drop.
 ///
 /// ```no_run
 /// let mut cluster = catga_servers::NatsCluster::start("")?;
@@ -36,7 +36,7 @@ impl NatsCluster {
         Self::launch(None, settings)
     }
 
-    /// As [`start`](Self::start), with data and logs in `dir`, where they stay.
+    /// Like [`start`](Self::start), but keeps the data and logs in `dir`.
     ///
     /// # Errors
     /// As for [`start`](Self::start), and when another cluster uses `dir`.
@@ -75,7 +75,7 @@ impl NatsCluster {
     /// Kills all servers.
     ///
     /// # Errors
-    /// When one cannot be waited for.
+    /// When waiting for a process fails.
     pub fn kill(&mut self) -> Result<()> {
         self.servers.iter_mut().try_for_each(Nats::kill)
     }
@@ -83,7 +83,7 @@ impl NatsCluster {
     /// Starts all servers again, and waits until they listen. JetStream elects its leaders afterwards.
     ///
     /// # Errors
-    /// When one does not start.
+    /// When a server does not start.
     pub fn restart(&mut self) -> Result<()> {
         self.servers.iter_mut().try_for_each(Nats::spawn)?;
         self.servers.iter_mut().try_for_each(Nats::wait_until_listening)
@@ -94,7 +94,7 @@ impl NatsCluster {
     /// # Errors
     /// When that takes more than a minute.
     pub fn wait_until_ready(&self) -> Result<()> {
-        // Only the leader lists the others.
+        // Only the leader lists its followers.
         let leads_all = |state: Value| {
             let followers = items(&state["meta_cluster"]["replicas"]);
             followers.iter().filter(|follower| follower["current"] == true).count() == 2
