@@ -12,7 +12,7 @@ use utoipa::ToSchema;
 pub struct Opened {
     /// The number of the account.
     pub account: u32,
-    /// Whose it is.
+    /// The number of the customer.
     pub customer: u32,
     /// The name of the customer, which can be erased.
     pub owner: Personal<String>,
@@ -28,7 +28,7 @@ pub struct Deposited {
     pub cents: i64,
 }
 
-/// What the first release recorded: it took whole euros.
+/// The deposit event of the first release, which accepted only whole euros.
 #[derive(Past, Debug, Deserialize)]
 #[past(name = "account.deposited", version = 1)]
 pub struct DepositedEuros {
@@ -48,7 +48,7 @@ impl From<DepositedEuros> for Deposited {
 pub struct Sent {
     /// The number of the account.
     pub account: u32,
-    /// The other one.
+    /// The receiving account.
     pub to: u32,
     /// The amount.
     pub cents: i64,
@@ -60,7 +60,7 @@ pub struct Sent {
 pub struct Received {
     /// The number of the account.
     pub account: u32,
-    /// The other one.
+    /// The paying account.
     pub from: u32,
     /// The amount.
     pub cents: i64,
@@ -92,18 +92,18 @@ pub struct Closed {
 pub struct Account {
     /// Its number.
     pub account: u32,
-    /// Whose it is.
+    /// The number of the customer.
     pub customer: u32,
     /// The name of the customer; null once it is erased.
     #[schema(value_type = Option<String>)]
     pub owner: Personal<String>,
     /// The balance.
     pub cents: i64,
-    /// The months whose interest was paid. Sends run in any order, so the last one would not do.
+    /// The months whose interest was paid. Sends run in any order, so storing only the last month is not enough.
     pub interest_months: BTreeSet<String>,
 }
 
-// A closed account is forgotten after ten years.
+// The events of a closed account are removed after ten years, except `Closed`.
 #[aggregate(name = "account", ended = "3653d", snapshots)]
 impl Account {
     fn opened(event: &Opened) -> Self {

@@ -1,4 +1,4 @@
-//! An example: a bank whose journal is kept for ever. Its README is a walk through that history.
+//! An example: a bank whose journal is kept for ever. Its README shows how to work with that history.
 
 mod account;
 mod messages;

@@ -6,7 +6,7 @@ use utoipa::ToSchema;
 
 use crate::Account;
 
-/// The most that one command moves: a billion euros.
+/// The maximum amount of one command: a billion euros.
 const CENTS_MAX: i64 = 100_000_000_000;
 
 /// Opens an account.
@@ -67,7 +67,7 @@ fn check_cents(cents: i64, faults: &mut FieldFaults) {
     faults.require((1..=CENTS_MAX).contains(&cents), "cents", "must be from 1 to 100000000000");
 }
 
-/// Closes an account without money. Its number is never used again.
+/// Closes an account with a zero balance. Its number is never used again.
 #[derive(Command, Debug, Serialize, Deserialize, ToSchema)]
 #[command(name = "account.close", reply = Account, error = Rejection)]
 pub struct CloseAccount {
@@ -85,7 +85,7 @@ pub struct PayInterest {
     pub month: String,
 }
 
-/// Sends each account the interest of a month. Repeating it pays nothing twice.
+/// Pays each account the interest of a month. Repeating it pays nothing twice.
 #[derive(Command, Debug, Serialize, Deserialize, ToSchema)]
 #[command(name = "bank.close-month", check = check_month)]
 pub struct CloseMonth {
@@ -138,11 +138,11 @@ pub struct GetStatement {
 /// A line of a statement.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct Line {
-    /// When.
+    /// The time of the booking.
     pub at: String,
     /// The amount; negative if the account paid it.
     pub cents: i64,
-    /// What for.
+    /// The description.
     pub text: String,
 }
 

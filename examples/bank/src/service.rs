@@ -13,10 +13,10 @@ use crate::{
 /// The yearly interest in percent.
 const INTEREST: i64 = 2;
 
-/// The most lines of a statement that a query returns.
+/// The maximum number of statement lines that a query returns.
 const LINES: u32 = 100;
 
-/// The most accounts that one transaction sends their interest.
+/// The maximum number of `PayInterest` commands that one transaction sends.
 const PAGE: u32 = 100;
 
 /// Closes each month at its end in UTC, and after an outage each month that was missed.
@@ -28,7 +28,7 @@ pub fn monthly_interest() -> Schedule {
     Schedule::new("monthly-interest", "@monthly", close).missed(Missed::All)
 }
 
-/// Names everything that reads recorded events, for `bank events check`.
+/// Lists the aggregates and tables that read recorded events, for `bank events check`.
 pub fn readers() -> EventReaders {
     EventReaders::new().aggregate::<Account>().table::<Statements>()
 }
@@ -87,7 +87,7 @@ impl Bank {
         Ok(account.into_state())
     }
 
-    /// The sends are recorded with the transaction, so a crash leaves no account out.
+    /// The sends are recorded with the transaction, so a crash skips no account.
     async fn close_month(&self, cmd: CloseMonth, tx: &mut Tx) -> Answer<()> {
         let CloseMonth { month, from } = cmd;
         let sql = "select account from accounts where account >= $1 order by account limit $2";
@@ -118,7 +118,7 @@ impl Bank {
 
 async fn load(tx: &mut Tx, account: u32) -> Answer<Loaded<Account>, Rejection> {
     match tx.load(&account).await {
-        // After a fault, the interest that is on its way to a closed account would be retried for a day.
+        // Reject instead: on a fault, a pending `PayInterest` for a closed account would be retried for a day.
         Err(fault) if fault.code() == FaultCode::StreamEnded => {
             Err(Rejection::Closed(account).into())
         }

@@ -31,7 +31,7 @@ impl Statements {
         line(event.account, meta, event.cents, format!("interest of {}", event.month))
     }
 
-    /// Leaves the same rows as a rebuild does, which sees only this event of a forgotten account.
+    /// Deletes the account's rows to match a rebuild, which sees only this event once the others are removed.
     fn closed(event: &Closed) -> Rows {
         rows!("delete from accounts where account = $1", event.account)
             .and(rows!("delete from lines where account = $1", event.account))
