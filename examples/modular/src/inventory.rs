@@ -1,4 +1,4 @@
-//! Knows how many of each article are in stock.
+//! Tracks the stock of each article.
 
 mod state;
 
@@ -42,7 +42,7 @@ pub struct GetStock {
 /// Why nothing was reserved.
 #[derive(Debug, PartialEq, DomainError, Serialize, Deserialize, thiserror::Error)]
 pub enum InventoryError {
-    /// Fewer are in stock.
+    /// The stock is less than the requested quantity.
     #[error("the article is out of stock")]
     #[rejection(code = "inventory.out-of-stock")]
     OutOfStock,

@@ -1,4 +1,4 @@
-//! Serves the shop, or runs a command of an operator, such as `config print`.
+//! Serves the shop, or runs an operator command such as `config print`.
 
 #[tokio::main]
 async fn main() -> catga::Result<()> {

@@ -1,4 +1,4 @@
-//! Places orders, with the messages of the other modules.
+//! Places orders by sending commands to the other modules.
 
 mod state;
 
@@ -17,7 +17,7 @@ pub fn module<E: Layer, H: Layer>(module: Module<E, H>) -> Module<E, H> {
 pub struct PlaceOrder {
     /// The article.
     pub sku: String,
-    /// How many.
+    /// The number of pieces.
     pub quantity: u32,
     /// The total price.
     pub cents: u32,
@@ -38,7 +38,7 @@ pub struct CountOrders {}
 /// Why an order was not placed.
 #[derive(Debug, PartialEq, DomainError, Serialize, Deserialize, ToSchema, thiserror::Error)]
 pub enum OrderError {
-    /// The inventory has too few.
+    /// The stock is less than the ordered quantity.
     #[error("the article is out of stock")]
     #[rejection(code = "orders.out-of-stock")]
     OutOfStock,

@@ -35,7 +35,7 @@ pub struct Charge {
     pub cents: u32,
 }
 
-/// Gives a payment back.
+/// Refunds a payment.
 #[derive(Debug, Command, Serialize, Deserialize)]
 #[command(name = "payments.refund")]
 pub struct Refund {

@@ -23,7 +23,7 @@ pub fn builder(config: &Config) -> Result<Builder, ConfigError> {
         .module("orders", orders::module))
 }
 
-/// The messages that clients may send. Only modules send the others.
+/// Routes the messages that clients may send. All other messages are internal to the modules.
 pub fn routes() -> Routes {
     Routes::new("Shop")
         .route("/stock/{sku}", post::<inventory::Restock>())
