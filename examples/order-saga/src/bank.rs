@@ -1,5 +1,5 @@
-//! The bank. It does what a saga needs of an external system: a repeated charge or refund counts once,
-//! and a refund forbids a charge that arrives after it.
+//! The bank. It gives the guarantees that a saga needs from an external system: a repeated charge or refund takes
+//! effect once, and a charge that arrives after its refund is rejected.
 
 use catga::http::{Routes, get, post};
 use catga::prelude::*;
@@ -8,7 +8,7 @@ use utoipa::ToSchema;
 /// The card that the bank declines.
 pub(crate) const EXPIRED_CARD: &str = "expired";
 
-/// Charges a card, once for each id of a payment.
+/// Charges a card, once per payment id.
 #[derive(Command, Serialize, Deserialize, ToSchema)]
 #[command(name = "payment.charge", error = BankError)]
 pub(crate) struct Charge {
@@ -17,14 +17,14 @@ pub(crate) struct Charge {
     pub(crate) cents: u32,
 }
 
-/// Refunds a payment if it was charged, and forbids it otherwise.
+/// Refunds a payment. If it was not charged yet, a later charge is rejected.
 #[derive(Command, Serialize, Deserialize, ToSchema)]
 #[command(name = "payment.refund")]
 pub(crate) struct Refund {
     pub(crate) payment: Uuid,
 }
 
-/// Returns the cents of all charges and refunds.
+/// Returns the totals of all charges and refunds, in cents.
 #[derive(Query, Serialize, Deserialize, ToSchema)]
 #[query(name = "bank.money", reply = Money)]
 pub(crate) struct GetMoney {}

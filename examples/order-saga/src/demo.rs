@@ -22,7 +22,7 @@ use self::customer::{Case, Customer, Ledger};
 use crate::processes::{PORTS, Processes};
 use crate::warehouse::Deliver;
 
-/// The article that the warehouse has, and how many pieces of it.
+/// The only article in the warehouse, and its initial stock.
 const SKU: &str = "cup";
 const STOCK: u32 = 1_000_000_000;
 
@@ -42,8 +42,8 @@ pub(crate) async fn run(kills: u16, clients: u16) -> Result<()> {
         .with_context(|| format!("the demo failed; data and logs are in {}", dir.keep().display()))
 }
 
-/// Raises the limit of open files, which the processes inherit. A node accepts connections up to half of it, and calls
-/// the bank and the warehouse for each.
+/// Raises the open file limit, which the processes inherit. A node accepts connections up to half of the limit, and
+/// calls the bank and the warehouse for each connection.
 fn allow_connections(clients: u16) -> Result<()> {
     let (needed, limit) = (6 * u64::from(clients) + 256, getrlimit(Resource::Nofile));
     if limit.current.is_some_and(|current| current < needed) {
@@ -77,8 +77,8 @@ async fn run_in(dir: &Path, kills: u16, clients: u16) -> Result<()> {
     audit::run(&processes, &ledger.take()).await
 }
 
-/// No order begins from a kill until the process is back. The clients would take all processor time, and on a small
-/// machine the demo would last several times as long.
+/// Kills the leader and the bank in turn. New orders wait until the killed process is back. Otherwise the clients
+/// would use all CPU time, and on a small machine the demo would take several times as long.
 async fn kill_in_turn(
     processes: &mut Processes,
     kills: u16,
@@ -93,7 +93,7 @@ async fn kill_in_turn(
         let leader = processes.shop.server_mut(leader);
         let closed = door.write().await;
         leader.kill()?;
-        // It stays down, so that another node must continue its sagas.
+        // The killed leader stays down, so that another node must continue its sagas.
         let killed = format!("the leader {}", leader.options().node);
         recoveries.push(report_recovery(&killed, ledger).await?);
         leader.spawn()?;
@@ -115,7 +115,7 @@ async fn kill_in_turn(
     Ok(writeln!(stdout(), "\n  {quick} of {kills} kills of the leader took at most 1 s: {times}")?)
 }
 
-/// Waits until the orders by card that are under way have their answers, and returns the seconds.
+/// Waits until the in-flight card orders are answered, and returns the elapsed seconds.
 async fn report_recovery(killed: &str, ledger: &RefCell<Ledger>) -> Result<f64> {
     let (since, running) = (Instant::now(), ledger.borrow().running.clone());
     while !ledger.borrow().running.is_disjoint(&running) {

@@ -29,7 +29,7 @@ struct Options {
     /// Kill the leader and the bank while sagas run, then count money and stock
     #[arg(long, conflicts_with_all = ["port", "dir"])]
     demo: bool,
-    /// How often the demo kills each of the two
+    /// How often the demo kills the leader and the bank
     #[arg(long, value_name = "N", default_value_t = 3, requires = "demo")]
     #[arg(conflicts_with_all = ["port", "dir", "role"])]
     #[arg(value_parser = value_parser!(u16).range(1..))]

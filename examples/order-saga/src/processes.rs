@@ -23,9 +23,9 @@ pub(crate) struct Processes {
 }
 
 impl Processes {
-    /// Starts all on the ports from `first` on, and waits until they are ready.
+    /// Starts the processes on consecutive ports from `first`, and waits until they are ready.
     pub(crate) async fn start(dir: &Path, first: u16) -> Result<Self> {
-        // Otherwise another program there would be taken for one of these.
+        // Otherwise another program on a port would be mistaken for one of these processes.
         for port in (0..PORTS).map(|number| first + number) {
             TcpListener::bind((Ipv4Addr::LOCALHOST, port)).with_context(|| {
                 format!(
@@ -71,7 +71,7 @@ impl Processes {
     async fn supervise(&mut self) -> Result<()> {
         loop {
             for server in self.all() {
-                // A log that cannot be rotated grows, which is no reason to stop.
+                // A failed rotation only lets the log grow, so it is ignored.
                 let _ = server.rotate_log();
                 let Err(exit) = server.check_running() else { continue };
                 let Some(name) = exit.killed() else { return Err(exit.into()) };
@@ -87,7 +87,7 @@ impl Processes {
     }
 }
 
-/// Runs the processes until a signal comes, and drains them.
+/// Runs the processes until a stop signal arrives, and drains them.
 pub(crate) async fn run(dir: &Path, port: u16) -> Result<()> {
     writeln!(stdout(), "Starting; the data and the logs are in {}.\n", dir.display())?;
     let mut processes = Processes::start(dir, port).await?;
@@ -100,7 +100,7 @@ pub(crate) async fn run(dir: &Path, port: u16) -> Result<()> {
     }
     writeln!(stdout(), "Draining; a second signal kills the processes.")?;
     let stop = async {
-        // The shop goes first, since its running steps need the others.
+        // Stop the shop first, since its running steps call the bank and the warehouse.
         processes.shop.stop().await?;
         processes.bank.stop().await?;
         processes.warehouse.stop().await

@@ -21,7 +21,7 @@ pub(crate) enum Role {
 /// A quarter of the default, so that a killed process has less to replay.
 const CHECKPOINT_BYTES: usize = 8 << 20;
 
-/// Serves until a signal comes.
+/// Serves until a stop signal arrives.
 pub(crate) async fn serve(role: Role) -> catga::Result<()> {
     let _telemetry = catga::telemetry::start()?;
     let dir = Environment::of_process().path("DATA_DIR")?;

@@ -1,4 +1,4 @@
-//! The warehouse. As at the bank, a repeated request counts once, and a release forbids a late reservation.
+//! The warehouse. A repeated request takes effect once, and a reservation that arrives after its release is rejected.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,7 @@ pub(crate) struct Deliver {
     pub(crate) pieces: u32,
 }
 
-/// Takes pieces from the stock, once for each id of a reservation.
+/// Takes pieces from the stock, once per reservation id.
 #[derive(Command, Serialize, Deserialize, ToSchema)]
 #[command(name = "stock.reserve", error = WarehouseError)]
 pub(crate) struct Reserve {
@@ -23,7 +23,7 @@ pub(crate) struct Reserve {
     pub(crate) pieces: u32,
 }
 
-/// Puts the pieces of a reservation back if it was made, and forbids it otherwise.
+/// Returns a reservation's pieces to the stock. If the reservation was not made yet, it is rejected when it arrives.
 #[derive(Command, Serialize, Deserialize, ToSchema)]
 #[command(name = "stock.release")]
 pub(crate) struct Release {
@@ -120,7 +120,7 @@ impl Warehouse {
 
     async fn reserve(&self, cmd: Reserve, tx: &mut Tx) -> Answer<(), WarehouseError> {
         let Reserve { reservation, sku, pieces } = cmd;
-        // The busy stream comes first, since commands queue up for the first stream that they load.
+        // Load the contended stream first, since commands queue on the first stream that they load.
         let mut stock = tx.load::<Stock>(&sku).await?.ok_or(WarehouseError::Unavailable)?;
         let stream = tx.open::<Reservation>(&reservation).await?;
         match stream.state() {

@@ -62,7 +62,7 @@ async fn count(processes: &Processes, ledger: &Ledger) -> Result<Vec<Count>> {
     let mut counts = Vec::new();
     let mut add =
         |name: &str, expected, found| counts.push(Count { name: name.into(), expected, found });
-    // First, since nothing changes once all have ended.
+    // Read the open sagas first: once there are none, the other counts are final.
     let open: OpenSagas = read(&processes.shop.all()[0], "/cluster/sagas").await?;
     add("open sagas", 0, open.items.len() as u64);
     let money: Money = read(&processes.bank, "/money").await?;
@@ -87,7 +87,7 @@ async fn read<T: DeserializeOwned>(server: &Server, path: &str) -> Result<T> {
     let call = Call::get(path).header("catga-read", "linearizable");
     let call = call.header("authorization", format!("Bearer {}", token.trim()));
     let answer = expect(&mut Client::new(vec![server.address()]), &call, None).await;
-    // The error shows the headers of the request.
+    // The error includes the request headers, so redact the token.
     let answer = answer.map_err(|error| anyhow!(error.to_string().replace(token.trim(), "…")))?;
     answer.json().with_context(|| format!("cannot decode the answer to GET {path}: {answer:?}"))
 }

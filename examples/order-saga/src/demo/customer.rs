@@ -14,7 +14,7 @@ use crate::bank::EXPIRED_CARD;
 use crate::shop::messages::{PayOrder, PlaceOnAccount, PlaceOrder};
 use crate::shop::order::{Item, Sales};
 
-/// How an order must end, whatever is killed.
+/// The expected outcome of an order, regardless of kills.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Case {
     Placed,
@@ -80,13 +80,13 @@ impl<'a> Customer<'a> {
         Self { shop: Client::new(nodes.clone()), payments: Client::new(nodes), ledger }
     }
 
-    /// Orders all `cases` again and again, until the ledger is closed. Each order waits while `door` is locked.
+    /// Places an order for each of `cases` in a loop, until the ledger is closed. Orders wait while `door` is locked.
     pub(super) async fn run(mut self, cases: &[Case], door: &RwLock<()>) -> Result<()> {
         let mut cases = cases.to_vec();
         while !self.ledger.borrow().is_closed {
             fastrand::shuffle(&mut cases);
             for case in &cases {
-                // `read` may yield at an open door too, and a kill then would miss this client.
+                // `read` may yield even if the lock is free, and a kill would then miss this client's order.
                 if door.try_read().is_err() {
                     drop(door.read().await);
                 }

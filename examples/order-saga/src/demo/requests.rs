@@ -12,7 +12,7 @@ use crate::shop::partner::Problem;
 /// The saga has not answered yet, the order does not exist yet, or the node is busy.
 const NOT_YET: [u16; 3] = [202, 404, 429];
 
-/// Returns the answer, which must be the `rejection` with this code, or else a success.
+/// Retries `call` until it is answered. The answer must have the code `rejection`, or be a success if that is `None`.
 pub(super) async fn expect(
     client: &mut Client,
     call: &Call,
