@@ -23,7 +23,7 @@ use crate::servers::{POSTGRES, PrivateServers, REDIS};
 /// The longest wait for an answer, an election or the last invoice.
 const TIMEOUT: Duration = Duration::from_secs(120);
 
-/// The name of the application, and how the name of its journal's stream begins.
+/// The application name, and the name prefix of its journal's stream.
 const APPLICATION: &str = "demo";
 const STREAM: &str = "CATGA_demo_";
 
@@ -49,7 +49,7 @@ pub(crate) async fn run(over: Over, clients: u16, plan: Plan) -> Result<()> {
 async fn run_in(dir: &Path, over: Over, clients: u16, plan: Plan) -> Result<()> {
     writeln!(stdout(), "{clients} clients place orders at two API nodes and a worker.\n")?;
     let mut servers = PrivateServers::start(over, dir, |_| false)?;
-    // The nodes must not reach the servers that the environment names.
+    // Override the environment, so that the nodes use only the private servers.
     let mut variables = [REDIS, POSTGRES, "Journal__In"].map(|name| (name, String::new())).to_vec();
     variables.extend(servers.variables());
     variables.push(("Catga__App", APPLICATION.to_owned()));
@@ -86,7 +86,7 @@ async fn kill_leaders(nodes: &mut Servers, load: &mut Load, kills: u16) -> Resul
         let (leader, _) = nodes.leader().await?;
         let since = Instant::now();
         nodes.kill(&[leader])?;
-        // It stays down, so that another node must take over.
+        // The killed leader stays down, so that another node must take over.
         let acknowledged = load.next_order(nodes).await?;
         let leader = nodes.server_mut(leader);
         report(&format!("the leading node ({})", leader.options().node), acknowledged - since)?;

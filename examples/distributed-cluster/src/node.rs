@@ -1,4 +1,4 @@
-//! One node. This is the only code of a node that knows NATS or PostgreSQL.
+//! Starts one node. No other node code depends on the choice of NATS, Redis or PostgreSQL.
 
 use catga::prelude::*;
 use catga::{Nats, Postgres, Redis, VariableError};
@@ -28,7 +28,7 @@ impl Over {
     /// Fails if `Journal__In` names another store, since that setting would override this choice.
     pub(crate) fn check(self, config: &Config) -> Result<(), VariableError> {
         let (stores, expected) = match self {
-            // Nodes that NATS connects may have their journal in any store.
+            // Nodes that communicate over NATS may keep their journal in any store.
             Self::Nats => return Ok(()),
             Self::Redis => {
                 (["redis", "valkey"], "it contradicts --over redis: unset it, or change --over")
@@ -47,7 +47,7 @@ impl Over {
     }
 }
 
-/// Serves until a signal comes.
+/// Serves until a stop signal arrives.
 pub(crate) async fn serve(role: Role, over: Over) -> catga::Result<()> {
     let config = Config::load()?; // catga.toml, and over it the environment
     let variables = config.variables();
@@ -65,7 +65,7 @@ pub(crate) async fn serve(role: Role, over: Over) -> catga::Result<()> {
         Over::Redis => builder.nats(nats()?.journal(Redis::from_variables(variables)?)),
         Over::Postgres => builder.postgres(Postgres::from_variables(variables)?),
     };
-    // Without DATA_DIR, for checkpoints, a node reads the whole journal at each start.
+    // Checkpoints are stored in DATA_DIR. Without it, a node reads the whole journal at each start.
     let node = builder.config(&config).start().await?;
     Ok(catga::serve(node, routes()).await?)
 }

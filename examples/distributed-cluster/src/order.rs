@@ -33,7 +33,7 @@ pub(crate) struct Order {
     pub(crate) customer_id: String,
     pub(crate) items: Vec<Item>,
     pub(crate) status: Status,
-    /// The ids of its invoices: one, soon after it is shipped.
+    /// The ids of its invoices. Exactly one is issued, soon after shipping.
     pub(crate) invoices: Vec<Uuid>,
 }
 

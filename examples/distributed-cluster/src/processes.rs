@@ -12,7 +12,7 @@ use crate::node::Over;
 /// The name and the role of each node.
 const NODES: [(&str, &str); 3] = [("api1", "api"), ("api2", "api"), ("worker", "worker")];
 
-/// Fails if a port of a node is taken. Otherwise the program there would be taken for the node.
+/// Fails if a node's port is in use. Otherwise the program on that port would be mistaken for the node.
 pub(crate) fn check_ports(first: u16) -> Result<()> {
     let advice = "choose others with --port, and for a second run also --dir";
     for port in (first..=u16::MAX).take(NODES.len()) {
@@ -27,8 +27,7 @@ pub(crate) fn check_ports(first: u16) -> Result<()> {
     Ok(())
 }
 
-/// Starts the nodes on the ports from `first` on, and waits until they are ready. They are killed when they are
-/// dropped.
+/// Starts the nodes on consecutive ports from `first`, and waits until they are ready. They are killed on drop.
 pub(crate) async fn start_nodes(
     over: Over,
     dir: &Path,

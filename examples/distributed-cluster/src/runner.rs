@@ -1,4 +1,4 @@
-//! Runs the nodes and their servers until Ctrl-C, and restarts those that are killed.
+//! Runs the nodes and their servers until Ctrl-C, and restarts killed processes.
 
 use std::collections::HashMap;
 use std::io::{Write, stdout};
@@ -14,7 +14,7 @@ use crate::node::Over;
 use crate::processes::{check_ports, name_of, start_nodes};
 use crate::servers::{NATS, POSTGRES, PrivateServer, PrivateServers, REDIS};
 
-/// How long a killed process stays down, so that the user can see the others go on.
+/// How long a killed process stays down, so that the user can watch the other processes continue.
 const RESTART_DELAY: Duration = Duration::from_secs(5);
 
 pub(crate) async fn run(over: Over, dir: &Path, port: u16) -> Result<()> {
@@ -34,7 +34,7 @@ pub(crate) async fn run(over: Over, dir: &Path, port: u16) -> Result<()> {
     let mut servers = PrivateServers::start(over, &dir, is_set)?;
     servers.all().into_iter().try_for_each(describe_server)?;
     let variables = servers.variables();
-    // Again, since the servers may have taken seconds to start.
+    // Check again, since the servers may have taken seconds to start.
     check_ports(port)?;
     let mut nodes = tokio::select! {
         nodes = start_nodes(over, &dir, port, &variables) => nodes?,
@@ -54,14 +54,14 @@ pub(crate) async fn run(over: Over, dir: &Path, port: u16) -> Result<()> {
     }
 }
 
-/// A private Redis or PostgreSQL loses its data at the end, so the nodes must lose theirs.
+/// Creates a temporary directory, since the nodes' data must not outlive a private Redis or PostgreSQL.
 fn temporary() -> Result<(PathBuf, Option<tempfile::TempDir>)> {
     let dir = tempfile::Builder::new().prefix("distributed-cluster-").tempdir()?;
     writeln!(stdout(), "The database is a temporary one: its orders are removed at the end.")?;
     Ok((dir.path().to_owned(), Some(dir)))
 }
 
-/// Shows why a node waits, since it waits a minute for its servers before it fails.
+/// Prints the startup warnings of `api1`, since a node waits a minute for its servers before it fails.
 async fn report_slow_start(dir: &Path) -> Result<()> {
     let mut shown = String::new();
     loop {
@@ -89,7 +89,7 @@ async fn supervise(nodes: &mut Servers, servers: &mut PrivateServers) -> Result<
     };
     loop {
         for node in nodes.all_mut() {
-            // A log that cannot be rotated grows, which is no reason to stop.
+            // A failed rotation only lets the log grow, so it is ignored.
             let _ = node.rotate_log();
             match node.check_running() {
                 // Reaps the process, so that a shutdown in the meantime does not report it.

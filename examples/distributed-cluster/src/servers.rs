@@ -1,4 +1,4 @@
-//! Starts the servers that the environment does not name.
+//! Starts the servers that the environment does not configure.
 
 use std::path::Path;
 
@@ -11,7 +11,7 @@ pub(crate) const NATS: &str = "Nats__Url";
 pub(crate) const REDIS: &str = "Redis__Connection";
 pub(crate) const POSTGRES: &str = "Postgres__Connection";
 
-/// Private servers on free ports, which end when this is dropped.
+/// Private servers on free ports. They are stopped on drop.
 pub(crate) struct PrivateServers {
     pub(crate) nats: Option<NatsCluster>,
     redis: Option<Redis>,
@@ -22,7 +22,7 @@ pub(crate) struct PrivateServers {
 pub(crate) trait PrivateServer {
     fn name(&self) -> &str;
     fn url(&self) -> String;
-    /// None unless it runs.
+    /// Returns `None` if the server is not running.
     fn pid(&mut self) -> Option<u32>;
     fn kill(&mut self) -> Result<()>;
     fn restart(&mut self) -> Result<()>;
@@ -41,7 +41,7 @@ impl PrivateServers {
         })
     }
 
-    /// The variables that tell a node where these servers are.
+    /// Returns the environment variables with the addresses of these servers.
     pub(crate) fn variables(&self) -> Vec<(&'static str, String)> {
         let nats = self
             .nats
@@ -52,7 +52,6 @@ impl PrivateServers {
         nats.chain(redis).chain(postgres).collect()
     }
 
-    /// All servers.
     pub(crate) fn all(&mut self) -> Vec<&mut dyn PrivateServer> {
         let nats = self.nats.iter_mut().flat_map(|nats| &mut nats.servers);
         let nats = nats.map(|server| server as &mut dyn PrivateServer);

@@ -16,7 +16,7 @@ pub(crate) fn routes() -> Routes {
         .route("/customers/{customerId}/orders", get::<GetCustomerOrders>())
 }
 
-/// Runs on the node that gets the request. After a crash a handler may run again, but only one of its runs counts.
+/// Runs on the node that receives the request. After a crash a handler may run again, but only one run takes effect.
 pub(crate) struct Orders {
     pub(crate) book: View<OrderBook>,
 }

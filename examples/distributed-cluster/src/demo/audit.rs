@@ -1,4 +1,4 @@
-//! Compares the orders of each node with the answers that the clients have got.
+//! Compares the orders of each node with the answers that the clients received.
 
 use std::collections::HashMap;
 use std::io::{Write, stdout};
@@ -13,14 +13,14 @@ use super::TIMEOUT;
 use super::load::{Customer, send};
 use crate::order::{Order, Status};
 
-/// What one node has.
+/// The audit result of one node.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Counts {
     orders: usize,
     invoices: usize,
-    /// Acknowledged orders and shipments that it lacks, and shipments without an invoice.
+    /// Acknowledged orders and shipments that the node lacks, and shipments without an invoice.
     lost: usize,
-    /// Orders and invoices beyond the one of each request.
+    /// Duplicate orders and invoices.
     doubled: usize,
 }
 
@@ -49,7 +49,7 @@ pub(super) async fn run(nodes: &Servers, customers: &[Customer]) -> Result<()> {
     Ok(writeln!(stdout(), "Passed.")?)
 }
 
-/// Reads the orders of a customer, once the worker has issued their invoices or the time is over.
+/// Reads the orders of a customer, once the worker has issued their invoices or `TIMEOUT` has passed.
 async fn read(client: &mut Client, customer: &str, since: Instant) -> Result<Vec<Order>> {
     let call =
         Call::get(format!("/customers/{customer}/orders")).header("catga-read", "linearizable");
@@ -65,7 +65,7 @@ async fn read(client: &mut Client, customer: &str, since: Instant) -> Result<Vec
 }
 
 impl Counts {
-    /// Each request has an acknowledgement, so any other order of the customer is a double.
+    /// Every request was acknowledged, so any other order of the customer is a duplicate.
     fn add(&mut self, acknowledged: &[Order], found: &[Order]) {
         let by_id: HashMap<_, _> = found.iter().map(|order| (order.order_id, order)).collect();
         let mut expected = 0;

@@ -1,4 +1,4 @@
-//! Random faults. In each round, one of the servers overlaps with one of the nodes.
+//! Injects random faults. In each round, a server fault overlaps with a node fault.
 
 use std::io::{Write, stdout};
 use std::time::{Duration, Instant};
@@ -18,7 +18,7 @@ enum Fault {
     Kill,
     Pause,
     KillAll,
-    /// A server returns with an older copy of its directory.
+    /// Restarts a server with an older copy of its directory.
     RollBack,
 }
 
@@ -27,7 +27,7 @@ use Fault::{Kill, KillAll, Nothing, Pause, RollBack};
 const OF_SERVERS: [Fault; 5] = [Nothing, Kill, Pause, KillAll, RollBack];
 const OF_NODES: [Fault; 4] = [Nothing, Kill, Pause, KillAll];
 
-/// A fault lasts up to one of these: shorter than any timeout, or longer than an election of nodes or of JetStream.
+/// Maximum fault durations, from shorter than any timeout to longer than a node or JetStream election.
 const DURATIONS_MS: [u64; 3] = [300, 3_000, 12_000];
 
 pub(super) async fn run(
@@ -45,7 +45,7 @@ pub(super) async fn run(
             rng.shuffle(&mut rounds);
         }
         let (of_server, of_node) = rounds.swap_remove(0);
-        // Leaders are hit more often than others.
+        // Leaders are picked more often than followers.
         let leaders = (stream_leader(nats).await?, nodes.leader().await?.0);
         let mut pick = |leader| if rng.bool() { leader } else { rng.usize(..3) };
         let (server, node) = (pick(leaders.0), pick(leaders.1));
@@ -85,7 +85,7 @@ fn all_rounds() -> Vec<(Fault, Fault)> {
     let pairs =
         OF_SERVERS.into_iter().flat_map(|of_server| OF_NODES.map(|of_node| (of_server, of_node)));
     let pairs = pairs.filter(|pair| *pair != (Nothing, Nothing));
-    // Only running nodes can put back the records that a server has lost.
+    // Only running nodes can restore the records that a server has lost.
     pairs.map(|pair| if pair.0 == RollBack { (RollBack, Nothing) } else { pair }).collect()
 }
 

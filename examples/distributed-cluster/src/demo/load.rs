@@ -16,14 +16,14 @@ use super::TIMEOUT;
 use crate::messages::{CreateOrder, ShipOrder};
 use crate::order::{Item, Order};
 
-/// After this time a client repeats its request at the next node, while the first one may still run.
+/// After this time a client retries at the next node, while the first attempt may still be running.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 const RETRY_DELAY: Duration = Duration::from_millis(5);
 
 /// One of this many orders is shipped.
 const SHIP_ONE_OF: usize = 10;
 
-/// The acknowledged orders of one client, as the last answer has shown each of them.
+/// The acknowledged orders of one client, each as last returned.
 pub(super) struct Customer {
     pub(super) id: String,
     pub(super) orders: Vec<Order>,
@@ -43,7 +43,7 @@ struct Shared {
 
 struct Outage {
     since: Instant,
-    /// When the first order was acknowledged that was sent after `since`.
+    /// The time of the first acknowledgement of an order sent after `since`.
     until: Option<Instant>,
 }
 
@@ -109,7 +109,7 @@ async fn place_orders(mut client: Client, id: String, shared: Arc<Shared>) -> Re
         let (mut order, sent): (Order, _) = send(&mut client, &create.keyed(&key)).await?;
         shared.acknowledge(sent);
         if orders.len() % SHIP_ONE_OF == 0 {
-            // Another node must know the order. This also spreads the clients again after an outage.
+            // Ship at another node, which must see the order. This also rebalances the clients after an outage.
             client.next_server();
             let ship = Call::post(
                 format!("/orders/{}/ship", order.order_id),
@@ -122,7 +122,7 @@ async fn place_orders(mut client: Client, id: String, shared: Arc<Shared>) -> Re
     Ok(Customer { id, orders })
 }
 
-/// Repeats `call` until it has an answer, which must be a success. Returns that, and when its request was sent.
+/// Retries `call` until it is answered. Returns the reply, which must be a success, and the time of the last attempt.
 pub(super) async fn send<T: DeserializeOwned>(
     client: &mut Client,
     call: &Call,
