@@ -81,9 +81,14 @@ impl Session {
         if low_water <= self.low_water {
             return;
         }
-        let mark = self.keep(low_water, kept, time_ms, limits);
+        self.low_water = self.keep(low_water, kept, time_ms, limits);
+        self.forget_below_mark();
+    }
+
+    /// Removes the ids below the low-water mark from `ids`. The records of kept ones move to `kept`.
+    pub(crate) fn forget_below_mark(&mut self) {
         while let Some(&(sequence, recorded)) = self.ids.front() {
-            if sequence >= mark {
+            if sequence >= self.low_water {
                 break;
             }
             self.ids.pop_front();
@@ -91,7 +96,6 @@ impl Session {
                 kept.recorded = Some(recorded);
             }
         }
-        self.low_water = mark;
     }
 
     /// Keeps the sequences that the mark is about to pass. Returns how far it may be raised.

@@ -97,8 +97,7 @@ impl Engine<MemoryState> {
         let count = from.count(24, "ids")?;
         for _ in 0..count {
             let sequence = from.number("id")?;
-            let least =
-                session.ids.back().map_or(session.low_water, |(last, _)| last.saturating_add(1));
+            let least = session.ids.back().map_or(0, |(last, _)| last.saturating_add(1));
             let recorded = self.read_recorded(from)?.ok_or(corrupt("id"))?;
             if sequence < least {
                 return Err(corrupt("id"));
@@ -115,6 +114,8 @@ impl Engine<MemoryState> {
             let recorded = self.read_recorded(from)?;
             session.kept.insert(sequence, KeptId { since_ms, recorded });
         }
+        // Checkpoints of earlier builds can have ids below the mark.
+        session.forget_below_mark();
         Ok(session)
     }
 

@@ -137,3 +137,29 @@ fn a_node_can_open_a_session_after_its_old_one_was_closed() {
     let restored = Engine::restore(&bench.engine.checkpoint(), small()).expect("our own bytes");
     assert_eq!(restored.session(SessionId(6)), bench.engine.session(SessionId(6)));
 }
+
+#[test]
+fn a_kept_id_counts_once_after_thousands_of_ids_below_the_newest() {
+    let mut bench = Bench::open(small());
+    bench.one(effect(1_000_000));
+    for sequence in 1..=2047_u64 {
+        bench.one(Effect { low_water: sequence.saturating_sub(10), ..effect(sequence) });
+    }
+    bench.one(Effect { low_water: 2045, kept: vec![2040], ..effect(2048) });
+    assert_eq!(bench.one(effect(2040)), duplicate(2042));
+    assert_eq!(bench.engine.session(SessionId(1)).map(|session| session.ids), Some(5));
+}
+
+#[test]
+fn a_checkpoint_with_ids_below_the_mark_is_restored_without_them() {
+    let mut bench = Bench::open(small());
+    bench.all(vec![Effect { low_water: 7000, ..effect(7001) }, effect(7002), effect(7005)]);
+    let mut bytes = bench.engine.checkpoint().to_vec();
+    bytes.truncate(bytes.len() - 8);
+    let mark = bytes.windows(8).position(|it| it == 7000_u64.to_le_bytes()).expect("the mark");
+    bytes[mark..mark + 8].copy_from_slice(&7003_u64.to_le_bytes());
+    bytes.extend(xxhash_rust::xxh3::xxh3_64(&bytes).to_le_bytes());
+    let engine = Engine::restore(&bytes.into(), small()).expect("it is restored");
+    assert_eq!(engine.session(SessionId(1)).map(|session| session.ids), Some(1));
+    assert_eq!(engine.lookup(id(1, 7005), None, 0), known(4));
+}
