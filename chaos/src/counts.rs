@@ -221,9 +221,8 @@ impl AddAssign for Counts {
             let number = |count: &Value| count.as_u64().unwrap_or_default();
             let (one, other) = (number(count), number(&more[name]));
             // The `longest_*` fields are maxima, not sums.
-            let links_between =
-                if name.starts_with("longest") { one.max(other) } else { one + other };
-            *count = links_between.into();
+            let total = if name.starts_with("longest") { one.max(other) } else { one + other };
+            *count = total.into();
         }
         *self = serde_json::from_value(sum).expect("the fields are the same");
     }
@@ -246,18 +245,14 @@ mod tests {
         let sum: Counts = serde_json::from_str(&text).expect("counts");
         assert_eq!(sum, Counts { runs: 2, pauses: 6, ..Counts::default() });
         assert!(sum.rows().contains(&("pauses".to_owned(), 6)));
-        let mut links_between = Counts::default();
+        let mut total = Counts::default();
         for (seconds, nodes) in [(60, 3), (20, 5)] {
             let mut counts = Counts::default();
             counts.set_duration(seconds, nodes);
-            links_between += counts;
+            total += counts;
         }
         assert_eq!(
-            (
-                links_between.seconds,
-                links_between.seconds_of_three_nodes,
-                links_between.seconds_of_five_nodes
-            ),
+            (total.seconds, total.seconds_of_three_nodes, total.seconds_of_five_nodes),
             (80, 60, 20)
         );
         fs::write(&path, "nothing").expect("written");

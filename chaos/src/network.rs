@@ -20,7 +20,7 @@ pub(crate) struct Network {
 }
 
 /// An unused hardware address.
-const NO_LEADER: &str = "02:ca:76:a0:00:00";
+const UNUSED_ADDRESS: &str = "02:ca:76:a0:00:00";
 
 impl Network {
     /// Creates the networks.
@@ -99,7 +99,7 @@ impl Network {
     pub(crate) fn cut(&self, links: &[(usize, usize)]) -> Result<(), String> {
         for &(from, to) in links {
             self.cuts.lock().unwrap_or_else(PoisonError::into_inner).insert((from, to));
-            self.set(from, to, NO_LEADER)?;
+            self.set(from, to, UNUSED_ADDRESS)?;
         }
         Ok(())
     }

@@ -19,7 +19,7 @@ pub(super) async fn inject(
     for node in &mut held.nodes {
         node.server.spawn()?;
     }
-    let what = format!("{} were away for {away:?}", names(&held.numbers));
+    let what = format!("{} were down for {away:?}", names(&held.numbers));
     Ok(match (target, held.leads) {
         (Target::Leader, false) => FaultOutcome::OtherKind(Nemesis::KillFollower, what),
         (Target::Follower, true) => FaultOutcome::OtherKind(Nemesis::KillLeader, what),

@@ -20,7 +20,7 @@ pub(super) async fn inject(cluster: &Cluster, rng: &mut Rng) -> Result<FaultOutc
     for node in &mut held {
         node.server.spawn()?;
     }
-    let state = if answered.is_ok() { "had answered" } else { "was at it" };
+    let state = if answered.is_ok() { "had answered" } else { "was still making it" };
     let what = format!("{} {state} {at:?} after it was asked", names(&victims));
-    Ok(FaultOutcome::Installed(format!("{what}, and was away for {away:?}")))
+    Ok(FaultOutcome::Installed(format!("{what}, and was down for {away:?}")))
 }

@@ -30,5 +30,5 @@ pub(super) async fn inject(
     for node in &mut held {
         node.server.spawn()?;
     }
-    Ok(FaultOutcome::Installed(format!("{} were away for {away:?}", names(&victims))))
+    Ok(FaultOutcome::Installed(format!("{} were down for {away:?}", names(&victims))))
 }

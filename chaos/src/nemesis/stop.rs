@@ -16,7 +16,7 @@ pub(super) async fn inject(cluster: &Cluster, rng: &mut Rng) -> Result<FaultOutc
     for node in &mut held {
         node.server.spawn()?;
     }
-    Ok(FaultOutcome::Installed(format!("{} were away for {away:?}", names(&victims))))
+    Ok(FaultOutcome::Installed(format!("{} were down for {away:?}", names(&victims))))
 }
 
 /// Shuts a node down. If that fails, records a failure and kills it.

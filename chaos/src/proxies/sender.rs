@@ -18,11 +18,11 @@ pub(super) fn node_of(peer: SocketAddr) -> Option<usize> {
 fn inode(local: SocketAddr) -> Option<u64> {
     let IpAddr::V4(ip) = local.ip() else { return None };
     // The kernel prints the address as a number in native byte order.
-    let request = format!("{:08X}:{:04X}", u32::from_ne_bytes(ip.octets()), local.port());
+    let wanted = format!("{:08X}:{:04X}", u32::from_ne_bytes(ip.octets()), local.port());
     let table = fs::read_to_string("/proc/net/tcp").ok()?;
     table.lines().skip(1).find_map(|line| {
         let mut columns = line.split_whitespace();
-        let is_it = columns.nth(1) == Some(request.as_str());
+        let is_it = columns.nth(1) == Some(wanted.as_str());
         let inode = columns.nth(7)?.parse().ok()?;
         (is_it && inode != 0).then_some(inode)
     })
@@ -35,10 +35,10 @@ fn parent(pid: u32) -> Option<u32> {
 }
 
 fn owns(pid: u32, inode: u64) -> bool {
-    let request = format!("socket:[{inode}]");
+    let wanted = format!("socket:[{inode}]");
     let files = fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten();
     let mut targets = files.filter_map(|file| fs::read_link(file.path()).ok());
-    targets.any(|target| target.to_str() == Some(request.as_str()))
+    targets.any(|target| target.to_str() == Some(wanted.as_str()))
 }
 
 #[cfg(test)]
