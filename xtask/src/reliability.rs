@@ -153,7 +153,7 @@ const LABELS: [(&str, &str); 62] = [
     ("endless", "handlers that never returned"),
     ("flaps", "flapping links"),
     ("flipped_bits", "flipped bits in histories"),
-    ("forwarded", "commands forwarded by a follower"),
+    ("forwarded", "calls answered by a follower"),
     ("from_checkpoint", "starts from a checkpoint"),
     ("gone_over", "activations of a newer engine version"),
     ("isolations", "isolated nodes"),

@@ -20,12 +20,13 @@ pub(super) fn add(file: &Path, targets: usize, run: &FuzzRun) -> Result<()> {
     let named = || file.display().to_string();
     let mut counts: Counts = match fs::read(file) {
         Ok(text) => serde_json::from_slice(&text).with_context(named)?,
-        Err(_) => Counts::default(),
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Counts::default(),
+        Err(error) => return Err(error).with_context(named),
     };
     counts.targets = targets as u64;
     counts.inputs += run.tried;
     counts.seconds += run.took.as_secs();
-    let text = serde_json::to_string_pretty(&counts).context("counts are numbers")?;
+    let text = serde_json::to_string_pretty(&counts).context("cannot encode the counts")?;
     fs::write(file, text + "\n").with_context(named)
 }
 
