@@ -106,7 +106,7 @@ async fn an_operator_makes_backups_in_the_configured_directory() {
         let gate = Arc::new(Gate::default());
         let node = builder(Limits::default(), gate.clone()).data_dir(dir.path().join(data));
         let node = node.start().await.expect("it starts");
-        let with = |server: catga_http::Server| match backups {
+        let with = |server: Server| match backups {
             Some(backups) => server.admin(token()).backups(backups),
             None => server.admin(token()),
         };
