@@ -20,7 +20,7 @@ pub enum ServerError {
         source: io::Error,
     },
     /// The process exited on its own.
-    #[error("{node} ended ({status}); it last logged:\n{}its log is {}", LastLines(output), log.display())]
+    #[error("{node} ended ({status}); {}its log is {}", LastLines(output), log.display())]
     Exited {
         /// The name of the node.
         node: String,
@@ -78,6 +78,10 @@ const LINES: usize = 8;
 impl fmt::Display for LastLines<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let lines: Vec<_> = self.0.lines().collect();
+        if lines.is_empty() {
+            return f.write_str("it logged nothing, so the disk of the log may be full; ");
+        }
+        writeln!(f, "it last logged:")?;
         let from = lines.len().saturating_sub(LINES);
         lines[from..].iter().try_for_each(|line| writeln!(f, "  {line}"))
     }
@@ -91,7 +95,10 @@ mod tests {
     fn only_the_last_lines_are_shown() {
         let output: String = (1..=10).map(|line| format!("line {line}\n")).collect();
         let shown = LastLines(&output).to_string();
-        assert!(shown.starts_with("  line 3\n") && shown.ends_with("  line 10\n"), "{shown}");
-        assert_eq!(LastLines("").to_string(), "");
+        assert!(
+            shown.starts_with("it last logged:\n  line 3\n") && shown.ends_with("  line 10\n"),
+            "{shown}"
+        );
+        assert!(LastLines("").to_string().starts_with("it logged nothing"));
     }
 }

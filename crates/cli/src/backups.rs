@@ -119,6 +119,8 @@ pub(crate) async fn restore(
             "{} contains a new node with the data of backup {} of {}, up to position {}.\n{}\
              Start this node first, and then the others with empty directories:\n\n  \
              NODE_ID={} DATA_DIR={} {}\n\n\
+             A program with the launcher needs `--nodes 1` for a single node. In its cluster, the name must be that of \
+             a member, such as node1: otherwise restore again with such a name.\n\
              A program with a fixed `.data_dir(…)` ignores DATA_DIR: move the directory there.\n\
              Erase again the people who were erased after the newest backup.\n\
              Its sagas, sends and schedules are held until you run `{} resume`.",

@@ -2,6 +2,7 @@
 
 use std::io;
 use std::net::SocketAddr;
+use std::ops::Deref;
 use std::path::Path;
 use std::time::Duration;
 
@@ -27,6 +28,32 @@ pub(crate) struct NodeApi {
     client: Client,
 }
 
+/// A response, with the address of the server that sent it.
+#[derive(Debug)]
+pub(crate) struct Response {
+    at: String,
+    answer: Answer,
+}
+
+impl Response {
+    /// The detail of the problem document with which a node rejects a request.
+    pub(crate) fn problem(&self) -> Option<String> {
+        #[derive(Deserialize)]
+        struct Problem {
+            detail: String,
+        }
+        self.answer.json::<Problem>().map(|problem| printable(&problem.detail))
+    }
+}
+
+impl Deref for Response {
+    type Target = Answer;
+
+    fn deref(&self) -> &Answer {
+        &self.answer
+    }
+}
+
 impl NodeApi {
     /// The API of the node at `at`, with a timeout for each request.
     pub(crate) async fn new(at: &str, timeout: Duration) -> Result<Self, String> {
@@ -39,8 +66,9 @@ impl NodeApi {
         Ok(Self { at: at.to_owned(), client })
     }
 
-    pub(crate) async fn send(&mut self, call: &Call) -> Result<Answer, String> {
+    pub(crate) async fn send(&mut self, call: &Call) -> Result<Response, String> {
         let answer = self.client.send(call).await;
+        let answer = answer.map(|answer| Response { at: self.at.clone(), answer });
         answer.map_err(|error| match error {
             RequestError::NotConnected(error) if is_not_tls(&error) => {
                 format!("{}: the server there does not use TLS; use http:// in place of https://", self.at)
@@ -66,7 +94,7 @@ impl NodeApi {
         &mut self,
         call: Call,
         dir: &Path,
-    ) -> Result<Answer, String> {
+    ) -> Result<Response, String> {
         let (token, source) = token_for(self, dir).await?;
         let answer = self.send(&call.header("authorization", format!("Bearer {token}"))).await?;
         if answer.status == StatusCode::UNAUTHORIZED {
@@ -81,7 +109,7 @@ impl NodeApi {
     }
 
     /// The response to `/cluster/status`, and whether it required the admin token, as on a server with authentication.
-    pub(crate) async fn read_status(&mut self) -> Result<(Answer, bool), String> {
+    pub(crate) async fn read_status(&mut self) -> Result<(Response, bool), String> {
         let call = Call::get("/cluster/status");
         let answer = self.send(&call).await?;
         if answer.status != StatusCode::UNAUTHORIZED {
@@ -117,20 +145,19 @@ fn is_not_tls(error: &io::Error) -> bool {
 }
 
 /// Returns the reason of the node as an error, unless the response has `status`.
-pub(crate) fn expect(answer: Answer, status: StatusCode) -> Result<Answer, String> {
+pub(crate) fn expect(answer: Response, status: StatusCode) -> Result<Response, String> {
     if answer.status == status { Ok(answer) } else { Err(rejection(&answer)) }
 }
 
-/// The reason why a node rejected a request.
-pub(crate) fn rejection(answer: &Answer) -> String {
-    #[derive(Deserialize)]
-    struct Problem {
-        detail: String,
-    }
-    match answer.json::<Problem>() {
-        Some(problem) => printable(&problem.detail),
-        None => format!("the node responded with status {}", answer.status),
-    }
+/// The reason why a node, or another server at its address, rejected a request.
+pub(crate) fn rejection(answer: &Response) -> String {
+    answer.problem().unwrap_or_else(|| {
+        format!(
+            "the server at {} responded with status {}; a proxy may have answered in place of a node: check \
+             the proxy, or set --at to the address of a node",
+            answer.at, answer.status
+        )
+    })
 }
 
 /// Whether `at` is HTTPS, and its host with the port.
@@ -241,5 +268,17 @@ mod tests {
         api.send(&Call::get("/livez")).await.expect_err("the server closes the connection");
         let head = server.join().expect("it has read the request");
         assert!(head.contains(&format!("host: {at}")), "{head:?}");
+    }
+
+    #[test]
+    fn only_a_problem_document_is_attributed_to_a_node() {
+        let why = |body: &'static str| {
+            let status = StatusCode::BAD_GATEWAY;
+            let answer = Answer { status, body: body.into(), position: None, visible: true };
+            rejection(&Response { at: "front:80".to_owned(), answer })
+        };
+        assert_eq!(why(r#"{"detail":"no leader"}"#), "no leader");
+        let other = why("<html>");
+        assert!(other.starts_with("the server at front:80") && other.contains("proxy"), "{other}");
     }
 }

@@ -12,9 +12,9 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use crate::client::{Answer, Call};
+use crate::client::Call;
 use crate::data_dir::data_dirs;
-use crate::node::{NodeApi, expect};
+use crate::node::{NodeApi, Response, expect};
 use crate::output::{printable, quoted, table_of};
 use crate::{Done, Output};
 
@@ -100,7 +100,7 @@ impl Target {
 }
 
 impl Operator {
-    pub(crate) async fn send(&mut self, call: Call) -> Result<Answer, String> {
+    pub(crate) async fn send(&mut self, call: Call) -> Result<Response, String> {
         self.api.send_as_operator(call, &self.data_dirs).await
     }
 

@@ -1,6 +1,5 @@
 use std::env;
 use std::error::Error;
-use std::ffi::OsStr;
 use std::io::{self, Write};
 use std::path::Path;
 use std::pin::Pin;
@@ -69,9 +68,8 @@ impl Program {
     /// The current program. The id of its cluster is `CLUSTER_ID` (`catga`), as for
     /// [`Cluster::from_env`](catga::Cluster::from_env).
     pub fn from_env() -> Self {
-        let path = env::args_os().next().unwrap_or_default();
-        let name = Path::new(&path).file_name().unwrap_or(OsStr::new("catga")).to_string_lossy();
-        let (name, command) = (name.into_owned(), Arguments::command());
+        let name = called_name().unwrap_or_else(|| "catga".to_owned());
+        let command = Arguments::command();
         Self { name, cluster: None, readers: None, rehearser: None, loader: None, command }
     }
 
@@ -199,10 +197,17 @@ impl Program {
 
     /// Writes the completions of `shell` to standard output.
     pub(crate) fn complete(&self, shell: clap_complete::Shell) -> Done {
-        let script = completions::script(shell, self.command.clone(), &self.name);
+        let name = called_name().unwrap_or_else(|| self.name.clone());
+        let script = completions::script(shell, self.command.clone(), &name);
         io::stdout().write_all(script.as_bytes())?;
         Ok(true)
     }
+}
+
+/// The name by which this process was started, which may be that of a link.
+fn called_name() -> Option<String> {
+    let path = env::args_os().next()?;
+    Some(Path::new(&path).file_name()?.to_string_lossy().into_owned())
 }
 
 fn is_broken_pipe(error: &(dyn Error + 'static)) -> bool {

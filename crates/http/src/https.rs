@@ -82,11 +82,20 @@ impl Https {
     /// # Errors
     /// When a file is unusable.
     pub(crate) fn start(self, host: &Arc<dyn Host>) -> Result<Arc<dyn Encryption>, String> {
-        let paths: Vec<_> =
-            [&self.certificate, &self.key].into_iter().chain(&self.clients).cloned().collect();
-        let read = move || paths.iter().map(|path| pem::read(path)).collect();
+        let own = self.clone();
+        let read = move || own.read();
         let files = WatchedFiles::open(host, read, move |texts| self.configure(texts))?;
         Ok(Arc::new(TlsServer { files: Arc::new(files), host: Arc::clone(host) }))
+    }
+
+    /// Checks that the files are usable.
+    pub(crate) fn check(&self) -> Result<(), String> {
+        self.configure(&self.read()?).map(drop)
+    }
+
+    fn read(&self) -> Result<Vec<String>, String> {
+        let paths = [&self.certificate, &self.key].into_iter().chain(&self.clients);
+        paths.map(|path| pem::read(path)).collect()
     }
 
     /// `texts` are the contents of the certificate, key and client CA files, in this order.

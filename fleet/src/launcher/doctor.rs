@@ -2,27 +2,31 @@
 
 use std::process::ExitCode;
 
-use catga::DataDir;
-use catga::host::Severity;
+use catga::host::{MachineCheck, MachineNeeds, Severity};
 use catga::tools::doctor;
+use catga::{Backend, Catga, DataDir, WithConfig};
 use catga_cli::{Output, print_checks};
 
 use super::node::{NodeOptions, Storage};
 use super::options::Task;
 use super::runner::Runner;
+use super::settings::Settings;
 use super::{Application, Outcome};
 
 /// Checks whether the nodes of `task` can run on this machine.
 pub(super) async fn run(application: &Application, task: Task, output: Output) -> Outcome {
     let (mut checks, dir, settings) = match task {
         Task::RunNode(NodeOptions {
-            storage: Storage::Cluster(member, data), settings, ..
+            storage: Storage::Cluster(member, data),
+            settings,
+            name,
+            ..
         }) => {
             let cluster = member.cluster(application, data.dir(), settings.variables())?;
-            (doctor(&cluster).await, data.path, settings)
+            (check_node(application, &settings, &name, cluster).await, data.path, settings)
         }
-        Task::RunNode(NodeOptions { storage: Storage::Disk(data), settings, .. }) => {
-            (doctor(&data.dir()).await, data.path, settings)
+        Task::RunNode(NodeOptions { storage: Storage::Disk(data), settings, name, .. }) => {
+            (check_node(application, &settings, &name, data.dir()).await, data.path, settings)
         }
         // All nodes share this disk, and need no name resolution.
         Task::RunAll(Runner { dir, members, tls, settings }) => {
@@ -31,7 +35,7 @@ pub(super) async fn run(application: &Application, task: Task, output: Output) -
                 member.tls.clone_from(&tls);
                 let data = DataDir::new(dir.join(&member.name));
                 let cluster = member.cluster(application, data, settings.variables())?;
-                let mut own = doctor(&cluster).await;
+                let mut own = check_node(application, &settings, &member.name, cluster).await;
                 own.retain(|check| check.severity == Severity::Error && !checks.contains(check));
                 checks.extend(own);
             }
@@ -39,6 +43,30 @@ pub(super) async fn run(application: &Application, task: Task, output: Output) -
         }
         _ => return Err("a node without storage has no requirements to check".into()),
     };
+    checks.extend(check_server(application, &settings));
     checks.extend(settings.check_backups(&dir).await);
     Ok(if print_checks(&checks, output)? { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}
+
+/// Checks the machine, and the options that the node `name` has after the settings are applied.
+async fn check_node<B: Backend>(
+    application: &Application,
+    settings: &Settings,
+    name: &str,
+    backend: B,
+) -> Vec<MachineCheck>
+where
+    for<'a> MachineNeeds: From<&'a B>,
+{
+    let machine = doctor(&backend).await.into_iter().filter(|check| check.about != "options");
+    let builder = (application.services)(Catga::builder()).name(name).config(&settings.config);
+    let faults = builder.backend(backend).option_faults().into_iter();
+    let error = |why: String| MachineCheck::new("options", Severity::Error, why);
+    faults.map(|fault| error(fault.to_string())).chain(machine).collect()
+}
+
+/// Checks the routes, and the files for HTTPS.
+pub(super) fn check_server(application: &Application, settings: &Settings) -> Vec<MachineCheck> {
+    let faults = settings.routes(application).start_faults(settings.variables());
+    faults.into_iter().map(|why| MachineCheck::new("server", Severity::Error, why)).collect()
 }

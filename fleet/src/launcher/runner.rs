@@ -5,10 +5,14 @@ use std::ffi::OsString;
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
+use catga::DataDir;
+use catga::host::{MachineCheck, Severity};
+use catga::tools::doctor;
+
 use super::members::Members;
 use super::settings::Settings;
 use super::{Application, Outcome};
-use crate::{ServerOptions, Servers, StatusAccess, supervise};
+use crate::{Server, ServerOptions, Servers, StatusAccess, supervise};
 
 /// The nodes that run on this machine, for the [welcome](super::Launcher::welcome).
 ///
@@ -48,8 +52,36 @@ pub(super) async fn run(application: &Application, runner: Runner) -> Outcome {
     let dir = std::path::absolute(&runner.dir).unwrap_or_else(|_| runner.dir.clone());
     let access = status_access(&runner.settings);
     let servers = Servers::new(options, runner.members.first_port());
-    let welcome = |servers: &Servers, leader| welcome(application, &runner, &dir, servers, leader);
-    supervise(servers, &dir, &access, welcome).await
+    let data = DataDir::new(&dir);
+    let checks = doctor(&data).await;
+    let welcome = |servers: &Servers, leader| {
+        // All nodes have the same settings.
+        let running = servers.all().iter().find(|server| server.pid().is_some());
+        let log = running.map(Server::log_since_start).unwrap_or_default();
+        warnings(&checks, &log) + welcome(application, &runner, &dir, servers, leader).as_str()
+    };
+    match supervise(servers, &dir, &access, welcome).await {
+        Err(why) => Err(format!("{why}{}", disk_errors(&doctor(&data).await)).into()),
+        done => done,
+    }
+}
+
+/// The problems among the `checks` of the machine, and the warnings about settings in the `log` of a node.
+pub(super) fn warnings(checks: &[MachineCheck], log: &str) -> String {
+    // The check of the log is about this process, not about the nodes.
+    let machine = checks.iter().filter(|it| it.severity > Severity::Good && it.about != "log");
+    let is_of_settings = |line: &&str| {
+        line.contains("WARN") && (line.contains("catga::logging") || line.contains("catga::config"))
+    };
+    let settings = log.lines().filter(is_of_settings).map(|line| format!("{line}\n\n"));
+    machine.map(|check| format!("warning: {check}\n\n")).chain(settings).collect()
+}
+
+/// A line for each error of the disk: a node cannot log that the disk of its log is full.
+pub(super) fn disk_errors(checks: &[MachineCheck]) -> String {
+    let of_disk = checks.iter().filter(|check| matches!(check.about, "room" | "file system"));
+    let errors = of_disk.filter(|check| check.severity == Severity::Error);
+    errors.flat_map(|check| ["\n".to_owned(), check.to_string()]).collect()
 }
 
 /// Returns the `arguments` that each node gets. `Server` adds the option `--with-parent`.

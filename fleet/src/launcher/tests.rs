@@ -4,13 +4,14 @@ use std::cell::Cell;
 use std::ffi::OsString;
 use std::process::ExitCode;
 
+use catga::host::{MachineCheck, Severity};
 use catga::http::{ApiKeys, Principal};
 use catga::{Config, Routes};
 use clap::{Arg, Command};
 
 use super::Launcher;
 use super::options::Options;
-use super::runner::{forwarded, status_access};
+use super::runner::{disk_errors, forwarded, status_access, warnings};
 use super::settings::{Settings, own_variables};
 use crate::StatusAccess;
 
@@ -89,4 +90,32 @@ fn keys_max_counts_unless_the_setting_has_a_value() {
         let config = config("", &[("KEYS_MAX", "5000000"), ("CATGA__LIMITS__KEYS", value)]);
         assert_eq!(config.variables().text(name).expect("text").as_deref(), Some(expected));
     }
+}
+
+#[test]
+fn doctor_finds_an_invalid_route_path() {
+    use catga::enrolment::CreateJoinToken;
+
+    for (path, is_valid) in [("/tokens", true), ("tokens", false)] {
+        let routes =
+            move || Routes::new("Shop").route(path, catga::http::post::<CreateJoinToken>());
+        let shop = launcher(&["shop"]).routes(routes);
+        let settings = Settings::check(&shop.application, config("", &[])).expect("they fit");
+        let errors = super::doctor::check_server(&shop.application, &settings);
+        assert_eq!(errors.is_empty(), is_valid, "{errors:?}");
+    }
+}
+
+#[test]
+fn the_runner_reports_problems_of_the_machine_and_the_settings() {
+    let checks = [
+        MachineCheck::new("clock", Severity::Good, "noon"),
+        MachineCheck::new("log", Severity::Warning, "lost"),
+        MachineCheck::new("open files", Severity::Warning, "few"),
+        MachineCheck::new("room", Severity::Error, "full"),
+    ];
+    assert_eq!(disk_errors(&checks), "\nroom: full");
+    assert_eq!(warnings(&checks[..2], "WARN catga_cluster: no leader\n"), "");
+    let line = "WARN catga::logging: ignoring LOG_FORMAT";
+    assert_eq!(warnings(&checks[..3], line), format!("warning: open files: few\n\n{line}\n\n"));
 }

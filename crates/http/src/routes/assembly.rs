@@ -18,7 +18,7 @@ use crate::document::BuiltIn;
 use crate::drain::DrainGate;
 use crate::observer::{Observer, observe, observe_layers};
 use crate::operation::Operation;
-use crate::route_path::path_conflicts;
+use crate::route_path::{path_conflicts, path_faults};
 use crate::saga_accepted::answer_path;
 use crate::streams::StreamLimiter;
 use crate::{RoutesError, admin, cluster_status, document, drain, health, reconnect, upgrade};
@@ -48,6 +48,16 @@ impl Routers {
 }
 
 impl Routes {
+    /// The errors in the paths and the names of the routes, for a server with an admin token.
+    pub(crate) fn faults_without_node(&self) -> Vec<String> {
+        let operations: Vec<_> = self.routes.iter().map(|route| &route.operation).collect();
+        let built_in: Vec<_> =
+            std::iter::once(cluster_status::OPERATION).chain(admin::operations()).collect();
+        let mut faults = self.conflicts(&built_in, true);
+        faults.extend(self.events.iter().flat_map(|events| path_faults(&events.path)));
+        check(None, &operations, &built_in, faults).err().map(|error| error.0).unwrap_or_default()
+    }
+
     pub(crate) fn assemble(
         mut self,
         node: Node,
@@ -99,8 +109,8 @@ impl Routes {
         let operations: Vec<_> = self.routes.iter().map(|route| &route.operation).collect();
         let mut built_in: Vec<_> =
             std::iter::once(cluster_status::OPERATION).chain(admin::operations()).collect();
-        faults.extend(self.conflicts(&built_in, access));
-        check(node, &operations, &built_in, faults)?;
+        faults.extend(self.conflicts(&built_in, access.has_operators()));
+        check(Some(node), &operations, &built_in, faults)?;
         built_in.extend(admin::unreserved_operations(&operations, &self.aggregates));
         built_in.retain(|operation| access.has_operators() || !operation.for_operators);
         Ok(document::write(
@@ -114,8 +124,8 @@ impl Routes {
     }
 
     /// Returns why the routes do not fit into one router with those of `built_in` that are served.
-    fn conflicts(&self, built_in: &[BuiltIn], access: &Access) -> Vec<String> {
-        let served = built_in.iter().filter(|it| access.has_operators() || !it.for_operators);
+    fn conflicts(&self, built_in: &[BuiltIn], has_operators: bool) -> Vec<String> {
+        let served = built_in.iter().filter(|it| has_operators || !it.for_operators);
         let served: Vec<(&Method, &str)> = served.map(|it| (&it.method, it.path)).collect();
         let messages = self.routes.iter().map(|route| &route.operation);
         let messages = messages.map(|it| (&it.method, it.path.as_str()));
@@ -235,7 +245,7 @@ fn peers(node: &Node) -> Router {
 
 /// Reports all invalid routes at once.
 fn check(
-    node: &Node,
+    node: Option<&Node>,
     operations: &[&Operation],
     built_in: &[BuiltIn],
     mut faults: Vec<String>,
@@ -245,7 +255,7 @@ fn check(
     for operation in operations {
         operation.faults(&mut faults);
         let Operation { method, path, name, message, is_handled_by, .. } = *operation;
-        if !is_handled_by(node) {
+        if node.is_some_and(|node| !is_handled_by(node)) {
             faults.push(format!(
                 "no service of this node handles `{message}`, which is served at {method} {path}: add \
                  the service to the builder of the node"

@@ -5,7 +5,7 @@ use catga_runtime::{Backups, Node};
 
 use super::Server;
 use crate::settings::setting_origins::with_origins;
-use crate::{ServeError, from_env};
+use crate::{Routes, ServeError, from_env};
 
 /// The files with the certificate, the key and the CAs of clients.
 const TLS: [&str; 3] =
@@ -42,17 +42,12 @@ impl Server {
             Some(backups) => Some(overridden(backups, variables)?),
             None => from_env::backups(variables)?,
         };
-        let invalid_tls = |why: &str| ServeError::Https(with_origins(why, variables, &TLS_PATHS));
         #[cfg(feature = "https")]
         {
-            let files = [variables.path(TLS[0])?, variables.path(TLS[1])?, variables.path(TLS[2])?];
-            self.tls =
-                crate::Https::configured(self.tls, files).map_err(|why| invalid_tls(&why))?;
+            self.tls = https(self.tls, variables)?;
         }
-        if cfg!(not(feature = "https")) && TLS.iter().any(|name| variables.is_set(name)) {
-            let why = "this program was built without the feature `https` of `catga`";
-            return Err(invalid_tls(why));
-        }
+        #[cfg(not(feature = "https"))]
+        check_tls(variables)?;
         self.routes = self.routes.configured(&self.node).map_err(ServeError::Settings)?;
         Ok(self)
     }
@@ -66,4 +61,42 @@ fn overridden(mut backups: Backups, variables: &Environment) -> Result<Backups, 
         backups = backups.keep(keep);
     }
     Ok(backups)
+}
+
+impl Routes {
+    /// The errors that a server finds without its node: in the paths and the names of these routes, and in the files
+    /// for HTTPS that the `variables` of a configuration name.
+    #[doc(hidden)]
+    pub fn start_faults(&self, variables: &Environment) -> Vec<String> {
+        let mut faults = self.faults_without_node();
+        faults.extend(check_tls(variables).err().map(|error| error.to_string()));
+        faults
+    }
+}
+
+#[cfg(feature = "https")]
+fn https(
+    of_program: Option<crate::Https>,
+    variables: &Environment,
+) -> Result<Option<crate::Https>, ServeError> {
+    let files = [variables.path(TLS[0])?, variables.path(TLS[1])?, variables.path(TLS[2])?];
+    crate::Https::configured(of_program, files).map_err(|why| invalid_tls(&why, variables))
+}
+
+#[cfg(feature = "https")]
+fn check_tls(variables: &Environment) -> Result<(), ServeError> {
+    https(None, variables)?.map_or(Ok(()), |https| https.check().map_err(ServeError::Https))
+}
+
+#[cfg(not(feature = "https"))]
+fn check_tls(variables: &Environment) -> Result<(), ServeError> {
+    if TLS.iter().any(|name| variables.is_set(name)) {
+        let why = "this program was built without the feature `https` of `catga`";
+        return Err(invalid_tls(why, variables));
+    }
+    Ok(())
+}
+
+fn invalid_tls(why: &str, variables: &Environment) -> ServeError {
+    ServeError::Https(with_origins(why, variables, &TLS_PATHS))
 }

@@ -71,7 +71,38 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
         rehearsal.map_err(journal_fault)
     }
 
+    /// The errors that a start finds in the name, the limits and the backend, with the settings applied. It opens
+    /// nothing, and constructs no service.
+    #[doc(hidden)]
+    pub fn option_faults(mut self) -> Vec<StartFault> {
+        self.steps.clear();
+        let (mut builder, mut assembly) = (self.overridden(), Assembly::new());
+        builder.check_options(&mut assembly.wiring.faults);
+        // The only step adds the errors of the settings.
+        for step in builder.steps {
+            step(&mut assembly);
+        }
+        std::mem::take(&mut assembly.wiring.faults)
+    }
+
+    fn check_options(&mut self, faults: &mut Vec<StartFault>) {
+        self.options.limits.check(faults);
+        if let Some(name) = &self.options.name
+            && name.as_str().trim().is_empty()
+        {
+            faults.push(StartFault::BadOption {
+                option: "name",
+                value: format!("{:?}", name.as_str()),
+                why: "a node needs a name".to_owned(),
+            });
+        }
+        self.backend.set_limits(&self.options.limits);
+        self.backend.check(faults);
+    }
+
     async fn open(mut self) -> Result<OpenedNode, StartError> {
+        let mut assembly = Assembly::new();
+        self.check_options(&mut assembly.wiring.faults);
         let Options {
             name,
             host,
@@ -85,19 +116,8 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
             ..
         } = self.options;
         let name = name.unwrap_or_else(|| NodeName::new(DEFAULT_NAME));
-        let mut assembly = Assembly::new();
         assembly.wiring.table_backend = tables;
         assembly.person_cipher = person_cipher;
-        limits.check(&mut assembly.wiring.faults);
-        if name.as_str().trim().is_empty() {
-            assembly.wiring.faults.push(StartFault::BadOption {
-                option: "name",
-                value: format!("{:?}", name.as_str()),
-                why: "a node needs a name".to_owned(),
-            });
-        }
-        self.backend.set_limits(&limits);
-        self.backend.check(&mut assembly.wiring.faults);
         for step in self.steps.into_iter().chain(remote_steps) {
             step(&mut assembly);
         }

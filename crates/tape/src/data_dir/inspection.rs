@@ -10,7 +10,8 @@ use catga_journal::{DumpedEffect, FileReport, dump_history, verify_history};
 use super::applied_point::APPLIED;
 use super::identity::IDENTITY;
 use super::lost_entries::LOST_ENTRIES;
-use super::{BOOKMARK, CURSOR, DataDir, Identity, VIEW, in_use};
+use super::{BOOKMARK, CURSOR, DataDir, Identity, VIEW};
+use crate::faults;
 
 /// A read-only view of the data directory of a stopped node.
 #[derive(Debug)]
@@ -29,7 +30,12 @@ impl DataDir {
     pub fn inspect(files: &Arc<dyn Files>, dir: &Path) -> Result<Option<Inspection>, Fault> {
         let Ok(Some(identity)) = Identity::read(&**files, dir) else { return Ok(None) };
         let _lock = match files.lock(&dir.join("lock")) {
-            Err(error) if error.kind() == ErrorKind::WouldBlock => return Err(in_use(dir)),
+            Err(error) if error.kind() == ErrorKind::WouldBlock => {
+                return Err(faults::unavailable(format!(
+                    "the data directory {} is in use by another process: stop the node, or use a backup",
+                    dir.display()
+                )));
+            }
             // On a read-only file system no node writes either.
             lock => lock.ok(),
         };

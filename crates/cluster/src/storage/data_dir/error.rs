@@ -20,6 +20,15 @@ pub enum DataDirError {
         /// The cause.
         source: io::Error,
     },
+    /// Another process uses the directory to inspect.
+    #[error(
+        "the data directory {} is in use by another process: stop the node, or use a backup",
+        dir.display()
+    )]
+    NotStopped {
+        /// The directory.
+        dir: PathBuf,
+    },
     /// Another process uses it.
     #[error(
         "the data directory {} is in use by another process: stop that process, or give this node \

@@ -34,7 +34,7 @@ impl DataDir {
             true => match files.lock(&dir.join(LOCK)) {
                 Ok(lock) => Some(lock),
                 Err(error) if error.kind() == std::io::ErrorKind::WouldBlock => {
-                    return Err(DataDirError::InUse { dir: dir.to_owned() });
+                    return Err(DataDirError::NotStopped { dir: dir.to_owned() });
                 }
                 // On a read-only file system no node writes either.
                 Err(_) => None,

@@ -124,3 +124,47 @@ fn missing_permissions_are_named() {
     fs::set_permissions(at(SEGMENT), Permissions::from_mode(0o444)).expect("set");
     expect(&mut command, 1, SEGMENT);
 }
+
+#[test]
+fn settings_that_fail_the_start_are_errors() {
+    let dir = tempfile::tempdir().expect("a directory");
+    for (settings, nodes, part) in [
+        ("limits.deadline = '0s'", "1", "deadline"),
+        ("cluster.heartbeat_interval = '5s'", "3", "heartbeat_interval"),
+        ("http.tls_cert = 'a'\nhttp.tls_key = 'b'", "3", "cannot serve HTTPS"),
+    ] {
+        fs::write(dir.path().join("catga.toml"), settings).expect("written");
+        expect(doctor(PROGRAM, dir.path()).args(["--nodes", nodes]), 1, part);
+    }
+    assert!(!dir.path().join("data").exists());
+}
+
+#[test]
+fn advice_about_data_fits_the_command() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let (data, backups) = (dir.path().join("data"), dir.path().join("backups"));
+    let (of_data, of_backups) = (data.to_string_lossy(), backups.to_string_lossy());
+    let program =
+        Program::start_with(&SINGLE, &[("DATA_DIR", &*of_data), ("BACKUP_DIR", &*of_backups)]);
+    assert_eq!(get(program.port, "/livez", &[]).status, 200);
+    for tool in ["verify", "dump"] {
+        expect(Command::new(PROGRAM).arg(tool).arg(&data), 1, "stop the node, or use a backup");
+    }
+    let at = format!("127.0.0.1:{}", program.port);
+    expect(Command::new(PROGRAM).args(["backup", "--at", &at]).env("DATA_DIR", &data), 0, "backup");
+    let mut restore = Command::new(PROGRAM);
+    restore
+        .args(["restore", "--name", "other"])
+        .arg(&backups)
+        .arg("--into")
+        .arg(dir.path().join("new"));
+    expect(&mut restore, 0, "needs `--nodes 1`");
+}
+
+#[test]
+fn completions_are_for_the_name_of_the_link() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let link = dir.path().join("linked");
+    symlink(PROGRAM, &link).expect("a link");
+    expect(Command::new(link).args(["completions", "fish"]), 0, "complete -c linked ");
+}
