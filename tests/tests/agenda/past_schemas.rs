@@ -283,7 +283,8 @@ fn a_renamed_step_is_found_by_its_upcast_compensation() {
             saga.run("reserve", || partner.call("book")).compensate(new::Pay { cents: 100 }).await
         }))
         .await;
-        app.assert_blocked(SagaState::Paused, "has the compensation of the recorded step").await;
+        app.assert_blocked(SagaState::Paused, "has the same compensation as the recorded step")
+            .await;
         assert_eq!(app.partner.calls(), ["book"]);
     });
 }
