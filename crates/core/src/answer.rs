@@ -13,7 +13,8 @@ pub type Answer<R, E = NoError> = Result<R, Failure<E>>;
 /// The error of a call: a rejection or a fault.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Failure<E> {
-    /// A rejection: the error of the domain. It is recorded, so that a retry gets it again.
+    /// A rejection: the error of the domain. It is recorded, so that a retry gets it again. Transient rejections
+    /// and `Forbidden` to a caller are not recorded.
     Domain(E),
     /// A fault of the framework or of a dependency of the handler. It is never recorded.
     Fault(Fault),
@@ -57,7 +58,7 @@ impl<E> Failure<E> {
 }
 
 impl Failure<NoError> {
-    /// The fault of a message that has no rejections, which `?` converts in any handler.
+    /// Returns the fault, so that `?` works in handlers with any rejection type.
     ///
     /// ```
     /// # use catga_core::{Answer, Failure, Fault};

@@ -2,7 +2,7 @@
 //! each effect.
 //!
 //! The engine is synchronous and deterministic: it has no clock (each entry contains the time), no I/O and no
-//! randomness, decodes no payload, runs no user code and never iterates a hash map.
+//! randomness, decodes no payload, runs no user code and decides nothing by the order of a hash map.
 //!
 //! Read in this order: [`Entry`] and [`Effect`] are the input and [`Verdict`] the output; [`State`] stores the
 //! heads that conditions refer to; [`Engine`] decides; `checkpoint` serializes it.

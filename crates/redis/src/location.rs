@@ -61,7 +61,7 @@ impl Location {
                 ("cert", Some(tls)) => tls.certificate = file,
                 ("key", Some(tls)) => tls.key = file,
                 _ => {
-                    return Err("only rediss:// has options: `cacert`, `cert` and `key`".to_owned());
+                    return Err("unsupported option: only rediss:// has options, and they are `cacert`, `cert` and `key`".to_owned());
                 }
             }
         }

@@ -94,7 +94,7 @@ impl TransportShared {
         self.links().into_iter().find(|link| link.was_connected_to(id))
     }
 
-    /// Closes the link to `address`. Subscribers to its state see when it is dialled again.
+    /// Closes the link to `address`. A watched link stays in the table, so its watchers see a reconnect.
     pub(super) fn unlink(&self, address: &Address, why: &str) {
         let mut table = self.lock();
         let Some(link) = table.links.get(address).cloned() else { return };

@@ -76,7 +76,7 @@ impl Tape for PostgresTape {
         });
         let announced = self.announced.clone();
         Box::pin(async move {
-            // A successful write is not announced: the writer compares its own records at the next poll.
+            // A successful write is not announced: the writing node reads its records back at the next poll.
             if inserted.await? == count {
                 return Ok(());
             }

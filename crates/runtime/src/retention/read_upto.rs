@@ -6,7 +6,7 @@ use crate::race::yield_now;
 /// The page size of the search for the first event that a reader needs.
 const PAGE: usize = 16;
 
-/// The offset up to which a reader at `stored` needs no event. The search stops once it reaches `needed`.
+/// Returns the offset before the first event after `stored` that the reader needs. The search stops once it reaches `needed`.
 ///
 /// Readers store their position rarely while no event matches their `filter`. `is_read` is true for the events after
 /// `stored` that the reader has processed.

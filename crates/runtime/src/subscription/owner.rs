@@ -49,7 +49,7 @@ impl Subscription {
                     return self.idle(SubscriberState::Idle);
                 }
                 StopReason::LeadershipChanged => continue,
-                StopReason::Fenced => "another owner has recorded its cursor".to_owned(),
+                StopReason::Fenced => "the cursor changed after this owner read it".to_owned(),
                 StopReason::Failed(fault) => fault.to_string(),
             };
             failures += 1;

@@ -47,7 +47,12 @@ impl NetworkState {
         let machine = machine.filter(|_| !matches!(service, NameService::Failing(_)));
         let Some(machine) = machine else {
             self.counts.failed_lookups += 1;
-            let what = format!("no machine of this network is called `{name}`");
+            let what = match service {
+                NameService::Failing(_) => {
+                    format!("cannot resolve `{name}`: the name service fails")
+                }
+                _ => format!("no machine of this network is called `{name}`"),
+            };
             return Err(io::Error::new(io::ErrorKind::NotFound, what));
         };
         Ok(match service {

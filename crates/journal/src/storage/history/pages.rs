@@ -64,7 +64,7 @@ impl History {
         page
     }
 
-    /// Continues `walk` in this history, for one turn.
+    /// Continues `walk` in this history, and pauses after about `SCAN_MAX` events.
     pub(crate) fn walk_stream(&self, walk: &mut StreamWalk<'_>, from: WalkFrom) -> WalkEnd {
         let name_of = |index| self.events.get(index).map(StoredEvent::stream);
         let last = match from {

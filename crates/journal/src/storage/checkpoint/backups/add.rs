@@ -172,7 +172,7 @@ impl BackupStore {
                 let message = format!("cannot back up a corrupt file of this node: {error}");
                 return Err(Fault::new(FaultCode::HistoryDamaged, message).into());
             }
-            // The first part may have come from another file, so the copy starts over once.
+            // A resumed copy may contain bytes of another source file, so it starts over once.
             is_last = true;
         }
     }
