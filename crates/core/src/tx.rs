@@ -195,8 +195,7 @@ impl Tx {
 
     /// Opens the stream `key`, which may not exist yet, to record an event in it.
     ///
-    /// Like [`load`](Self::load), it makes the effect conflict if another event is appended to the stream
-    /// before.
+    /// Like [`load`](Self::load), it makes the effect conflict if another event is appended to the stream before.
     ///
     /// # Errors
     /// When the stream has [ended](Loaded::end), or cannot be read or folded.

@@ -153,7 +153,7 @@ fn a_renamed_step_pauses_until_it_is_accepted() {
             saga.run("renamed", || partner.call("never")).compensate(note("undo a")).await
         });
         app.release(function).await;
-        app.assert_blocked(SagaState::Paused, "the compensation of the recorded step `a`").await;
+        app.assert_blocked(SagaState::Paused, "compensation as the recorded step `a`").await;
         app.saga().accept().await.expect("paused");
         assert_eq!(app.answer().await, ok("a"));
     });
