@@ -78,7 +78,8 @@ fn unpack(workspace: &Workspace, dir: &Path) -> Result<PathBuf> {
     for member in &workspace.members {
         let file = format!("package/{}-{VERSION}.crate", member.name);
         let mut tar = Command::new("tar");
-        tar.arg("-xzf").arg(target(&workspace.root).join(file)).arg("-C").arg(dir);
+        // `-m` sets the current time. The files of a package have a fixed one, so cargo would miss their changes.
+        tar.arg("-xmzf").arg(target(&workspace.root).join(file)).arg("-C").arg(dir);
         run(&mut tar)?;
     }
     Ok(dir.to_owned())
