@@ -121,20 +121,23 @@ impl Server {
         let mut command = Command::new(words.next().unwrap_or(program));
         command.args(words);
         command.env_remove("BIND").env_remove("CLUSTER_MEMBERS");
-        // These options come first: after a `--` in the arguments, they would be parsed as values.
-        command
-            .arg("--with-parent")
-            .args(options.short_log.then_some("--short-log"))
-            .args(options.join.then_some("--join"))
-            .args(options.tls.iter().flat_map(|dir| [OsStr::new("--tls"), dir.as_os_str()]));
+        // After a `--` in the arguments, the options below would be parsed as values.
+        let arguments = options.arguments.as_deref().unwrap_or_default();
+        let end = arguments.iter().position(|it| it == "--").unwrap_or(arguments.len());
         match (&options.arguments, &self.members) {
-            (Some(arguments), _) => command.args(arguments),
+            (Some(_), _) => command.args(&arguments[..end]),
             (None, None) => command.args(["--nodes", "1"]),
             (None, Some(members)) => {
                 let (count, first) = (members.len(), members[0].port());
                 command.args(["--nodes", &count.to_string(), "--port", &first.to_string()])
             }
         };
+        command
+            .arg("--with-parent")
+            .args(options.short_log.then_some("--short-log"))
+            .args(options.join.then_some("--join"))
+            .args(options.tls.iter().flat_map(|dir| [OsStr::new("--tls"), dir.as_os_str()]))
+            .args(&arguments[end..]);
         let is_localhost = |host: IpAddr| host == Ipv4Addr::LOCALHOST;
         if let Some(members) = &self.members
             && !members.iter().map(SocketAddr::ip).chain([options.host]).all(is_localhost)

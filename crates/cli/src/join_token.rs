@@ -57,9 +57,10 @@ pub(crate) async fn run(command: TokenCommand, data_dirs: &Path) -> Done {
     let creation = CreateJoinToken { renews, ..token.creation(name, ttl) };
     let call = Call::post("/cluster/join-tokens", &creation);
     let answer = NodeApi::new(&at, TIMEOUT).await?.send_as_operator(call, data_dirs).await?;
-    if answer.status == StatusCode::NOT_FOUND && answer.problem().is_some() {
+    if answer.status == StatusCode::NOT_FOUND {
+        let or = if answer.problem().is_some() { "" } else { ", or a proxy has answered" };
         return Err(
-            format!("{at} does not support join tokens: the cluster does not use TLS").into()
+            format!("{at} does not support join tokens: the cluster does not use TLS{or}").into()
         );
     }
     expect(answer, StatusCode::OK)?;

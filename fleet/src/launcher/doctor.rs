@@ -34,7 +34,9 @@ pub(super) async fn run(application: &Application, task: Task, output: Output) -
             for mut member in members.all() {
                 member.tls.clone_from(&tls);
                 let data = DataDir::new(dir.join(&member.name));
-                let cluster = member.cluster(application, data, settings.variables())?;
+                // DATA_DIR is the parent here, and must not replace the directory of the node.
+                let cluster = member.cluster(application, data.clone(), settings.variables())?;
+                let cluster = cluster.data_dir(data);
                 let mut own = check_node(application, &settings, &member.name, cluster).await;
                 own.retain(|check| check.severity == Severity::Error && !checks.contains(check));
                 checks.extend(own);

@@ -140,6 +140,14 @@ fn settings_that_fail_the_start_are_errors() {
 }
 
 #[test]
+fn the_directory_of_each_local_node_is_checked() {
+    let dir = tempfile::tempdir().expect("a directory");
+    fs::create_dir(dir.path().join("data")).expect("created");
+    fs::write(dir.path().join("data/node2"), "").expect("written");
+    expect(&mut doctor(PROGRAM, dir.path()), 1, "node2");
+}
+
+#[test]
 fn advice_about_data_fits_the_command() {
     let dir = tempfile::tempdir().expect("a directory");
     let (data, backups) = (dir.path().join("data"), dir.path().join("backups"));
