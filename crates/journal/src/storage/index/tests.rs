@@ -99,7 +99,7 @@ async fn index_equals_a_map_across_merges_and_restarts() {
             index.remove_others(&index.tables()).expect("removed");
             assert!(
                 fixture.names().len() <= index.tables().len() + 1,
-                "and one that is being made"
+                "only the tables and the output of a running merge have files"
             );
             if round % 15 == 14 {
                 check(&index, &model, KEYS);
