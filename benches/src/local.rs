@@ -9,6 +9,7 @@ mod direct;
 mod goals;
 mod mediator;
 mod messages;
+#[cfg(feature = "mediators")]
 mod peers;
 mod work;
 mod wrapped;
@@ -68,10 +69,15 @@ fn subjects(runtime: &Rc<Runtime>) -> Result<Vec<Subject>> {
     Ok(vec![
         subject("catga", "", batches(runtime, catga::start(runtime)?)),
         subject("direct", "", batches(runtime, direct::Direct)),
+        #[cfg(feature = "mediators")]
         subject("mediator", "0.2.2", batches(runtime, peers::mediator::start())),
+        #[cfg(feature = "mediators")]
         subject("mediator-rs", "0.1.5", batches(runtime, peers::mediator_rs::start())),
+        #[cfg(feature = "mediators")]
         subject("medi-rs", "3.2.0", batches(runtime, peers::medi_rs::start()?)),
+        #[cfg(feature = "mediators")]
         subject("noon", "0.1.1", batches(runtime, peers::noon::start())),
+        #[cfg(feature = "mediators")]
         subject("hexeract", "0.6.0", batches(runtime, peers::hexeract::start()?)),
     ])
 }

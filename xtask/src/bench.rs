@@ -13,6 +13,9 @@ use crate::step::{self, cargo};
 /// The benchmark that includes other databases.
 const WITH_DATABASES: &str = "cluster";
 
+/// The benchmark that includes other mediators.
+const WITH_MEDIATORS: &str = "local";
+
 /// The benchmark that includes other event stores.
 const OF_EVENTS: &str = "events";
 
@@ -66,6 +69,9 @@ fn command(args: &Args, commit: &str) -> Command {
     command.args(["run", "--profile", "dist", "--package", "catga-benches"]);
     if [WITH_DATABASES, OF_EVENTS].contains(&&*args.name) {
         command.args(["--features", "rivals"]);
+    }
+    if args.name == WITH_MEDIATORS {
+        command.args(["--features", "mediators"]);
     }
     if [OF_TABLES, OF_BACKENDS].contains(&&*args.name) {
         command.args(["--features", &args.name]);
