@@ -119,8 +119,8 @@ mod tests {
         let arguments: Vec<_> = command.get_args().map(|arg| arg.to_string_lossy()).collect();
         assert_eq!(
             arguments.join(" "),
-            "run --profile dist --package catga-benches -- local --quick --only catga,direct \
-             --cases create --clients 1,64"
+            "run --profile dist --package catga-benches --features mediators -- local --quick \
+             --only catga,direct --cases create --clients 1,64"
         );
         let commit = command.get_envs().find(|(key, _)| *key == "CATGA_BENCH_COMMIT");
         assert_eq!(commit.and_then(|(_, value)| value), Some("abc123-dirty".as_ref()));
