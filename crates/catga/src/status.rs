@@ -1,7 +1,8 @@
 //! What a [`Node`](crate::Node) reports about itself, its cluster and its work.
 
 pub use catga_runtime::{
-    CertificateStatus, ClusterStatus, CompensationState, Health, MemberState, MemberStatus,
-    ModuleStatus, NodeState, ProjectionStatus, Rehearsal, SagaState, SagaStatus, SagaSummary,
-    ScheduleStatus, SendStatus, StepState, StepStatus, SubscriberState, SubscriberStatus,
+    CertificateStatus, ClusterStatus, CompensationState, Finding, Health, MemberState,
+    MemberStatus, ModuleStatus, NodeState, ProjectionStatus, Rehearsal, SagaState, SagaStatus,
+    SagaSummary, ScheduleStatus, SendStatus, StepState, StepStatus, SubscriberState,
+    SubscriberStatus,
 };

@@ -135,6 +135,7 @@ pub(crate) const SETTINGS: &[Setting] = &[
     row("limits.sends_running", "CATGA__LIMITS__SENDS_RUNNING", POSITIVE, "256"),
     row("limits.sagas_running", "CATGA__LIMITS__SAGAS_RUNNING", POSITIVE, "4096"),
     row("limits.attempt_timeout", "CATGA__LIMITS__ATTEMPT_TIMEOUT", Time, "5m"),
+    row("limits.stall_wait", "CATGA__LIMITS__STALL_WAIT", Time, "30s"),
     row("limits.retry_period", "CATGA__LIMITS__RETRY_PERIOD", Time, "24h"),
     row("limits.ended_sagas", "CATGA__LIMITS__ENDED_SAGAS", Time, "720h"),
 ];

@@ -1,10 +1,11 @@
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use axum::http::StatusCode;
 use axum::http::request::Parts;
 use axum::routing::get;
 use axum::{Json, Router};
-use catga_runtime::{Node, NodeState};
+use catga_runtime::{Finding, Node, NodeState};
 use serde::Serialize;
 
 use crate::access::{Access, Audience, Guard};
@@ -23,6 +24,25 @@ struct Health {
     version: Option<String>,
     /// Why it is not healthy; empty if it is.
     reasons: Vec<String>,
+    /// The same problems for programs. Only `/health` has them, and only for callers who may see the reasons.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    findings: Option<Vec<FindingBody>>,
+}
+
+#[derive(Debug, Serialize)]
+struct FindingBody {
+    code: &'static str,
+    parameters: BTreeMap<&'static str, String>,
+    message: String,
+    since: String,
+    blocking: bool,
+}
+
+impl From<Finding> for FindingBody {
+    fn from(finding: Finding) -> Self {
+        let Finding { code, parameters, message, since, is_blocking, .. } = finding;
+        Self { code, parameters, message, since: since.to_string(), blocking: is_blocking }
+    }
 }
 
 #[derive(Debug, PartialEq, Serialize)]
@@ -40,7 +60,6 @@ struct HealthState {
     version: String,
     drain: DrainState,
     access: Arc<Access>,
-    tls: Option<Arc<dyn Encryption>>,
 }
 
 /// `/health` reports everything; each probe of an orchestrator has a route of its own.
@@ -54,9 +73,9 @@ pub(crate) fn router(
         node: node.clone(),
         version,
         drain: settings.drain.clone(),
-        tls: settings.tls.clone(),
         access: Arc::clone(access),
     };
+    register_checks(node, access, settings.tls.as_ref());
     let (ready, started, alive) = (state.clone(), state.clone(), state.clone());
     Router::new()
         .route("/health", get(async move |request: Parts| state.health(&request).await))
@@ -66,10 +85,27 @@ pub(crate) fn router(
         .route("/livez", get(async move || alive.response(Status::Healthy, Vec::new())))
 }
 
+/// Adds the credentials and the certificate of the server to the node's health, for as long as they are in use.
+fn register_checks(node: &Node, access: &Arc<Access>, tls: Option<&Arc<dyn Encryption>>) {
+    let access = Arc::downgrade(access);
+    node.register_check(move || {
+        let access = access.upgrade()?;
+        let warnings = access.callers.iter().flat_map(|callers| callers.warnings());
+        Some(warnings.map(|why| Finding::new("credentials-unreadable", why)).collect())
+    });
+    if let Some(tls) = tls.map(Arc::downgrade) {
+        node.register_check(move || {
+            let warning = tls.upgrade()?.warning();
+            Some(warning.map(|why| Finding::new("https-files-refused", why)).into_iter().collect())
+        });
+    }
+}
+
 /// The same routes for a node that is starting: only `/livez` is healthy.
 pub(crate) fn starting() -> Router {
-    let response =
-        |status, reasons| Health { status, node: None, version: None, reasons }.into_response();
+    let response = |status, reasons| {
+        Health { status, node: None, version: None, reasons, findings: None }.into_response()
+    };
     let not_yet =
         async move || response(Status::Unhealthy, vec!["the node is starting".to_owned()]);
     Router::new()
@@ -81,14 +117,12 @@ pub(crate) fn starting() -> Router {
 
 impl HealthState {
     async fn health(&self, request: &Parts) -> (StatusCode, Json<Health>) {
-        let mut degraded = self.node.health().degraded;
-        degraded.extend(self.access.callers.iter().flat_map(|callers| callers.warnings()));
-        degraded.extend(self.tls.as_ref().and_then(|tls| tls.warning()));
+        let catga_runtime::Health { mut degraded, findings, .. } = self.node.health();
         // A reason may quote the data of any caller, or name files and ids.
-        if !degraded.is_empty()
+        let is_hidden = !findings.is_empty()
             && self.access.pages != Audience::Anyone
-            && !self.is_of_operator(request).await
-        {
+            && !self.is_of_operator(request).await;
+        if is_hidden && !degraded.is_empty() {
             degraded =
                 vec![format!("checks that fail: {}; only operators see why", degraded.len())];
         }
@@ -99,7 +133,9 @@ impl HealthState {
             (true, true) => Status::Healthy,
         };
         reasons.extend(degraded);
-        self.response(status, reasons)
+        let mut response = self.response(status, reasons);
+        response.1.findings = (!is_hidden).then(|| findings.into_iter().map(Into::into).collect());
+        response
     }
 
     async fn is_of_operator(&self, request: &Parts) -> bool {
@@ -132,7 +168,8 @@ impl HealthState {
 
     fn response(&self, status: Status, reasons: Vec<String>) -> (StatusCode, Json<Health>) {
         let (node, version) = (self.node.name().to_string(), self.version.clone());
-        Health { status, node: Some(node), version: Some(version), reasons }.into_response()
+        Health { status, node: Some(node), version: Some(version), reasons, findings: None }
+            .into_response()
     }
 }
 

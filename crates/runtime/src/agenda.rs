@@ -31,6 +31,7 @@ use catga_journal::Watermark;
 
 use self::catalog::{Catalog, JoinedHandlers};
 use self::metrics::AgendaMetrics;
+use crate::Finding;
 use crate::SagaHook;
 use crate::commit::Committer;
 use crate::metrics::Metrics;
@@ -61,7 +62,7 @@ pub(crate) struct Agenda {
 #[derive(Default)]
 pub(crate) struct Warnings {
     /// Empty unless this node leads.
-    census: Vec<String>,
+    census: Vec<Finding>,
     /// The schedules that are due and not sent yet, with the wall time of the occurrence.
     pub(crate) due_schedules: BTreeMap<String, u64>,
     pub(crate) rehearsal: Option<String>,
@@ -119,20 +120,23 @@ impl Agenda {
         self.draining.reach(SIGNALLED).await;
     }
 
-    pub(crate) fn health_warnings(&self) -> Vec<String> {
+    pub(crate) fn health_warnings(&self) -> Vec<Finding> {
         let warnings = self.warnings();
         let now_ms = self.committer.host.wall_ms();
         let overdue =
             warnings.due_schedules.iter().filter(|(_, due_ms)| now_ms > **due_ms + LATE_MAX_MS);
         let overdue = overdue.map(|(name, due_ms)| {
-            format!(
+            let message = format!(
                 "schedule {name} is due since {}: its former occurrence has not ended, or its command cannot be \
                  sent; see `sagas list`, `sends list` and the log",
                 Timestamp::from_millis(*due_ms)
-            )
+            );
+Finding::new("schedule-overdue", message).with("schedule", name)
         });
-        let others = warnings.rehearsal.iter().chain(&warnings.retention);
-        warnings.census.iter().chain(others).cloned().chain(overdue).collect()
+        let rehearsal = warnings.rehearsal.iter().map(|why| Finding::new("rehearsal-failed", why));
+        let retention =
+            warnings.retention.iter().map(|why| Finding::new("forgetting-overdue", why));
+        warnings.census.iter().cloned().chain(rehearsal).chain(retention).chain(overdue).collect()
     }
 
     pub(crate) fn warnings(&self) -> MutexGuard<'_, Warnings> {

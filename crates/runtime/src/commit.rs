@@ -72,6 +72,7 @@ use crate::releases::{Release, Releases};
 use crate::retention::Misses;
 use crate::sends::SendCount;
 use crate::snapshots::Snapshots;
+use crate::supervisor::Supervisor;
 use crate::telemetry::Stage;
 use crate::{Limits, PeerCalls};
 
@@ -83,6 +84,7 @@ pub(crate) struct Committer {
     pub(crate) journal: Arc<dyn Journal>,
     pub(crate) limits: Limits,
     pub(crate) deadlines: Arc<Deadlines>,
+    pub(crate) supervisor: Arc<Supervisor>,
     pub(crate) node: NodeName,
     /// None for a single process.
     pub(crate) peers: Option<Arc<dyn PeerCalls>>,
@@ -121,7 +123,7 @@ impl Committer {
         host: Arc<dyn Host>,
         journal: Arc<dyn Journal>,
         (peers, balanced, release): (Option<Arc<dyn PeerCalls>>, Option<Announcement>, Release),
-        deadlines: Arc<Deadlines>,
+        (deadlines, supervisor): (Arc<Deadlines>, Arc<Supervisor>),
         limits: Limits,
         node: NodeName,
         person_cipher: Option<Arc<dyn PersonCipher>>,
@@ -158,6 +160,7 @@ impl Committer {
             misses: Misses::default(),
             reservations: Reservations::default(),
             deadlines,
+            supervisor,
             node,
             peers,
             requests,

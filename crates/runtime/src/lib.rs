@@ -14,6 +14,7 @@ mod limits;
 mod metrics;
 mod node;
 mod status;
+mod supervisor;
 mod telemetry;
 
 mod balance;
@@ -76,7 +77,7 @@ pub use saga::{
 pub use schedule::{Missed, Schedule, ScheduleStatus};
 pub use sends::{SendStatus, Sends};
 pub use status::{
-    CertificateStatus, ClusterStatus, ClusterView, Health, ModuleStatus, NodeState,
+    CertificateStatus, ClusterStatus, ClusterView, Finding, Health, ModuleStatus, NodeState,
     ProjectionStatus, SubscriberState, SubscriberStatus,
 };
 pub use subscription::{CursorStore, DeadLetter};

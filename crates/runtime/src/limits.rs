@@ -50,6 +50,8 @@ pub struct Limits {
     /// The timeout of one attempt at a call of a saga, or at a send or step without a `Tx`: 5 minutes. `within`
     /// replaces it for a step.
     pub attempt_timeout: Duration,
+    /// How long background work may be due without progress before the health reports it: 30 s.
+    pub stall_wait: Duration,
     /// How long a failing send or step is retried: a day. The send is then a dead letter, and the saga is paused or
     /// stuck.
     pub retry_period: Duration,
@@ -79,6 +81,7 @@ impl Default for Limits {
             sends_running: 256,
             sagas_running: 4096,
             attempt_timeout: Duration::from_mins(5),
+            stall_wait: Duration::from_secs(30),
             retry_period: Duration::from_hours(24),
             ended_sagas: Duration::from_hours(30 * 24),
         }
@@ -107,6 +110,7 @@ impl Limits {
         reject_zero("limits.sends_running", self.sends_running == 0);
         reject_zero("limits.sagas_running", self.sagas_running == 0);
         reject_zero("limits.attempt_timeout", self.attempt_timeout.is_zero());
+        reject_zero("limits.stall_wait", self.stall_wait.is_zero());
         let most = 1 << 24;
         if self.in_flight > most {
             let why = format!("it must be at most {most}; a node reaches its capacity long before");

@@ -14,6 +14,7 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::{Registry, Unit};
 
+use crate::supervisor::WorkMetrics;
 use crate::telemetry::{
     CommandObserver, CommandOrigin, CommandResult, Stopwatch, TelemetryMetrics,
 };
@@ -58,6 +59,7 @@ type Table = Box<dyn Fn() -> Option<FillLevel> + Send + Sync>;
 pub(crate) struct Metrics {
     registry: Mutex<Registry>,
     pub(crate) telemetry: TelemetryMetrics,
+    work: WorkMetrics,
     commands: Family<OutcomeLabels, Counter>,
     durations: Family<MessageLabel, Histogram>,
     reruns: Family<MessageLabel, Counter>,
@@ -209,6 +211,7 @@ impl Metrics {
         registry.register("backups_failed", "Backups that failed", backups_failed.clone());
         Self {
             telemetry: TelemetryMetrics::new(&mut registry, tracer),
+            work: WorkMetrics::new(&mut registry),
             registry: Mutex::new(registry),
             commands,
             durations,
@@ -284,6 +287,7 @@ impl Metrics {
 
     pub(crate) fn text(&self, node: &Node) -> String {
         self.applied.set(clamp(node.position().offset.0));
+        self.work.update(&node.0.committer.supervisor, &node.health().findings);
         for projection in node.projections() {
             let name = projection.name;
             self.behind.get_or_create(&NameLabel { name }).set(clamp(projection.behind));

@@ -32,6 +32,7 @@ use crate::metrics::Metrics;
 use crate::outside::Dependencies;
 use crate::projector::Projections;
 use crate::status::NodeState;
+use crate::status::checks::Checks;
 use crate::status::modules::ModuleParts;
 use crate::subscription::Subscriptions;
 use crate::tables::Tables;
@@ -67,6 +68,7 @@ pub(crate) struct NodeInner {
     pub(crate) subscriptions: Subscriptions,
     pub(crate) agenda: Arc<Agenda>,
     pub(crate) metrics: Metrics,
+    pub(crate) checks: Checks,
     pub(crate) lifecycle: Arc<Lifecycle>,
     pub(crate) tasks: Mutex<Vec<Task>>,
     /// Set by the server of the node.

@@ -16,6 +16,7 @@ use catga_host::{Host, Task, timeout};
 use catga_journal::{Filter, Journal, Watermark};
 
 use self::checkpointer::Checkpointer;
+use crate::Finding;
 use crate::releases::Releases;
 use crate::retention::Misses;
 use crate::{ProjectionStatus, ViewStore};
@@ -328,12 +329,13 @@ impl Projections {
         self.0.iter().map(status).collect()
     }
 
-    pub(crate) fn warnings(&self) -> impl Iterator<Item = String> {
+    pub(crate) fn warnings(&self) -> impl Iterator<Item = Finding> {
         self.0.iter().filter_map(|projector| match projector.cell.quarantined() {
-            Some(why) => Some(format!(
-                "projection `{}` stopped at {}: {}",
-                why.projection, why.position, why.reason
-            )),
+            Some(why) => {
+                let (name, position) = (why.projection, why.position);
+                let message = format!("projection `{name}` stopped at {position}: {}", why.reason);
+                Some(Finding::new("projection-stopped", message).with("projection", name))
+            }
             None => projector.checkpointer.get().and_then(|checkpointer| checkpointer.warning()),
         })
     }

@@ -1,6 +1,8 @@
 mod certificate;
+pub(crate) mod checks;
 mod disk_space;
-mod health;
+mod finding;
+pub(crate) mod health;
 pub(crate) mod modules;
 pub(crate) mod nearly_full;
 
@@ -10,6 +12,7 @@ use catga_core::{Each, Fault, NodeName, Offset, Position, Quarantined};
 use catga_journal::{EngineVersions, Guarantees, Role};
 
 pub use self::certificate::CertificateStatus;
+pub use self::finding::Finding;
 pub use self::health::Health;
 pub use self::modules::ModuleStatus;
 use crate::{MemberState, MemberStatus, Node};
@@ -220,17 +223,19 @@ impl SubscriberStatus {
     }
 
     /// Problems of the subscriber, for the health of the node.
-    pub(crate) fn warnings(&self) -> Vec<String> {
+    pub(crate) fn warnings(&self) -> Vec<Finding> {
         let Self { name, dead_letters, parked, .. } = self;
         let mut warnings = Vec::new();
         if let SubscriberState::Paused { error } = &self.state {
-            warnings.push(format!("subscriber `{name}` is paused: {error}"));
+            let message = format!("subscriber `{name}` is paused: {error}");
+            warnings.push(Finding::new("subscriber-paused", message).with("subscriber", name));
         }
         if self.is_owner && *dead_letters > 0 {
-            warnings.push(format!(
+            let message = format!(
                 "subscriber `{name}` has {dead_letters} dead letters, and {parked} events wait \
                  behind them"
-            ));
+            );
+            warnings.push(Finding::new("dead-letters", message).with("subscriber", name));
         }
         warnings
     }

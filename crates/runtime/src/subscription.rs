@@ -45,6 +45,7 @@ use tokio::sync::Notify;
 use self::delivery_target::{LayeredSubscriber, SubscriptionTarget};
 use self::node_cursor::NodeCursor;
 use self::node_cursors::NodeCursors;
+use crate::Finding;
 use crate::balance::Workload;
 use crate::commit::Committer;
 use crate::views::Views;
@@ -238,7 +239,7 @@ impl Subscriptions {
         self.all.iter().map(|subscription| subscription.status(applied)).collect()
     }
 
-    pub(crate) fn warnings(&self) -> Vec<String> {
+    pub(crate) fn warnings(&self) -> Vec<Finding> {
         let warnings = self.all.iter().flat_map(|subscription| subscription.lock().warnings());
         let outages = self.all.iter().filter_map(|it| it.target.monitor()?.warning());
         warnings.chain(outages).chain(self.cursors.warnings()).collect()

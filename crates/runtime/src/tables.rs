@@ -22,6 +22,7 @@ use catga_host::{Host, timeout};
 use catga_journal::{Filter, Journal, Watermark};
 
 use self::queries::Queries;
+use crate::Finding;
 use crate::ProjectionStatus;
 use crate::retention::read_upto;
 
@@ -139,14 +140,16 @@ impl TableState {
         self.folded.close();
     }
 
-    fn warning(&self) -> Option<String> {
+    fn warning(&self) -> Option<Finding> {
         let name = self.definition.name;
         if let Some(why) = self.stopped.get() {
-            return Some(format!("table `{name}` stopped at {}: {}", why.position, why.reason));
+            let message = format!("table `{name}` stopped at {}: {}", why.position, why.reason);
+            return Some(Finding::new("table-stopped", message).with("table", name));
         }
         let failing = self.failing.lock().unwrap_or_else(PoisonError::into_inner);
         let reason = failing.as_ref()?;
-        Some(format!("table `{name}` cannot be written, and is retried: {reason}"))
+        let message = format!("table `{name}` cannot be written, and is retried: {reason}");
+        Some(Finding::new("work-failing", message).with("name", name))
     }
 }
 
@@ -213,7 +216,7 @@ impl Tables {
         })
     }
 
-    pub(crate) fn warnings(&self) -> impl Iterator<Item = String> {
+    pub(crate) fn warnings(&self) -> impl Iterator<Item = Finding> {
         self.0.iter().filter_map(|table| table.warning())
     }
 }

@@ -14,5 +14,5 @@ pub(super) fn apply(values: SettingValues<'_>, limits: &mut Limits) {
     set!(number: in_flight, reruns, delivery_attempts, dead_letters, parked, keys);
     set!(number: free_backlog, sends, sends_running, sagas_running);
     set!(time: queue_wait, deadline, visible_wait, start_wait, drain_wait);
-    set!(time: attempt_timeout, retry_period, ended_sagas);
+    set!(time: attempt_timeout, stall_wait, retry_period, ended_sagas);
 }

@@ -8,6 +8,7 @@ use catga_core::Fault;
 use super::Agenda;
 use super::listing::{RecordScan, ScannedRecord};
 use super::restore::RESUMED;
+use crate::Finding;
 use crate::balance::Workload;
 use crate::race::unless;
 use crate::saga::{self, SagaRecord, SagaState};
@@ -19,7 +20,13 @@ const PAUSE_MIN: Duration = Duration::from_secs(1);
 /// The pause per counted record, so that counting takes a few percent of a core at most.
 const PAUSE_PER_RECORD: Duration = Duration::from_micros(50);
 
-const HELD: &str = "sends, schedules and sagas of a restored backup that are held until `resume`";
+/// The code of a finding, and the jobs that it counts.
+type Problem = (&'static str, &'static str);
+
+const HELD: Problem = (
+    "restored-jobs-held",
+    "sends, schedules and sagas of a restored backup that are held until `resume`",
+);
 
 #[derive(Default)]
 struct Census {
@@ -28,7 +35,7 @@ struct Census {
     waiting_sends: usize,
     dead_sends: usize,
     /// The number of jobs with each problem, and the first of them.
-    problems: BTreeMap<&'static str, (usize, String)>,
+    problems: BTreeMap<Problem, (usize, String)>,
 }
 
 /// Recounts the jobs after each change, until a read fails.
@@ -81,7 +88,10 @@ impl Census {
             census.add_job(&name, is_held(record.incarnation));
             if !agenda.schedules.iter().any(|schedule| schedule.name == name) {
                 census.note(
-                    "schedules that the leader does not have (see `schedules remove`)",
+                    (
+                        "schedules-unknown",
+                        "schedules that the leader does not have (see `schedules remove`)",
+                    ),
                     &name,
                     &record.cron,
                 );
@@ -102,22 +112,38 @@ impl Census {
         *self.sagas.entry((command.to_owned(), record.state().as_str())).or_default() += 1;
         if let Some(block) = &record.block {
             let is_stuck = record.state() == SagaState::Stuck;
-            self.note(if is_stuck { "stuck sagas" } else { "paused sagas" }, name, &block.reason);
+            self.note(
+                if is_stuck {
+                    ("sagas-stuck", "stuck sagas")
+                } else {
+                    ("sagas-paused", "paused sagas")
+                },
+                name,
+                &block.reason,
+            );
         } else if let Some(failures) = record.failures.values().find(|failures| failures.are_many())
         {
-            self.note("sagas with a step that keeps failing", name, &failures.last_error);
+            self.note(
+                ("steps-failing", "sagas with a step that keeps failing"),
+                name,
+                &failures.last_error,
+            );
         } else if record.is_half_full {
-            self.note("sagas past half of the limits of a run (use `saga.again`)", name, "");
+            self.note(
+                ("sagas-large", "sagas past half of the limits of a run (use `saga.again`)"),
+                name,
+                "",
+            );
         }
     }
 
     fn add_send(&mut self, name: &str, record: &SendRecord) {
         let problem = if record.is_dead_letter() {
             self.dead_sends += 1;
-            Some("sends that are dead letters")
+            Some(("sends-dead", "sends that are dead letters"))
         } else {
             self.waiting_sends += 1;
-            record.failures.are_many().then_some("sends that keep failing")
+            record.failures.are_many().then_some(("sends-failing", "sends that keep failing"))
         };
         if let Some(problem) = problem {
             self.note(
@@ -128,7 +154,7 @@ impl Census {
         }
     }
 
-    fn note(&mut self, problem: &'static str, job: &str, detail: &str) {
+    fn note(&mut self, problem: Problem, job: &str, detail: &str) {
         let first = || if detail.is_empty() { job.to_owned() } else { format!("{job}: {detail}") };
         self.problems.entry(problem).or_insert_with(|| (0, first())).0 += 1;
     }
@@ -144,8 +170,9 @@ impl Census {
             metrics.sends.get_or_create(&[("state", state)]).set(count as i64);
         }
         let problems = self.problems.iter();
-        let warnings = problems
-            .map(|(problem, (count, first))| format!("{problem}: {count}, such as {first}"));
+        let warnings = problems.map(|((code, jobs), (count, first))| {
+            Finding::new(code, format!("{jobs}: {count}, such as {first}"))
+        });
         agenda.warnings().census = warnings.collect();
     }
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use catga_host::{Backoff, Host};
 
-use crate::{SubscriberState, SubscriberStatus};
+use crate::{Finding, SubscriberState, SubscriberStatus};
 
 /// The waits between the attempts during an outage.
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(5));
@@ -80,9 +80,10 @@ impl BridgeMonitor {
 
     /// The health warning for an outage. None after a single failure, such as when the broker closes an idle
     /// connection.
-    pub(crate) fn warning(&self) -> Option<String> {
+    pub(crate) fn warning(&self) -> Option<Finding> {
         let (_, error) = self.outage().filter(|(attempts, _)| *attempts > 1)?;
-        Some(format!("bridge `{}` cannot {}: {error}", self.name, self.task))
+        let message = format!("bridge `{}` cannot {}: {error}", self.name, self.task);
+        Some(Finding::new("work-failing", message).with("name", self.name))
     }
 
     /// The longest outage.

@@ -23,6 +23,7 @@ use crate::projector::Projections;
 use crate::releases::Release;
 use crate::saga::SagaDispatch;
 use crate::schedule::CheckedSchedule;
+use crate::status::checks::Checks;
 use crate::status::modules::ModuleParts;
 use crate::subscription::{Subscription, Subscriptions};
 use crate::tables::{TableProjector, Tables};
@@ -254,6 +255,7 @@ impl Assembly {
             subscriptions: self.subscriptions,
             agenda,
             metrics,
+            checks: Checks::default(),
             lifecycle: Lifecycle::running(),
             tasks: Mutex::new(tasks),
             endpoint: OnceLock::new(),

@@ -4,7 +4,7 @@ use std::pin::pin;
 use std::sync::{Arc, PoisonError};
 
 use catga_core::{Layer, NodeName, ReadLevel};
-use catga_host::{BoxFuture, Deadlines, Host, StopSignals, TokioHost};
+use catga_host::{BoxFuture, Deadlines, Environment, Host, StopSignals, TokioHost};
 use futures_util::future::{Either, select};
 
 use super::assembly::Assembly;
@@ -15,6 +15,8 @@ use crate::projector::resume;
 use crate::retention::{Readers, Retention};
 use crate::saga::{rehearse, rehearse_at_start};
 use crate::snapshots::Snapshots;
+use crate::status::health::keep_checking;
+use crate::supervisor::{Supervisor, is_hold_requested};
 use crate::tables::open as open_tables;
 use crate::{Backend, Limits, Node, Parts, Rehearsal, StartError, StartFault};
 
@@ -130,6 +132,10 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
         }
         let handled = std::mem::take(&mut assembly.handled);
         assembly.wiring.check_contracts(|message| handled.contains_key(&message));
+        let is_held = is_hold_requested(&Environment::of_process()).unwrap_or_else(|fault| {
+            assembly.wiring.faults.push(fault);
+            false
+        });
         let faults = std::mem::take(&mut assembly.wiring.faults);
         if !faults.is_empty() {
             return Err(StartError::new(faults));
@@ -139,7 +145,7 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
         let opened = Box::pin(self.backend.open(host.clone(), name.clone())).await;
         let mut parts = opened.map_err(journal_fault)?;
         parts.is_balanced |= is_balanced;
-        Ok(OpenedNode { name, host, limits, assembly, parts })
+        Ok(OpenedNode { name, host, limits, is_held, assembly, parts })
     }
 }
 
@@ -148,6 +154,7 @@ struct OpenedNode {
     name: NodeName,
     host: Arc<dyn Host>,
     limits: Limits,
+    is_held: bool,
     assembly: Assembly,
     parts: Parts,
 }
@@ -155,7 +162,7 @@ struct OpenedNode {
 fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> {
     // Boxed, so that this crate compiles it, instead of every program.
     Box::pin(async move {
-        let OpenedNode { name, host, limits, mut assembly, parts } = opened;
+        let OpenedNode { name, host, limits, is_held, mut assembly, parts } = opened;
         let Parts { journal, views, cursors, data_dir, peers, is_balanced, listener } = parts;
         if let Some(command) = assembly.remote.first().copied().filter(|_| peers.is_none()) {
             journal.shutdown().await;
@@ -173,13 +180,15 @@ fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> 
                 }
             }
         }
+        let supervisor =
+            Supervisor::start(host.clone(), data_dir.as_deref(), limits.stall_wait, is_held);
         let deadlines = Deadlines::new(host.clone());
         let deadlines_task = host.spawn("deadlines", Box::pin(deadlines.clone().watch()));
         let opened = Committer::open(
             host.clone(),
             journal.clone(),
             (peers, is_balanced.then(|| assembly.announcement()), assembly.release()),
-            deadlines,
+            (deadlines, supervisor),
             limits.clone(),
             name.clone(),
             assembly.person_cipher.take(),
@@ -243,7 +252,9 @@ fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> 
         };
         let retention = Retention { agenda: node.0.agenda.clone(), readers };
         let retention = node.0.host.spawn("retention", Box::pin(retention.run()));
-        let tasks = rehearsals.into_iter().chain([agenda, retention]);
+        let checks = keep_checking(node.0.host.clone(), Arc::downgrade(&node.0));
+        let checks = node.0.host.spawn("health", Box::pin(checks));
+        let tasks = rehearsals.into_iter().chain([agenda, retention, checks]);
         node.0.tasks.lock().unwrap_or_else(PoisonError::into_inner).extend(tasks);
         Ok(node)
     })

@@ -63,6 +63,7 @@ impl Node {
         inner.subscriptions.finish(&inner.host).await;
         inner.projections.finish(&inner.host).await;
         inner.tables.close(&inner.host).await;
+        inner.committer.supervisor.stop();
         inner.journal.shutdown().await;
         inner.lifecycle.stop();
         tracing::info!(node = %inner.name, drained, "stopped");

@@ -8,6 +8,7 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 
 use super::breaker::{Breaker, Circuit, Ticket, Transition};
 use super::metrics::DependencyMetrics;
+use crate::Finding;
 use crate::Rate;
 use crate::agenda::failures::shortened;
 use crate::outside::rate::TokenBucket;
@@ -155,18 +156,20 @@ impl Dependency {
         Fault::new(FaultCode::DependencyUnavailable, message).with_retry_after(wait)
     }
 
-    pub(super) fn warnings(&self) -> Vec<String> {
+    pub(super) fn warnings(&self) -> Vec<Finding> {
         let (name, state, mut warnings) = (self.name, self.lock(), Vec::new());
         if state.circuit.is_open() {
-            warnings.push(format!(
+            let message = format!(
                 "the circuit breaker of `{name}` is open after {} failures in a row; last error: {}",
                 state.circuit.failures, state.last_error
-            ));
+            );
+            warnings.push(Finding::new("breaker-open", message).with("system", name));
         }
         let (waiting, limit) =
             (self.metrics.waiting.get(), state.concurrency.unwrap_or(CONCURRENCY).1);
         if waiting > 0 && waiting * 5 >= i64::from(limit) * 4 {
-            warnings.push(format!("{waiting} calls of `{name}` are waiting; the limit is {limit}"));
+            let message = format!("{waiting} calls of `{name}` are waiting; the limit is {limit}");
+            warnings.push(Finding::new("calls-waiting", message).with("system", name));
         }
         warnings
     }

@@ -5,6 +5,7 @@ use catga_host::Host;
 
 use super::dependency::Dependency;
 use super::metrics::MetricFamilies;
+use crate::Finding;
 use crate::StartFault;
 use crate::metrics::Metrics;
 
@@ -52,7 +53,7 @@ impl Dependencies {
         self.all.get(name).is_some_and(|dependency| !dependency.warnings().is_empty())
     }
 
-    pub(crate) fn warnings(&self) -> impl Iterator<Item = String> {
+    pub(crate) fn warnings(&self) -> impl Iterator<Item = Finding> {
         self.all.values().flat_map(|dependency| dependency.warnings())
     }
 }

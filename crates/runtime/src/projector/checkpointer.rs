@@ -12,6 +12,7 @@ use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard, oneshot};
 use super::checkpoint_schedule::CheckpointSchedule;
 use super::forced_pace::ForcedPace;
 use super::{ErasedProjection, PAGE};
+use crate::Finding;
 use crate::named_files::ReadError;
 use crate::view_store::{CheckpointKey, ViewStore};
 
@@ -74,16 +75,17 @@ impl Checkpointer {
     }
 
     /// Why the state cannot be encoded, for the health of the node.
-    pub(super) fn warning(&self) -> Option<String> {
+    pub(super) fn warning(&self) -> Option<Finding> {
         let why = self.save_error().clone()?;
         let since = match self.checkpointed() {
             Some(offset) => format!("everything after offset {offset}"),
             None => "everything".to_owned(),
         };
-        Some(format!(
-            "projection `{}` has no new checkpoint, so the next start folds {since}: {why}",
-            self.key.projection
-        ))
+        let name = self.key.projection;
+        let message = format!(
+            "projection `{name}` has no new checkpoint, so the next start folds {since}: {why}"
+        );
+        Some(Finding::new("checkpoint-failing", message).with("projection", name))
     }
 
     /// Counts the folded `events` of the next `effects` effects.

@@ -1,6 +1,6 @@
 use std::time::Duration;
 
-use crate::Node;
+use crate::{Finding, Node};
 
 /// The TLS certificate with which a node identifies itself to its peers.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -36,13 +36,15 @@ impl CertificateStatus {
     }
 
     /// Problems with the certificate, for the health of the node.
-    pub(crate) fn warnings(&self) -> Vec<String> {
-        let mut warnings: Vec<_> = self.refused.iter().cloned().collect();
+    pub(crate) fn warnings(&self) -> Vec<Finding> {
+        let refused = self.refused.iter().map(|why| Finding::new("certificate-refused", why));
+        let mut warnings: Vec<_> = refused.collect();
         if self.valid_for < self.life / WARN_FRACTION {
-            warnings.push(match self.valid_for.as_secs() {
+            let message = match self.valid_for.as_secs() {
                 0 => "this node's certificate has expired: peers reject new connections".to_owned(),
                 left => format!("this node's certificate expires in {left} s"),
-            });
+            };
+            warnings.push(Finding::new("certificate-expiring", message));
         }
         warnings
     }
@@ -57,7 +59,8 @@ mod tests {
         let left = |s| CertificateStatus::new(Duration::from_secs(s), Duration::from_secs(40));
         assert!(left(10).warnings().is_empty());
         let soon = left(7).with_refused("no key");
-        assert_eq!(soon.warnings(), ["no key", "this node's certificate expires in 7 s"]);
-        assert!(left(0).warnings()[0].contains("has expired"));
+        let messages: Vec<_> = soon.warnings().into_iter().map(|it| it.message).collect();
+        assert_eq!(messages, ["no key", "this node's certificate expires in 7 s"]);
+        assert!(left(0).warnings()[0].message.contains("has expired"));
     }
 }

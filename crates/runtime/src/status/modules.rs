@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeSet, HashSet};
 
+use crate::Finding;
 use crate::{Node, Wiring};
 
 /// The status of a [module](crate::Builder::module).
@@ -72,8 +73,11 @@ impl Node {
         self.0.modules.iter().map(|module| module.status(self)).collect()
     }
 
-    pub(crate) fn module_warnings(&self) -> impl Iterator<Item = String> {
+    pub(crate) fn module_warnings(&self) -> impl Iterator<Item = Finding> {
         let degraded = self.modules().into_iter().filter(|module| !module.degraded.is_empty());
-        degraded.map(|it| format!("module `{}` is degraded: {}", it.name, it.degraded.join(", ")))
+        degraded.map(|it| {
+            let message = format!("module `{}` is degraded: {}", it.name, it.degraded.join(", "));
+            Finding::new("module-degraded", message).with("module", it.name)
+        })
     }
 }

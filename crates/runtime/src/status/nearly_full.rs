@@ -3,16 +3,20 @@ use std::time::Duration;
 use catga_engine::RememberedKeys;
 use catga_journal::FillLevel;
 
-use crate::Node;
+use crate::{Finding, Node};
 
 /// Warn when a table has this percentage of its limit.
 const WARN_PERCENT: usize = 80;
 
 impl Node {
     /// Warns of each table that is nearly full and says what to do.
-    pub(crate) fn nearly_full(&self) -> Vec<String> {
+    pub(crate) fn nearly_full(&self) -> Vec<Finding> {
         let keys = keys_warning(self.0.journal.keys(), self.0.limits.keys);
-        keys.into_iter().chain(self.held().iter().filter_map(warning)).collect()
+        let held = self.held().into_iter().map(|held| (held.what, warning(&held)));
+        let finding = |(what, warning): (_, Option<String>)| {
+            Some(Finding::new("nearly-full", warning?).with("what", what))
+        };
+        [("keys", keys)].into_iter().chain(held).filter_map(finding).collect()
     }
 }
 

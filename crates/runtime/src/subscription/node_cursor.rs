@@ -7,6 +7,7 @@ use tokio::sync::{Mutex as AsyncMutex, Notify};
 
 use super::cursor::Cursor;
 use super::cursor_store::{CursorFile, CursorKey, CursorStore};
+use crate::Finding;
 use crate::named_files::ReadError;
 
 /// The maximum number of effects without a matching event before the cursor is written. The next start rereads them.
@@ -111,14 +112,15 @@ impl NodeCursor {
     }
 
     /// Why the file cannot be written, while the subscriber continues.
-    pub(super) fn warning(&self) -> Option<String> {
+    pub(super) fn warning(&self) -> Option<Finding> {
         let current = self.lock();
         let (Some(_), Some(error)) = (current.cursor, &current.error) else { return None };
-        Some(format!(
+        let message = format!(
             "cannot write the cursor of subscriber `{}`, so that after the next start it may get \
              events again or miss some: {error}",
             self.key.subscriber
-        ))
+        );
+        Some(Finding::new("cursor-unwritten", message).with("subscriber", self.key.subscriber))
     }
 
     /// Writes the cursor if it has moved, and syncs it if `syncs`. Returns true if it is durable. Blocks.

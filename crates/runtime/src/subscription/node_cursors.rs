@@ -10,6 +10,7 @@ use super::Subscription;
 use super::cursor::Cursor;
 use super::cursor_store::{CursorKey, CursorStore};
 use super::node_cursor::NodeCursor;
+use crate::Finding;
 
 const WRITE_INTERVAL: Duration = Duration::from_millis(5);
 
@@ -99,7 +100,7 @@ impl NodeCursors {
         }
     }
 
-    pub(super) fn warnings(&self) -> impl Iterator<Item = String> {
+    pub(super) fn warnings(&self) -> impl Iterator<Item = Finding> {
         self.all.iter().filter_map(|cursor| cursor.warning())
     }
 
