@@ -13,8 +13,11 @@ async fn health_routes_report_the_state_of_the_node() {
     let shop = start().await;
     for path in ["/health", "/livez", "/readyz", "/startupz"] {
         let got = shop.send(&format!("GET {path}"), &[], "").await;
-        let healthy =
+        let mut healthy =
             json!({"status": "Healthy", "node": "node1", "version": "1.2.3", "reasons": []});
+        if path == "/health" {
+            healthy["findings"] = json!([]);
+        }
         assert_eq!((got.status.as_u16(), got.json()), (200, healthy), "{path}");
     }
     shop.node.shutdown().await;
@@ -29,6 +32,29 @@ async fn health_routes_report_the_state_of_the_node() {
         let reasons = got.json()["reasons"].clone();
         assert_eq!(reasons == json!([]), status == 200, "{path}: {reasons}");
     }
+}
+
+#[tokio::test]
+async fn a_finding_has_a_code_parameters_and_the_time_when_it_began() {
+    let shop = start().await;
+    let checks = std::sync::atomic::AtomicU32::new(0);
+    shop.node.register_check(move || {
+        let count = checks.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
+        let finding = catga::status::Finding::new("shelf-empty", format!("check {count}"));
+        Some(vec![finding.with("shelf", 7)])
+    });
+    let first = shop.node.health().findings.remove(0);
+    let clock = catga_host::TokioHost::current();
+    while catga_host::Host::wall_ms(&clock) <= first.since.as_millis() {
+        tokio::task::yield_now().await;
+    }
+    let health = shop.send("GET /health", &[], "").await.json();
+    let finding = json!({
+        "code": "shelf-empty", "parameters": {"shelf": "7"}, "message": health["reasons"][0],
+        "since": first.since.to_string(), "blocking": false,
+    });
+    assert_eq!((&health["status"], &health["findings"]), (&json!("Degraded"), &json!([finding])));
+    assert!(shop.node.metrics_text().contains("catga_findings{code=\"shelf-empty\"} 1"));
 }
 
 #[tokio::test]
