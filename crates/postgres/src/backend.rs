@@ -43,9 +43,16 @@ pub struct Postgres {
 impl Postgres {
     /// The database at `url`, such as `postgres://user:password@host/database`.
     ///
+    /// TLS options that the URL lacks come from `PGSSLMODE`, `PGSSLROOTCERT`, `PGSSLCERT`, `PGSSLKEY` and
+    /// `PGCHANNELBINDING`.
+    ///
     /// If the URL is invalid, the node does not start and says why.
     pub fn new(url: impl AsRef<str>) -> Self {
-        let location = Location::parse(url.as_ref()).map(Arc::new);
+        Self::at(url.as_ref(), &Environment::of_process())
+    }
+
+    fn at(url: &str, variables: &Environment) -> Self {
+        let location = Location::parse(url, variables).map(Arc::new);
         Self { location, readers: Arc::default(), log_server: Arc::default() }
     }
 
@@ -64,7 +71,7 @@ impl Postgres {
     /// As for [`from_env`](Self::from_env).
     pub fn from_variables(variables: &Environment) -> Result<Self, VariableError> {
         match variables.secret(VARIABLE)? {
-            Some(url) => Ok(Self::new(url)),
+            Some(url) => Ok(Self::at(&url, variables)),
             None => Self::journal_from_variables(variables)?.ok_or(VariableError {
                 name: VARIABLE,
                 value: String::new(),
@@ -82,7 +89,7 @@ impl Postgres {
         if !variables.is_set(JOURNAL_VARIABLE) {
             return Ok(None);
         }
-        Ok(variables.secret(JOURNAL_VARIABLE)?.map(Self::new))
+        Ok(variables.secret(JOURNAL_VARIABLE)?.map(|url| Self::at(&url, variables)))
     }
 
     /// The store of the application `app`, which is the schema `catga_APP`. It connects when it is used.

@@ -1,6 +1,7 @@
 use std::fmt;
 use std::time::Duration;
 
+use catga_host::Environment;
 use percent_encoding::percent_decode_str;
 use tokio_postgres::Config;
 use tokio_postgres::config::{Host, SslMode};
@@ -20,6 +21,14 @@ const KEEPALIVE_RETRIES: u32 = 3;
 /// The driver's default for `keepalives_idle`.
 const DRIVER_KEEPALIVE_IDLE: Duration = Duration::from_secs(2 * 60 * 60);
 
+/// The variables of libpq that demand TLS, with their options. Values that would turn TLS off are not taken.
+const TLS_VARIABLES: [(&str, &str); 4] = [
+    ("PGSSLMODE", "sslmode"),
+    ("PGSSLROOTCERT", "sslrootcert"),
+    ("PGSSLCERT", "sslcert"),
+    ("PGSSLKEY", "sslkey"),
+];
+
 const EXAMPLE: &str = "postgres://user:password@host/database";
 
 /// Where the server is, and how to connect to it. Only [`config`](Self::config) has the password.
@@ -31,11 +40,12 @@ pub(crate) struct Location {
 }
 
 impl Location {
-    /// Reads a URL such as `postgres://user:password@host/database?sslmode=require`.
+    /// Reads a URL such as `postgres://user:password@host/database?sslmode=require`. The TLS options that it lacks come
+    /// from libpq's `variables`.
     ///
     /// # Errors
     /// When the URL is invalid. The error never quotes the URL, which may contain a password.
-    pub(crate) fn parse(url: &str) -> Result<Self, String> {
+    pub(crate) fn parse(url: &str, variables: &Environment) -> Result<Self, String> {
         let url = url.trim();
         let schemes = ["postgres://", "postgresql://"];
         let Some(scheme) = schemes.into_iter().find(|scheme| url.starts_with(scheme)) else {
@@ -51,7 +61,18 @@ impl Location {
             return Err(format!("{problem}: write it as `%40`"));
         }
         let mut tls = TlsSettings::default();
-        let mut others = Vec::new();
+        let binding = variables.text("PGCHANNELBINDING").map_err(|error| error.to_string())?;
+        // First, so that the URL overrides it.
+        let binding = binding.filter(|it| it == "require").map(|_| "channel_binding=require");
+        let mut others = Vec::from_iter(binding);
+        for (variable, option) in TLS_VARIABLES {
+            let value = variables.text(variable).map_err(|error| error.to_string())?;
+            let is_weak =
+                |value: &String| option == "sslmode" && ["disable", "allow"].contains(&&**value);
+            if let Some(value) = value.filter(|value| !is_weak(value)) {
+                tls.set(option, &value).map_err(|why| format!("{variable}: {why}"))?;
+            }
+        }
         for option in options.split('&').filter(|option| !option.is_empty()) {
             let (name, value) = option.split_once('=').unwrap_or((option, ""));
             let value = percent_decode_str(value).decode_utf8();
@@ -108,6 +129,15 @@ impl Location {
 
 /// Such as `db1:5432,db2:5432/shop`.
 fn name(config: &Config) -> String {
+    let hosts = hosts(config);
+    match config.get_dbname() {
+        Some(database) => format!("{hosts}/{database}"),
+        None => hosts,
+    }
+}
+
+/// Such as `db1:5432,db2:5432`.
+pub(crate) fn hosts(config: &Config) -> String {
     let ports = config.get_ports();
     let hosts = config.get_hosts().iter().enumerate().map(|(index, host)| match host {
         Host::Tcp(host) => {
@@ -117,11 +147,7 @@ fn name(config: &Config) -> String {
         #[cfg(unix)]
         Host::Unix(directory) => directory.display().to_string(),
     });
-    let hosts = hosts.collect::<Vec<_>>().join(",");
-    match config.get_dbname() {
-        Some(database) => format!("{hosts}/{database}"),
-        None => hosts,
-    }
+    hosts.collect::<Vec<_>>().join(",")
 }
 
 fn invalid(error: tokio_postgres::Error) -> String {
@@ -146,7 +172,7 @@ mod tests {
     use super::*;
 
     fn parse(url: &str) -> Location {
-        Location::parse(url).expect("a valid URL")
+        Location::parse(url, &Environment::from_iter([("", "")])).expect("a valid URL")
     }
 
     #[test]
@@ -159,7 +185,9 @@ mod tests {
 
     #[test]
     fn an_invalid_url_is_explained_and_not_quoted() {
-        let reason = |url: &str| Location::parse(url).expect_err("it is invalid");
+        let reason = |url: &str| {
+            Location::parse(url, &Environment::from_iter([("", "")])).expect_err("it is invalid")
+        };
         for url in [
             "mysql://u:secret@host/db",
             "host=db password=secret",
@@ -175,6 +203,21 @@ mod tests {
         }
         assert!(reason("postgres://u:p@ss@host/db").contains("write it as `%40`"));
         assert!(reason("postgres://u@host/db?colour=blue").contains("unknown option `colour`"));
+    }
+
+    #[test]
+    fn the_variables_of_libpq_demand_tls_unless_the_url_says_otherwise() {
+        let mode = |url: &str, value: &str| {
+            let location = Location::parse(url, &Environment::from_iter([("PGSSLMODE", value)]));
+            location.map(|location| location.config.get_ssl_mode())
+        };
+        assert_eq!(mode("postgres://u@host/db", "require"), Ok(SslMode::Require));
+        assert_eq!(mode("postgres://u@host/db?sslmode=disable", "require"), Ok(SslMode::Disable));
+        assert_eq!(mode("postgres://u@host/db", "disable"), Ok(SslMode::Prefer));
+        assert!(mode("postgres://u@host/db", "verify-full").is_err_and(|why| why.contains("CA")));
+        assert!(
+            mode("postgres://u@host/db", "required").is_err_and(|why| why.contains("PGSSLMODE"))
+        );
     }
 
     #[test]

@@ -1,4 +1,5 @@
 mod hosts;
+mod primary;
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -35,6 +36,8 @@ pub(crate) struct Server {
 pub(crate) enum ConnectError {
     Driver(tokio_postgres::Error),
     NoAnswer(String),
+    /// The server that accepts writes may not be the one that other nodes use.
+    Ambiguous(String),
 }
 
 impl Server {
@@ -69,7 +72,9 @@ impl Server {
         let opened = self.open(location.config.clone(), Some(format!("{SETTINGS}; {settings}")));
         opened.await.map_err(|error| match error {
             ConnectError::Driver(error) => not_connected(&error, location),
-            ConnectError::NoAnswer(why) => TableError::Unavailable(format!("{location}: {why}")),
+            ConnectError::NoAnswer(why) | ConnectError::Ambiguous(why) => {
+                TableError::Unavailable(format!("{location}: {why}"))
+            }
         })
     }
 

@@ -51,6 +51,9 @@ pub(super) fn not_connected(error: &ConnectError, location: &Location) -> StoreE
     let error = match error {
         ConnectError::Driver(error) => error,
         ConnectError::NoAnswer(why) => return unreachable(why),
+        ConnectError::Ambiguous(why) => {
+            return StoreError::Unavailable(format!("PostgreSQL: {why}"));
+        }
     };
     let why = reason(error);
     let code = error.code().map(SqlState::code).unwrap_or_default();

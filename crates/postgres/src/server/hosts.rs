@@ -8,12 +8,16 @@ use std::net::IpAddr;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use tokio::net::lookup_host;
 use tokio::time::timeout;
 use tokio_postgres::Config;
 use tokio_postgres::config::{Host, LoadBalanceHosts, TargetSessionAttrs};
 
 use super::ConnectError;
+use super::primary::Primary;
+use crate::location::hosts;
+use crate::session::Session;
 
 /// The index of a host in the URL, and one of its addresses unless it is a socket in the file system.
 type Target = (usize, Option<IpAddr>);
@@ -22,7 +26,7 @@ type Target = (usize, Option<IpAddr>);
 #[derive(Debug, Default)]
 pub(super) struct Hosts {
     /// Tried first, so that an unresponsive host does not delay every connection.
-    last_primary: Mutex<Option<Target>>,
+    last_primary: Mutex<Option<(Target, Primary)>>,
 }
 
 /// How informative a connection failure is, from least to most.
@@ -35,17 +39,18 @@ enum Relevance {
 }
 
 impl Hosts {
-    /// Calls `attempt` for each address of each host until one succeeds. Each call has `limit` for itself.
+    /// Calls `attempt` for each address of each host until one succeeds. Each call has `limit` for itself. A
+    /// primary is looked for at all addresses at once, since only one of them may be that.
     ///
     /// # Errors
     /// The most relevant failure; among equal ones, the first.
-    pub(super) async fn connect<T, F: Future<Output = Result<T, tokio_postgres::Error>>>(
+    pub(super) async fn connect<F: Future<Output = Result<Session, tokio_postgres::Error>>>(
         &self,
         config: &Config,
         limit: Duration,
         attempt: impl Fn(Config) -> F,
-    ) -> Result<T, ConnectError> {
-        let attempt = |config| {
+    ) -> Result<Session, ConnectError> {
+        let attempt = &|config| {
             let limited = timeout(limit, attempt(config));
             async move { limited.await.map_err(|_| no_answer(limit))?.map_err(ConnectError::Driver) }
         };
@@ -57,19 +62,44 @@ impl Hosts {
             return attempt(config.clone()).await;
         }
         let needs_primary = config.get_target_session_attrs() == TargetSessionAttrs::ReadWrite;
-        let first = self.last_primary().filter(|_| needs_primary);
-        let mut errors = Vec::new();
-        for index in ordered(config, (0..count).collect(), first.map(|(index, _)| index)) {
-            let found = addresses(config, index, limit).await;
-            let found = found.map_err(|error| errors.push(error)).unwrap_or_default();
-            for address in ordered(config, found, first.map(|(_, address)| address)) {
-                match attempt(with_target(config, (index, address))).await {
-                    Ok(connected) => {
-                        if needs_primary {
-                            *self.last_primary() = Some((index, address));
-                        }
-                        return Ok(connected);
-                    }
+        let identified = |target| async move {
+            let one = with_target(config, target);
+            let name = hosts(&one);
+            let session = attempt(one).await?;
+            let primary = timeout(limit, Primary::ask(&session.client, name)).await;
+            let primary = primary.map_err(|_| no_answer(limit))?.map_err(ConnectError::Driver)?;
+            Ok((session, target, primary))
+        };
+        let before = self.last_primary().clone().filter(|_| needs_primary);
+        let (mut errors, mut failed) = (Vec::new(), None);
+        if let Some((target, before)) = &before {
+            match identified(*target).await {
+                Ok((session, _, primary)) if primary.is(before) => return Ok(session),
+                // It has restarted, and a standby may have been promoted meanwhile.
+                Ok(_) => {}
+                Err(error) => {
+                    errors.push(error);
+                    failed = Some(*target);
+                }
+            }
+        }
+        let mut targets = targets(config, limit, &mut errors).await;
+        if needs_primary && (targets.len() > 1 || before.is_some()) {
+            targets.retain(|target| Some(*target) != failed);
+            let answers = join_all(targets.into_iter().map(identified)).await.into_iter();
+            let found: Vec<_> =
+                answers.filter_map(|it| it.map_err(|error| errors.push(error)).ok()).collect();
+            if let Some((_, _, first)) = found.first() {
+                first.check(found.iter().map(|it| &it.2), before.as_ref().map(|it| &it.1))?;
+            }
+            if let Some((session, target, primary)) = found.into_iter().next() {
+                *self.last_primary() = Some((target, primary));
+                return Ok(session);
+            }
+        } else {
+            for target in targets {
+                match attempt(with_target(config, target)).await {
+                    Ok(session) => return Ok(session),
                     Err(error) => errors.push(error),
                 }
             }
@@ -78,18 +108,23 @@ impl Hosts {
         Err(error.unwrap_or_else(|| ConnectError::NoAnswer("the host has no address".to_owned())))
     }
 
-    fn last_primary(&self) -> MutexGuard<'_, Option<Target>> {
+    fn last_primary(&self) -> MutexGuard<'_, Option<(Target, Primary)>> {
         self.last_primary.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// Shuffles `items` if the URL asks for that, and moves `first` to the front.
-fn ordered<T: PartialEq>(config: &Config, mut items: Vec<T>, first: Option<T>) -> Vec<T> {
-    if config.get_load_balance_hosts() == LoadBalanceHosts::Random {
-        items.sort_by_cached_key(|_| RandomState::new().hash_one(0));
+/// All addresses of all hosts, shuffled if the URL asks for that. Adds the failed lookups to `errors`.
+async fn targets(config: &Config, limit: Duration, errors: &mut Vec<ConnectError>) -> Vec<Target> {
+    let lookups = (0..config.get_hosts().len()).map(|index| addresses(config, index, limit));
+    let mut targets = Vec::new();
+    for (index, found) in join_all(lookups).await.into_iter().enumerate() {
+        let found = found.map_err(|error| errors.push(error)).unwrap_or_default();
+        targets.extend(found.into_iter().map(|address| (index, address)));
     }
-    items.sort_by_key(|item| Some(item) != first.as_ref());
-    items
+    if config.get_load_balance_hosts() == LoadBalanceHosts::Random {
+        targets.sort_by_cached_key(|_| RandomState::new().hash_one(0));
+    }
+    targets
 }
 
 async fn addresses(

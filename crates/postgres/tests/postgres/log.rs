@@ -2,6 +2,7 @@
 
 mod conformance;
 mod crashes;
+mod primaries;
 mod registry;
 mod settings;
 

@@ -1,0 +1,44 @@
+//! A URL with several hosts, of which more than one accepts writes.
+
+use catga_servers::Postgres as Server;
+
+use super::{server, store};
+use crate::table::admin;
+
+fn url_of_both(first: &Server, second: &Server) -> String {
+    first.url().replace("/postgres", &format!(",127.0.0.1:{}/postgres", second.port()))
+}
+
+#[tokio::test]
+async fn a_node_does_not_choose_between_two_primaries() {
+    let (mut former, promoted) = (server(&[]), server(&[]));
+    let store = store(&url_of_both(&former, &promoted));
+    let error = store.pointer().await.expect_err("two primaries").to_string();
+    for port in [former.port(), promoted.port()] {
+        assert!(error.contains(&format!(":{port} (timeline 1)")), "{error}");
+    }
+    former.stop().expect("stopped");
+    store.create(1).await.expect("one primary is left");
+}
+
+#[tokio::test]
+async fn one_primary_may_have_two_addresses() {
+    let primary = server(&[]);
+    store(&url_of_both(&primary, &primary)).create(1).await.expect("created");
+}
+
+#[tokio::test]
+async fn a_node_does_not_return_to_a_former_primary() {
+    let (mut former, mut promoted) = (server(&[]), server(&[]));
+    former.stop().expect("stopped");
+    promoted.write("data/standby.signal", "").expect("written");
+    promoted.stop().and_then(|()| promoted.resume()).expect("restarted");
+    admin(&promoted).await.batch_execute("select pg_promote()").await.expect("promoted");
+    let store = store(&url_of_both(&former, &promoted));
+    store.create(1).await.expect("created");
+    promoted.stop().and_then(|()| former.resume()).expect("swapped");
+    // The first call may find its connection closed.
+    let _ = store.pointer().await;
+    let error = store.pointer().await.expect_err("it lacks the records").to_string();
+    assert!(error.contains("is a former primary"), "{error}");
+}
