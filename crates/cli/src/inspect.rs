@@ -39,7 +39,11 @@ pub(crate) fn dump(dir: &Path) -> Done {
 /// Prints the effects that the store of a stopped node has lost, one line of JSON for each.
 pub(crate) fn lost_entries(dir: &Path) -> Done {
     if tools::lost_entries(dir, &mut BufWriter::new(io::stdout().lock()))? == 0 {
-        writeln!(io::stderr(), "{} has no entries that the store has lost", dir.display())?;
+        writeln!(
+            io::stderr(),
+            "{} has no list of lost entries; keep it until its node has started again",
+            dir.display()
+        )?;
     }
     Ok(true)
 }

@@ -134,9 +134,14 @@ impl ApplyThread {
 
     /// Stores the entries that the store has lost, and a checkpoint that contains them.
     async fn save_lost(&mut self) -> Result<(), Fault> {
-        let lost = self.shared.lost.get().filter(|lost| !lost.is_empty());
-        let (Some(dir), Some(lost)) = (&self.dir, lost) else { return Ok(()) };
-        dir.save_lost_entries(lost).await?;
+        let (Some(dir), Some(loss)) = (&self.dir, self.shared.lost.get()) else { return Ok(()) };
+        if loss.entries.is_empty() && loss.unlisted_from.is_none() {
+            return Ok(());
+        }
+        dir.save_lost_entries(loss).await?;
+        if loss.entries.is_empty() {
+            return Ok(());
+        }
         self.snapshot().await?.build().await.map(drop)
     }
 }

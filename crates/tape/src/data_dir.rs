@@ -3,7 +3,7 @@
 mod applied_point;
 mod identity;
 mod inspection;
-mod lost_entries;
+pub(crate) mod lost_entries;
 
 use std::io;
 use std::path::{Path, PathBuf};

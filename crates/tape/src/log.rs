@@ -107,6 +107,7 @@ impl TapeLog {
             log.shutdown().await;
             return Err(fault);
         }
+        log.dir.iter().filter(|_| log.shared.lost.get().is_none()).for_each(DataDir::forget_loss);
         // Exchange status with the peers before this node begins to serve.
         heartbeats::survey(&log.shared).await;
         Ok(log)
@@ -139,7 +140,7 @@ impl TapeLog {
     /// The applied entries that the store has lost, once the log has stopped for that reason. Excludes entries applied
     /// before the node's last start.
     pub fn lost_entries(&self) -> Vec<Delivered> {
-        self.shared.lost.get().cloned().unwrap_or_default()
+        self.shared.lost.get().map(|loss| loss.entries.clone()).unwrap_or_default()
     }
 }
 

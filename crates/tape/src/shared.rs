@@ -7,10 +7,11 @@ use std::time::Duration;
 use catga_core::{Fault, FaultCode, NodeName};
 use catga_host::Host;
 use catga_journal::failpoints::Failpoint;
-use catga_journal::{Delivered, Leadership, Role, Watermark};
+use catga_journal::{Leadership, Role, Watermark};
 use tokio::sync::{Notify, Semaphore, mpsc};
 
 use crate::chain::Cursor;
+use crate::data_dir::lost_entries::Loss;
 use crate::format::genesis::Genesis;
 use crate::lock::lock;
 use crate::messages::{ApplyMessage, DriverMessage};
@@ -56,7 +57,7 @@ pub(crate) struct TapeShared {
     pub(crate) split: Mutex<SplitMessages>,
     pub(crate) transfers: Mutex<SnapshotTransfers>,
     pub(crate) handler: Mutex<Option<Arc<dyn RequestHandler>>>,
-    pub(crate) lost: OnceLock<Vec<Delivered>>,
+    pub(crate) lost: OnceLock<Loss>,
     pub(crate) wake_heartbeats: Notify,
     pub(crate) wake_election: Notify,
 }

@@ -103,7 +103,7 @@ pub async fn back_up_stopped(
 ///
 /// # Errors
 /// When `dir` is not the directory of a node whose journal is on servers, its file of lost entries is corrupt, or `out`
-/// fails.
+/// fails. Also after the last line, when the store has lost further effects that the node cannot list.
 pub fn lost_entries(dir: impl AsRef<Path>, out: &mut dyn Write) -> Result<u64, Error> {
     let (dir, mut count) = (dir.as_ref(), 0);
     owner(&Disk, dir)?;
@@ -119,6 +119,15 @@ pub fn lost_entries(dir: impl AsRef<Path>, out: &mut dyn Write) -> Result<u64, E
         }
     }
     out.flush()?;
+    if let Some(place) = catga_tape::DataDir::unlisted_loss(&Disk, dir)? {
+        let why = format!(
+            "the store has lost more than these {count} effects, from place {place} on: the node has applied the others \
+             before its last start, or too long ago. Keep {}, which may be their only copy: `dump` prints all effects \
+             up to its last checkpoint, and `backup --stopped` saves them",
+            dir.display()
+        );
+        return Err(Fault::new(FaultCode::Unreadable, why).into());
+    }
     Ok(count)
 }
 

@@ -16,6 +16,7 @@ use super::Driver;
 use crate::apply::BACKLOG_BYTES_MAX;
 use crate::attach::{AttachAttempt, AttachError, AttachedTape};
 use crate::chain::{Chain, ClaimReason, RecordOutcome};
+use crate::data_dir::lost_entries::Loss;
 use crate::format::bookmark::Bookmark;
 use crate::format::record::Record;
 use crate::messages::ApplyMessage;
@@ -179,7 +180,12 @@ impl Driver {
 
     /// Keeps the entries from `place` on for their export, and returns the fault.
     fn lost(&self, place: u64) -> Fault {
-        self.shared.lost.get_or_init(|| self.window.entries_from(place));
+        let applied = self.applied_place();
+        let is_listed = self.window.start().place < place && applied <= self.window.end().place;
+        let unlisted_from = (place <= applied && !is_listed).then_some(place);
+        self.shared
+            .lost
+            .get_or_init(|| Loss { entries: self.window.entries_from(place), unlisted_from });
         faults::lost_records(&*self.shared.store, place)
     }
 
@@ -247,7 +253,11 @@ impl Driver {
         let next = self.chain.cursor().at.next(record.hash);
         if next.place == self.reached.place && next != self.reached {
             // Only the running hash is known, so the loss may begin at any place after the state.
-            return Err(faults::lost_records(&*self.shared.store, self.resumed_at + 1));
+            let from = self.resumed_at + 1;
+            self.shared
+                .lost
+                .get_or_init(|| Loss { entries: Vec::new(), unlisted_from: Some(from) });
+            return Err(faults::lost_records(&*self.shared.store, from));
         }
         let outcome = self.chain.read(&record);
         let index = self.shared.genesis().index(self.chain.cursor().term, self.chain.place());

@@ -77,6 +77,9 @@ fn node_does_not_start_on_a_tape_that_lacks_its_state() {
             }
             let refusal = nodes.refusal(0, on_disk(0)).await;
             assert!(refusal.contains("has lost records that this node has read"), "{refusal}");
+            let files = nodes.machine(0).files();
+            let unlisted = catga_tape::DataDir::unlisted_loss(&*files, "/data".as_ref());
+            assert!(unlisted.unwrap().is_some(), "the export must not say that nothing is lost");
         });
     }
 }
