@@ -118,7 +118,7 @@ pub(crate) async fn restore(
         format!(
             "{} contains a new node with the data of backup {} of {}, up to position {}.\n{}\
              Start this node first, and then the others with empty directories:\n\n  \
-             NODE_ID={} DATA_DIR={} {}\n\n\
+             {}NODE_ID={} DATA_DIR={} {}\n\n{}\
              A program with the launcher needs `--nodes 1` for a single node. In its cluster, the name must be that of \
              a member, such as node1: otherwise restore again with such a name.\n\
              A program with a fixed `.data_dir(…)` ignores DATA_DIR: move the directory there.\n\
@@ -129,9 +129,11 @@ pub(crate) async fn restore(
             backup.at,
             restored.position,
             notes(restored.erased_people.len(), &restored.other_journal_backups, into),
+            to.map(|kind| format!("Journal__In={} ", quoted(kind))).unwrap_or_default(),
             quoted(name),
             quoted(&into.display().to_string()),
             program.start_command(),
+            to.map_or("", |_| "Give it the same variables for the servers as this command had.\n"),
             program.name,
         )
     })

@@ -4,10 +4,10 @@ use std::path::{Path, PathBuf};
 use catga_host::Environment;
 use serde::de::DeserializeOwned;
 
-use crate::entry::{SettingKey, SourceEntry};
+use crate::entry::{SettingKey, SourceEntry, trimmed};
 use crate::reader::SettingReader;
 use crate::settings::SETTINGS;
-use crate::{ConfigError, ListedSetting, Loader, section};
+use crate::{ConfigError, ListedSetting, Loader, Origin, section};
 
 /// The checked settings of a process.
 ///
@@ -70,6 +70,15 @@ impl Config {
     /// `Postgres::from_variables`. The origin of each setting is stored under its path, for error messages.
     pub fn variables(&self) -> &Environment {
         &self.variables
+    }
+
+    /// Where a setting is blank, if no source gives it a value. Such a setting counts as not set.
+    pub fn blank_origin(&self, path: &str) -> Option<&Origin> {
+        let key = SettingKey::parse(path);
+        let given = || self.entries.iter().filter(|entry| entry.key == key);
+        let is_set = Self::variable_of(path).is_some_and(|name| self.variables.is_set(name));
+        let blank = given().find(|entry| trimmed(&entry.value.text()).is_empty());
+        blank.filter(|_| !is_set).map(|entry| &entry.origin)
     }
 
     /// The name of the variable of a setting of the framework, such as `PORT` for `http.port`.

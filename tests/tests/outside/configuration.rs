@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 
 use catga::config::Loader;
 use catga::{Cluster, DataDir, Limits};
+use catga_host::Host;
+use catga_journal::segment::{FileKind, write_whole};
 
 use crate::fixture::*;
 
@@ -47,6 +49,58 @@ async fn a_setting_overrides_the_program_and_leaves_its_other_values() {
     assert_eq!((limits.reruns, limits.keys), (3, 2));
     let builder = Catga::builder().config(&config("node.name = 'b'")).name("a");
     assert_eq!(builder.start().await.expect("it starts").name().as_str(), "b");
+}
+
+#[test]
+fn a_setting_that_would_leave_the_node_less_durable_stops_the_start() {
+    catga_testkit::run(1, async |host| {
+        let start = async |text: &str, variables: &[(&str, &str)], dir: Option<&str>| {
+            let config = loader().text(text).variables(variables.to_vec()).load().expect("valid");
+            let builder = Catga::builder().host(host.clone()).config(&config);
+            let started = match dir {
+                Some(dir) => builder.data_dir(dir).start().await,
+                None => builder.start().await,
+            };
+            started.map_err(|error| error.to_string())?.shutdown().await;
+            Ok::<_, String>(())
+        };
+        for (text, variable, dir, named) in [
+            ("node.data_dir = ''", ("", ""), None, "catga.toml:1"),
+            ("", ("DATA_DIR", " "), None, "DATA_DIR"),
+            ("", ("CLUSTER_MEMBERS", ""), Some("/data"), "CLUSTER_MEMBERS"),
+            ("", ("Journal__In", ""), Some("/data"), "Journal__In"),
+            ("postgres.connection = 'postgres://db/shop'", ("", ""), None, "journal.in"),
+        ] {
+            let error = start(text, &[variable], dir).await.expect_err(named);
+            assert!(error.contains(named), "{error}");
+        }
+        assert_eq!(start("", &[("DATA_DIR", "")], Some("/data")).await, Ok(()));
+    });
+}
+
+#[test]
+fn the_directory_of_a_node_on_servers_is_named_as_such() {
+    catga_testkit::run(1, async |host| {
+        let files = host.files();
+        files.create_dir("/data".as_ref()).await.expect("created");
+        let identity =
+            write_whole(&*files, "/data/identity".as_ref(), FileKind::TapeIdentity, 1, b"");
+        identity.await.expect("written");
+        let error =
+            Catga::builder().host(host).data_dir("/data").start().await.expect_err("refused");
+        assert!(error.to_string().contains("whose journal is on NATS"), "{error}");
+    });
+}
+
+#[test]
+fn blank_files_for_tls_are_an_error() {
+    for name in ["CLUSTER_TLS_CA", "Nats__TlsCa"] {
+        let error = loader().variables([(name, "")]).load().expect_err("blank");
+        assert!(error.to_string().contains(name), "{error}");
+    }
+    let variables = [("CLUSTER_MEMBERS", "http://localhost:5001"), ("CLUSTER_TLS_CERT", "")];
+    let error = Cluster::from_variables(&variables.into_iter().collect()).expect_err("blank");
+    assert!(error.to_string().contains("CLUSTER_TLS_CERT is blank"), "{error}");
 }
 
 #[test]

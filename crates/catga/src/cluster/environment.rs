@@ -158,7 +158,16 @@ impl Cluster {
         let missing = TLS_FILES.iter().zip(&read).filter(|(_, file)| file.is_none());
         let missing: Vec<_> = missing.map(|(name, _)| *name).collect();
         match read {
-            [None, None, None] => self,
+            [None, None, None] => {
+                let blank = TLS_FILES.iter().filter(|name| reader.variables.contains(name));
+                let fault = |name| {
+                    format!(
+                        "{name} is blank, and peers might connect without TLS: set it, or remove it"
+                    )
+                };
+                reader.faults.extend(blank.map(fault));
+                self
+            }
             [Some(ca), Some(certificate), Some(key)] => {
                 self.with_tls_files([ca, certificate, key], &mut reader.faults)
             }

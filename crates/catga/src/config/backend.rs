@@ -91,10 +91,41 @@ fn choose(
             }
             node.backend = AnyBackend::new(servers);
         }
-    } else if let Some(data) = data {
-        node.backend = AnyBackend::new(data);
+    } else {
+        check_alone(values, data.is_some())?;
+        if let Some(data) = data {
+            node.backend = AnyBackend::new(data);
+        }
     }
     Ok(used)
+}
+
+/// Fails if the settings were meant to give a node that runs alone a more durable journal than it has.
+fn check_alone(values: SettingValues<'_>, has_disk: bool) -> Result<(), StartFault> {
+    let fate = if has_disk { "run alone" } else { "keep its journal in memory" };
+    let chooses = ["cluster.members", "journal.in"].into_iter();
+    for setting in chooses.chain((!has_disk).then_some("node.data_dir")) {
+        if let Some(origin) = values.0.blank_origin(setting) {
+            let why = format!("the node would {fate}; give {origin} a value, or remove it");
+            return Err(invalid(setting, "blank", why));
+        }
+    }
+    for (setting, store) in [
+        ("postgres.connection", "postgres"),
+        ("redis.connection", "redis"),
+        ("nats.url", "jetstream"),
+    ] {
+        let why = format!(
+            "without `journal.in = \"{store}\"` the node does not keep its journal on that server, and would {fate}"
+        );
+        match values.is_set(setting) {
+            // Tables and bridges may use the server too. A node in memory that names a database is a mistake.
+            true if has_disk || store == "jetstream" => tracing::warn!(setting, "{why}"),
+            true => return Err(invalid(setting, "set alone", why)),
+            false => {}
+        }
+    }
+    Ok(())
 }
 
 fn with_storage(values: SettingValues<'_>, mut data: DataDir) -> DataDir {

@@ -56,7 +56,11 @@ impl LinkOptions {
 fn files(variables: &Environment) -> Result<Option<[PathBuf; 3]>, VariableError> {
     let [ca, certificate, key] = TLS_VARIABLES.map(|name| variables.path(name));
     let name = match [ca?, certificate?, key?] {
-        [None, None, None] => return Ok(None),
+        [None, None, None] => match TLS_VARIABLES.into_iter().find(|name| variables.contains(name))
+        {
+            Some(blank) => blank,
+            None => return Ok(None),
+        },
         [Some(ca), Some(certificate), Some(key)] => return Ok(Some([ca, certificate, key])),
         [None, ..] => TLS_VARIABLES[0],
         [_, None, _] => TLS_VARIABLES[1],

@@ -20,6 +20,7 @@ use catga_journal::LockedFiles;
 
 use self::contents::{data_in, has_log};
 use crate::NodeId;
+use catga_journal::segment::{FileKind, read_whole};
 
 pub use self::error::DataDirError;
 pub use self::identity::Identity;
@@ -84,6 +85,9 @@ impl DataDir {
         let files = Arc::new(LockedFiles::new(files, lock));
         restoring::check_not_restoring(&*files, dir)?;
         let path = dir.join(IDENTITY);
+        if let Ok(Some(_)) = read_whole(&*files, &path, FileKind::TapeIdentity) {
+            return Err(DataDirError::OnServers { dir: dir.to_owned() });
+        }
         let identity = match Identity::read(&*files, &path)? {
             Some(identity) => identity,
             None => {

@@ -45,6 +45,12 @@ impl NatsOptions {
             self.servers = urls::servers(&variables.secret("Nats__Url")?.unwrap_or_default());
         }
         self.login = login(variables)?.or(self.login);
+        if variables.contains("Nats__TlsCa") && !variables.is_set("Nats__TlsCa") {
+            return Err(error(
+                "Nats__TlsCa",
+                "it is blank, and NATS might be used without TLS: set it, or remove it",
+            ));
+        }
         self.tls_ca = variables.path("Nats__TlsCa")?.or(self.tls_ca);
         match (variables.path("Nats__TlsCert")?, variables.path("Nats__TlsKey")?) {
             (Some(certificate), Some(key)) => self.tls_identity = Some((certificate, key)),

@@ -39,6 +39,16 @@ pub enum DataDirError {
         /// The directory.
         dir: PathBuf,
     },
+    /// It belongs to a node whose journal is on servers.
+    #[error(
+        "the data directory {} belongs to a node whose journal is on NATS, PostgreSQL or Redis: start this node with \
+         the settings of that server (`journal.in` and its address), or move the journal by a backup and a restore",
+        dir.display()
+    )]
+    OnServers {
+        /// The directory.
+        dir: PathBuf,
+    },
     /// It belongs to another node.
     #[error(
         "the data directory {} belongs to node `{owner}`, and this is `{name}`: give `{name}` its \
