@@ -158,6 +158,7 @@ fn status(saga: &Value) -> String {
         "due",
         "compensation",
         "compensationState",
+        "compensationInput",
         "attempts",
         "lastError",
     ];

@@ -57,7 +57,9 @@ pub(crate) use self::key_retention::key_retention_ms;
 pub(crate) use self::lookup::CommandLookup;
 pub(crate) use self::ordering::{Orderer, Proposal};
 pub(crate) use self::overload::is_of_backlog;
-pub(crate) use self::payload_hashes::{HasUnorderedData, PayloadHashes};
+pub(crate) use self::payload_hashes::{
+    InspectPayload, PayloadHashes, PayloadShape, with_tuple_order,
+};
 pub(crate) use self::people::{
     ADDED, ERASED, RecordedPerson, checked_id, is_of_person, key_record, people_added,
     person_erased, person_of,

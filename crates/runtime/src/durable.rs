@@ -29,7 +29,7 @@ use catga_journal::failpoints::Failpoint;
 use self::attempt::Conflict;
 use self::calls::EdgeCall;
 use self::command_log::log;
-use self::encoding::{has_unordered_data, payload};
+use self::encoding::{payload, shape_of};
 use self::outcome::{decode_outcome, emitted_without_load, undecodable};
 use self::routing::Route;
 use self::stream_reader::StreamReader;
@@ -219,9 +219,9 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         {
             return Execution::Failed(fault);
         }
-        let has_unordered_data = || has_unordered_data::<M>(payload);
+        let inspect = || shape_of::<M>(payload);
         let in_flight = if may_be_retry {
-            match Box::pin(committer.look_up(call, &has_unordered_data)).await {
+            match Box::pin(committer.look_up(call, &inspect)).await {
                 Ok(CommandLookup::Recorded(offset, outcome)) => {
                     if call.orderer.is_some() {
                         Box::pin(committer.wait_for_leader(offset)).await;
@@ -262,7 +262,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
                     Err(error) => return Execution::Failed(undecodable::<M>(call, &error)),
                 }
             }
-            match self.attempt::<M>(message, context, call, reader, &has_unordered_data).await {
+            match self.attempt::<M>(message, context, call, reader, &inspect).await {
                 // An unrecorded rejection bypasses the log, so leadership must be confirmed separately.
                 Ok(Execution::Completed(Err(Failure::Domain(_)), None)) if !is_current => {
                     if let Err(fault) = committer.confirm_leadership(call).await {

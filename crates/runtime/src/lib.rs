@@ -43,6 +43,7 @@ mod view_store;
 
 mod mutex;
 mod named_files;
+mod payload_order;
 mod race;
 
 pub use agenda::listing::Listing;

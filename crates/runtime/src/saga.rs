@@ -4,6 +4,7 @@
 //! the function over the history. The [`machine`] decides what to record and to run next, without I/O. The [`worker`]
 //! executes its decisions. [`dispatch`] begins a saga for a caller, and [`handle`] serves operators.
 
+mod cursors;
 mod dispatch;
 pub(crate) mod event;
 mod event_waits;
@@ -19,6 +20,7 @@ mod record;
 mod rehearsal;
 mod repair;
 pub(crate) mod run_history;
+mod stand_ins;
 mod status;
 mod unclaimed;
 mod unread_events;

@@ -1,11 +1,13 @@
 //! Sends: commands that a transaction records, and that the leader runs when they are due.
 
+mod cause;
 mod count;
 mod handle;
 mod record;
 mod staging;
 mod worker;
 
+pub(crate) use self::cause::Cause;
 pub(crate) use self::count::SendCount;
 pub use self::handle::{SendStatus, Sends};
 pub(crate) use self::record::{PREFIX, SendRecord, key};

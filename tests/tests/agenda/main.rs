@@ -1,5 +1,6 @@
 //! Sends, schedules, sagas and the retention of events on simulated machines.
 
+mod causes;
 mod children;
 mod cluster;
 mod compaction;
@@ -11,6 +12,7 @@ mod forgetting;
 mod holds;
 mod ledger;
 mod long_lives;
+mod matching;
 mod misses;
 mod past_schemas;
 mod pauses;

@@ -1,3 +1,7 @@
+use std::cell::RefCell;
+
+use catga_host::{Host, Open};
+
 use crate::fixture::*;
 
 /// Begins a saga that has done `a` and `b`, and sleeps.
@@ -256,5 +260,40 @@ fn a_release_that_runs_a_new_step_before_it_does_not_match_keeps_nothing() {
         app.saga().cancel("obsolete").await.expect("open");
         app.reach(SagaState::Ended).await;
         assert_eq!(app.notes().await, ["b", "undo a"]);
+    });
+}
+
+#[test]
+fn a_saga_whose_rehearsal_ends_the_process_at_each_start_is_left_out() {
+    thread_local! {
+        /// What a crash during the last replay would have left in the file of attempts.
+        static LEFT: RefCell<Option<Vec<u8>>> = const { RefCell::new(None) };
+    }
+    let function = function!(|saga, partner, _| {
+        if let Ok(file) = partner.host.files().open("/data/attempts".as_ref(), Open::Write) {
+            let mut bytes = vec![0; file.len().expect("a length") as usize];
+            file.read_at(&mut bytes, 0).expect("readable");
+            LEFT.set(Some(bytes));
+        }
+        Ok(saga.next::<Noted>("in").await?.text)
+    });
+    run(1, async |host| {
+        let mut app = TestApp::start(&host, function).await;
+        app.dir = Some("/data");
+        app.restart().await;
+        app.begin().await;
+        let mut starts = 0;
+        while let Some(left) = LEFT.take() {
+            let file = host.files().open("/data/attempts".as_ref(), Open::Write).expect("a file");
+            file.write_at(&left, 0).expect("written");
+            file.sync().await.expect("synced");
+            host.files().sync_dir("/data".as_ref()).await.expect("synced");
+            app.restart().await;
+            starts += 1;
+            assert!(starts < 10, "each start replays the saga");
+        }
+        app.pass(2 * MINUTE).await;
+        app.assert_warns("the process has ended during").await;
+        assert_eq!(LEFT.take(), None);
     });
 }

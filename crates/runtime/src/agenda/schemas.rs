@@ -6,6 +6,7 @@ use bytes::Bytes;
 use catga_core::{Format, ReadPast, Request, Wire, panic_message, read_back};
 
 use super::stored::StoredCommand;
+use crate::payload_order::{PayloadOrder, tuple_order, tuples_differ};
 
 /// Encodes a payload of a past schema in the current one; none if the version has no past schema.
 type Upcast = fn(u32, &[u8]) -> Option<Result<Bytes, String>>;
@@ -16,6 +17,8 @@ pub(crate) struct CommandSchemas {
     /// The version of the command in this build.
     pub(crate) version: u32,
     pub(crate) digest: fn(&[u8]) -> u64,
+    /// None if the payload does not decode.
+    pub(crate) order: fn(&[u8]) -> Option<PayloadOrder>,
     /// Re-encodes a command, filling in the defaults of missing fields.
     completed: fn(&[u8]) -> Result<Bytes, String>,
     past_command: Upcast,
@@ -28,6 +31,12 @@ impl CommandSchemas {
         Self {
             version: M::VERSION,
             digest: M::Format::digest,
+            order: |payload| {
+                let decoded = catch_unwind(|| {
+                    M::Format::decode(payload).map(|it: M| PayloadOrder::of(&it)).ok()
+                });
+                decoded.ok().flatten()
+            },
             completed: |payload| upcast::<M::Format, M>(|it| M::Format::decode(it), payload),
             past_command: |schema, payload| {
                 Some(upcast::<M::Format, _>(M::past_command(schema)?, payload))
@@ -58,11 +67,13 @@ impl CommandSchemas {
         .map_err(|why| format!("the recorded reply of `{name}` {why}"))
     }
 
-    /// True if `stored` is the command that has this `digest` in the current schema. Fails if it cannot be upcast.
-    pub(crate) fn is_same(&self, stored: &StoredCommand, digest: u64) -> Result<bool, String> {
-        let payload = self.payload_of(stored)?;
+    /// True if `stored` is the command `other` of the current schema. Fails if it cannot be upcast.
+    pub(crate) fn is_same(&self, stored: &StoredCommand, other: &[u8]) -> Result<bool, String> {
+        let (payload, digest) = (self.payload_of(stored)?, (self.digest)(other));
         let has_digest = |payload: &[u8]| (self.digest)(payload) == digest;
-        Ok(has_digest(&payload) || (self.completed)(&payload).is_ok_and(|it| has_digest(&it)))
+        let tuples = |payload: &[u8]| (self.order)(payload).map_or(0, |order| order.tuples);
+        Ok((has_digest(&payload) || (self.completed)(&payload).is_ok_and(|it| has_digest(&it)))
+            && !tuples_differ(tuples(&payload), tuples(other)))
     }
 
     /// Upcasts a command from the past schema `version` and returns its digest; none if the upcast fails.
@@ -100,7 +111,10 @@ fn unversioned_reply<M: Request>(reply: &Bytes) -> Result<Bytes, String> {
     let readings = readers.into_iter().map(|read| upcast::<M::Format, _>(read, payload));
     let readings: Result<Vec<_>, _> = readings.collect();
     let mut readings = readings.map_err(|why| format!("cannot be upcast: {why}"))?;
-    readings.dedup_by_key(|reading| M::Format::digest(reading));
+    readings.dedup_by_key(|reading| {
+        let order = M::Format::decode::<M::Reply>(reading).map_or(0, |reply| tuple_order(&reply));
+        (M::Format::digest(reading), order)
+    });
     match &readings[..] {
         [reading] => Ok(reading.clone()),
         [] => Err("has no version, and no schema decodes it".to_owned()),

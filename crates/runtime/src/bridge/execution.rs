@@ -34,7 +34,7 @@ impl MessageEffect<'_> {
             }
             Ok(writes.clone())
         };
-        let job = JoinedJob { origin, writes: &writes };
+        let job = JoinedJob { origin, cause: None, writes: &writes };
         agenda.joined_handlers[&*command.name]
             .try_joined(&command.payload, context, &job, key)
             .await
@@ -46,7 +46,7 @@ impl MessageEffect<'_> {
         let committer = &agenda.committer;
         let (key, hashes) = key.map_or_else(Default::default, |(key, hashes)| (Some(key), hashes));
         // Committed as a job, since its id is never retried: the key or the conditions reject a duplicate.
-        let job = JoinedJob { origin, writes: &|_| Ok(Writes::default()) };
+        let job = JoinedJob { origin, cause: None, writes: &|_| Ok(Writes::default()) };
         let mut call = committer.admit("a message", &[], hashes, context).await?;
         (call.key, call.joined) = (key, Some(&job));
         if committer.is_balanced_follower() {
@@ -54,8 +54,13 @@ impl MessageEffect<'_> {
         }
         if let Some(command) = command {
             let send = StagedSend::Send { command: command.clone(), due: Due::NOW, name: None };
-            let sender =
-                SendOrigin { context, id: call.id, origin: origin.to_owned(), is_job: false };
+            let sender = SendOrigin {
+                context,
+                id: call.id,
+                origin: origin.to_owned(),
+                is_job: false,
+                cause: None,
+            };
             writes.append(committer.send_writes(&[send], &sender)?);
         }
         let mut effect =

@@ -66,7 +66,7 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
         let OpenedNode { assembly, parts: Parts { journal, .. }, .. } = self.open().await?;
         let rehearsal = async {
             journal.head(ReadLevel::Linearizable).await?;
-            rehearse(&assembly.catalog, &*journal, &|_| true, false).await
+            rehearse(&assembly.catalog, &*journal).await
         };
         let rehearsal = Box::pin(rehearsal).await;
         journal.shutdown().await;

@@ -5,7 +5,7 @@ use catga_engine::Lookup;
 use catga_journal::RecordedOutcome;
 
 use super::faults::{expired, in_doubt, keys_exhausted, mismatch};
-use super::{AdmittedCommand, Committer, HasUnorderedData};
+use super::{AdmittedCommand, Committer, InspectPayload};
 use crate::commit::in_flight::{CommandIdentity, FINISHED, InFlightGuard, Registration};
 
 /// The result of looking up a command that may be a retry.
@@ -21,7 +21,7 @@ impl Committer {
     pub(crate) async fn look_up(
         &self,
         call: &AdmittedCommand<'_>,
-        has_unordered_data: HasUnorderedData<'_>,
+        inspect: InspectPayload<'_>,
     ) -> Result<CommandLookup, Fault> {
         let identity = match &call.key {
             Some(key) => CommandIdentity::Key(key.clone()),
@@ -50,7 +50,7 @@ impl Committer {
                 return Ok(CommandLookup::Run(guard));
             }
             Lookup::Known { offset } => offset,
-            Lookup::PayloadMismatch => self.same_command(call, has_unordered_data).await?,
+            Lookup::PayloadMismatch => self.same_command(call, inspect).await?,
             Lookup::Expired => return Err(expired(call.id)),
         };
         Ok(CommandLookup::Recorded(offset, self.outcome(offset).await?))

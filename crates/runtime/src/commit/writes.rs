@@ -11,6 +11,7 @@ use catga_core::{
 use catga_engine::{Effect, RecordWrite, RecordedAnswer, Verdict};
 
 use super::{AdmittedCommand, Committer, InternalEffect, PayloadHashes, invalid_effect};
+use crate::sends::Cause;
 
 /// The first engine version that guarantees support for the agenda.
 const HAS_AGENDA: u32 = 4;
@@ -58,6 +59,8 @@ impl Writes {
 pub(crate) struct JoinedJob<'a> {
     /// The seed for the ids of the command's sends.
     pub(crate) origin: &'a str,
+    /// The cause of the command's sends; none if the command itself is.
+    pub(crate) cause: Option<&'a Cause>,
     /// Returns the job's writes for the effect. It is called for each attempt, with the answer.
     pub(crate) writes: &'a (dyn Fn(StepResult) -> Result<Writes, Fault> + Sync),
 }

@@ -14,9 +14,10 @@ use super::stream_reader::StreamReader;
 use super::{DurableDispatch, Execution};
 use crate::commit::stream_queues::EffectDecision;
 use crate::commit::{
-    AdmittedCommand, HasUnorderedData, Proposal, changed_meanwhile, invalid_effect, not_ended,
-    people_added, too_late,
+    AdmittedCommand, InspectPayload, Proposal, changed_meanwhile, invalid_effect, not_ended,
+    people_added, too_late, with_tuple_order,
 };
+use crate::payload_order::tuple_order;
 use crate::sends::SendOrigin;
 use crate::telemetry::Stage;
 
@@ -49,7 +50,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         context: &Context,
         call: &mut AdmittedCommand<'_>,
         reader: StreamReader,
-        has_unordered_data: HasUnorderedData<'_>,
+        inspect: InspectPayload<'_>,
     ) -> Result<Execution<M::Reply, M::Error>, Conflict>
     where
         M: Request,
@@ -58,6 +59,8 @@ impl<S, E, H> DurableDispatch<S, E, H> {
     {
         let committer = &self.committer;
         call.enter(Stage::Handler);
+        let has_digest = call.joined.is_none() && committer.records_digests();
+        let order = message.as_ref().filter(|_| has_digest).map_or(0, tuple_order);
         let views = self.views.offset(committer.journal.applied().get());
         let reader = Arc::new(reader);
         let source: Arc<dyn Source> = reader.clone();
@@ -93,7 +96,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
             return Ok(Execution::Failed(fault));
         }
         // Not async, so that the large effect is not stored in this future.
-        let proposed = match self.propose::<M>(&answer, tx, context, call, &reader) {
+        let proposed = match self.propose::<M>(&answer, tx, context, call, &reader, order) {
             Ok(Some(proposed)) => proposed,
             unrecorded => {
                 // No condition guards an unrecorded answer, so check that the effects it started from were recorded.
@@ -131,7 +134,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
                 return Err(Conflict { at, stream, ran_ahead: reader.ran_ahead() });
             }
             Ok(Verdict::Invalid(InvalidEffect::PayloadMismatch)) => {
-                match committer.same_command(call, has_unordered_data).await {
+                match committer.same_command(call, inspect).await {
                     Ok(of) => Execution::recorded(committer, of).await,
                     Err(fault) => Execution::Failed(fault),
                 }
@@ -151,6 +154,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         context: &Context,
         call: &mut AdmittedCommand<'_>,
         reader: &StreamReader,
+        tuple_order: u64,
     ) -> Result<Option<ProposedEffect>, Fault> {
         let committer = &self.committer;
         let Some(recorded) = recorded::<M>(answer, call.joined.is_some())? else { return Ok(None) };
@@ -188,6 +192,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         let mut effect =
             committer.effect(call, context, recorded, staged.events, staged.conditions);
         effect.records = records;
+        effect.digest = with_tuple_order(effect.digest, tuple_order);
         if !staged.boundaries.is_empty() {
             committer.boundary_writes(&staged.boundaries)?.join(&mut effect);
         }
@@ -196,7 +201,8 @@ impl<S, E, H> DurableDispatch<S, E, H> {
                 Some(job) => job.origin.to_owned(),
                 None => format!("{}/{}", committer.journal.incarnation(), call.id),
             };
-            let sender = SendOrigin { context, origin, id: call.id, is_job: call.joined.is_some() };
+            let (is_job, cause) = (call.joined.is_some(), call.joined.and_then(|job| job.cause));
+            let sender = SendOrigin { context, origin, id: call.id, is_job, cause };
             committer.send_writes(&staged.sends, &sender)?.join(&mut effect);
         }
         if let Some(joined) = call.joined {

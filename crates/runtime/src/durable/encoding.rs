@@ -6,7 +6,8 @@ use catga_core::{
 use catga_engine::RecordedAnswer;
 
 use super::unhandled;
-use crate::commit::{PayloadHashes, unencodable};
+use crate::commit::{PayloadHashes, PayloadShape, unencodable};
+use crate::payload_order::tuple_order;
 
 /// Encodes the command and hashes it.
 ///
@@ -28,10 +29,13 @@ pub(super) fn payload<M: Request>(
     Ok((read.bytes, hashes))
 }
 
-/// True if equal commands may encode to different payloads.
 #[cold]
-pub(super) fn has_unordered_data<M: Request>(payload: &[u8]) -> bool {
-    M::Format::decode::<M>(payload).map_or(true, |message| catga_core::has_unordered_data(&message))
+pub(super) fn shape_of<M: Request>(payload: &[u8]) -> PayloadShape {
+    let message = M::Format::decode::<M>(payload).ok();
+    PayloadShape {
+        has_unordered_data: message.as_ref().is_none_or(catga_core::has_unordered_data),
+        tuple_order: message.as_ref().map_or(0, tuple_order),
+    }
 }
 
 /// The answer as it is recorded; none for a fault or a transient rejection.

@@ -25,7 +25,9 @@ use crate::commit::{AdmittedCommand, PayloadHashes};
 use crate::durable::command_log::log;
 use crate::metrics::HandlerMetrics;
 use crate::node::check_incarnation;
+use crate::payload_order::{tuple_order, tuples_differ};
 use crate::race::unless;
+use crate::sends::Cause;
 use crate::telemetry::{CommandOrigin, CommandResult};
 use crate::views::Views;
 
@@ -101,7 +103,7 @@ impl<M: Request> Call for SagaCall<'_, M> {
     async fn proceed(self) -> Self::Outcome {
         check(&self.message)?;
         let input = EncodedCommand::of(&self.message)?;
-        decode_answer::<M>(&self.caller.call(input).await?)
+        decode_answer::<M>(&self.caller.call(input, tuple_order(&self.message)).await?)
     }
 }
 
@@ -125,6 +127,14 @@ struct Caller<'a> {
     schemas: CommandSchemas,
 }
 
+/// The input of a call, to compare it with that of a saga under the same key.
+#[derive(Clone, Copy)]
+struct Input<'a> {
+    payload: &'a [u8],
+    digest: u64,
+    tuple_order: u64,
+}
+
 /// A saga as its caller sees it.
 enum Progress {
     Absent,
@@ -143,15 +153,20 @@ impl<'a> Caller<'a> {
     }
 
     /// Boxed, so that it is compiled once in this crate and not in each program.
-    fn call(self, input: EncodedCommand) -> BoxFuture<'a, Result<StoredResult, Fault>> {
+    fn call(
+        self,
+        input: EncodedCommand,
+        tuple_order: u64,
+    ) -> BoxFuture<'a, Result<StoredResult, Fault>> {
         Box::pin(async move {
             let (committer, context) = (&self.agenda.committer, self.context);
             let digest = (self.schemas.digest)(&input.payload);
+            let asked = Input { payload: &input.payload, digest, tuple_order };
             self.check_context()?;
             // The saga's stream deduplicates by key and digest, so the engine does not.
             let hashes = PayloadHashes::default();
             if let Some(overload) = committer.overload_of_call(&input.name, hashes, context)
-                && self.is_new(&input.name, digest).await?
+                && self.is_new(&input.name, asked).await?
             {
                 return Err(committer.reject(&input.name, overload));
             }
@@ -162,15 +177,21 @@ impl<'a> Caller<'a> {
             let id = self.saga_id(&input.name, call.id);
             let mut offer = None;
             let is_new = context.key.is_none() && context.message_id.is_none();
-            if is_new || matches!(self.progress(&id, digest).await?, Progress::Absent) {
+            if is_new || matches!(self.progress(&id, asked).await?, Progress::Absent) {
                 let context = StoredContext::new(context, call.id);
-                let began =
-                    RunStart { input: (&input).into(), context, digest, ..RunStart::default() };
+                let began = RunStart {
+                    input: (&input).into(),
+                    context,
+                    digest,
+                    tuple_order,
+                    cause: Some(Cause::default()),
+                    ..RunStart::default()
+                };
                 offer = self.begin(&id, began, &mut call).await?;
             }
             // A waiting caller does not count against `limits.in_flight`, which the steps need.
             drop(call);
-            let (answer, offset) = self.answer(&id, digest, until, offer).await?;
+            let (answer, offset) = self.answer(&id, asked, until, offer).await?;
             committer.wait_for_leader(offset).await;
             let until = committer.host.now().saturating_add(committer.limits.visible_wait);
             report.position = Some(committer.position(offset));
@@ -188,13 +209,13 @@ impl<'a> Caller<'a> {
     }
 
     /// True unless the call repeats a saga that runs or has finished.
-    async fn is_new(&self, name: &str, digest: u64) -> Result<bool, Fault> {
+    async fn is_new(&self, name: &str, input: Input<'_>) -> Result<bool, Fault> {
         let Context { key, message_id, .. } = self.context;
         if key.is_none() && message_id.is_none() {
             return Ok(true);
         }
         let id = self.saga_id(name, message_id.unwrap_or_default());
-        Ok(matches!(self.progress(&id, digest).await?, Progress::Absent))
+        Ok(matches!(self.progress(&id, input).await?, Progress::Absent))
     }
 
     fn check_context(&self) -> Result<(), Fault> {
@@ -245,7 +266,7 @@ impl<'a> Caller<'a> {
     async fn answer(
         &self,
         id: &SagaId,
-        digest: u64,
+        input: Input<'_>,
         until: Duration,
         offer: Option<Offer<'_>>,
     ) -> Result<AnswerWithOffset, Fault> {
@@ -259,7 +280,7 @@ impl<'a> Caller<'a> {
             }
             let watch = committer.journal.watch_records(id.stream().as_str());
             loop {
-                match self.progress(id, digest).await? {
+                match self.progress(id, input).await? {
                     Progress::Answered(answer) => return Ok(Some(answer)),
                     Progress::Absent | Progress::Open => {}
                 }
@@ -280,17 +301,20 @@ impl<'a> Caller<'a> {
         Err(Fault::new(FaultCode::SagaRunning, message))
     }
 
-    async fn progress(&self, id: &SagaId, digest: u64) -> Result<Progress, Fault> {
+    async fn progress(&self, id: &SagaId, input: Input<'_>) -> Result<Progress, Fault> {
         let journal = &*self.agenda.committer.journal;
         let unknown = |fault: Fault| fault.with_outcome(Outcome::Unknown);
         let record = read::<SagaRecord>(journal, id.stream()).await.map_err(unknown)?;
-        if record.is_some_and(|(_, record)| !record.is_compensating && record.digest == digest) {
+        let is_input =
+            |digest, order| digest == input.digest && !tuples_differ(order, input.tuple_order);
+        if record.is_some_and(|(_, it)| !it.is_compensating && is_input(it.digest, it.tuple_order))
+        {
             return Ok(Progress::Open);
         }
         let Some(saga) = Instance::load(journal, id).await.map_err(unknown)? else {
             return Ok(Progress::Absent);
         };
-        if saga.history.began.digest != digest {
+        if !is_input(saga.history.began.digest, saga.history.began.tuple_order) {
             // `payload-mismatch` advises a new key, which would begin the saga twice if this call is a retry.
             if saga.history.is_forgotten {
                 let message = format!(
@@ -300,7 +324,7 @@ impl<'a> Caller<'a> {
                 return Err(unknown(Fault::new(FaultCode::Unreadable, message)));
             }
             let first = saga.first_input(journal).await.map_err(unknown)?;
-            let is_same = self.schemas.is_same(&first, digest).map_err(|why| {
+            let is_same = self.schemas.is_same(&first, input.payload).map_err(|why| {
                 let message = format!("cannot compare this call with saga {id}: {why}");
                 unknown(Fault::new(FaultCode::Unreadable, message))
             })?;

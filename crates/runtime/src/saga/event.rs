@@ -12,6 +12,8 @@ use prost::{Enumeration, Message, Oneof};
 
 use crate::agenda::stored::{StoredCommand, StoredContext, encode};
 use crate::agenda::time::Time;
+use crate::payload_order::PayloadOrder;
+use crate::sends::Cause;
 
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct SagaEvent {
@@ -23,7 +25,7 @@ pub(crate) struct SagaEvent {
     pub(crate) step: u32,
     #[prost(
         oneof = "SagaChange",
-        tags = "3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18"
+        tags = "3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 24"
     )]
     pub(crate) change: Option<SagaChange>,
     /// Set in the last event, unless it was written by a build without saga retention.
@@ -44,6 +46,8 @@ pub(crate) struct RunSummary {
     pub(super) began_ms: u64,
     #[prost(uint64, tag = "3")]
     pub(super) run: u64,
+    #[prost(fixed64, tag = "4")]
+    pub(super) tuple_order: u64,
 }
 
 #[derive(Clone, PartialEq, Oneof)]
@@ -74,6 +78,10 @@ pub(crate) enum SagaChange {
     /// The last event, with the version of the stream before the last run.
     #[prost(uint64, tag = "11")]
     Ended(u64),
+    /// Follows the start of a run that lacks cursors which are [records](super::cursors). A build that cannot read those
+    /// rejects this event, instead of delivering events again.
+    #[prost(message, tag = "24")]
+    CursorsStored(()),
     // The requests of operators.
     #[prost(message, tag = "12")]
     Retried(()),
@@ -104,7 +112,7 @@ pub(crate) struct RunStart {
     /// The digest of the input of the first run.
     #[prost(fixed64, tag = "4")]
     pub(super) digest: u64,
-    /// The offset from which waits see events; none for the offset of this event.
+    /// The offset of the send or of the event that began the first run; none for this event.
     #[prost(uint64, optional, tag = "5")]
     pub(super) events_from: Option<u64>,
     /// The last event that `next` has returned, by [`Plan::cursor_name`].
@@ -113,6 +121,15 @@ pub(crate) struct RunStart {
     /// The job of the saga that waits for this one.
     #[prost(string, optional, tag = "7")]
     pub(super) parent: Option<String>,
+    /// The [order](crate::payload_order::tuple_order) within the input with which a caller began the first run.
+    #[prost(fixed64, tag = "8")]
+    pub(super) tuple_order: u64,
+    /// None if an earlier build began the saga. Without an offset in it, waits see events from `events_from`.
+    #[prost(message, optional, tag = "9")]
+    pub(super) cause: Option<Cause>,
+    /// For a child that shares its [cursors](super::cursors), the job of the first saga of its family.
+    #[prost(string, optional, tag = "10")]
+    pub(super) family: Option<String>,
 }
 
 #[derive(Clone, Copy, PartialEq, Message)]
@@ -184,6 +201,12 @@ pub(crate) struct Plan {
     /// The hashes of the id names that the function first used since the previous plan.
     #[prost(fixed32, repeated, tag = "11")]
     pub(super) ids: Vec<u32>,
+    /// The order within a command that is too large for `input`.
+    #[prost(message, optional, tag = "12")]
+    pub(super) order: Option<PayloadOrder>,
+    /// The build that planned a timer, a deadline or a compensation; zero if it has no id. Earlier builds recorded none.
+    #[prost(fixed64, optional, tag = "13")]
+    pub(super) build: Option<u64>,
 }
 
 impl Plan {
@@ -195,6 +218,16 @@ impl Plan {
     pub(super) fn command(&self) -> Option<&str> {
         matches!(self.kind(), StepKind::Command | StepKind::PlainCommand | StepKind::Child)
             .then_some(&self.operation)
+    }
+
+    /// The version and the payload of the command by which the step is matched, if the plan has them.
+    pub(super) fn kept_input(&self) -> Option<(u32, &Bytes)> {
+        match &self.compensation {
+            Some(command) if self.kind() == StepKind::Compensation => {
+                Some((command.schema, &command.payload))
+            }
+            _ => (!self.input.is_empty()).then_some((self.schema, &self.input)),
+        }
     }
 
     /// Equal for the steps with the same name and input.
@@ -328,6 +361,7 @@ impl SagaEvent {
             SagaChange::Continued(_) => "catga.saga.continued",
             SagaChange::Compensated(()) => "catga.saga.step-compensated",
             SagaChange::Ended(_) => "catga.saga.ended",
+            SagaChange::CursorsStored(()) => "catga.saga.cursors-stored",
             SagaChange::Retried(()) => "catga.saga.retried",
             SagaChange::CompensationSkipped(()) => "catga.saga.compensation-skipped",
             SagaChange::CompensationReplaced(_) => "catga.saga.compensation-replaced",

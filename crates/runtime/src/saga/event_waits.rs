@@ -32,15 +32,44 @@ const SKIPPED_MAX: u64 = 65_536;
 pub(super) struct WaitRecord {
     #[prost(string, repeated, tag = "1")]
     pub(super) names: Vec<String>,
-    /// The build that recorded the wait. Another build may have renamed the event, so it wakes the saga for any event.
+    /// The build that recorded the wait. Another build may have renamed the event, so it wakes the saga for any event,
+    /// and then renews the wait.
     #[prost(fixed64, optional, tag = "2")]
     build: Option<u64>,
+    /// The offset at which the wait was first recorded, if it was renewed since.
+    #[prost(uint64, optional, tag = "3")]
+    pub(super) since: Option<u64>,
+    /// A build whose function has not asked for the wait. It reads the stream when it does, and needs no wake-up before.
+    #[prost(fixed64, optional, tag = "4")]
+    idle_in: Option<u64>,
 }
 
 impl WaitRecord {
     /// True if the wait may be for the event `name`, as the `build` of this node calls it.
     pub(super) fn may_await(&self, name: &str, build: Option<u64>) -> bool {
         build.is_none() || self.build != build || self.names.iter().any(|it| it.as_str() == name)
+    }
+
+    /// True if the event `name` must wake the saga.
+    fn is_woken_by(&self, name: &str, build: Option<u64>) -> bool {
+        (build.is_none() || self.idle_in != build) && self.may_await(name, build)
+    }
+
+    /// The record by which `build` wakes the saga only for the events that its function waits for; none if this one,
+    /// which was written at `offset`, does so.
+    pub(super) fn renewed(
+        &self,
+        offset: Offset,
+        matcher: Option<&EventMatcher>,
+        build: u64,
+    ) -> Option<Self> {
+        let (build, since) = (Some(build), self.since);
+        let renewed = match matcher {
+            Some(matcher) => Self { names: names_of(matcher), build, since, idle_in: None },
+            None if self.build == build => return None,
+            None => Self { idle_in: build, ..self.clone() },
+        };
+        (renewed != *self).then(|| Self { since: since.or(Some(offset.0)), ..renewed })
     }
 }
 
@@ -54,8 +83,12 @@ pub(super) fn wait_key(stream: &str, step: u32, saga: &SagaId) -> StreamName {
 }
 
 pub(super) fn wait_value(committer: &Committer, matcher: &EventMatcher) -> Bytes {
-    let names = matcher.names.iter().map(|name| (*name).to_owned()).collect();
-    encode(&WaitRecord { names, build: committer.host.build_id() })
+    let (names, build) = (names_of(matcher), committer.host.build_id());
+    encode(&WaitRecord { names, build, ..WaitRecord::default() })
+}
+
+fn names_of(matcher: &EventMatcher) -> Vec<String> {
+    matcher.names.iter().map(|name| (*name).to_owned()).collect()
 }
 
 /// Follows the journal once a saga waits for an event.
@@ -115,7 +148,7 @@ impl EventWaits {
             {
                 let is_awaited = |event: &&RecordedEvent| {
                     event.meta.position.offset > offset
-                        && (record.may_await(&event.name, build)
+                        && (record.is_woken_by(&event.name, build)
                             || event.boundary() == Some(Boundary::End))
                 };
                 if let Some((_, saga)) =

@@ -1,5 +1,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
+use catga_core::StreamName;
 use catga_core::saga::{Action, Driver, RequestId, SagaInfo, StepRequest, StepResult};
 use catga_journal::failpoints::Failpoint;
 
@@ -7,13 +8,10 @@ use super::id_names::IdNames;
 use super::instance::Instance;
 use super::record::Blocker;
 use super::run_history::RunHistory;
-use super::unclaimed::{UnclaimedSteps, has_same_kind};
+use super::stand_ins::{Place, StandIns, changed_input};
+use super::unclaimed::{Likeness, UnclaimedSteps, has_same_kind};
 use super::upcast::current_result;
 use crate::agenda::catalog::{Catalog, Handler};
-use crate::payload_json;
-
-/// The maximum length of an input in an error message.
-const INPUT_CHARS_MAX: usize = 130;
 
 /// The running function of a saga, with the recorded step of each of its requests.
 pub(super) struct Function {
@@ -31,6 +29,14 @@ pub(super) struct Function {
     undelivered: BTreeMap<u32, (RequestId, u32)>,
     pub(super) ids: IdNames,
     unclaimed: UnclaimedSteps,
+    stand_ins: StandIns,
+    /// The new requests without a result for which a recorded step may stand in, until the end of the replay.
+    unsettled: Vec<(RequestId, Place)>,
+    /// True if a request may have the result of another step.
+    is_in_doubt: bool,
+    /// A step that the function has asked for with a list in another order.
+    reordered: Option<u32>,
+    stream: StreamName,
     names: BTreeSet<String>,
     /// True if this build planned all steps, so a replay must request all of them again.
     is_same_build: bool,
@@ -40,9 +46,20 @@ impl Function {
     pub(super) fn start(
         catalog: &Catalog,
         saga: &Instance,
-        is_same_build: bool,
+        build: Option<u64>,
     ) -> Result<Self, Blocker> {
-        let (history, began) = (&saga.history, &saga.history.began);
+        let is_same_build = build.is_some() && saga.record.build == build;
+        let function = Self::new(catalog, saga.id.stream(), &saga.history, build)?;
+        Ok(Self { is_same_build, ..function })
+    }
+
+    fn new(
+        catalog: &Catalog,
+        stream: &StreamName,
+        history: &RunHistory,
+        build: Option<u64>,
+    ) -> Result<Self, Blocker> {
+        let began = &history.began;
         let entry = catalog.get(&began.input.name).map_err(Blocker::by_code)?;
         let Handler::Saga(start) = &entry.handler else {
             return Err(Blocker::by_code(format!(
@@ -50,9 +67,9 @@ impl Function {
                 began.input.name
             )));
         };
-        let (stream, context) = (saga.id.stream().clone(), began.context.to_context());
+        let context = began.context.to_context();
         let run = if Failpoint::OneIdForTwoRuns.is_active() { 0 } else { began.run };
-        let info = SagaInfo { stream, run, began: history.began_at, context };
+        let info = SagaInfo { stream: stream.clone(), run, began: history.began_at, context };
         Ok(Self {
             driver: start(entry.schemas.payload_of(&began.input).map_err(Blocker::by_code)?, info),
             numbers: BTreeMap::new(),
@@ -63,14 +80,40 @@ impl Function {
             undelivered: BTreeMap::new(),
             ids: IdNames::of(history),
             unclaimed: UnclaimedSteps::of(catalog, history),
+            stand_ins: StandIns::new(build),
+            unsettled: Vec::new(),
+            is_in_doubt: false,
+            reordered: None,
+            stream: stream.clone(),
             names: BTreeSet::new(),
-            is_same_build,
+            is_same_build: false,
         })
     }
 
     /// Delivers the recorded results that the function requests, one at a time and in order. Returns its answer, if it
     /// finishes. [`new`](Self::new) holds its unplanned requests, even after an error.
     pub(super) fn replay(
+        &mut self,
+        catalog: &Catalog,
+        history: &RunHistory,
+    ) -> Result<Option<StepResult>, Blocker> {
+        let answer = self.deliver_results(catalog, history);
+        let has_ended = answer.as_ref().is_ok_and(|answer| self.has_ended(answer.as_ref()));
+        let settled = self.settle(catalog, history, has_ended);
+        let answer = answer?;
+        settled?;
+        let unproven = self.stand_ins.unproven(history).next();
+        if let Some(timer) = unproven {
+            if !has_ended && !self.ends_after_timers(catalog, history) {
+                self.is_in_doubt = true;
+                return Err(self.stand_ins.doubt(timer, history));
+            }
+            self.stand_ins.prove_timers();
+        }
+        self.check_unclaimed(catalog, history).map(|()| answer)
+    }
+
+    fn deliver_results(
         &mut self,
         catalog: &Catalog,
         history: &RunHistory,
@@ -83,24 +126,46 @@ impl Function {
                 self.dropped.extend(number.filter(|number| self.open.remove(number).is_some()));
             }
             self.ids.ask(self.driver.take_ids());
-            let matched = self.match_requests(history);
+            let matched = self.match_requests(catalog, history);
             let answer = end.map_err(Blocker::by_code)?;
             matched?;
             let Some((_, (id, number))) = self.undelivered.pop_first().filter(|_| answer.is_none())
             else {
-                return self.check_unclaimed(catalog, history).map(|()| answer);
+                return Ok(answer);
             };
             let step = history.step(number);
             let completion = step.completion.as_ref().expect("an undelivered step has a result");
             let result = current_result(catalog, &step.plan, &completion.result)
                 .map_err(Blocker::by_code)?;
             self.driver.deliver(id, result, completion.at);
+            self.stand_ins.delivered(number);
         }
+    }
+
+    fn has_ended(&self, answer: Option<&StepResult>) -> bool {
+        answer.is_some() || self.new.values().any(|it| matches!(it.action, Action::Again(_)))
+    }
+
+    /// Fires the unproven timers in another replay. True if the function then ends without asking for their times.
+    fn ends_after_timers(&self, catalog: &Catalog, history: &RunHistory) -> bool {
+        let Ok(mut trial) = Self::new(catalog, &self.stream, history, self.stand_ins.build())
+        else {
+            return false;
+        };
+        while let Ok(answer) = trial.deliver_results(catalog, history) {
+            if trial.has_ended(answer.as_ref()) {
+                return true;
+            }
+            let timer = trial.stand_ins.unproven(history).find_map(|it| trial.open.remove(&it));
+            let Some((id, _)) = timer else { break };
+            trial.driver.deliver(id, StepResult::Reply(Default::default()), history.began_at);
+        }
+        false
     }
 
     /// True if the function has asked for each recorded step.
     pub(super) fn has_claimed_all(&self) -> bool {
-        self.unclaimed.first().is_none()
+        self.unclaimed.first().is_none() && !self.is_in_doubt
     }
 
     /// Connects a request with the step `number`.
@@ -160,11 +225,17 @@ impl Function {
                  the name was changed, external systems get another key: restore the former name"
             ))
         });
-        steps.chain(id).collect()
+        let reordered = self.reordered.map(|number| {
+            format!(
+                "the function asks for the step `{}` with a list in another order, and gets the recorded result",
+                history.step(number).plan.label()
+            )
+        });
+        steps.chain(id).chain(reordered).collect()
     }
 
     /// Matches all requests, and returns the first failure.
-    fn match_requests(&mut self, history: &RunHistory) -> Result<(), Blocker> {
+    fn match_requests(&mut self, catalog: &Catalog, history: &RunHistory) -> Result<(), Blocker> {
         let (mut others, mut matched) = (Vec::new(), Ok(()));
         for (id, request) in self.driver.take_boxed_requests() {
             if let Some(name) =
@@ -175,24 +246,83 @@ impl Function {
                 ))));
                 continue;
             }
-            match self.unclaimed.same(&request) {
-                Some(number) => matched = matched.and(self.claim(id, request, number, history)),
-                None => others.push((id, request)),
+            let found = self.unclaimed.find(catalog, history, &request);
+            let same = found.filter(|(_, likeness)| *likeness == Likeness::Same);
+            let recorded = (catalog, &self.unclaimed, history);
+            if let Err(block) = self.stand_ins.check(&request, same.is_some(), recorded) {
+                (matched, self.is_in_doubt) = (matched.and(Err(block)), true);
+                continue;
+            }
+            // A `keep` is recorded only if the compensations that it covers are.
+            let is_unsettled = matches!(request.action, Action::Keep(_))
+                && !(self.unsettled.is_empty() && others.is_empty());
+            match same.filter(|_| !is_unsettled) {
+                Some((number, _)) => {
+                    self.stand_ins.claimed(number, history);
+                    matched = matched.and(self.claim(id, request, number, history));
+                }
+                None => others.push((id, request, self.stand_ins.place)),
             }
         }
-        for (id, request) in others {
-            // A recorded time or compensation takes precedence over the value that a new release requests.
-            let stands = request.name.is_none()
-                && matches!(
-                    request.action,
-                    Action::Timer(_) | Action::Deadline(_) | Action::Compensation(_)
-                );
-            match self.unclaimed.similar(&request).filter(|_| stands) {
-                Some(number) => matched = matched.and(self.claim(id, request, number, history)),
+        for (id, request, place) in others {
+            let stand_in = match &request.action {
+                Action::Command(_) => {
+                    let found = self.unclaimed.find(catalog, history, &request).map(|it| it.0);
+                    self.reordered = self.reordered.or(found);
+                    found
+                }
+                Action::Timer(_) if request.name.is_none() => {
+                    self.stand_ins.time_for(&request, place, &self.unclaimed, history)
+                }
+                Action::Compensation(_) | Action::Deadline(_) | Action::Keep(_) => {
+                    let may_be_recorded = self.unclaimed.all_similar(&request).next().is_some();
+                    self.unsettled.extend(may_be_recorded.then_some((id, place)));
+                    None
+                }
+                _ => None,
+            };
+            match stand_in {
+                Some(number) => {
+                    self.stand_ins.add(number, &request, history);
+                    matched = matched.and(self.claim(id, request, number, history));
+                }
                 None => _ = self.new.insert(id, request),
             }
         }
         matched
+    }
+
+    /// Matches the [unsettled](Self::unsettled) requests, and returns the first failure. A request in doubt is dropped,
+    /// so that it is not recorded before the pause.
+    fn settle(
+        &mut self,
+        catalog: &Catalog,
+        history: &RunHistory,
+        has_ended: bool,
+    ) -> Result<(), Blocker> {
+        let mut settled = Ok(());
+        for (id, place) in std::mem::take(&mut self.unsettled) {
+            let Some(request) = self.new.remove(&id) else { continue };
+            let found = self.unclaimed.find(catalog, history, &request);
+            let stand_in = match (found, &request.action) {
+                (Some((number, _)), _) => Ok(Some(number)),
+                (None, Action::Keep(_)) => Ok(None),
+                (None, _) => {
+                    self.stand_ins.settle((&request, place), has_ended, &self.unclaimed, history)
+                }
+            };
+            match stand_in {
+                Ok(Some(number)) => {
+                    if !matches!(request.action, Action::Keep(_)) {
+                        self.stand_ins.add(number, &request, history);
+                    }
+                    settled = settled.and(self.claim(id, request, number, history));
+                }
+                Ok(None) => _ = self.new.insert(id, request),
+                Err(block) => settled = settled.and(Err(block)),
+            }
+        }
+        settled
     }
 
     fn claim(
@@ -241,21 +371,10 @@ impl Function {
                     ..Blocker::by_code(reason)
                 });
             }
-            if let Action::Command(command) = &request.action
-                && let Some(number) = self.unclaimed.similar(request)
+            if matches!(request.action, Action::Command(_))
+                && let Some(number) = self.unclaimed.all_similar(request).next()
             {
-                let (recorded, asked) =
-                    (input_text(&history.step(number).plan.input), input_text(&command.payload));
-                let reason = format!(
-                    "`{}` is recorded with {recorded}, but the function now requests it with {asked}; run \
-                     `sagas accept` to keep the recorded step, or `sagas skip` to run it as a separate step",
-                    command.name
-                );
-                return Err(Blocker {
-                    step: Some(number),
-                    digest: Some(request.digest),
-                    ..Blocker::by_code(reason)
-                });
+                return Err(changed_input(number, &history.step(number).plan, request));
             }
         }
         if self.is_same_build
@@ -272,11 +391,4 @@ impl Function {
         }
         Ok(())
     }
-}
-
-fn input_text(input: &[u8]) -> String {
-    if input.is_empty() {
-        return "a large input".to_owned();
-    }
-    payload_json(input).to_string().chars().take(INPUT_CHARS_MAX).collect()
 }

@@ -2,6 +2,7 @@ use bytes::Bytes;
 use catga_core::{Condition, Fault, Offset, StreamName, Timestamp};
 use catga_journal::Journal;
 
+use super::cursors::CursorRecords;
 use super::event::{RunStart, RunSummary, SagaChange, SagaEvent};
 use super::run_history::RunHistory;
 use super::{SagaId, SagaRecord};
@@ -31,9 +32,12 @@ pub(super) struct Instance {
     pub(super) pending_bytes: usize,
     /// The pointers that the worker has received. The next effect removes them.
     pub(super) pointers: Vec<StreamName>,
+    pub(super) cursor_records: CursorRecords,
+    /// True if the saga may have waits that another build has recorded.
+    pub(super) has_former_waits: bool,
 }
 
-/// The writes that begin the saga of a send. Events count from the offset `sent_at`.
+/// The writes that begin the saga of a send, which was made at the offset `sent_at`.
 pub(crate) async fn begin_by_send(
     committer: &Committer,
     send: &SendRecord,
@@ -46,7 +50,9 @@ pub(crate) async fn begin_by_send(
     if Instance::load(&*committer.journal, &id).await?.is_some() {
         return Ok(Writes::default());
     }
-    let began = RunStart { input, context, digest, events_from: sent_at, ..RunStart::default() };
+    let cause = Some(send.cause_of_handler());
+    let began =
+        RunStart { input, context, digest, events_from: sent_at, cause, ..RunStart::default() };
     Ok(Instance::begin(committer, id, began).take_writes())
 }
 
@@ -62,6 +68,8 @@ impl Instance {
             pending: Writes::default(),
             pending_bytes: 0,
             pointers: Vec::new(),
+            cursor_records: CursorRecords::Absent,
+            has_former_waits: false,
         }
     }
 
@@ -101,6 +109,7 @@ impl Instance {
             saga.loaded_upto = event.meta.position.offset;
             saga.history.began.events_from.get_or_insert(saga.loaded_upto.0);
         }
+        (saga.cursor_records, saga.has_former_waits) = (saga.cursor_records_at_load(), true);
         Ok(Some(saga))
     }
 
@@ -128,9 +137,8 @@ impl Instance {
     /// Identifies a step or its compensation for the jobs that it creates. It is not the number of the step, which
     /// depends on the order in which parallel steps end.
     pub(super) fn origin(&self, step: u32, identity: u64) -> String {
-        let RunHistory { began, steps, outcome, .. } = &self.history;
-        let equal_ones =
-            steps[..step as usize].iter().filter(|other| other.identity == identity).count();
+        let RunHistory { began, outcome, .. } = &self.history;
+        let equal_ones = self.history.repetition(step, identity);
         format!(
             "{}/{}/{identity:x}/{equal_ones}/{}",
             self.id.stream(),
@@ -145,6 +153,7 @@ impl Instance {
             let record = &mut self.record;
             (record.run_start, record.digest, record.began_ms) =
                 (record.version, began.digest, at.as_millis());
+            record.tuple_order = began.tuple_order;
         }
         let summary = matches!(change, SagaChange::Ended(_)).then(|| {
             let RunHistory { began, began_at, .. } = &self.history;
@@ -152,8 +161,10 @@ impl Instance {
                 digest: began.digest,
                 began_ms: began_at.as_millis(),
                 run: began.run,
+                tuple_order: began.tuple_order,
             })
         });
+        let has_event = matches!(&change, SagaChange::Completed(result) if result.event.is_some());
         let event = SagaEvent { summary, ..SagaEvent::new(at, step, change) };
         self.append(&event);
         let history = &mut self.history;
@@ -161,6 +172,9 @@ impl Instance {
         self.record.is_compensating = history.outcome.is_some();
         self.record.is_half_full =
             history.steps.len() > STEPS_MAX / 2 || history.bytes > RUN_BYTES_MAX / 2;
+        if has_event {
+            self.share_cursor(step);
+        }
     }
 
     fn append(&mut self, event: &SagaEvent) {
@@ -179,7 +193,9 @@ impl Instance {
     /// True if an effect must be committed before the saga continues or waits.
     pub(super) fn has_changes(&self) -> bool {
         let is_changed = self.stored.as_ref().is_some_and(|(_, stored)| *stored != self.record);
-        is_changed || !(self.pointers.is_empty() || self.record.is_running())
+        is_changed
+            || !self.pending.records.is_empty()
+            || !(self.pointers.is_empty() || self.record.is_running())
     }
 
     /// Takes the next effect. The saga must be loaded again unless that is [`committed`](Self::committed).

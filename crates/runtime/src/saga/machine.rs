@@ -135,7 +135,8 @@ impl<'a> Machine<'a> {
         let mut function = match self.function.take() {
             Some(function) => function,
             None => {
-                Box::new(Function::start(&self.agenda.catalog, &self.saga, self.is_same_build())?)
+                let build = self.agenda.committer.host.build_id();
+                Box::new(Function::start(&self.agenda.catalog, &self.saga, build)?)
             }
         };
         let replayed = function.replay(&self.agenda.catalog, &self.saga.history);

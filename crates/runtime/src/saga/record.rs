@@ -37,6 +37,8 @@ pub(crate) struct SagaRecord {
     pub(super) is_compensating: bool,
     #[prost(bool, tag = "11")]
     pub(crate) is_half_full: bool,
+    #[prost(fixed64, tag = "15")]
+    pub(super) tuple_order: u64,
 }
 
 /// Why a saga is paused or stuck.

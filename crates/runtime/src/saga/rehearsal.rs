@@ -1,5 +1,6 @@
 //! Replays the open sagas without running steps, to find sagas that would pause once this build leads.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,6 +20,7 @@ use crate::agenda::Agenda;
 use crate::agenda::catalog::Catalog;
 use crate::agenda::listing::RecordScan;
 use crate::sends::{self, SendRecord};
+use crate::supervisor::{Interrupted, Work, WorkKind};
 
 /// The limits of the rehearsal at startup. Sagas and sends are counted separately.
 const START_JOBS_MAX: usize = 10_000;
@@ -28,6 +30,9 @@ const START_TIME_MAX: Duration = Duration::from_secs(5);
 const REPEAT_INTERVAL: Duration = Duration::from_secs(60);
 
 const FINDINGS_MAX: usize = 100;
+
+/// The name under which the supervisor counts the attempts.
+const WORK: &str = "catga.rehearsal";
 
 /// The result of [`Builder::rehearse`](crate::Builder::rehearse).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
@@ -45,18 +50,45 @@ pub struct Rehearsal {
     pub warnings: Vec<String>,
 }
 
-/// Checks sagas and sends while `goes_on` returns true for the number checked so far. `skips_unknown` skips the
-/// commands that have no handler on this node.
-pub(crate) async fn rehearse(
+/// The rehearsals of a running node. They run the program's code, which must not end the process at each start.
+struct NodeRehearsal {
+    agenda: Arc<Agenda>,
+    sends: Work,
+    sagas: Work,
+    /// The jobs at which former processes have ended. The supervisor rejects each only once.
+    crashed: BTreeMap<(WorkKind, String), Interrupted>,
+}
+
+/// Checks all sagas and sends.
+pub(crate) async fn rehearse(catalog: &Catalog, journal: &dyn Journal) -> Result<Rehearsal, Fault> {
+    rehearse_on(catalog, journal, None).await
+}
+
+/// On a `node`, this keeps to the limits of a start, and skips the commands that only other nodes handle.
+async fn rehearse_on(
     catalog: &Catalog,
     journal: &dyn Journal,
-    goes_on: &(dyn Fn(usize) -> bool + Sync),
-    skips_unknown: bool,
+    mut node: Option<&mut NodeRehearsal>,
 ) -> Result<Rehearsal, Fault> {
     let mut rehearsal = Rehearsal::default();
     if journal.time_ms().is_none() {
         return Ok(rehearsal);
     }
+    let committer = node.as_ref().map(|node| Arc::clone(&node.agenda.committer));
+    let (host, skips_unknown) = (
+        committer.as_ref().map(|it| &it.host),
+        committer.as_ref().is_some_and(|it| it.balance.is_some()),
+    );
+    let until = host.map(|host| host.now() + START_TIME_MAX);
+    let goes_on = |checked| {
+        host.zip(until).is_none_or(|(host, until)| checked < START_JOBS_MAX && host.now() < until)
+    };
+    let build = host.and_then(|host| host.build_id());
+    let mut guarded =
+        |kind, name: &str, check: &mut dyn FnMut() -> Result<(), String>| match &mut node {
+            Some(node) => node.guard(kind, name, check),
+            None => check(),
+        };
     let is_own = |command: &str| !skips_unknown || catalog.get(command).is_ok();
     let mut scan = RecordScan::new(journal, sends::PREFIX, "");
     while goes_on(rehearsal.sends)
@@ -64,7 +96,10 @@ pub(crate) async fn rehearse(
     {
         rehearsal.sends += 1;
         if is_own(&send.record.command.name) {
-            rehearsal.note("send", &send.name, catalog.entry_of(&send.record.command).map(drop));
+            let checked = guarded(WorkKind::Send, &send.name, &mut || {
+                catalog.entry_of(&send.record.command).map(drop)
+            });
+            rehearsal.note("send", &send.name, checked);
         }
     }
     let mut scan = RecordScan::new(journal, PREFIX, "");
@@ -77,7 +112,10 @@ pub(crate) async fn rehearse(
             && let Some(saga) = Instance::load(journal, &id).await?
         {
             let mut warnings = Vec::new();
-            rehearsal.note("saga", &open.name, check(catalog, &saga, &mut warnings));
+            let checked = guarded(WorkKind::Saga, &open.name, &mut || {
+                check(catalog, &saga, build, &mut warnings)
+            });
+            rehearsal.note("saga", &open.name, checked);
             warnings.iter().for_each(|warning| rehearsal.warn(&open.name, warning));
         }
     }
@@ -86,29 +124,35 @@ pub(crate) async fn rehearse(
 
 /// Rehearses within the startup limits. If there are findings, returns the task that keeps the warning up to date.
 pub(crate) async fn rehearse_at_start(agenda: &Arc<Agenda>) -> Option<Task> {
-    let findings = update_warning(agenda).await?;
+    let supervisor = &agenda.committer.supervisor;
+    if supervisor.is_held() {
+        return None;
+    }
+    let mut node = NodeRehearsal {
+        agenda: Arc::clone(agenda),
+        sends: supervisor.work(WorkKind::Send, WORK),
+        sagas: supervisor.work(WorkKind::Saga, WORK),
+        crashed: BTreeMap::new(),
+    };
+    let findings = update_warning(&mut node).await?;
     for finding in findings {
         tracing::warn!(finding, "rehearsal: this build cannot run an open saga or send");
     }
-    let (host, agenda) = (&agenda.committer.host, Arc::clone(agenda));
     let repeat = async move {
         loop {
-            agenda.committer.host.sleep(REPEAT_INTERVAL).await;
-            if update_warning(&agenda).await.is_none() {
+            node.agenda.committer.host.sleep(REPEAT_INTERVAL).await;
+            if update_warning(&mut node).await.is_none() {
                 return;
             }
         }
     };
-    Some(host.spawn("rehearsal", Box::pin(repeat)))
+    Some(agenda.committer.host.spawn("rehearsal", Box::pin(repeat)))
 }
 
 /// Rehearses and updates the health warning. Returns the findings, if there are any.
-async fn update_warning(agenda: &Agenda) -> Option<Vec<String>> {
-    let committer = &agenda.committer;
-    let until = committer.host.now() + START_TIME_MAX;
-    let goes_on = |checked| checked < START_JOBS_MAX && committer.host.now() < until;
-    let rehearsal =
-        rehearse(&agenda.catalog, &*committer.journal, &goes_on, committer.balance.is_some());
+async fn update_warning(node: &mut NodeRehearsal) -> Option<Vec<String>> {
+    let agenda = Arc::clone(&node.agenda);
+    let rehearsal = rehearse_on(&agenda.catalog, &*agenda.committer.journal, Some(node));
     let (failed, findings) = match rehearsal.await {
         Ok(rehearsal) => {
             for warning in rehearsal.warnings {
@@ -124,7 +168,12 @@ async fn update_warning(agenda: &Agenda) -> Option<Vec<String>> {
     (failed > 0).then_some(findings)
 }
 
-fn check(catalog: &Catalog, saga: &Instance, warnings: &mut Vec<String>) -> Result<(), String> {
+fn check(
+    catalog: &Catalog,
+    saga: &Instance,
+    build: Option<u64>,
+    warnings: &mut Vec<String>,
+) -> Result<(), String> {
     let history = &saga.history;
     let may_run = history.steps.iter().filter(|step| match history.outcome {
         Some(_) => history.needs_compensation(step),
@@ -138,7 +187,7 @@ fn check(catalog: &Catalog, saga: &Instance, warnings: &mut Vec<String>) -> Resu
         Some(RunOutcome::Continued(input)) => return catalog.entry_of(input).map(drop),
         None => {}
     }
-    let mut function = Function::start(catalog, saga, false).map_err(|block| block.reason)?;
+    let mut function = Function::start(catalog, saga, build).map_err(|block| block.reason)?;
     function.replay(catalog, history).map_err(|block| block.reason)?;
     *warnings = function.suspected_renames(history);
     for step in function.open.keys().map(|number| history.step(*number)) {
@@ -158,6 +207,25 @@ fn check(catalog: &Catalog, saga: &Instance, warnings: &mut Vec<String>) -> Resu
     let mut compensations =
         function.new.values().filter_map(|request| request.compensation.as_ref());
     compensations.try_for_each(|command| catalog.check_compensation(&command.into()))
+}
+
+impl NodeRehearsal {
+    /// Runs `check`, unless the job `name` has ended the process several times.
+    fn guard(
+        &mut self,
+        kind: WorkKind,
+        name: &str,
+        check: &mut dyn FnMut() -> Result<(), String>,
+    ) -> Result<(), String> {
+        let job = (kind, name.to_owned());
+        if let Some(why) = self.crashed.get(&job) {
+            return Err(why.to_string());
+        }
+        let work = if kind == WorkKind::Send { &self.sends } else { &self.sagas };
+        let _attempt =
+            work.begin(name).map_err(|why| self.crashed.entry(job).or_insert(why).to_string())?;
+        check()
+    }
 }
 
 impl Rehearsal {

@@ -1,15 +1,13 @@
 //! Folds the events of a saga into the state of its current run.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use catga_core::Timestamp;
 use catga_journal::failpoints::Failpoint;
 use prost::Message;
 use serde::Serialize;
 
-use super::event::{
-    EventCursor, Plan, ResultKind, RunStart, SagaChange, SagaEvent, StepKind, StoredResult,
-};
+use super::event::{Plan, ResultKind, RunStart, SagaChange, SagaEvent, StepKind, StoredResult};
 use crate::agenda::stored::StoredCommand;
 use crate::agenda::time::Time;
 
@@ -31,6 +29,16 @@ pub(crate) struct RunHistory {
     pub(super) bytes: usize,
     /// True if the input and the steps are forgotten.
     pub(super) is_forgotten: bool,
+    /// True if earlier runs have left cursors that the start of this run does not have.
+    pub(super) has_stored_cursors: bool,
+    /// The names of the cursors that have changed since the run began its last child.
+    pub(super) unshared_cursors: BTreeSet<String>,
+    /// The highest offset of the events that the run has got.
+    pub(super) last_event: Option<u64>,
+    /// The number of steps with each identity.
+    identities: BTreeMap<u64, u32>,
+    /// The step that got a result last.
+    last_result: Option<u32>,
     results: u32,
 }
 
@@ -45,7 +53,11 @@ pub(super) struct RecordedStep {
     pub(super) plan: Plan,
     /// The [`Plan::identity`] of its first plan. Operator requests do not change it.
     pub(super) identity: u64,
+    /// The number of earlier steps with that identity.
+    pub(super) repetition: u32,
     pub(super) planned_at: Timestamp,
+    /// The step that had got a result last when this one was planned.
+    pub(super) after: Option<u32>,
     pub(super) completion: Option<Completion>,
     /// The result that completes the step once the function awaits it.
     pub(super) deferred: Option<StoredResult>,
@@ -75,16 +87,20 @@ impl RunHistory {
         let step = self.steps.get_mut(number as usize);
         match event.change? {
             SagaChange::Began(began) => {
-                *self = Self { began: *began, began_at: at, ..Self::default() }
+                let unshared_cursors = began.cursors.keys().cloned().collect();
+                *self = Self { began: *began, began_at: at, unshared_cursors, ..Self::default() }
             }
             SagaChange::Planned(plan) => self.plan(number, *plan, at)?,
             SagaChange::Completed(result) => {
                 let step = step?;
                 if let Some(cursor) = result.event {
-                    self.began.cursors.insert(step.plan.cursor_name(&step.plan.operation), cursor);
+                    let name = step.plan.cursor_name(&step.plan.operation);
+                    self.unshared_cursors.insert(name.clone());
+                    self.began.cursors.insert(name, cursor);
+                    self.last_event = self.last_event.max(Some(cursor.offset));
                 }
                 step.completion = Some(Completion { result, at, order: self.results });
-                self.results += 1;
+                (self.results, self.last_result) = (self.results + 1, Some(number));
             }
             SagaChange::Deferred(result) => step?.deferred = Some(result),
             SagaChange::Abandoned(()) => step?.is_abandoned = true,
@@ -96,6 +112,7 @@ impl RunHistory {
             SagaChange::Continued(input) => self.outcome = Some(RunOutcome::Continued(input)),
             SagaChange::Compensated(()) => step?.compensation = Some(CompensationState::Done),
             SagaChange::Ended(_) => self.ended_at = Some(at),
+            SagaChange::CursorsStored(()) => self.has_stored_cursors = true,
             SagaChange::Retried(()) => {}
             SagaChange::CompensationSkipped(()) => {
                 step?.compensation = Some(CompensationState::Skipped)
@@ -119,6 +136,7 @@ impl RunHistory {
         self.is_forgotten = true;
         if let Some(summary) = &event.summary {
             (self.began.digest, self.began.run) = (summary.digest, summary.run);
+            self.began.tuple_order = summary.tuple_order;
             self.began_at = Timestamp::from_millis(summary.began_ms);
         }
         match event.change {
@@ -132,15 +150,22 @@ impl RunHistory {
             self.steps.get_mut(*kept as usize)?.compensation = Some(CompensationState::NotNeeded);
         }
         if number as usize == self.steps.len() {
+            let identity = plan.identity();
+            let count = self.identities.entry(identity).or_default();
             self.steps.push(RecordedStep {
-                identity: plan.identity(),
+                identity,
+                repetition: std::mem::replace(count, *count + 1),
                 planned_at: at,
+                after: self.last_result,
                 ..RecordedStep::default()
             });
         }
         let step = self.steps.get_mut(number as usize)?;
         match plan.kind() {
-            StepKind::Child => _ = self.children.insert(number),
+            StepKind::Child => {
+                self.children.insert(number);
+                self.unshared_cursors.clear();
+            }
             StepKind::Deadline => {
                 self.deadline = self.deadline.into_iter().chain(plan.due).min_by_key(|due| due.ms)
             }
@@ -154,13 +179,16 @@ impl RunHistory {
         &self.steps[number as usize]
     }
 
-    /// The cursor after which the wait `plan` sees events. A former release may have used any of `names`.
-    pub(super) fn event_cursor(&self, plan: &Plan, names: &[impl AsRef<str>]) -> EventCursor {
-        let first = EventCursor { offset: self.began.events_from.unwrap_or_default(), version: 0 };
-        let cursors = names
-            .iter()
-            .filter_map(|name| self.began.cursors.get(&plan.cursor_name(name.as_ref())));
-        cursors.max_by_key(|cursor| cursor.version).copied().unwrap_or(first)
+    /// The number of steps before `number` that have this identity.
+    pub(super) fn repetition(&self, number: u32, identity: u64) -> u32 {
+        match self.steps.get(number as usize) {
+            None => self.identities.get(&identity).copied().unwrap_or_default(),
+            Some(step) if step.identity == identity => step.repetition,
+            Some(_) => {
+                self.steps[..number as usize].iter().filter(|it| it.identity == identity).count()
+                    as u32
+            }
+        }
     }
 
     pub(super) fn answer(&self) -> Option<&StoredResult> {

@@ -107,6 +107,8 @@ pub struct StepStatus {
     pub due: Option<Timestamp>,
     /// The stream of the awaited event, or the command and key of the child.
     pub target: Option<String>,
+    /// Its command, if it is one and has at most 512 bytes.
+    pub input: Option<Value>,
     /// Its result.
     pub result: Option<SagaAnswer>,
     /// The failed attempts at the open step or at its due compensation.
@@ -115,6 +117,8 @@ pub struct StepStatus {
     pub last_error: Option<String>,
     /// The name of the command that compensates it.
     pub compensation: Option<String>,
+    /// The input of that command.
+    pub compensation_input: Option<Value>,
     /// The state of that command.
     pub compensation_state: Option<CompensationState>,
 }
@@ -263,10 +267,15 @@ impl StepStatus {
                 .filter(|_| !is_over && step.completion.is_none())
                 .map(|due| now.wall_at(due)),
             target: Some(plan.target.clone()).filter(|target| !target.is_empty()),
+            input: (!plan.input.is_empty()).then(|| payload_json(&plan.input)),
             result: step.completion.as_ref().map(|completion| SagaAnswer::of(&completion.result)),
             attempts: failures.map_or(0, |failures| failures.attempts),
             last_error: failures.map(|failures| failures.last_error.clone()),
             compensation: plan.compensation.as_ref().map(|command| command.name.clone()),
+            compensation_input: plan
+                .compensation
+                .as_ref()
+                .map(|command| payload_json(&command.payload)),
             compensation_state: plan.compensation.is_some().then_some(compensation_state),
         }
     }

@@ -1,18 +1,29 @@
 //! Matches a request to its recorded step by name or input, never by number.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::OnceLock;
 
 use catga_core::payload_hash;
 use catga_core::saga::{Action, StepRequest};
 
 use super::event::{Plan, StepKind};
 use super::run_history::RunHistory;
-use super::upcast::{current_digests, may_be_same};
+use super::upcast::{current_digests, current_order, may_be_same};
 use crate::agenda::catalog::Catalog;
 use crate::agenda::stored::StoredCommand;
+use crate::payload_order::{PayloadOrder, tuples_differ};
 
 /// The kind of a step and the hash of its operation. All commands and children have the kind `Command`.
 type Operation = (StepKind, u64);
+
+/// How a request compares with a recorded step that has its digest.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Likeness {
+    Same,
+    /// Only the order of a list differs, which is random if the function collects the list from a `HashSet`.
+    Reordered,
+    Other,
+}
 
 /// The recorded steps that the function has not asked for since it started.
 #[derive(Debug, Default)]
@@ -24,6 +35,8 @@ pub(super) struct UnclaimedSteps {
     unnamed: BTreeSet<(Operation, u32)>,
     /// The digests of each step, with its input in the current schema.
     digests: Vec<Vec<u64>>,
+    /// The order within the input of each step. It is decoded only for a request with other bytes.
+    orders: Vec<OnceLock<Option<PayloadOrder>>>,
 }
 
 impl UnclaimedSteps {
@@ -35,6 +48,7 @@ impl UnclaimedSteps {
             let key = |digest: &u64| (operation, *digest, plan.name.is_some(), number);
             all.by_input.extend(digests.iter().map(key));
             all.digests.push(digests);
+            all.orders.push(OnceLock::new());
             match &plan.name {
                 Some(name) => _ = all.by_name.insert(name.clone(), number),
                 None => all.unnamed.extend((!step.is_skipped).then_some((operation, number))),
@@ -43,27 +57,84 @@ impl UnclaimedSteps {
         all
     }
 
-    /// The step with the name of `request`, else one with its input. So a release may add or remove a name.
-    pub(super) fn same(&self, request: &StepRequest) -> Option<u32> {
-        let named = request.name.as_ref().and_then(|name| self.by_name.get(name));
-        let operations = match &request.action {
-            Action::Event(matcher) => matcher.names,
-            _ => std::slice::from_ref(&request.operation),
-        };
-        let with_input = |operation: &&str| {
-            let (operation, digest) =
-                ((kind_of(request)?, payload_hash(operation.as_bytes())), request.digest);
+    /// The step with the name of `request`, else one with its input, else one whose lists have another order. So a
+    /// release may add or remove a name.
+    pub(super) fn find(
+        &self,
+        catalog: &Catalog,
+        history: &RunHistory,
+        request: &StepRequest,
+    ) -> Option<(u32, Likeness)> {
+        if let Some(number) = request.name.as_ref().and_then(|name| self.by_name.get(name)) {
+            return Some((*number, Likeness::Same));
+        }
+        let (kind, digest, asked) = (kind_of(request)?, request.digest, OnceLock::new());
+        let with_digest = |operation: &str| {
+            let operation = (kind, payload_hash(operation.as_bytes()));
             let range = (operation, digest, false, 0)
                 ..=(operation, digest, request.name.is_none(), u32::MAX);
-            self.by_input.range(range).next().map(|found| found.3)
+            self.by_input.range(range).map(|found| found.3)
         };
-        named.copied().or_else(|| operations.iter().filter_map(with_input).min())
+        if let Action::Event(matcher) = &request.action {
+            let first = matcher.names.iter().filter_map(|name| with_digest(name).next()).min();
+            return first.map(|number| (number, Likeness::Same));
+        }
+        let mut reordered = None;
+        for number in with_digest(request.operation) {
+            match self.compare(catalog, history, number, (request, &asked)) {
+                Likeness::Same => return Some((number, Likeness::Same)),
+                Likeness::Reordered if !history.step(number).is_skipped => {
+                    reordered.get_or_insert((number, Likeness::Reordered));
+                }
+                Likeness::Reordered | Likeness::Other => {}
+            }
+        }
+        reordered
     }
 
-    /// The first step without a name that has the operation of `request`.
-    pub(super) fn similar(&self, request: &StepRequest) -> Option<u32> {
-        let operation = operation_of(request)?;
-        self.unnamed.range((operation, 0)..=(operation, u32::MAX)).next().map(|found| found.1)
+    /// Compares `request` with the step `number`, which has its operation and its digest.
+    pub(super) fn likeness(
+        &self,
+        catalog: &Catalog,
+        history: &RunHistory,
+        number: u32,
+        request: &StepRequest,
+    ) -> Likeness {
+        self.compare(catalog, history, number, (request, &OnceLock::new()))
+    }
+
+    fn compare(
+        &self,
+        catalog: &Catalog,
+        history: &RunHistory,
+        number: u32,
+        (request, asked): (&StepRequest, &OnceLock<Option<PayloadOrder>>),
+    ) -> Likeness {
+        let step = history.step(number);
+        let (Action::Command(command) | Action::Compensation(command)) = &request.action else {
+            return Likeness::Same;
+        };
+        let has_same_bytes = step.plan.kept_input().is_some_and(|(_, it)| *it == command.payload);
+        if has_same_bytes || step.is_input_accepted {
+            return Likeness::Same;
+        }
+        let recorded = self.orders[number as usize]
+            .get_or_init(|| current_order(catalog, &step.plan, request.digest));
+        let asked = asked
+            .get_or_init(|| (catalog.get(&command.name).ok()?.schemas.order)(&command.payload));
+        match recorded.zip(*asked) {
+            Some((recorded, asked)) if tuples_differ(recorded.tuples, asked.tuples) => {
+                Likeness::Other
+            }
+            Some((recorded, asked)) if recorded.lists != asked.lists => Likeness::Reordered,
+            _ => Likeness::Same,
+        }
+    }
+
+    /// The steps without a name that have the operation of `request`.
+    pub(super) fn all_similar(&self, request: &StepRequest) -> impl Iterator<Item = u32> {
+        let of = |operation| self.unnamed.range((operation, 0)..=(operation, u32::MAX));
+        operation_of(request).into_iter().flat_map(of).map(|found| found.1)
     }
 
     /// A named step with the operation and the compensation of `request`, which may have been renamed.

@@ -63,7 +63,7 @@ async fn is_unread(
     let Some(step) = saga.history.steps.get(step).filter(|step| step.is_open()) else {
         return Ok(true);
     };
-    let cursor = saga.history.event_cursor(&step.plan, &wait.names);
+    let cursor = saga.event_cursor(journal, &step.plan, &wait.names).await?;
     Ok(event.offset >= cursor.offset && event.version > cursor.version)
 }
 

@@ -8,6 +8,7 @@ use super::run_history::RecordedStep;
 use crate::agenda::catalog::Catalog;
 use crate::agenda::schemas::CommandSchemas;
 use crate::agenda::stored::StoredCommand;
+use crate::payload_order::PayloadOrder;
 
 /// Encodes the result of the command `name`, or of a step that is no command.
 pub(super) fn stored_result(
@@ -41,15 +42,26 @@ pub(super) fn current_result(
 /// There are several only if the plan has no version.
 pub(super) fn current_digests(catalog: &Catalog, step: &RecordedStep) -> Vec<u64> {
     let plan = &step.plan;
-    let is_kept = !plan.input.is_empty() && !step.is_input_accepted;
-    let Some(Ok(entry)) = plan.command().filter(|_| is_kept).map(|name| catalog.get(name)) else {
+    let kept = plan.kept_input().filter(|_| !step.is_input_accepted);
+    let Some(((schema, input), Ok(entry))) = kept.map(|kept| (kept, catalog.get(&plan.operation)))
+    else {
         return vec![plan.digest];
     };
-    let upcast = |version| entry.schemas.upcast_digest(version, &plan.input);
-    match plan.schema {
+    let upcast = |version| entry.schemas.upcast_digest(version, input);
+    match schema {
         0 => (1..entry.schemas.version).filter_map(upcast).chain([plan.digest]).collect(),
         version => vec![upcast(version).unwrap_or(plan.digest)],
     }
+}
+
+/// The order within the input of a step whose digest in the current schema is `digest`; none if it is not known.
+pub(super) fn current_order(catalog: &Catalog, plan: &Plan, digest: u64) -> Option<PayloadOrder> {
+    let Some((schema, payload)) = plan.kept_input() else { return plan.order };
+    let schemas = catalog.get(&plan.operation).ok()?.schemas;
+    let stored = StoredCommand { name: plan.operation.clone(), schema, payload: payload.clone() };
+    // A plan without a version may have been matched by an upcast that this does not repeat.
+    let payload = schemas.payload_of(&stored).ok().filter(|it| (schemas.digest)(it) == digest)?;
+    (schemas.order)(&payload)
 }
 
 /// False only if `stored` is known to be another command than `command`.
@@ -60,7 +72,7 @@ pub(super) fn may_be_same(
 ) -> bool {
     let is_same = || {
         let schemas = catalog.get(&stored.name)?.schemas;
-        schemas.is_same(stored, (schemas.digest)(&command.payload))
+        schemas.is_same(stored, &command.payload)
     };
     stored.name == command.name && is_same() != Ok(false)
 }

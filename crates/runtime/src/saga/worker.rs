@@ -206,6 +206,7 @@ impl<'a> Worker<'a> {
             (self.may_run_ahead && self.machine().is_idle(), self.machine().span(step));
         let saga = &self.machine().saga;
         let origin = saga.origin(step, saga.history.step(step).identity);
+        let cause = saga.cause_of_step(step);
         let (last, has_event) = (Mutex::new(None), AtomicBool::new(false));
         let joined = |answer: StepResult| {
             let is_rerun = lock(&last).replace(answer.clone()).is_some();
@@ -225,7 +226,7 @@ impl<'a> Worker<'a> {
             Ok(machine.saga.take_writes())
         };
         let handler = &agenda.joined_handlers[command.name.as_str()];
-        let joined = JoinedJob { origin: &origin, writes: &joined };
+        let joined = JoinedJob { origin: &origin, cause: Some(&cause), writes: &joined };
         let run = handler.run_joined(&command.payload, &self.context, &joined);
         let committed = self.while_calling(pin!(run.instrument(span))).await;
         match (committed, last.into_inner().unwrap_or_else(PoisonError::into_inner)) {

@@ -3,6 +3,7 @@ use catga_core::{Offset, StreamName};
 use catga_journal::failpoints::Failpoint;
 use prost::Message;
 
+use super::Cause;
 use crate::agenda::failures::Failures;
 use crate::agenda::pointer::JobKind;
 use crate::agenda::stored::{StoredCommand, StoredContext, derived_key, encode};
@@ -39,6 +40,9 @@ pub(crate) struct SendRecord {
     /// The offset of the effect that created the send; none until a later effect rewrites the record.
     #[prost(uint64, optional, tag = "8")]
     pub(super) sent_at: Option<u64>,
+    /// None unless a transaction has made the send, in a build that records causes.
+    #[prost(message, optional, tag = "15")]
+    pub(super) cause: Option<Cause>,
 }
 
 impl SendRecord {
@@ -57,6 +61,17 @@ impl SendRecord {
             incarnation: committer.journal.incarnation(),
             ..Self::default()
         }
+    }
+
+    /// The cause of the saga that the send begins, or of the sends that its handler makes.
+    pub(crate) fn cause_of_handler(&self) -> Cause {
+        let mut cause = self.cause.clone().unwrap_or_default();
+        if cause.add(&self.command.name) && self.cause.is_some() {
+            cause.offset = cause.offset.or(self.sent_at);
+        } else {
+            cause.begin_again(None);
+        }
+        cause
     }
 
     pub(crate) fn is_dead_letter(&self) -> bool {

@@ -1,6 +1,6 @@
 use catga_core::{Context, Fault, FaultCode, MessageId, StagedSend, payload_hash};
 
-use super::{SendRecord, key};
+use super::{Cause, SendRecord, key};
 use crate::agenda::stored::{StoredCommand, StoredContext};
 use crate::agenda::time::Now;
 use crate::commit::{Committer, Writes};
@@ -13,6 +13,8 @@ pub(crate) struct SendOrigin<'a> {
     pub(crate) origin: String,
     /// True if a send or a saga runs it.
     pub(crate) is_job: bool,
+    /// None if the transaction itself is the cause of its sends.
+    pub(crate) cause: Option<&'a Cause>,
 }
 
 impl Committer {
@@ -43,7 +45,8 @@ impl Committer {
                     let command = command.into();
                     self.check_size(&command)
                         .map_err(|why| Fault::new(FaultCode::AnswerTooLarge, why))?;
-                    let record = SendRecord::new(self, &origin, command, context.clone());
+                    let mut record = SendRecord::new(self, &origin, command, context.clone());
+                    record.cause = Some(sender.cause.cloned().unwrap_or_default());
                     let name = name.as_ref().unwrap_or(&record.id).clone();
                     record.write(self, &name, Some(now.time_of(*due)), &mut writes);
                 }

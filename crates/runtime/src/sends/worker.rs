@@ -128,7 +128,11 @@ impl DueSend<'_> {
                         .run_joined(
                             &payload,
                             context,
-                            &JoinedJob { origin: &record.id, writes: &joined },
+                            &JoinedJob {
+                                origin: &record.id,
+                                cause: Some(&record.cause_of_handler()),
+                                writes: &joined,
+                            },
                         )
                         .await?;
                     last.into_inner().unwrap_or_else(PoisonError::into_inner)

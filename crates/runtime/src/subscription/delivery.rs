@@ -8,7 +8,7 @@ use super::ownership_epoch::OwnershipEpoch;
 use super::progress::SubscriberProgress;
 use crate::SubscriberState;
 use crate::commit::{InternalEffect, not_ended, people_added};
-use crate::sends::SendOrigin;
+use crate::sends::{Cause, SendOrigin};
 
 impl OwnershipEpoch<'_> {
     /// Delivers an event and adopts `next` as the progress. Makes up to `attempts_max` attempts, with backoff. `tried`
@@ -103,7 +103,9 @@ impl OwnershipEpoch<'_> {
                 let meta = &event.meta;
                 let origin =
                     format!("{}/{}/{}/{}", subscription.name, meta.stream, meta.version, meta.at);
-                let sender = SendOrigin { context, origin, id: meta.message_id, is_job: false };
+                let cause = Some(&Cause::of_event(meta));
+                let sender =
+                    SendOrigin { context, origin, id: meta.message_id, is_job: false, cause };
                 match committer.send_writes(&staged.sends, &sender) {
                     Ok(writes) => records.extend(writes.records),
                     Err(fault) => return Ok(Err(failed(fault))),

@@ -11,6 +11,7 @@ use crate::agenda::catalog::Handler;
 use crate::agenda::failures::shortened;
 use crate::retention::RetentionQueue;
 use crate::saga::SagaId;
+use crate::saga::cursors::CursorRecords;
 use crate::saga::event::{RunStart, SagaChange, StepKind};
 use crate::saga::record::Blocker;
 use crate::saga::run_history::RunOutcome;
@@ -84,10 +85,15 @@ impl Machine<'_> {
                 run: history.began.run + 1,
                 ..history.began.clone()
             };
-            self.push(0, SagaChange::Began(Box::new(began)));
+            self.saga.begin_run(self.now, began);
             // Otherwise `advance` would loop forever for a function without steps.
             self.has_more = true;
             return Ok(true);
+        }
+        if self.saga.cursor_records != CursorRecords::Absent {
+            // The next read of signals removes them.
+            self.has_unread_signals = true;
+            return Ok(false);
         }
         if let Some(parent) = &history.began.parent {
             SagaId::of_job(parent).wake(&self.agenda.committer, &mut self.saga.pending);

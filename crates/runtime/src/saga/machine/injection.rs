@@ -36,7 +36,8 @@ impl Machine<'_> {
 
     /// Runs a call in another replay of the function, as a deposed leader does.
     fn detached_call(&self, step: u32) -> Option<AttemptFuture> {
-        let mut function = Function::start(&self.agenda.catalog, &self.saga, false).ok()?;
+        let build = self.agenda.committer.host.build_id();
+        let mut function = Function::start(&self.agenda.catalog, &self.saga, build).ok()?;
         function.replay(&self.agenda.catalog, &self.saga.history).ok()?;
         let mut driver = function.driver;
         driver.start_call(function.open.get(&step)?.0);

@@ -127,6 +127,9 @@ impl Machine<'_> {
                 plan.schema = command.schema;
                 if command.payload.len() <= INPUT_BYTES_MAX {
                     plan.input = command.payload.clone();
+                } else {
+                    plan.order =
+                        (self.agenda.catalog.get(&command.name)?.schemas.order)(&command.payload);
                 }
             }
             // A past date is stored unchanged, so that later events are ordered after it.
@@ -138,6 +141,9 @@ impl Machine<'_> {
                 plan.kept.extend(kept.iter().filter_map(|id| function.numbers.get(id)))
             }
             Action::Call | Action::Again(_) => {}
+        }
+        if matches!(plan.kind(), StepKind::Timer | StepKind::Deadline | StepKind::Compensation) {
+            plan.build = Some(self.agenda.committer.host.build_id().unwrap_or_default());
         }
         if let Some(command) = &plan.compensation {
             // Checked before the step runs, since it could not be compensated otherwise.
@@ -162,6 +168,7 @@ impl Machine<'_> {
         if recorded.is_abandoned || kind != recorded.plan.kind() {
             self.record_plan(step, Plan { kind: kind.into(), ..recorded.plan.clone() }, request);
         }
+        self.saga.has_former_waits |= kind == StepKind::Event;
         Ok(())
     }
 
@@ -177,12 +184,13 @@ impl Machine<'_> {
             Action::Command(input) if plan.kind() == StepKind::Child && plan.target.is_empty() => {
                 let child = saga.id.child(&input.name, &saga.origin(step, plan.identity()));
                 child.job().clone_into(&mut plan.target);
+                let inherited = saga.start_of_child();
                 let began = RunStart {
                     input: input.into(),
                     context: saga.history.began.context.clone(),
                     digest: request.digest,
                     parent: Some(saga.id.job().to_owned()),
-                    ..RunStart::default()
+                    ..inherited
                 };
                 let mut child = Instance::begin(committer, child, began);
                 // Its name is in an event, a record, a pointer and two conditions.

@@ -1,6 +1,7 @@
 //! The signals that wake a saga: a cancel request, an awaited event, or the end of a child.
 
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 
 use catga_core::saga::{Action, StepResult};
 use catga_core::{Boundary, Fault, FaultCode, Offset, RecordedEvent, StreamName, Timestamp};
@@ -8,11 +9,11 @@ use catga_journal::{Journal, KeptFrom};
 
 use super::Machine;
 use crate::agenda::catalog::AttemptResult;
-use crate::agenda::stored::unreadable;
+use crate::agenda::stored::{encode, read, unreadable};
 use crate::agenda::time::Now;
 use crate::race::yield_now;
-use crate::saga::event::{EventCursor, SagaChange};
-use crate::saga::event_waits::wait_key;
+use crate::saga::event::{EventCursor, SagaChange, StepKind};
+use crate::saga::event_waits::{WaitRecord, wait_key};
 use crate::saga::instance::Instance;
 use crate::saga::{EventWaits, SagaId};
 
@@ -58,10 +59,12 @@ impl Machine<'_> {
     ) -> Result<(), Fault> {
         let journal = &*self.agenda.committer.journal;
         self.held_waits.clear();
-        let waits = self.event_waits();
+        let has_renewed_waits = self.renew_waits(journal).await?;
+        let waits = self.event_waits(journal).await?;
         waits.iter().for_each(|wait| watcher.watch(&wait.stream, journal));
         let (now, end) = (Now::of(&self.agenda.committer), journal.applied().get());
         let mut signals = self.ended_children(journal).await?;
+        self.saga.tidy_cursors(journal).await?;
         for wait in waits {
             if let Some(event) = wait.find(journal, end).await? {
                 let place = (event.meta.position.offset, event.meta.index);
@@ -80,8 +83,37 @@ impl Machine<'_> {
         // Signals after `end` wait for the next read: a stream that was read first may have an earlier event by now.
         let later = signals.split_off(signals.partition_point(|((offset, _), ..)| *offset <= end));
         self.results.extend(signals.into_iter().map(|(_, step, result)| (step, result)));
-        (self.has_unread_signals, self.signals_read) = (!later.is_empty(), now);
+        // An event between this read and the effect that renews its wait may wake nothing.
+        self.has_unread_signals = !later.is_empty() || has_renewed_waits;
+        self.signals_read = now;
         Ok(())
+    }
+
+    /// Rewrites the waits that another build has recorded. Returns true if the function holds one of them.
+    async fn renew_waits(&mut self, journal: &dyn Journal) -> Result<bool, Fault> {
+        let Instance { id, history, pending, has_former_waits, .. } = &mut self.saga;
+        let is_due = std::mem::take(has_former_waits) && history.outcome.is_none();
+        let Some(build) = self.agenda.committer.host.build_id().filter(|_| is_due) else {
+            return Ok(false);
+        };
+        let mut is_held = false;
+        for (step, number) in history.steps.iter().zip(0..) {
+            if step.plan.kind() != StepKind::Event || !step.is_open() {
+                continue;
+            }
+            let key = wait_key(&step.plan.target, number, id);
+            let Some((offset, wait)) = read::<WaitRecord>(journal, &key).await? else { continue };
+            let request = self.function.as_ref().and_then(|function| function.open.get(&number));
+            let matcher = request.and_then(|(_, request)| match &request.action {
+                Action::Event(matcher) => Some(matcher),
+                _ => None,
+            });
+            if let Some(renewed) = wait.renewed(offset, matcher, build) {
+                pending.put(key, encode(&renewed));
+                is_held |= matcher.is_some();
+            }
+        }
+        Ok(is_held)
     }
 
     /// Marks the signals as unread if the function awaits a held wait again, or before a timer fires, since a wake-up
@@ -127,7 +159,7 @@ impl Machine<'_> {
         Ok(signals)
     }
 
-    fn event_waits(&mut self) -> Vec<EventWait> {
+    async fn event_waits(&mut self, journal: &dyn Journal) -> Result<Vec<EventWait>, Fault> {
         let open = self.function.iter().flat_map(|function| &function.open);
         let mut awaited: Vec<_> = open
             .filter_map(|(step, (_, request))| match &request.action {
@@ -136,18 +168,17 @@ impl Machine<'_> {
             })
             .collect();
         awaited.retain(|(step, _)| self.probe_wait(*step));
-        let (history, mut waits) = (&self.saga.history, BTreeMap::new());
+        let (saga, mut waits) = (&self.saga, BTreeMap::new());
         for (step, matcher) in &awaited {
-            let plan = &history.step(*step).plan;
-            waits.entry((matcher.names, &plan.target)).or_insert_with(|| EventWait {
-                step: *step,
-                stream: StreamName::from_stored(plan.target.as_str()),
-                matches: matcher.matches,
-                cursor: history.event_cursor(plan, matcher.names),
-            });
+            let plan = &saga.history.step(*step).plan;
+            if let Entry::Vacant(entry) = waits.entry((matcher.names, &plan.target)) {
+                let cursor = saga.event_cursor(journal, plan, matcher.names).await?;
+                let stream = StreamName::from_stored(plan.target.as_str());
+                entry.insert(EventWait { step: *step, stream, matches: matcher.matches, cursor });
+            }
         }
         self.shared_waits = waits.len() < awaited.len();
-        waits.into_values().collect()
+        Ok(waits.into_values().collect())
     }
 }
 
@@ -187,8 +218,9 @@ impl EventWait {
             return Ok(false);
         }
         let Some(forgotten) = self.forgotten_at(journal).await? else { return Ok(false) };
-        let wait = journal.record(&wait_key(self.stream.as_str(), self.step, saga)).await?;
-        Ok(wait.is_none_or(|wait| wait.offset > forgotten))
+        let key = wait_key(self.stream.as_str(), self.step, saga);
+        let wait = read::<WaitRecord>(journal, &key).await?;
+        Ok(wait.is_none_or(|(offset, wait)| wait.since.unwrap_or(offset.0) > forgotten.0))
     }
 
     async fn find(
