@@ -1,3 +1,5 @@
 //! Used by code that the macros generate. It may change in any release.
 
-pub use catga_core::{check_command_shapes, check_shapes, count_names, join_names};
+pub use catga_core::{
+    KeyKind, KindOf, NotAKey, check_command_shapes, check_shapes, count_names, join_names,
+};

@@ -51,7 +51,7 @@ pub type Personal<T> = catga_core::Personal<T, MessagePack>;
 #[derive(crate::Event, Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 #[event(name = "catga.person.erased", stream = PersonStream, key = person, crate = "crate")]
 pub struct PersonErased {
-    /// The id of the person.
+    /// The id of the person, as [`Personal::person`](catga_core::Personal::person) returns it.
     pub person: String,
     /// The reason.
     pub reason: String,

@@ -104,7 +104,7 @@ fn inspect(files: &Arc<dyn Files>, dir: &Path) -> Result<Inspection, Fault> {
     match files.list(dir) {
         Err(error) if matches!(error.kind(), NotADirectory | NotFound) => {
             let message = format!("no such directory: {}", dir.display());
-            Err(Fault::new(FaultCode::Unreadable, message))
+            Err(Fault::new(FaultCode::NotFound, message))
         }
         _ => Ok(DataDir::inspect(files, dir)?),
     }

@@ -68,6 +68,8 @@ pub use service::{
     Call, Class, Contract, ContractList, Delivery, Each, Identity, Layer, Offers, OnFailure,
     Registrar, Service, Settled, Stack, StartFrom, Subscriber, SubscriberError,
 };
+#[doc(hidden)]
+pub use stream::{KeyKind, KindOf, NotAKey};
 pub use stream::{Stream, StreamKey, StreamName, Tag};
 #[cfg(feature = "conformance")]
 pub use table::conformance;

@@ -157,4 +157,10 @@ pub trait Event: Message {
 pub trait StreamEvent: Event {
     /// The category of its stream, usually the aggregate that folds it.
     type Stream: Stream;
+
+    /// The name and the kind of each field of its key; empty if they are not known.
+    #[doc(hidden)]
+    fn key_fields() -> Vec<(&'static str, crate::KeyKind)> {
+        Vec::new()
+    }
 }

@@ -1,6 +1,7 @@
 mod cipher;
 mod decryption;
 mod encrypted;
+mod id;
 
 use std::fmt;
 use std::hash::{Hash, Hasher};
@@ -11,6 +12,7 @@ use bytes::Bytes;
 
 pub use self::cipher::{CipherError, Person, PersonCipher};
 pub use self::decryption::Decryption;
+use self::id::PersonId;
 use crate::{StreamKey, StreamName};
 
 /// The category of the records that hold people's keys, and of the events about people.
@@ -27,15 +29,21 @@ const CATEGORY: &str = "catga.person";
 /// Encryption does not hide the id of the person, the length of the data, or whether two values of one person are
 /// equal.
 pub struct Personal<T, F> {
-    person: Arc<str>,
+    person: PersonId,
     encrypted: Bytes,
     of: PhantomData<fn() -> (T, F)>,
 }
 
 impl<T, F> Personal<T, F> {
-    /// The id of the person, as [`person_id`] returns it.
+    /// The id of the person, as the program has written it. For an id of several parts see [`StreamName::key`].
     pub fn person(&self) -> &str {
-        &self.person
+        self.person.text()
+    }
+
+    /// The id of the person, as [`person_id`] returns it.
+    #[doc(hidden)]
+    pub fn stored_person(&self) -> &str {
+        &self.person.stored
     }
 }
 
@@ -61,11 +69,11 @@ impl<T, F> Hash for Personal<T, F> {
 
 impl<T, F> fmt::Debug for Personal<T, F> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Personal").field("person", &self.person).finish_non_exhaustive()
+        f.debug_struct("Personal").field("person", &self.person()).finish_non_exhaustive()
     }
 }
 
-/// The id of a person as text: the parts of the key, separated by `/`. Within a part, `/` and `%` are
+/// The id of a person as it is stored: the parts of the key, separated by `/`. Within a part, `/` and `%` are
 /// percent-encoded.
 pub fn person_id(key: &(impl StreamKey + ?Sized)) -> Arc<str> {
     let name = StreamName::new(CATEGORY, key);

@@ -1,8 +1,13 @@
+mod key_kind;
+
+use std::borrow::Cow;
 use std::cell::Cell;
 use std::fmt;
 use std::sync::Arc;
 
 use uuid::Uuid;
+
+pub use self::key_kind::{KeyKind, KindOf, NotAKey};
 
 /// A category of streams, usually an aggregate.
 #[diagnostic::on_unimplemented(
@@ -66,6 +71,49 @@ impl StreamName {
     pub fn category(&self) -> &str {
         self.0.split('/').next().unwrap_or_default()
     }
+
+    /// The key as the program has written it. A key of several parts is as in the name: escaped, and joined by `/`.
+    ///
+    /// ```
+    /// use catga_core::StreamName;
+    ///
+    /// assert_eq!(StreamName::new("note", "50% a/b").key(), "50% a/b");
+    /// assert_eq!(StreamName::new("note", &("a/b", 7)).key(), "a%2Fb/7");
+    /// ```
+    pub fn key(&self) -> Cow<'_, str> {
+        key_text(self.0.split_once('/').unwrap_or_default().1)
+    }
+
+    /// The names that a `key` from an operator may stand for: first the key with this text, and then, if that is
+    /// another one, the key that a name shows in this way.
+    ///
+    /// ```
+    /// use catga_core::StreamName;
+    ///
+    /// let names = StreamName::readings("note", "a/b");
+    /// assert_eq!(names, [StreamName::new("note", "a/b"), StreamName::new("note", &("a", "b"))]);
+    /// ```
+    pub fn readings(category: &str, key: &str) -> Vec<Self> {
+        let is_escaped =
+            key.split('%').skip(1).all(|it| it.starts_with("2F") || it.starts_with("25"));
+        let mut shown = String::new();
+        push_escaped(&mut shown, category);
+        for part in key.split('/') {
+            shown.push('/');
+            if is_escaped { shown.push_str(part) } else { push_escaped(&mut shown, part) }
+        }
+        let mut names = vec![Self::new(category, key), Self::from_stored(shown)];
+        names.dedup();
+        names
+    }
+}
+
+/// Reverses the escaping of a key that has one part.
+pub(crate) fn key_text(stored: &str) -> Cow<'_, str> {
+    match stored.contains('%') && !stored.contains('/') {
+        true => stored.replace("%2F", "/").replace("%25", "%").into(),
+        false => stored.into(),
+    }
 }
 
 /// The most bytes of the name of a send or of a step.
@@ -120,6 +168,15 @@ impl fmt::Debug for StreamName {
 pub trait StreamKey {
     /// Calls `part` with each part of the key, in order.
     fn parts(&self, part: &mut dyn FnMut(&str));
+
+    /// What is known about the parts of all keys of this type.
+    #[doc(hidden)]
+    fn key_kind() -> KeyKind
+    where
+        Self: Sized,
+    {
+        KeyKind::Unknown
+    }
 }
 
 impl StreamKey for str {
@@ -132,11 +189,19 @@ impl StreamKey for String {
     fn parts(&self, part: &mut dyn FnMut(&str)) {
         part(self);
     }
+
+    fn key_kind() -> KeyKind {
+        KeyKind::Text
+    }
 }
 
 impl StreamKey for Uuid {
     fn parts(&self, part: &mut dyn FnMut(&str)) {
         part(self.as_hyphenated().encode_lower(&mut Uuid::encode_buffer()));
+    }
+
+    fn key_kind() -> KeyKind {
+        KeyKind::Uuid
     }
 }
 
@@ -151,6 +216,10 @@ macro_rules! integer_keys {
         impl StreamKey for $integer {
             fn parts(&self, part: &mut dyn FnMut(&str)) {
                 part(&self.to_string());
+            }
+
+            fn key_kind() -> KeyKind {
+                KeyKind::Integer
             }
         }
     )*};

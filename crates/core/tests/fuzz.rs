@@ -96,5 +96,8 @@ fn different_keys_have_different_stream_names() {
         }
         let alone = StreamName::new("order", &*one.0);
         assert!(others.iter().all(|two| alone != name(two)));
+        assert_eq!(alone.key(), one.0);
+        assert_eq!(StreamName::readings("order", &one.0)[0], alone);
+        assert!(StreamName::readings("order", &name(&one).key()).contains(&name(&one)));
     });
 }

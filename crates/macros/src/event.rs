@@ -144,11 +144,13 @@ pub(crate) fn expand(input: TokenStream) -> TokenStream {
     let past = past_of(&root, schemas);
     let check = check_past(&root, "check_shapes", ident, schemas);
     let message = options.message.implementation(&root, ident);
+    let key_fields = key_fields_of(&root, &item, &options);
     let stream_event = options.stream.as_ref().map(|stream| {
         quote! {
             #[automatically_derived]
             impl #root::StreamEvent for #ident {
                 type Stream = #stream;
+                #key_fields
             }
         }
     });
@@ -196,6 +198,29 @@ fn stream_of(
     quote! {
         ::core::option::Option::Some(#root::StreamName::of::<#stream>(#key))
     }
+}
+
+/// Generates `StreamEvent::key_fields`, if the event has all fields of its key.
+fn key_fields_of(
+    root: &TokenStream,
+    item: &DeriveInput,
+    options: &EventOptions,
+) -> Option<TokenStream> {
+    let Data::Struct(data) = &item.data else { return None };
+    let describe = |wanted: &Member| {
+        let (_, field) = data.fields.members().zip(&data.fields).find(|(it, _)| it == wanted)?;
+        let (name, ty) = (text(wanted), &field.ty);
+        let name = name.trim_start_matches("r#");
+        Some(quote!((#name, #root::__private::KindOf::<#ty>::get())))
+    };
+    let fields: Vec<_> =
+        options.key.as_ref()?.fields().into_iter().map(describe).collect::<Option<_>>()?;
+    Some(quote! {
+        fn key_fields() -> ::std::vec::Vec<(&'static str, #root::__private::KeyKind)> {
+            use #root::__private::NotAKey as _;
+            ::std::vec![#(#fields),*]
+        }
+    })
 }
 
 /// Generates `Event::tags`, if there are tags.
@@ -324,6 +349,13 @@ mod tests {
             #[automatically_derived]
             impl ::catga::StreamEvent for OrderCreated {
                 type Stream = Order;
+                fn key_fields() -> ::std::vec::Vec<(&'static str, ::catga::__private::KeyKind)> {
+                    use ::catga::__private::NotAKey as _;
+                    ::std::vec![
+                        ("tenant", ::catga::__private::KindOf::<String>::get()),
+                        ("order_id", ::catga::__private::KindOf::<OrderId>::get())
+                    ]
+                }
             }
         };
         assert_eq!(written.to_string(), expected.to_string());

@@ -61,6 +61,10 @@ pub(crate) fn expand(input: TokenStream) -> TokenStream {
             fn parts(&self, part: &mut dyn ::core::ops::FnMut(&str)) {
                 #root::StreamKey::parts(&self.0, part);
             }
+            fn key_kind() -> #root::__private::KeyKind {
+                use #root::__private::NotAKey as _;
+                #root::__private::KindOf::<#inner>::get()
+            }
         }
         // `for<'a>` defers the bound to each use, so that an id may wrap a type without `ToSqlValue`.
         #[automatically_derived]
@@ -121,6 +125,10 @@ mod tests {
             impl ::catga::StreamKey for OrderId {
                 fn parts(&self, part: &mut dyn ::core::ops::FnMut(&str)) {
                     ::catga::StreamKey::parts(&self.0, part);
+                }
+                fn key_kind() -> ::catga::__private::KeyKind {
+                    use ::catga::__private::NotAKey as _;
+                    ::catga::__private::KindOf::<Uuid>::get()
                 }
             }
             #[automatically_derived]

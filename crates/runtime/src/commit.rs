@@ -61,8 +61,7 @@ pub(crate) use self::payload_hashes::{
     InspectPayload, PayloadHashes, PayloadShape, with_tuple_order,
 };
 pub(crate) use self::people::{
-    ADDED, ERASED, RecordedPerson, checked_id, is_of_person, key_record, people_added,
-    person_erased, person_of,
+    ADDED, ERASED, RecordedPerson, is_of_person, key_record, people_added, person_erased, person_of,
 };
 use self::session::{Session, SessionAcks};
 pub(crate) use self::single_node_upgrade::SingleNodeUpgrade;

@@ -1,17 +1,19 @@
 mod erasures;
 mod root_key_check;
 mod rotation;
+mod typed_id;
 
 use std::fmt;
 use std::sync::Arc;
 
 use catga_core::{
     Decryption, Fault, FaultCode, Format, Person, Personal, StreamKey, Wire, person_id,
+    person_record,
 };
 
 pub(crate) use self::erasures::{erase_again, with_erased};
 pub(crate) use self::root_key_check::check_root_keys;
-use crate::commit::{RecordedPerson, checked_id, person_erased};
+use crate::commit::{RecordedPerson, person_erased};
 use crate::node::{NodeInner, shutting_down};
 use crate::{Node, NodeHandle};
 
@@ -37,7 +39,7 @@ impl People {
         &self,
         data: &Personal<T, F>,
     ) -> Result<Option<T>, Fault> {
-        let person = self.0.get()?.0.person(data.person()).await?;
+        let person = self.0.get()?.0.person(data.stored_person()).await?;
         person.map(|person| person.decrypt(data)).transpose()
     }
 
@@ -73,7 +75,7 @@ impl Node {
     /// Erases the person whose id an operator has typed.
     #[doc(hidden)]
     pub async fn erase_person(&self, id: &str, reason: &str) -> Result<(), Fault> {
-        self.erase(checked_id(id)?, reason).await
+        self.erase(&typed_id::find(&self.0, id).await?, reason).await
     }
 
     async fn erase(&self, id: &str, reason: &str) -> Result<(), Fault> {
@@ -84,10 +86,7 @@ impl Node {
         inner.confirmed_head(inner.limits.deadline).await?;
         match inner.committer.recorded_person(id).await? {
             RecordedPerson::Erased => return Ok(()),
-            RecordedPerson::Unknown => {
-                let message = format!("there is no data of a person `{id}`");
-                return Err(Fault::new(FaultCode::InvalidMessage, message));
-            }
+            RecordedPerson::Unknown => return Err(no_data(&person_record(id).key())),
             RecordedPerson::Known { .. } => {}
         }
         let (event, record) = person_erased(id, reason.trim());
@@ -107,6 +106,10 @@ impl Node {
         }
         Ok(is_needed)
     }
+}
+
+fn no_data(id: &str) -> Fault {
+    Fault::invalid(format!("there is no data of a person `{id}`"))
 }
 
 impl NodeInner {

@@ -34,7 +34,11 @@ impl Restored {
     ) -> Result<Self, BackupError> {
         let backup = verified.backup();
         let position = Position { incarnation, ..backup.position };
-        let erased_people: Vec<_> = verified.erased_people()?.ids().map(str::to_owned).collect();
+        let erased_people: Vec<_> = verified
+            .erased_people()?
+            .ids()
+            .map(|id| catga_core::person_record(id).key().into_owned())
+            .collect();
         let other_journal_backups = verified.of_other_journals().to_vec();
         tracing::info!(
             number = backup.number,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::Personal;
+use super::{PersonId, Personal};
 use crate::format::encoded::with_buffer;
 use crate::{Fault, FaultCode, Format, Wire};
 
@@ -70,21 +70,27 @@ impl std::error::Error for CipherError {}
 /// A person whose data can be encrypted and decrypted.
 #[derive(Clone)]
 pub struct Person {
-    id: Arc<str>,
+    id: PersonId,
     /// Encrypted with a root key.
     key: Bytes,
     cipher: Arc<dyn PersonCipher>,
 }
 
 impl Person {
-    /// The person `id`, whose `key` is as [`PersonCipher::create_key`] returned it.
+    /// The person with the [stored](crate::person_id) `id`, whose `key` is as [`PersonCipher::create_key`] returned it.
     pub fn new(id: Arc<str>, key: Bytes, cipher: Arc<dyn PersonCipher>) -> Self {
-        Self { id, key, cipher }
+        Self { id: PersonId::new(id), key, cipher }
+    }
+
+    /// The id, as [`Personal::person`] returns it.
+    pub fn id(&self) -> &str {
+        self.id.text()
     }
 
     /// The id, as [`person_id`](crate::person_id) returns it.
-    pub fn id(&self) -> &str {
-        &self.id
+    #[doc(hidden)]
+    pub fn stored_id(&self) -> &str {
+        &self.id.stored
     }
 
     /// The key, encrypted with a root key.
@@ -105,7 +111,9 @@ impl Person {
                     type_name::<T>()
                 ))
             })?;
-            self.cipher.encrypt(&self.id, &self.key, buffer).map_err(|error| self.fault(&error))
+            self.cipher
+                .encrypt(&self.id.stored, &self.key, buffer)
+                .map_err(|error| self.fault(&error))
         });
         Ok(Personal { person: self.id.clone(), encrypted: encrypted?, of: PhantomData })
     }
@@ -115,10 +123,10 @@ impl Person {
     /// # Errors
     /// When this node lacks the root key, the data is damaged, or it cannot be decoded as a `T`.
     pub fn decrypt<T: Wire, F: Format>(&self, data: &Personal<T, F>) -> Result<T, Fault> {
-        let text = self.cipher.decrypt(&self.id, &self.key, &data.encrypted);
+        let text = self.cipher.decrypt(&self.id.stored, &self.key, &data.encrypted);
         let text = text.map_err(|error| self.fault(&error))?;
         F::decode(&text).map_err(|_| {
-            let (id, expected) = (&self.id, type_name::<T>());
+            let (id, expected) = (self.id(), type_name::<T>());
             let message = format!("cannot decode data of person `{id}` as `{expected}`");
             Fault::new(FaultCode::Unreadable, message)
         })
@@ -126,13 +134,13 @@ impl Person {
 
     #[cold]
     fn fault(&self, error: &CipherError) -> Fault {
-        let message = format!("cannot use the key of person `{}`: {error}", self.id);
+        let message = format!("cannot use the key of person `{}`: {error}", self.id());
         Fault::new(FaultCode::Unreadable, message)
     }
 }
 
 impl fmt::Debug for Person {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Person").field("id", &self.id).finish_non_exhaustive()
+        f.debug_struct("Person").field("id", &self.id()).finish_non_exhaustive()
     }
 }

@@ -55,9 +55,9 @@ pub(super) fn decrypt<T: Wire, F: Format>(
     // The borrow ends before the value is serialized, which may have personal data itself.
     let person = CURRENT.with_borrow_mut(|current| {
         let decryption = current.as_mut()?;
-        let known = decryption.people.get(&data.person).cloned();
+        let known = decryption.people.get(&data.person.stored).cloned();
         if known.is_none() {
-            decryption.missing.insert(data.person.clone());
+            decryption.missing.insert(data.person.stored.clone());
         }
         Some(known.flatten())
     })?;

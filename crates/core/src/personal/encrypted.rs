@@ -10,7 +10,7 @@ use serde::de::{self, MapAccess, Visitor};
 use serde::ser::{Error as _, SerializeStruct};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::{Personal, decryption};
+use super::{PersonId, Personal, decryption};
 use crate::{Format, SqlValue, ToSqlValue, Wire};
 
 impl<T: Wire, F: Format> Serialize for Personal<T, F> {
@@ -20,7 +20,7 @@ impl<T: Wire, F: Format> Serialize for Personal<T, F> {
             Some(Err(fault)) => Err(S::Error::custom(fault.message())),
             None => {
                 let mut fields = serializer.serialize_struct("Personal", 2)?;
-                fields.serialize_field("person", &*self.person)?;
+                fields.serialize_field("person", self.stored_person())?;
                 fields.serialize_field("encrypted", &Encrypted(self.encrypted.clone()))?;
                 fields.end()
             }
@@ -46,7 +46,11 @@ impl<'de, T, F> Deserialize<'de> for Personal<T, F> {
             fn visit_map<A: MapAccess<'de>>(self, fields: A) -> Result<Self::Value, A::Error> {
                 let Fields { person, encrypted } =
                     Fields::deserialize(MapAccessDeserializer::new(fields))?;
-                Ok(Personal { person: person.into(), encrypted: encrypted.0, of: PhantomData })
+                Ok(Personal {
+                    person: PersonId::new(person),
+                    encrypted: encrypted.0,
+                    of: PhantomData,
+                })
             }
 
             /// Parses the SQL form.
@@ -55,7 +59,7 @@ impl<'de, T, F> Deserialize<'de> for Personal<T, F> {
                 let (encrypted, person) =
                     parts.ok_or_else(|| E::custom("it is text that was never encrypted"))?;
                 let encrypted = parse_hex(encrypted).ok_or_else(|| E::custom(NOT_HEX))?;
-                Ok(Personal { person: person.into(), encrypted, of: PhantomData })
+                Ok(Personal { person: PersonId::new(person), encrypted, of: PhantomData })
             }
         }
         deserializer.deserialize_any(Read(PhantomData))
@@ -64,7 +68,7 @@ impl<'de, T, F> Deserialize<'de> for Personal<T, F> {
 
 impl<T, F> ToSqlValue for Personal<T, F> {
     fn to_sql_value(&self) -> SqlValue {
-        SqlValue::Text(format!("{PREFIX}{} {}", hex(&self.encrypted), self.person))
+        SqlValue::Text(format!("{PREFIX}{} {}", hex(&self.encrypted), self.stored_person()))
     }
 }
 

@@ -35,7 +35,7 @@ impl Tx {
         if id.is_empty() {
             return Err(Fault::invalid("the id of a person is empty"));
         }
-        let known = |staged: &StagedPerson| staged.person.id() == &*id;
+        let known = |staged: &StagedPerson| staged.person.stored_id() == &*id;
         if let Some(staged) = self.shared.staged().people.iter().find(|staged| known(staged)) {
             return Ok(staged.person.clone());
         }

@@ -61,7 +61,8 @@ impl Committer {
             }
             RecordedPerson::Erased => {
                 let message = format!(
-                    "person `{id}` was erased, so no more data is recorded; use a new id for new data of this person"
+                    "person `{}` was erased, so no more data is recorded; use a new id for new data of this person",
+                    person_record(id).key()
                 );
                 return Err(Fault::new(FaultCode::PersonErased, message));
             }
@@ -84,15 +85,16 @@ impl Committer {
 pub(crate) fn people_added(people: &[StagedPerson]) -> (Vec<NewEvent>, Vec<RecordWrite>) {
     let new = people.iter().filter(|staged| staged.recorded.is_none());
     let recorded = new.map(|StagedPerson { person, .. }| {
-        let event = event(person.id(), ADDED, Bytes::from_static(b"{}"));
-        (event, key_record(person.id(), person.key().clone()))
+        let event = event(person.stored_id(), ADDED, Bytes::from_static(b"{}"));
+        (event, key_record(person.stored_id(), person.key().clone()))
     });
     recorded.unzip()
 }
 
 /// The event and the record that erase the person `id`. The record stays, so that the person gets no new key.
 pub(crate) fn person_erased(id: &str, reason: &str) -> (NewEvent, RecordWrite) {
-    let payload = serde_json::json!({ "person": id, "reason": reason }).to_string();
+    let payload =
+        serde_json::json!({ "person": person_record(id).key(), "reason": reason }).to_string();
     (event(id, ERASED, payload.into()), key_record(id, Bytes::new()))
 }
 
@@ -117,15 +119,6 @@ pub(crate) fn person_of(event: &catga_core::RecordedEvent) -> Option<&str> {
     event.meta.stream.as_str().strip_prefix(category.as_str())
 }
 
-/// Trims and validates a person id from an operator. Only the escapes `%2F` and `%25` are allowed.
-pub(crate) fn checked_id(text: &str) -> Result<&str, Fault> {
-    let id = text.trim();
-    let is_escaped = |rest: &str| rest.starts_with("2F") || rest.starts_with("25");
-    let is_valid = !id.is_empty() && id.split('%').skip(1).all(is_escaped);
-    let message = || format!("`{id}` is not the id of a person: write `%` as `%25`");
-    is_valid.then_some(id).ok_or_else(|| Fault::invalid(message()))
-}
-
 #[cfg(test)]
 mod tests {
     use catga_core::person_id;
@@ -137,7 +130,5 @@ mod tests {
         let id = person_id(&("eu/west", 17));
         assert_eq!(&*id, "eu%2Fwest/17");
         assert_eq!(person_record(&id).as_str(), "catga.person/eu%2Fwest/17");
-        assert_eq!(checked_id(" eu%2Fwest/17 ").ok(), Some(&*id));
-        assert!(checked_id("100%").is_err() && checked_id(" ").is_err());
     }
 }
