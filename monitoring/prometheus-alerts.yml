@@ -3,12 +3,19 @@ groups:
   - name: catga
     rules:
       - alert: CatgaNodeDown
-        expr: up == 0 and on (job, instance) last_over_time(catga_applied_offset[1d])
+        expr: up == 0 and on (job) last_over_time(catga_has_leader[7d])
         for: 1m
         labels:
           severity: critical
         annotations:
           summary: "{{ $labels.instance }} does not answer. Start it, or remove the member."
+      - alert: CatgaClusterAbsent
+        expr: max by (job) (last_over_time(catga_has_leader[7d])) unless on (job) catga_has_leader
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: "No node of {{ $labels.job }} reports metrics. Check that the nodes run, and that Prometheus finds and may read them."
       - alert: CatgaNoLeader
         expr: max by (job) (catga_has_leader) == 0
         for: 1m
@@ -22,7 +29,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} knows no leader. Its /health names the members that it cannot reach."
+          summary: "{{ $labels.instance }} is starting, or knows no leader. Its /health names the members that it cannot reach."
       - alert: CatgaNodeBehind
         expr: max by (job) (catga_applied_offset offset 1m) - on (job) group_right () catga_applied_offset > 0
         for: 5m

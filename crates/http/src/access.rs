@@ -16,7 +16,7 @@ use catga_telemetry::NodeTracer;
 pub use self::caller::Caller;
 pub(crate) use self::caller_fields::{CallerFields, FilledField};
 pub(crate) use self::error::AccessError;
-pub(crate) use self::guard::{AdmittedClient, Audience, Guard, RECHECK_INTERVAL};
+pub(crate) use self::guard::{AdmittedClient, Audience, Guard, METRICS_GRANT, RECHECK_INTERVAL};
 pub(crate) use self::middleware::guarded;
 pub(crate) use self::policy::{NEEDS_CALLERS, Policy};
 use crate::AdminToken;
@@ -35,8 +35,12 @@ pub(crate) struct Access {
     pub(crate) operator_grant: Option<String>,
     /// True if no two tenants have a caller with the same id.
     pub(crate) ids_are_global: bool,
-    /// Who may read metrics, status and documents.
-    pub(crate) pages: Audience,
+    /// True if the server authenticates callers or reads their principal.
+    pub(crate) knows_callers: bool,
+    /// Who may read OpenAPI and Swagger UI.
+    pub(crate) api_page: Audience,
+    /// Who may read the metrics and the status.
+    pub(crate) metrics: Audience,
 }
 
 impl Access {

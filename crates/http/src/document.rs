@@ -57,7 +57,7 @@ pub(crate) fn write(
         }
     }
     for operation in built_in {
-        let audience = if operation.for_operators { Audience::Operators } else { access.pages };
+        let audience = if operation.for_operators { Audience::Operators } else { access.metrics };
         let described = security.require(operation.describe(&problem, &mut schemas), audience, &[]);
         paths.add_path_operation(operation.path, methods(&operation.method), described);
     }

@@ -24,12 +24,13 @@ use crate::etag::EntityTag;
 use crate::fields::Fields;
 use crate::forwarded_prefix::add_forwarded_prefix;
 use crate::invalid::Invalid;
+use crate::location::set_location;
 use crate::observer::{Observer, RouteMetrics};
 use crate::operation::Operation;
 use crate::page;
 use crate::principal::PrincipalReader;
 use crate::problem::Problem;
-use crate::reply::{VISIBLE, json_bytes, keep_private, set_location, set_position, to_json};
+use crate::reply::{VISIBLE, json_bytes, keep_private, set_position, to_json};
 use crate::routes::Assembly;
 use crate::saga_accepted::accepted;
 use crate::streams::StreamLimiter;
@@ -168,7 +169,7 @@ impl<M: catga_core::Request> Endpoint<M> {
         if let Some(applied) = headers.preference_applied() {
             response.headers_mut().insert("preference-applied", applied);
         }
-        if self.guard.access.callers.is_some() && headers.context().principal.is_some() {
+        if headers.context().principal.is_some() || self.guard.is_for_operators() {
             keep_private(&mut response);
         }
         let id = report.map(|report| report.message_id);
@@ -250,7 +251,7 @@ impl<M: catga_core::Request> Endpoint<M> {
         };
         let mut response = json_bytes(StatusCode::CREATED, json);
         let location = add_forwarded_prefix(location(&reply), &parts.headers);
-        set_location(&mut response, location).map_err(failed)?;
+        set_location(&mut response, location);
         Ok(response)
     }
 
@@ -292,7 +293,7 @@ impl<M: catga_core::Request> Endpoint<M> {
                 Problem::rejection(&error, trace).with_unknown_outcome()
             }
             CallError::Domain(error) => Problem::rejection(&error, trace),
-            CallError::Fault(fault) => Problem::fault(&fault, is_repeatable, trace),
+            CallError::Fault(fault) => self.guard.problem(&fault, is_repeatable, trace),
         }
     }
 }

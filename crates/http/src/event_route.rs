@@ -1,6 +1,7 @@
 //! Serves the events of one stream to its callers: as pages, or live.
 
 mod event_json;
+mod key_shape;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,12 +11,13 @@ use axum::http::header::VARY;
 use axum::http::request::Parts;
 use axum::http::{HeaderValue, Method, StatusCode};
 use axum::response::Response;
-use catga_core::{Context, Fault, FaultCode, StreamKey, StreamName};
+use catga_core::{Context, Fault, FaultCode, Offset, Position, StreamName};
 use catga_host::BoxFuture;
-use catga_runtime::{Events, HistoryCursor, LiveEvents, Node};
+use catga_runtime::{EventPage, Events, HistoryCursor, LiveEvents, Node};
 use futures_util::stream::unfold;
 
 pub(crate) use self::event_json::{EventJson, EventWriters};
+pub(crate) use self::key_shape::KeyShape;
 use crate::access::{AdmittedClient, Guard, Policy, RECHECK_INTERVAL};
 use crate::admin::{Parameters, parameters};
 use crate::call_headers::CallHeaders;
@@ -36,8 +38,7 @@ pub(crate) struct EventRoute {
     principal: Option<PrincipalReader>,
     streams: Arc<StreamLimiter>,
     writers: EventWriters,
-    /// The number of parameters in the path, which are the parts of the key.
-    key_parts: usize,
+    key: KeyShape,
     check: Option<Box<dyn StreamCheck>>,
 }
 
@@ -55,21 +56,15 @@ struct LiveReader {
     events: LiveEvents,
     /// Fires when the reader must be authorized again.
     recheck: BoxFuture<'static, ()>,
-}
-
-struct Key(Vec<String>);
-
-impl StreamKey for Key {
-    fn parts(&self, part: &mut dyn FnMut(&str)) {
-        self.0.iter().for_each(|text| part(text));
-    }
+    /// The reader may have the events up to here.
+    authorized: Offset,
 }
 
 impl EventRoute {
     pub(crate) fn new(
         path: &str,
         policy: &Policy,
-        writers: EventWriters,
+        (writers, key): (EventWriters, KeyShape),
         check: Option<Box<dyn StreamCheck>>,
         assembly: &Assembly,
     ) -> Arc<Self> {
@@ -81,7 +76,7 @@ impl EventRoute {
             principal: assembly.settings.principal.clone(),
             streams: assembly.streams(),
             writers,
-            key_parts: crate::route_path::path_params(path).count(),
+            key,
             check,
         })
     }
@@ -138,39 +133,56 @@ impl EventRoute {
         let is_stream = request.method == Method::GET && sse::is_accepted(&request.headers);
         let request = if is_stream { streams::detached(request) } else { request };
         let reader = AdmittedRequest { route: Arc::clone(self), request, admitted, context, trace };
-        reader.check().await?;
         let events = self.node().events().stream_named(stream);
         let events = match after.filter(|_| !(is_reset && is_stream)) {
             Some(after) => events.after(after),
             None => events,
         };
-        let answered = match is_stream {
-            true => reader.live(events, is_reset),
+        match is_stream {
+            true => reader.live(events, is_reset).await,
             false => reader.page(events, limit).await,
-        };
-        answered.map_err(|fault| Problem::fault(&fault, true, trace))
+        }
     }
 
     async fn stream(&self, request: &mut Parts) -> Result<StreamName, Invalid> {
         let path = RawPathParams::from_request_parts(request, &()).await;
         let path = path.map_err(|_| Invalid::body("the path is not UTF-8"))?;
-        let mut parts: Vec<_> = path.iter().map(|(_, text)| text.to_owned()).collect();
-        // The parameters of an outer router come first.
-        let key = Key(parts.split_off(parts.len().saturating_sub(self.key_parts)));
-        Ok(StreamName::new(self.writers.category, &key))
+        let values: Vec<_> = path.iter().map(|(_, text)| text).collect();
+        Ok(StreamName::new(self.writers.category, &self.key.key(&values)?))
     }
 }
 
 impl AdmittedRequest {
-    async fn check(&self) -> Result<(), Problem> {
+    /// Authorizes the reader by views that include the events `upto`, since these may create the stream or change its
+    /// owner.
+    async fn check(&self, upto: Option<Position>) -> Result<(), Problem> {
         let Self { route, request, admitted, context, trace } = self;
-        match &route.check {
-            Some(check) => check.check(request, admitted, context, *trace).await,
-            None => Ok(()),
+        let Some(check) = &route.check else { return Ok(()) };
+        let mut context = context.clone();
+        if let Some(upto) = upto {
+            route.streams.changes.reach(upto).await;
+            context.after = context.after.max(Some(upto));
         }
+        if let Some(principal) = &route.principal {
+            // Its credential may have ended since the stream began.
+            context.principal = principal.read(&request.headers);
+        }
+        check.check(request, admitted, context, *trace).await
     }
 
-    async fn page(&self, events: Events, limit: usize) -> Result<Response, Fault> {
+    fn problem(&self, fault: &Fault) -> Problem {
+        self.route.guard.problem(fault, true, self.trace)
+    }
+
+    async fn page(&self, events: Events, limit: usize) -> Result<Response, Problem> {
+        let page = self.read_page(events, limit).await;
+        let last = page.as_ref().ok().and_then(|page| page.events.last());
+        self.check(last.map(|event| event.meta.position)).await?;
+        let page = page.map_err(|fault| self.problem(&fault))?;
+        self.write_page(page).await.map_err(|fault| self.problem(&fault))
+    }
+
+    async fn read_page(&self, events: Events, limit: usize) -> Result<EventPage, Fault> {
         let (route, node) = (&self.route, self.route.node());
         if let Some(seen) = self.context.after {
             node.events().after(seen).check_places()?;
@@ -180,7 +192,11 @@ impl AdmittedRequest {
                 return Err(Fault::new(FaultCode::PositionNotReached, why));
             }
         }
-        let page = events.page(limit).await?;
+        events.page(limit).await
+    }
+
+    async fn write_page(&self, page: EventPage) -> Result<Response, Fault> {
+        let (route, node) = (&self.route, self.route.node());
         let mut items = Vec::new();
         for event in &page.events {
             items.push(route.writers.json(node, event).await?);
@@ -195,10 +211,13 @@ impl AdmittedRequest {
         Ok(response)
     }
 
-    fn live(self, events: Events, is_reset: bool) -> Result<Response, Fault> {
-        let open = self.route.streams.open(&self.route.guard, &self.admitted, &self.request)?;
-        let recheck = self.sleep(RECHECK_INTERVAL);
-        let reader = Box::new(LiveReader { reader: self, events: events.live(), recheck });
+    async fn live(self, events: Events, is_reset: bool) -> Result<Response, Problem> {
+        self.check(None).await?;
+        let open = self.route.streams.open(&self.route.guard, &self.admitted, &self.request);
+        let open = open.map_err(|error| error.problem(self.trace))?;
+        let (recheck, authorized) = (self.sleep(RECHECK_INTERVAL), Offset::ZERO);
+        let reader =
+            Box::new(LiveReader { reader: self, events: events.live(), recheck, authorized });
         let events = unfold(Some(reader), |reader| async move {
             let mut reader = reader?;
             Some(match reader.next().await.transpose()? {
@@ -223,12 +242,17 @@ impl LiveReader {
                 () = &mut self.recheck => {}
                 event = self.events.next() => break event,
             }
-            self.reader.check().await?;
+            self.reader.check(None).await?;
             self.recheck = self.reader.sleep(RECHECK_INTERVAL);
         };
-        let (route, trace) = (&self.reader.route, self.reader.trace);
-        let failed = |fault| Problem::fault(&fault, true, trace);
+        let (route, failed) = (&self.reader.route, |fault| self.reader.problem(&fault));
         let Some(event) = event.transpose().map_err(failed)? else { return Ok(None) };
+        if event.meta.position.offset > self.authorized {
+            // One query covers all events that are recorded by now.
+            let now = route.node().position().max(event.meta.position);
+            self.reader.check(Some(now)).await?;
+            self.authorized = now.offset;
+        }
         let json = route.writers.json(route.node(), &event).await.map_err(failed)?;
         Ok(Some(sse::message(HistoryCursor::from(&event), &json)))
     }

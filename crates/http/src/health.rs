@@ -1,8 +1,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use axum::http::StatusCode;
+use axum::http::header::CACHE_CONTROL;
 use axum::http::request::Parts;
+use axum::http::{HeaderName, StatusCode};
 use axum::routing::get;
 use axum::{Json, Router};
 use catga_runtime::{Finding, Node, NodeState};
@@ -12,6 +13,9 @@ use crate::access::{Access, Audience, Guard};
 use crate::connections::Encryption;
 use crate::drain::DrainState;
 use crate::routes::RouteSettings;
+
+/// No cache may pass on the reasons that an operator has got.
+const NO_STORE: [(HeaderName, &str); 1] = [(CACHE_CONTROL, "no-store")];
 
 /// The body of every health response.
 #[derive(Debug, Serialize)]
@@ -78,8 +82,8 @@ pub(crate) fn router(
     register_checks(node, access, settings.tls.as_ref());
     let (ready, started, alive) = (state.clone(), state.clone(), state.clone());
     Router::new()
-        .route("/health", get(async move |request: Parts| state.health(&request).await))
-        .route("/readyz", get(async move || ready.ready()))
+        .route("/health", get(async move |request: Parts| (NO_STORE, state.health(&request).await)))
+        .route("/readyz", get(async move |request: Parts| (NO_STORE, ready.ready(&request).await)))
         .route("/startupz", get(async move || started.started()))
         // Always healthy: a restart does not help a node without a quorum.
         .route("/livez", get(async move || alive.response(Status::Healthy, Vec::new())))
@@ -117,25 +121,29 @@ pub(crate) fn starting() -> Router {
 
 impl HealthState {
     async fn health(&self, request: &Parts) -> (StatusCode, Json<Health>) {
-        let catga_runtime::Health { mut degraded, findings, .. } = self.node.health();
-        // A reason may quote the data of any caller, or name files and ids.
-        let is_hidden = !findings.is_empty()
-            && self.access.pages != Audience::Anyone
-            && !self.is_of_operator(request).await;
-        if is_hidden && !degraded.is_empty() {
-            degraded =
-                vec![format!("checks that fail: {}; only operators see why", degraded.len())];
-        }
-        let mut reasons = self.not_ready();
+        let catga_runtime::Health { not_ready, degraded, findings, .. } = self.node.health();
+        let mut reasons = self.with_draining(not_ready);
         let status = match (reasons.is_empty(), degraded.is_empty()) {
             (false, _) => Status::Unhealthy,
             (true, false) => Status::Degraded,
             (true, true) => Status::Healthy,
         };
         reasons.extend(degraded);
+        let is_hidden = self.hide(&mut reasons, request).await;
         let mut response = self.response(status, reasons);
         response.1.findings = (!is_hidden).then(|| findings.into_iter().map(Into::into).collect());
         response
+    }
+
+    /// Replaces the `reasons` by their number and returns true, unless the sender of `request` may see them. A reason
+    /// may quote the data of any caller, or name files and addresses.
+    async fn hide(&self, reasons: &mut Vec<String>, request: &Parts) -> bool {
+        if reasons.is_empty() || self.access.callers.is_none() || self.is_of_operator(request).await
+        {
+            return false;
+        }
+        *reasons = vec![format!("checks that fail: {}; only operators see why", reasons.len())];
+        true
     }
 
     async fn is_of_operator(&self, request: &Parts) -> bool {
@@ -143,9 +151,10 @@ impl HealthState {
             && Guard::new(&self.access, Audience::Operators).admit(request).await.is_ok()
     }
 
-    fn ready(&self) -> (StatusCode, Json<Health>) {
-        let reasons = self.not_ready();
+    async fn ready(&self, request: &Parts) -> (StatusCode, Json<Health>) {
+        let mut reasons = self.with_draining(self.node.health().not_ready);
         let status = if reasons.is_empty() { Status::Healthy } else { Status::Unhealthy };
+        self.hide(&mut reasons, request).await;
         self.response(status, reasons)
     }
 
@@ -157,8 +166,7 @@ impl HealthState {
         }
     }
 
-    fn not_ready(&self) -> Vec<String> {
-        let mut reasons = self.node.health().not_ready;
+    fn with_draining(&self, mut reasons: Vec<String>) -> Vec<String> {
         // The server drains before the node does, so that clients leave while it still serves.
         if reasons.is_empty() && self.drain.is_draining() {
             reasons.push("the node is draining".to_owned());

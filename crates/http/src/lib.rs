@@ -57,6 +57,7 @@ mod coding;
 mod dispatch;
 mod endpoint;
 mod forwarded_prefix;
+mod location;
 mod message;
 mod params;
 mod principal;
@@ -102,6 +103,7 @@ pub use error::{RoutesError, ServeError};
 pub use from_env::{backups_from_env, backups_from_variables, check_environment};
 #[cfg(feature = "https")]
 pub use https::Https;
+pub use location::path_segment;
 pub use page::{Page, Paged};
 pub use problem::Problem;
 pub use rates::Rate;

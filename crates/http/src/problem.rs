@@ -1,4 +1,5 @@
 pub(crate) mod fault_status;
+mod public_text;
 
 use std::fmt;
 use std::time::Duration;
@@ -83,7 +84,27 @@ impl Problem {
         self
     }
 
-    /// A fault of the framework. `has_key` tells whether a retry is the same command.
+    /// As [`fault`](Self::fault), for a client that is no operator: the text stays in the log, unless it is about the
+    /// request.
+    #[cold]
+    pub(crate) fn fault_for_caller(fault: &Fault, has_key: bool, trace: u128) -> Self {
+        let mut problem = Self::fault(fault, has_key, trace);
+        if problem.body.detail == fault.message()
+            && let Some(detail) = public_text::replacement(fault)
+        {
+            let trace_id = &problem.body.trace_id;
+            // An overload or an outage fails all requests, and `/health` reports it.
+            if fault.is_retryable() {
+                tracing::debug!(trace_id, %fault, "a request failed");
+            } else {
+                tracing::info!(trace_id, %fault, "a request failed");
+            }
+            problem.body.detail = detail;
+        }
+        problem
+    }
+
+    /// A fault of the framework with its text, unless that is of a panic, a bug or a failed saga. `has_key` tells whether a retry is the same command.
     #[cold]
     pub(crate) fn fault(fault: &Fault, has_key: bool, trace: u128) -> Self {
         let status = fault_status::of_fault(fault);
@@ -195,7 +216,7 @@ impl IntoResponse for Problem {
 
 impl From<Fault> for Problem {
     fn from(fault: Fault) -> Self {
-        Self::fault(&fault, false, current_trace())
+        Self::fault_for_caller(&fault, false, current_trace())
     }
 }
 

@@ -2,7 +2,7 @@ use std::any::TypeId;
 use std::io::Write;
 
 use axum::body::Body;
-use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE, LOCATION};
+use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE};
 use axum::http::{HeaderName, HeaderValue, StatusCode};
 use axum::response::Response;
 use catga_core::{Fault, Position};
@@ -51,16 +51,16 @@ pub(crate) fn json_bytes(status: StatusCode, body: Vec<u8>) -> Response {
     response
 }
 
-pub(crate) fn set_location(response: &mut Response, location: String) -> Result<(), Fault> {
-    let value = HeaderValue::try_from(location)
-        .map_err(|error| Fault::internal(format!("the location is not a header value: {error}")))?;
-    response.headers_mut().insert(LOCATION, value);
-    Ok(())
-}
-
-/// Keeps an authenticated response out of shared caches, which recognize only `Authorization` as a credential.
+/// Keeps a response out of shared caches, unless the program has decided on those.
 pub(crate) fn keep_private(response: &mut Response) {
-    response.headers_mut().entry(CACHE_CONTROL).or_insert(HeaderValue::from_static("private"));
+    let headers = response.headers_mut();
+    let given = headers.get_all(CACHE_CONTROL).iter().filter_map(|list| list.to_str().ok());
+    let names = given.flat_map(|list| list.split([',', '='])).map(str::trim);
+    let decisions = ["private", "no-store", "public", "s-maxage"];
+    let is_decided = { names }.any(|name| decisions.iter().any(|it| name.eq_ignore_ascii_case(it)));
+    if !is_decided {
+        headers.append(CACHE_CONTROL, HeaderValue::from_static("private"));
+    }
 }
 
 pub(crate) fn set_position(response: &mut Response, position: Position) {

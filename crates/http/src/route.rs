@@ -125,6 +125,9 @@ impl<M: catga_core::Request> Route<M> {
     /// Marks a command that creates something: the response is 201, also for a repeated key, and has the
     /// `Location` that `location` derives from the reply. A path gets the prefix that a proxy has removed,
     /// if the proxy sends `X-Forwarded-Prefix`.
+    ///
+    /// Characters that no URI may contain are percent-encoded. Pass a text that may contain `/`, `?`, `#` or `%`
+    /// through [`path_segment`](crate::path_segment).
     pub fn created(
         mut self,
         location: impl Fn(&M::Reply) -> String + Send + Sync + 'static,

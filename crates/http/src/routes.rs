@@ -3,7 +3,8 @@ mod axum_routes;
 mod callers;
 mod events;
 mod fallback;
-mod metrics_page;
+mod merging;
+pub(crate) mod metrics_page;
 mod policy_faults;
 mod settings;
 mod swagger;
@@ -57,8 +58,8 @@ pub struct Routes {
     version: String,
     routes: Vec<ErasedRoute>,
     events: Vec<EventsOperation>,
-    others: Router<Node>,
-    open_others: Router<Node>,
+    others: Vec<Router<Node>>,
+    open_others: Vec<Router<Node>>,
     fallback: Option<(Router, Audience)>,
     /// The innermost first.
     layers: Vec<ApplyLayer>,
@@ -84,8 +85,8 @@ impl Routes {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             routes: Vec::new(),
             events: Vec::new(),
-            others: Router::new(),
-            open_others: Router::new(),
+            others: Vec::new(),
+            open_others: Vec::new(),
             fallback: None,
             layers: Vec::new(),
             access: AccessOptions::default(),
@@ -146,12 +147,10 @@ impl Routes {
     /// On a server with [callers](Self::callers), its routes need a caller. Messages sent by its handlers inherit that
     /// caller.
     ///
-    /// # Panics
-    /// As [`Router::merge`] does: if two routers have the same route, or both have a fallback. The server panics in
-    /// the same way at its start if a route of `router` conflicts with that of a message or with a built-in one: axum
-    /// does not list the paths of a router, so they cannot be checked before.
+    /// A route that conflicts with another one, also with a built-in one such as `/health`, is an error at the start.
+    /// So are two routers with a fallback.
     pub fn merge(mut self, router: Router<Node>) -> Self {
-        self.others = self.others.merge(router);
+        self.others.push(router);
         self
     }
 

@@ -10,8 +10,9 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 use crate::forwarded_prefix::add_forwarded_prefix;
+use crate::location::set_location;
 use crate::problem::fault_status;
-use crate::reply::{json, set_location};
+use crate::reply::json;
 
 /// A saga that has begun and has not answered yet.
 #[derive(Debug, Serialize, ToSchema)]
@@ -38,7 +39,7 @@ pub(crate) fn accepted(path: &str, key: &str, request: &Parts) -> Result<Respons
     let code = FaultCode::SagaRunning;
     let body = SagaAccepted { code: code.as_str(), key: key.to_owned(), location };
     let mut response = json(fault_status::of_code(code), &body)?;
-    set_location(&mut response, body.location)?;
+    set_location(&mut response, body.location);
     response.headers_mut().insert(RETRY_AFTER, HeaderValue::from_static("1"));
     Ok(response)
 }

@@ -52,7 +52,7 @@ pub(crate) fn response(events: Body) -> Response {
     let mut response = Response::new(events);
     let headers = response.headers_mut();
     headers.insert(CONTENT_TYPE, HeaderValue::from_static(MEDIA_TYPE));
-    headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-cache"));
+    headers.insert(CACHE_CONTROL, HeaderValue::from_static("private, no-cache"));
     // nginx would otherwise buffer the events.
     headers.insert("x-accel-buffering", HeaderValue::from_static("no"));
     response

@@ -15,6 +15,7 @@ use crate::connections::{ClientLimits, Connections, HEADER_WAIT};
 use crate::drain::closing::close_after;
 use crate::observer::{new_trace, trace_of};
 use crate::problem::Problem;
+use crate::routes::metrics_page;
 use crate::{from_env, health, origins, reconnect, upgrade};
 
 tokio::task_local! {
@@ -25,7 +26,8 @@ tokio::task_local! {
 /// The HTTP port of a node that is starting.
 ///
 /// A node starts only after it has reached a quorum, so peers must be able to connect before it serves. They connect
-/// at `/catga/peer`, as they do later. Probes report the node as alive but not ready, and all other requests get 503.
+/// at `/catga/peer`, as they do later. Probes report the node as alive but not ready, `/metrics` says that it has
+/// no leader, and all other requests get 503.
 /// A [`Server`](crate::Server) then takes over the listener and keeps the port. Peer connections stay open, and
 /// already connected clients still get one response. Dropping a `StartupListener` stops accepting in the same way.
 pub struct StartupListener {
@@ -113,6 +115,7 @@ impl fmt::Debug for StartupListener {
 fn router(host: &Arc<dyn Host>, peers: upgrade::AcceptPeer) -> Router {
     let (unmatched, other_method) = (host.clone(), host.clone());
     let router = health::starting()
+        .merge(metrics_page::starting())
         .merge(upgrade::router(host, peers))
         .fallback(async move |request: Request| starting(&*unmatched, &request))
         .method_not_allowed_fallback(async move |request: Request| {

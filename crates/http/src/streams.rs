@@ -13,13 +13,12 @@ use axum::body::Body;
 use axum::http::request::Parts;
 use axum::http::{HeaderValue, Uri};
 use axum::response::Response;
-use catga_core::{Fault, FaultCode};
 use catga_host::{BoxFuture, Host, timeout};
 use catga_runtime::Node;
 use futures_util::stream::{Stream, StreamExt, iter, unfold};
 
 use self::changes::ChangeNotifier;
-use crate::access::{AdmittedClient, Guard};
+use crate::access::{AccessError, AdmittedClient, Guard};
 use crate::drain::DrainState;
 use crate::sse;
 
@@ -80,14 +79,14 @@ impl StreamLimiter {
         guard: &Arc<Guard>,
         admitted: &AdmittedClient,
         request: &Parts,
-    ) -> Result<OpenStream, Fault> {
+    ) -> Result<OpenStream, AccessError> {
         let caller =
             if let AdmittedClient::Caller(caller) = admitted { Some(caller.clone()) } else { None };
         let client = match &caller {
             Some(caller) => Some(Client::Caller(caller.id.clone(), caller.tenant.clone())),
             None => guard.access.rates.address_of(request).map(Client::Address),
         };
-        self.lock().add(client.as_ref()).map_err(|why| Fault::new(FaultCode::Overloaded, why))?;
+        self.lock().add(client.as_ref()).map_err(AccessError::TooManyStreams)?;
         let (drain, host) = (self.drain.clone(), Arc::clone(&guard.access.host));
         let (guard, caller) = (Arc::clone(guard), caller.map(|it| Box::new((it, request.clone()))));
         let ended = Box::pin(async move {

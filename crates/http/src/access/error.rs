@@ -14,6 +14,8 @@ pub(crate) enum AccessError {
     Denied(String),
     /// A rate limit is exceeded. The duration is the time until a retry can succeed.
     RateLimited(String, Duration),
+    /// The server or the client has too many open streams.
+    TooManyStreams(String),
     /// The credential cannot be checked now.
     Unavailable(String),
     /// The authenticator of the program has panicked.
@@ -35,6 +37,9 @@ impl AccessError {
             Self::RateLimited(why, wait) => {
                 let status = StatusCode::TOO_MANY_REQUESTS;
                 Problem::new(status, "rate-limited", &why, trace).retryable().retry_after(wait)
+            }
+            Self::TooManyStreams(why) => {
+                Problem::fault(&Fault::new(FaultCode::Overloaded, why), false, trace)
             }
             Self::Unavailable(why) => {
                 let status = StatusCode::SERVICE_UNAVAILABLE;

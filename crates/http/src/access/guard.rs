@@ -3,17 +3,21 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use axum::http::request::Parts;
+use catga_core::Fault;
 
 use super::{Access, AccessError, cross_site};
 use crate::callers::Throttle;
 use crate::rates::Limit;
-use crate::{Principal, Rate};
+use crate::{Principal, Problem, Rate};
 
 /// How often the credential of a long-running response is rechecked.
 pub(crate) const RECHECK_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Prevents a busy loop if each recheck returns a slightly later expiry.
 const RECHECK_INTERVAL_MIN: Duration = Duration::from_millis(100);
+
+/// The grant that admits a scraper to the metrics and the status.
+pub(crate) const METRICS_GRANT: &str = "catga:metrics";
 
 /// The clients that a route admits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,6 +28,8 @@ pub(crate) enum Audience {
     Callers,
     /// As `Callers`, and the admin token.
     CallersAndOperators,
+    /// As `Operators`, and callers with [`METRICS_GRANT`].
+    Monitors,
     /// The admin token, and callers with the operator grant.
     Operators,
 }
@@ -67,6 +73,18 @@ impl Guard {
     pub(crate) fn limited_to(mut self, rate: Option<Rate>) -> Self {
         self.limits.extend(rate.map(|rate| self.access.rates.add(rate)));
         self
+    }
+
+    pub(crate) fn is_for_operators(&self) -> bool {
+        self.audience == Audience::Operators
+    }
+
+    /// The response to `fault`, with as much of its text as the clients of this route may read.
+    pub(crate) fn problem(&self, fault: &Fault, has_key: bool, trace: u128) -> Problem {
+        match self.access.knows_callers && !self.is_for_operators() {
+            true => Problem::fault_for_caller(fault, has_key, trace),
+            false => Problem::fault(fault, has_key, trace),
+        }
     }
 
     /// True if it admits every request as anonymous.
@@ -176,6 +194,13 @@ impl Guard {
                 if self.audience == Audience::Operators && self.access.operator_grant.is_none() =>
             {
                 Err(AccessError::Denied(format!("{subject} needs the admin token")))
+            }
+            AdmittedClient::Caller(caller) if self.audience == Audience::Monitors => {
+                let mut grants =
+                    self.access.operator_grant.as_deref().into_iter().chain([METRICS_GRANT]);
+                let denied =
+                    || AccessError::Denied(format!("{subject} needs the grant `{METRICS_GRANT}`"));
+                grants.any(|grant| caller.grants.contains(grant)).then_some(()).ok_or_else(denied)
             }
             AdmittedClient::Caller(caller) => {
                 match self.grants.iter().find(|grant| !caller.grants.contains(grant)) {

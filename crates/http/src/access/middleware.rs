@@ -41,7 +41,13 @@ async fn admit(State(guard): State<Arc<Guard>>, request: Request, next: Next) ->
     };
     let principal = match sender.and_then(|sender| guard.admit_as(sender, &parts)) {
         Ok(AdmittedClient::Caller(principal)) => principal,
-        Ok(_) => return next.run(Request::from_parts(parts, body)).await,
+        Ok(admitted) => {
+            let mut response = next.run(Request::from_parts(parts, body)).await;
+            if matches!(admitted, AdmittedClient::Operator) {
+                keep_private(&mut response);
+            }
+            return response;
+        }
         Err(error) => {
             let trace = trace_in(&parts.headers).unwrap_or_else(|| new_trace(&*guard.access.host));
             return error.problem(trace).into_response();

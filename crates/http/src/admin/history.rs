@@ -7,6 +7,7 @@ mod difference;
 #[cfg(test)]
 mod fuzz;
 mod live;
+mod names;
 pub(crate) mod parameters;
 pub(super) mod rejection;
 mod views;
@@ -19,13 +20,14 @@ use axum::http::Method;
 use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodRouter, get};
-use catga_core::{Offset, Position, StreamName, Tag};
-use catga_runtime::{At, Events, HistoryCursor, Node, StateError};
+use catga_core::{Offset, Position};
+use catga_runtime::{At, Events, HistoryCursor, StateError};
 use tokio::sync::Semaphore;
 use utoipa::openapi::schema::Type;
 
 pub(crate) use self::aggregates::Aggregates;
 use self::difference::changes;
+use self::names::existing_stream;
 use self::parameters::{Parameters, Point};
 use self::rejection::Rejection;
 use self::views::{Effect, EventList, PastState, StateChanges, StateVersion};
@@ -123,7 +125,7 @@ const STREAM: BuiltIn = BuiltIn {
 
 const CATEGORY: (&str, &str) = ("category", "The category of the stream, such as `order`");
 const KEY: (&str, &str) =
-    ("key", "The key of the stream, as its name has it; `/` within it is `%2F`");
+    ("key", "The key of the stream; the parts of a key of several are joined by `/`");
 
 const EFFECT: BuiltIn = BuiltIn {
     path: "/events/{position}",
@@ -175,7 +177,7 @@ async fn events(State(state): State<AdminState>, request: Request) -> Response {
         let mut parameters = Parameters::of(&request);
         let mut events = state.node.events();
         if let Some(stream) = parameters.text("stream") {
-            events = events.stream_named(StreamName::from_stored(stream));
+            events = events.stream_named(names::stream_named(&state.node, &stream).await?);
         }
         state.read(events, parameters, &request).await
     };
@@ -302,7 +304,7 @@ impl AdminState {
             events = events.named(name);
         }
         for tag in parameters.texts("tag") {
-            events = events.tag(Tag::from_stored(tag));
+            events = events.tag(names::tag(&self.node, &tag).await?);
         }
         if let Some(correlation) = parameters.text("correlation") {
             events = events.correlation(correlation);
@@ -346,23 +348,6 @@ impl AdminState {
 
 fn respond(response: Result<Response, Rejection>, trace: u128) -> Response {
     response.unwrap_or_else(|rejection| rejection.problem(trace).into_response())
-}
-
-/// Finds a stream by category and key. Accepts an unescaped `/` in the key, and uppercase UUIDs.
-async fn existing_stream(node: &Node, category: &str, key: &str) -> Result<StreamName, Rejection> {
-    let stored = |key: &str| StreamName::from_stored(format!("{category}/{key}"));
-    let key = key.trim();
-    let is_uuid =
-        key.len() == 36 && key.bytes().all(|byte| byte == b'-' || byte.is_ascii_hexdigit());
-    // A slash may separate the parts of the key, or belong to one part.
-    let names = [stored(key), StreamName::new(category, key)].into_iter();
-    for stream in names.chain(is_uuid.then(|| stored(&key.to_ascii_lowercase()))) {
-        let newest = node.events().stream_named(stream.clone()).backwards().page(1).await?;
-        if !newest.events.is_empty() {
-            return Ok(stream);
-        }
-    }
-    Err(StateError::NoStream { stream: stored(key) }.into())
 }
 
 /// The query parameters of a request, used to build the link to the next page.

@@ -4,6 +4,8 @@ use axum::extract::{Path, Request, State};
 use axum::http::Method;
 use axum::response::Response;
 use axum::routing::{MethodRouter, delete, get, post};
+use catga_core::{FaultCode, StreamName};
+use catga_runtime::Node;
 use utoipa::openapi::schema::Type;
 
 use super::AdminState;
@@ -39,7 +41,10 @@ const SHOW: BuiltIn = BuiltIn {
     path: "/cluster/sends/{name}",
     name: "ShowSend",
     summary: "Shows a send that has not run",
-    params: &[("name", "The name of the send, as shown in the list of sends")],
+    params: &[(
+        "name",
+        "The name of the send, as the list shows it or as the program has written it",
+    )],
     query: &[],
     answer: "Its `command`, `payload`, `due`, `attempts` and `lastError`",
     ..LIST
@@ -85,7 +90,7 @@ async fn show(
     let (trace, query) = state.trace_and_query(request);
     let result = async {
         query.finish()?;
-        Ok(state.node.sends().get(&name).await?)
+        Ok(state.node.sends().get(&listed_name(&state.node, name).await).await?)
     };
     found(result.await, trace)
 }
@@ -98,7 +103,7 @@ async fn retry(
     let (trace, query) = state.trace_and_query(request);
     let result = async {
         query.finish()?;
-        Ok(state.node.sends().retry(&name).await?)
+        Ok(state.node.sends().retry(&listed_name(&state.node, name).await).await?)
     };
     recorded(result.await, trace)
 }
@@ -111,7 +116,21 @@ async fn discard(
     let (trace, query) = state.trace_and_query(request);
     let result = async {
         query.finish()?;
-        Ok(state.node.sends().discard(&name).await?)
+        Ok(state.node.sends().discard(&listed_name(&state.node, name).await).await?)
     };
     recorded(result.await, trace)
+}
+
+/// The name under which a send is listed: `name`, unless only the send whose name has that text exists.
+async fn listed_name(node: &Node, name: String) -> String {
+    // The name of a send is escaped like the key of a stream.
+    let escaped = StreamName::new("", &name).as_str()[1..].to_owned();
+    let is_missing = async |name: &str| {
+        node.sends().get(name).await.is_err_and(|fault| fault.code() == FaultCode::NotFound)
+    };
+    if escaped != name && is_missing(&name).await && !is_missing(&escaped).await {
+        escaped
+    } else {
+        name
+    }
 }

@@ -143,18 +143,22 @@ struct KeyVerifier(WatchedFiles<KeyTable>);
 impl KeyVerifier {
     fn find(&self, request: &Parts) -> Result<Found, AccessError> {
         let in_header = request.headers.get(HEADER).map(|key| key.as_bytes().trim_ascii());
-        let as_bearer = || bearer(&request.headers).filter(|token| token.starts_with(KEY_START));
-        let Some(key) = in_header.or_else(|| as_bearer().map(str::as_bytes)) else {
+        let Some(key) = in_header.or_else(|| bearer(&request.headers).map(str::as_bytes)) else {
             return Ok(Found::Nothing);
         };
         let (keys, stale_for) = self.0.get();
+        // The time of the lookup reveals nothing, because a client cannot choose a hash.
+        let caller = keys.get(&<[u8; 32]>::from(Sha256::digest(key)));
+        if caller.is_none() && in_header.is_none() && !key.starts_with(KEY_START.as_bytes()) {
+            // The token may be a credential of another kind.
+            return Ok(Found::Nothing);
+        }
         if stale_for > STALE_KEYS_MAX {
             let why =
                 "the file of API keys has been unusable for an hour; `/health` has the reason";
             return Err(AccessError::Unavailable(why.to_owned()));
         }
-        // The time of the lookup reveals nothing, because a client cannot choose a hash.
-        match keys.get(&<[u8; 32]>::from(Sha256::digest(key))) {
+        match caller {
             Some(caller) => Ok(Found::Caller(caller.clone())),
             None => Err(AccessError::unauthenticated("the API key is unknown or was revoked")),
         }

@@ -4,7 +4,7 @@ use utoipa::openapi::path::Operation;
 use utoipa::openapi::schema::ComponentsBuilder;
 use utoipa::openapi::security::{Http, HttpAuthScheme, SecurityRequirement, SecurityScheme};
 
-use crate::access::{Access, Audience};
+use crate::access::{Access, Audience, METRICS_GRANT};
 
 /// The name of the security scheme of the admin token.
 const OPERATORS: &str = "operators";
@@ -37,6 +37,10 @@ impl<'a> Security<'a> {
             (Audience::Anyone, _) => Vec::new(),
             (Audience::Callers, _) => callers(grants),
             (Audience::CallersAndOperators, _) => operators.chain(callers(&[])).collect(),
+            (Audience::Monitors, grant) => {
+                let grants = [METRICS_GRANT.to_owned()].into_iter().chain(grant.clone());
+                operators.chain(grants.flat_map(|grant| callers(&[grant]))).collect()
+            }
             (Audience::Operators, None) => operators.collect(),
             (Audience::Operators, Some(grant)) => {
                 operators.chain(callers(std::slice::from_ref(grant))).collect()

@@ -82,7 +82,7 @@ impl<M: Query> Endpoint<M> {
         if !headers.invalid.is_empty() {
             return Err(CallError::Invalid(std::mem::take(&mut headers.invalid)));
         }
-        let mut open = streams.open(&self.guard, &admitted, &request).map_err(CallError::Fault)?;
+        let mut open = streams.open(&self.guard, &admitted, &request)?;
         let mut context = headers.context().clone();
         let is_current = |seen: &Position| seen.incarnation == node.position().incarnation;
         let is_reset = last.is_some_and(|last| !is_current(&last));
@@ -135,6 +135,10 @@ impl<M: Query> LiveQuery<M> {
         let query = endpoint
             .message::<AskQuery>(&mut self.request, &[], &self.admitted, Vec::new())
             .await?;
+        if let Some(principal) = &endpoint.principal {
+            // Its credential may have ended since the stream began.
+            self.context.principal = principal.read(&self.request.headers);
+        }
         let reply = node.ask(query).context(self.context.clone()).level(self.level).await?;
         let position = node.position();
         let json = endpoint.encode(&reply).await.map_err(CallError::Fault)?;

@@ -1,24 +1,27 @@
 //! A query that decides who may read the events of a stream.
 
+use std::any::TypeId;
+
 use axum::http::Uri;
 use axum::http::request::Parts;
-use catga_core::{Context, Query};
+use catga_core::{Context, NoError, Query};
 use catga_host::BoxFuture;
 use catga_runtime::CallOptions;
+use serde_json::Value;
 
 use super::{CallError, Endpoint};
 use crate::Problem;
-use crate::access::AdmittedClient;
+use crate::access::{AccessError, AdmittedClient};
 use crate::dispatch::AskQuery;
 
 /// A type-erased query that authorizes the readers of a stream.
 pub(crate) trait StreamCheck: Send + Sync {
-    /// Succeeds if the query has a reply for this caller.
+    /// Succeeds if the query replies to this caller with something.
     fn check<'a>(
         &'a self,
         request: &'a Parts,
         admitted: &'a AdmittedClient,
-        context: &'a Context,
+        context: Context,
         trace: u128,
     ) -> BoxFuture<'a, Result<(), Problem>>;
 }
@@ -28,7 +31,7 @@ impl<M: Query> StreamCheck for Endpoint<M> {
         &'a self,
         request: &'a Parts,
         admitted: &'a AdmittedClient,
-        context: &'a Context,
+        context: Context,
         trace: u128,
     ) -> BoxFuture<'a, Result<(), Problem>> {
         // The query string is left out: with it a client could have the query check another stream.
@@ -38,10 +41,50 @@ impl<M: Query> StreamCheck for Endpoint<M> {
             let checked = async {
                 let query =
                     self.message::<AskQuery>(&mut request, &[], admitted, Vec::new()).await?;
-                self.observer.node.ask(query).context(context.clone()).await?;
+                let reply = self.observer.node.ask(query).context(context).await?;
+                if says_no::<M>(&reply) {
+                    let why = format!("`{}` has nothing for this caller at this path", M::NAME);
+                    return Err(AccessError::Denied(why).into());
+                }
                 Ok::<_, CallError<M::Error>>(())
             };
             checked.await.map_err(|error| self.problem(error, false, trace))
         })
+    }
+}
+
+/// True for the replies by which queries say that they have found nothing, or that the caller may not.
+fn says_no<M: Query>(reply: &M::Reply) -> bool {
+    // A type with one value, such as `()`, cannot say no.
+    if size_of::<M::Reply>() == 0 {
+        return false;
+    }
+    // Only content can fail, such as a map whose keys are no texts.
+    let Ok(json) = serde_json::to_value(reply) else { return false };
+    let is_optional = serde_json::from_str::<M::Reply>("null").is_ok();
+    let has_other_no = is_optional || TypeId::of::<M::Error>() != TypeId::of::<NoError>();
+    if has_other_no { is_nothing(&json) } else { is_blank(&json) }
+}
+
+/// True for `null`, `false`, and an empty list, map or page.
+fn is_nothing(json: &Value) -> bool {
+    match json {
+        Value::Null | Value::Bool(false) => true,
+        Value::Array(items) => items.is_empty(),
+        Value::Object(fields) => fields.iter().all(|(name, value)| {
+            matches!(&**name, "items" | "next") && fields.len() == 2 && is_nothing(value)
+        }),
+        _ => false,
+    }
+}
+
+/// As [`is_nothing`], and true for `0`, an empty text, and any reply that consists of such values.
+fn is_blank(json: &Value) -> bool {
+    match json {
+        Value::Number(number) => number.as_f64() == Some(0.0),
+        Value::String(text) => text.is_empty(),
+        Value::Array(items) => items.iter().all(is_blank),
+        Value::Object(fields) => fields.values().all(is_blank),
+        other => is_nothing(other),
     }
 }

@@ -10,6 +10,7 @@ use axum::{Extension, Router};
 use catga_host::BoxFuture;
 use catga_runtime::Node;
 
+use super::merging::merged;
 use super::policy_faults::policy_faults;
 use super::{ErasedRoute, RouteSettings, Routes, fallback, metrics_page, swagger};
 use crate::access::{Access, Audience, Guard, NEEDS_CALLERS, guarded};
@@ -69,8 +70,8 @@ impl Routes {
         let document = self.describe(&node, &access, faults)?;
         let observer = Observer::new(node.clone());
         let within = if self.layers.is_empty() { observer.clone() } else { observer.deferring() };
-        Ok(Assembly { node, observer: within, access, settings, streams: OnceCell::new() }
-            .apps(self, document, &observer))
+        Assembly { node, observer: within, access, settings, streams: OnceCell::new() }
+            .apps(self, document, &observer)
     }
 
     /// Checks the routes, and writes their OpenAPI document.
@@ -144,10 +145,15 @@ impl Assembly {
     }
 
     /// Builds the routers. `outer` observes requests outside the program's layers.
-    fn apps(&self, mut routes: Routes, document: String, outer: &Arc<Observer>) -> Routers {
+    fn apps(
+        &self,
+        mut routes: Routes,
+        document: String,
+        outer: &Arc<Observer>,
+    ) -> Result<Routers, RoutesError> {
         let Self { node, access, settings, .. } = self;
         let (layers, version) = (std::mem::take(&mut routes.layers), routes.version.clone());
-        let mut regular = self.service_routes(routes, document);
+        let mut regular = self.service_routes(routes, document)?;
         if self.streams.get().is_some() {
             regular = reconnect::allow(regular);
         }
@@ -162,14 +168,14 @@ impl Assembly {
         let spare = connection_limiter::router(node.host(), health.clone().merge(peers.clone()));
         // Peer connections are long-lived, so they are not observed.
         let always = observed(health, outer).merge(peers);
-        let regular = regular.merge(always.clone());
+        let regular = merged([regular, always.clone()])?;
         let close = |router| drain::close_connections(router, settings.drain.clone());
         let regular = close(fallback::reject_methods(regular, outer));
-        Routers { regular, spare, plain: close(plain_router(always)) }
+        Ok(Routers { regular, spare, plain: close(plain_router(always)) })
     }
 
     /// All routes but those of probes and peers.
-    fn service_routes(&self, routes: Routes, document: String) -> Router {
+    fn service_routes(&self, routes: Routes, document: String) -> Result<Router, RoutesError> {
         let Self { node, observer, access, settings, .. } = self;
         let (mut messages, mut answers) = (Router::new(), Router::new());
         for ErasedRoute { operation, mount } in routes.routes {
@@ -182,29 +188,30 @@ impl Assembly {
         for events in routes.events {
             messages = messages.route(&events.path.clone(), events.mount(self));
         }
-        let pages = cluster_status::router(node, &settings.drain)
-            .merge(metrics_page::router(node))
-            .merge(swagger::router(document));
-        let others = self
-            .of_program(routes.others.with_state(node.clone()), Audience::Callers)
-            .merge(self.of_program(routes.open_others.with_state(node.clone()), Audience::Anyone))
-            .merge(match access.pages {
-                // A scraper or a proxy may send credentials of its own.
-                Audience::Anyone => pages,
-                audience => self.guarded(pages, audience),
-            });
+        let metrics =
+            cluster_status::router(node, &settings.drain).merge(metrics_page::router(node));
+        let page = |router, audience| match audience {
+            // A scraper or a proxy may send credentials of its own.
+            Audience::Anyone => router,
+            audience => self.guarded(router, audience),
+        };
+        let others = merged([
+            self.of_program(merged(routes.others)?.with_state(node.clone()), Audience::Callers),
+            self.of_program(merged(routes.open_others)?.with_state(node.clone()), Audience::Anyone),
+            page(metrics, access.metrics).merge(page(swagger::router(document), access.api_page)),
+        ])?;
         let (others, unreserved) = match access.has_operators() {
             true => {
                 let routers = admin::routers(observer, settings, routes.aggregates);
                 let guarded = |router| self.guarded(router, Audience::Operators);
-                (others.merge(guarded(routers.reserved)), guarded(routers.unreserved))
+                (merged([others, guarded(routers.reserved)])?, guarded(routers.unreserved))
             }
             false => (others, Router::new()),
         };
-        let matched = self.until_draining(messages).merge(observed(others, observer));
+        let matched = merged([self.until_draining(messages), observed(others, observer)])?;
         let hidden = observed(unreserved, observer).merge(self.until_draining(answers));
         let own = routes.fallback.map(|(router, audience)| self.of_program(router, audience));
-        fallback::add(matched, hidden, own.map(|own| observed(own, observer)), observer)
+        Ok(fallback::add(matched, hidden, own.map(|own| observed(own, observer)), observer))
     }
 
     /// Serves the axum routes of the program.

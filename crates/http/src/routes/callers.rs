@@ -27,7 +27,8 @@ const CA_WITHOUT_CERTIFICATES: &str = "`http.tls_client_ca` has no effect, since
 pub(super) struct AccessOptions {
     callers: Vec<Authentication>,
     ids_are_global: bool,
-    has_open_pages: bool,
+    has_open_api_page: bool,
+    has_open_metrics: bool,
     rates: RateOptions,
 }
 
@@ -36,8 +37,8 @@ impl Routes {
     /// [`Authenticator`](crate::Authenticator) of the program. Call it once for each kind. The first kind whose
     /// credential is in the request decides.
     ///
-    /// Every route then needs a caller, unless it is [open](crate::Route::open). Metrics, status and OpenAPI need a
-    /// caller or the admin token. Probes stay open.
+    /// Every route then needs a caller, unless it is [open](crate::Route::open). OpenAPI needs a caller or the
+    /// admin token. Metrics and status need an operator, or a caller with the grant `catga:metrics`. Probes stay open.
     ///
     /// ```
     /// # use catga_core::{Command, Query};
@@ -75,11 +76,18 @@ impl Routes {
         self
     }
 
-    /// Serves `/metrics`, `/cluster/status`, `/openapi.json`, `/swagger-ui` and all reasons of `/health` without a
-    /// credential, also on a server with [callers](Self::callers).
-    pub fn open_pages(mut self) -> Self {
-        self.access.has_open_pages = true;
+    /// Serves `/openapi.json` and `/swagger-ui` without a credential, also on a server with [callers](Self::callers).
+    /// A browser needs that for Swagger UI.
+    pub fn open_api_page(mut self) -> Self {
+        self.access.has_open_api_page = true;
         self
+    }
+
+    /// As [`open_api_page`](Self::open_api_page), and also opens `/metrics` and `/cluster/status`. Any client then
+    /// reads how many commands the service handles, and the addresses of its members.
+    pub fn open_pages(mut self) -> Self {
+        self.access.has_open_metrics = true;
+        self.open_api_page()
     }
 
     /// Limits the requests to all routes together per caller, or per address for anonymous requests. Further requests
@@ -99,7 +107,7 @@ impl Routes {
     /// As [`merge`](Self::merge), for routes that need no caller. A wrong credential is rejected only by handlers
     /// that take a [`Caller`](crate::Caller), so a login page loads after a session has ended.
     pub fn merge_open(mut self, router: Router<Node>) -> Self {
-        self.open_others = self.open_others.merge(router);
+        self.open_others.push(router);
         self
     }
 
@@ -191,6 +199,8 @@ impl AccessOptions {
                 ),
             }));
         }
+        let unless =
+            |is_open: bool, closed| if has_callers && !is_open { closed } else { Audience::Anyone };
         Arc::new(Access {
             rates: RateLimiter::new(node.host(), self.rates, settings.proxies.clone()),
             host: Arc::clone(node.host()),
@@ -199,10 +209,9 @@ impl AccessOptions {
             admin_token: settings.admin.clone(),
             operator_grant: settings.operator_grant.clone(),
             ids_are_global: self.ids_are_global,
-            pages: match has_callers && !self.has_open_pages {
-                true => Audience::CallersAndOperators,
-                false => Audience::Anyone,
-            },
+            knows_callers: has_callers || settings.principal.is_some(),
+            api_page: unless(self.has_open_api_page, Audience::CallersAndOperators),
+            metrics: unless(self.has_open_metrics, Audience::Monitors),
         })
     }
 }

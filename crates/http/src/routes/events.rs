@@ -10,7 +10,7 @@ use super::{Assembly, Routes};
 use crate::Route;
 use crate::access::{Access, Policy};
 use crate::endpoint::{Endpoint, StreamCheck};
-use crate::event_route::{EventRoute, EventWriters};
+use crate::event_route::{EventRoute, EventWriters, KeyShape};
 use crate::operation::Operation;
 use crate::route_path::{has_shape, path_faults, path_params};
 
@@ -21,13 +21,15 @@ pub(crate) struct EventsOperation {
     pub(crate) category: &'static str,
     pub(crate) policy: Policy,
     writers: EventWriters,
+    key: Result<KeyShape, String>,
     /// The query that admits readers.
     check: Option<(Operation, MakeCheck)>,
 }
 
 impl Routes {
     /// Serves the events of the streams of `A`: as pages of JSON, or live to a client that accepts
-    /// `text/event-stream`. The parameters of the path are the parts of the stream's key, in order.
+    /// `text/event-stream`. The parameters of the path are the parts of the stream's key, in order. Any other path
+    /// is an error at the start.
     ///
     /// Every client may read every stream, so a server with [callers](Self::callers) needs
     /// [`events_if`](Self::events_if).
@@ -36,8 +38,11 @@ impl Routes {
         self
     }
 
-    /// As [`events`](Self::events), but only for callers for whom `query` succeeds. The query's fields come from the
-    /// path and the credential. Its rejection becomes the response, and the options of its route apply.
+    /// As [`events`](Self::events), but only for callers to whom `query` replies with something. A reply such as
+    /// `None`, `false` or an empty list gives 403, and a rejection becomes the response. The query's fields come from
+    /// the path and the credential, and the options of its route apply.
+    ///
+    /// The query runs before events are sent, on views that include them.
     ///
     /// ```
     /// # use catga_core::{Aggregate, Query};
@@ -65,8 +70,9 @@ impl Routes {
 
 impl EventsOperation {
     fn of<A: Aggregate>(path: &str) -> Self {
-        let (path, policy) = (path.to_owned(), Policy::default());
-        Self { path, category: A::CATEGORY, policy, writers: EventWriters::of::<A>(), check: None }
+        let key = KeyShape::of::<A>(&path_params(path).collect::<Vec<_>>());
+        let (path, policy, writers) = (path.to_owned(), Policy::default(), EventWriters::of::<A>());
+        Self { path, category: A::CATEGORY, policy, writers, key, check: None }
     }
 
     /// Adds the errors of this route to `faults`. `taken` are the paths of the other `GET` routes.
@@ -84,6 +90,8 @@ impl EventsOperation {
         if path_params(path).next().is_none() {
             faults
                 .push(format!("GET {path}: the path needs a parameter for the key of the stream"));
+        } else if let Err(why) = &self.key {
+            faults.push(format!("GET {path}: {why}"));
         }
         let Some((query, _)) = &self.check else {
             faults.extend(path_faults(path));
@@ -107,7 +115,8 @@ impl EventsOperation {
 
     pub(super) fn mount(self, assembly: &Assembly) -> MethodRouter {
         let check = self.check.map(|(query, make)| make(&query, assembly));
-        let route = EventRoute::new(&self.path, &self.policy, self.writers, check, assembly);
+        let key = self.key.expect("the routes were checked");
+        let route = EventRoute::new(&self.path, &self.policy, (self.writers, key), check, assembly);
         get(move |request: Parts| route.call(request))
     }
 }

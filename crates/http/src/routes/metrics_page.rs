@@ -11,3 +11,10 @@ pub(crate) fn router(node: &Node) -> Router {
     let page = async move || ([(CONTENT_TYPE, OPEN_METRICS)], node.metrics_text());
     Router::new().route("/metrics", get(page))
 }
+
+/// The page of a node that is starting, so that an alert fires if it never reaches a quorum. It says no more than the
+/// probes, since no credential can be checked yet.
+pub(crate) fn starting() -> Router {
+    let text = "# TYPE catga_has_leader gauge\ncatga_has_leader 0\n# EOF\n";
+    Router::new().route("/metrics", get(async move || ([(CONTENT_TYPE, OPEN_METRICS)], text)))
+}

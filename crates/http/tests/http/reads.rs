@@ -63,7 +63,7 @@ impl EventSource {
     }
 
     /// The next block that is no comment.
-    async fn event(&mut self) -> Option<String> {
+    pub(crate) async fn event(&mut self) -> Option<String> {
         loop {
             match self.block().await {
                 Some(block) if block == ":" => {}

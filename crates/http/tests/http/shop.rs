@@ -258,7 +258,7 @@ pub(crate) fn routes() -> Routes {
         .route("/orders/{orderId}/cancel", post::<CancelOrder>().summary("Gives an order up"))
         .route("/customers/{customerId}/orders", get::<Search>().operation("FindOrders"))
         .route("/probe/echo", post::<Echo>())
-        .route("/probe/fail/{how}", put::<Fail>().created(|how| format!("/\n{how}")))
+        .route("/probe/fail/{how}", put::<Fail>().created(|how| panic!("no location for {how}")))
         .route("/probe/wait", post::<Wait>())
         .route("/operators/echo", post::<Echo>().operation("EchoForOperators").for_operators())
 }

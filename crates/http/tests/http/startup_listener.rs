@@ -82,6 +82,13 @@ async fn a_starting_node_is_alive_and_serves_only_peers() {
 }
 
 #[tokio::test]
+async fn the_metrics_of_a_starting_node_say_that_it_has_no_leader() {
+    let starting = StartingNode::begin().await;
+    let page = ask(starting.address, "GET /metrics").await;
+    assert!(page.starts_with("HTTP/1.1 200 ") && page.contains("\ncatga_has_leader 0\n"), "{page}");
+}
+
+#[tokio::test]
 async fn early_peer_connections_last_until_the_node_has_handed_over() {
     let starting = StartingNode::begin().await;
     let at = starting.address;

@@ -147,7 +147,7 @@ async fn a_panic_is_500_with_the_trace_id_and_without_its_message() {
 #[tokio::test]
 async fn a_failure_after_the_handler_has_an_unknown_outcome() {
     let shop = start().await;
-    // The route's location is not a valid header value.
+    // The route's function for the location panics.
     let got = shop.send("PUT /probe/fail/well", &[], "").await;
     assert_eq!((got.status.as_u16(), &got.json()["outcome"]), (500, &json!("unknown")));
 }

@@ -47,6 +47,19 @@ async fn a_change_of_the_file_takes_effect_within_a_second() {
     assert_eq!(me(&billing).await.problem(), (401, "the API key is unknown or was revoked".into()));
 }
 
+#[tokio::test]
+async fn a_key_from_elsewhere_is_accepted_as_a_bearer_token() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let file = dir.path().join("keys.toml");
+    // The hash of `abc`.
+    let hash = "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad";
+    fs::write(&file, format!("[[key]]\nid = 'a'\nsha256 = '{hash}'")).expect("it is written");
+    let keys = ApiKeys::in_file(&file).expect("it is valid");
+    let served = Served::start(Routes::new("").callers(keys).route("/me", get::<WhoAmI>())).await;
+    assert_eq!(served.get("/me", &[("authorization", "Bearer abc")]).await.status, 200);
+    assert_eq!(served.get("/me", &[("authorization", "Bearer abd")]).await.status, 401);
+}
+
 #[test]
 fn the_errors_of_a_file_name_the_cause_and_no_key() {
     let dir = tempfile::tempdir().expect("a directory");

@@ -47,8 +47,8 @@ const UNLISTED: [&str; 13] = [
 /// The status with which a route that has the method must reject a request; none if it must admit it.
 fn rejection(path: &str, who: Who) -> Option<u16> {
     let is_any = |prefixes: &[&str]| prefixes.iter().any(|prefix| path.starts_with(prefix));
-    let is_page = is_any(&["/metrics", "/openapi.json", "/swagger-ui", "/cluster/status"]);
-    let for_operators = !is_page && is_any(&["/cluster/", "/events", "/streams/", "/operators/"]);
+    let is_page = is_any(&["/openapi.json", "/swagger-ui"]);
+    let for_operators = is_any(&["/metrics", "/cluster/", "/events", "/streams/", "/operators/"]);
     let needs_grant = path.ends_with("/ship") || path.to_lowercase().ends_with("/track");
     match who {
         _ if is_any(&["/health", "/livez", "/readyz", "/startupz", "/news"]) => None,
@@ -153,18 +153,21 @@ async fn errors_say_what_is_missing_and_reveal_no_panic() {
 }
 
 #[tokio::test]
-async fn health_has_its_reasons_for_operators_or_with_open_pages() {
-    for is_open in [false, true] {
-        let routes = routes().callers(by_header);
-        let served = Served::start(if is_open { routes.open_pages() } else { routes }).await;
-        served.node.register_table("secrets", || Some((9, 10)));
-        for path in ["/metrics", "/cluster/status", "/openapi.json", "/swagger-ui/"] {
-            assert_eq!(served.get(path, &[]).await.status, if is_open { 200 } else { 401 });
+async fn the_program_opens_the_api_page_alone_or_with_metrics_and_status() {
+    for (routes, api, metrics) in [
+        (routes(), 401, 401),
+        (routes().open_api_page(), 200, 401),
+        (routes().open_pages(), 200, 200),
+    ] {
+        let served = Served::start(routes.callers(by_header)).await;
+        for (path, status) in [
+            ("/openapi.json", api),
+            ("/swagger-ui/", api),
+            ("/metrics", metrics),
+            ("/cluster/status", metrics),
+        ] {
+            assert_eq!(served.get(path, &[]).await.status, status, "{path}");
         }
-        let health = served.get("/health", &[("x-user", "7")]).await.text();
-        assert!(health.contains("Degraded") && health.contains("secrets") == is_open, "{health}");
-        let health = served.get("/health", &[("authorization", &format!("Bearer {TOKEN}"))]).await;
-        assert!(health.text().contains("secrets"));
     }
 }
 
@@ -185,7 +188,8 @@ async fn openapi_names_the_credentials_and_omits_the_fields_of_the_caller() {
     assert_eq!(security("/catga/sagas/Track", "get"), security("/orders/{order}/track", "post"));
     assert_eq!(security("/me", "get"), json!(null));
     assert_eq!(security("/events", "get"), json!([{"operators": []}]));
-    let readers = json!([{"operators": []}, {"tokens": []}, {"callers": []}]);
+    let readers =
+        json!([{"operators": []}, {"tokens": ["catga:metrics"]}, {"callers": ["catga:metrics"]}]);
     assert_eq!(security("/cluster/status", "get"), readers);
     assert_eq!(components["schemas"]["PlaceBody"]["required"], json!(["item"]));
     let parameters = document["paths"]["/orders/{order}"]["get"]["parameters"].to_string();

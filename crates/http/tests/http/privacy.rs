@@ -1,0 +1,126 @@
+//! No caller gets the events, replies or error texts of another one.
+
+use catga_http::{Routes, get, post};
+
+use crate::admin::TOKEN;
+use crate::client::request;
+use crate::notes::{
+    Count, Fail, Find, List, MayUse, Note, Owns, Pages, SECRET, Write, builder as notes,
+};
+use crate::reads::{EventSource, STREAM};
+use crate::store::{Served, by_header};
+
+const ANN: (&str, &str) = ("x-user", "ann");
+const BOB: (&str, &str) = ("x-user", "bob");
+
+async fn serve(routes: Routes) -> Served {
+    Served::start_with(notes(), routes, |server| server.operators("admin")).await
+}
+
+fn with_callers() -> Routes {
+    Routes::new("Notes").callers(by_header).ids_are_global()
+}
+
+#[tokio::test]
+async fn a_reply_without_content_admits_no_reader_of_events() {
+    let routes = with_callers()
+        .events_if::<Note, _>("/find/{title}", get::<Find>().caller_is("owner"))
+        .events_if::<Note, _>("/owns/{title}", get::<Owns>().caller_is("owner"))
+        .events_if::<Note, _>("/list/{title}", get::<List>().caller_is("owner"))
+        .events_if::<Note, _>("/pages/{title}", get::<Pages>().caller_is("owner"))
+        .events_if::<Note, _>("/count/{title}", get::<Count>().caller_is("owner"))
+        .events_if::<Note, _>("/may-use/{title}", get::<MayUse>().caller_is("owner"));
+    let served = serve(routes).await;
+    served.node.send(Write::new("tea", "ann")).await.expect("written");
+    for query in ["find", "owns", "list", "pages", "count", "may-use"] {
+        let path = format!("/{query}/tea");
+        assert_eq!(served.get(&path, &[ANN]).await.json()["items"][0]["version"], 1, "{path}");
+        for accept in [("accept", "*/*"), STREAM] {
+            let (line, headers) = (format!("GET {path}"), [BOB, accept]);
+            let got = request(served.connect().await, &line, &headers, "").await;
+            assert_eq!(got.expect("a response").status(), 403, "{path}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn each_live_event_is_authorized_by_a_state_that_includes_it() {
+    let routes =
+        with_callers().events_if::<Note, _>("/notes/{title}", get::<MayUse>().caller_is("owner"));
+    let served = serve(routes).await;
+    let mut ann = EventSource::open(&served, "/notes/tea", &[ANN]).await;
+    let mut bob = EventSource::open(&served, "/notes/tea", &[BOB]).await;
+    served.node.send(Write::new("tea", "ann")).await.expect("written");
+    assert_eq!(ann.data().await["version"], 1);
+    let ends = async |source: &mut EventSource| {
+        let event = source.event().await.expect("the problem");
+        assert!(event.starts_with("event: problem") && !event.contains("note.written"), "{event}");
+    };
+    ends(&mut bob).await;
+    served.node.send(Write::new("tea", "bob")).await.expect("handed over");
+    ends(&mut ann).await;
+}
+
+#[tokio::test]
+async fn shared_caches_store_no_response_to_a_principal_or_an_operator() {
+    let routes = Routes::new("Notes")
+        .principal(|headers| Some(headers.get("x-user")?.to_str().ok()?.to_owned()))
+        .route("/notes", get::<Find>().live())
+        .route("/count", get::<Count>().for_operators());
+    let served = Served::start_with(notes(), routes, |server| server).await;
+    let token = format!("Bearer {TOKEN}");
+    let operator = ("authorization", &*token);
+    for (path, headers) in [
+        ("/notes?title=a&owner=b", &[ANN][..]),
+        ("/notes?title=a&owner=b", &[ANN, STREAM]),
+        ("/count?title=a&owner=b", &[operator]),
+        ("/events", &[operator]),
+        ("/health", &[operator]),
+    ] {
+        let got = request(served.connect().await, &format!("GET {path}"), headers, "").await;
+        let control = format!("{:?}", got.expect("a response").headers().get("cache-control"));
+        assert!(control.contains("private") || control.contains("no-store"), "{path}: {control}");
+    }
+}
+
+#[tokio::test]
+async fn metrics_and_status_need_a_grant() {
+    let served = serve(with_callers()).await;
+    for path in ["/metrics", "/cluster/status"] {
+        for (user, status) in [("7", 403), ("7,acme,catga:metrics", 200), ("7,acme,admin", 200)] {
+            assert_eq!(served.get(path, &[("x-user", user)]).await.status, status, "{path} {user}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn only_operators_read_the_reasons_of_health_also_with_open_pages() {
+    let served = serve(with_callers().open_pages()).await;
+    served.node.register_table("secrets", || Some((9, 10)));
+    for headers in [&[][..], &[ANN], &[("x-user", "7,acme,catga:metrics")]] {
+        let health = served.get("/health", headers).await.text();
+        assert!(health.contains("Degraded") && !health.contains("secrets"), "{health}");
+    }
+    assert!(served.health().await.contains("secrets"));
+}
+
+#[tokio::test]
+async fn a_caller_reads_the_text_of_a_fault_only_if_it_is_about_the_request() {
+    let routes = with_callers()
+        .route("/fail/{code}", post::<Fail>())
+        .route("/repair/{code}", post::<Fail>().operation("Repair").for_operators());
+    let served = serve(routes).await;
+    let quotes = async |path: &str, code: &str, user: &str| {
+        let got = served.send(&format!("POST /{path}/{code}"), &[("x-user", user)], "").await;
+        assert_eq!(got.json()["code"], code);
+        got.text().contains(SECRET)
+    };
+    for code in ["step-timed-out", "answer-too-large", "overloaded", "log-unavailable", "forgotten"]
+    {
+        assert!(!quotes("fail", code, "ann").await, "{code}");
+        assert!(quotes("repair", code, "7,acme,admin").await, "{code}");
+    }
+    assert!(
+        quotes("fail", "denied", "ann").await && quotes("fail", "invalid-message", "ann").await
+    );
+}
