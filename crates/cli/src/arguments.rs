@@ -1,10 +1,13 @@
 //! Parses the arguments of the process.
 
-use std::env;
+use std::{env, process};
 
 use clap::builder::StyledStr;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{ArgMatches, Parser};
+
+use crate::failure::CommandError;
+use crate::{Output, OutputFormat};
 
 /// The options that many subcommands have, each with an example value.
 const OF_COMMANDS: [(&str, &str); 3] =
@@ -22,7 +25,7 @@ const OF_COMMANDS: [(&str, &str); 3] =
 /// let options: Options = catga_cli::parse_arguments();
 /// ```
 pub fn parse_arguments<P: Parser>() -> P {
-    P::try_parse().unwrap_or_else(|error| with_tip(error).exit())
+    P::try_parse().unwrap_or_else(|error| exit(&with_tip(error)))
 }
 
 /// Does the same as [`parse_arguments`], for a command that is put together at run time.
@@ -33,7 +36,7 @@ pub fn parse_arguments<P: Parser>() -> P {
 /// let matches = catga_cli::parse_matches(catga_cli::Command::augment_subcommands(clap::Command::new("shop")));
 /// ```
 pub fn parse_matches(command: clap::Command) -> ArgMatches {
-    command.try_get_matches().unwrap_or_else(|error| with_tip(error).exit())
+    command.try_get_matches().unwrap_or_else(|error| exit(&with_tip(error)))
 }
 
 fn with_tip(mut error: clap::Error) -> clap::Error {
@@ -46,4 +49,21 @@ fn with_tip(mut error: clap::Error) -> clap::Error {
         error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![StyledStr::from(tip)]));
     }
     error
+}
+
+/// Prints the error or the help, and exits. An error is JSON if the arguments ask for that.
+fn exit(error: &clap::Error) -> ! {
+    let words: Vec<_> = env::args_os().collect();
+    let asks_for_json =
+        words.iter().any(|word| word == "-ojson" || word == "-o=json" || word == "--output=json")
+            || words
+                .windows(2)
+                .any(|pair| (pair[0] == "-o" || pair[0] == "--output") && pair[1] == "json");
+    if !(asks_for_json && error.use_stderr()) {
+        error.exit();
+    }
+    let text = error.to_string();
+    let detail = text.trim().trim_start_matches("error: ");
+    CommandError::new("invalid-arguments", detail).write(Output { format: OutputFormat::Json });
+    process::exit(error.exit_code())
 }

@@ -238,9 +238,38 @@ impl Command {
     pub fn run(self, program: &Program) -> Pin<Box<dyn Future<Output = ExitCode> + '_>> {
         // Boxed, so that it is compiled once in this crate and not in each program.
         Box::pin(async move {
-            let done = self.perform(program).await;
-            if program.report(done) { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+            let (output, done) = (self.output(), self.perform(program).await);
+            if program.report(done, output) { ExitCode::SUCCESS } else { ExitCode::FAILURE }
         })
+    }
+
+    /// The format of the result, which an error has too.
+    pub(crate) fn output(&self) -> Output {
+        match self {
+            Self::Members { output, .. }
+            | Self::Status { output, .. }
+            | Self::Letters { output, .. }
+            | Self::People { output, .. }
+            | Self::Backup { output, .. }
+            | Self::Backups { output, .. }
+            | Self::Restore { output, .. }
+            | Self::Verify { output, .. }
+            | Self::Keys { output, .. }
+            | Self::Config { command: ConfigCommand::Print { output } }
+            | Self::Events {
+                command: EventsCommand::Check { output, .. } | EventsCommand::Sample { output, .. },
+            } => *output,
+            Self::Sagas { target, .. }
+            | Self::Sends { target, .. }
+            | Self::Schedules { target, .. }
+            | Self::Resume { target } => target.output,
+            Self::Dump { .. }
+            | Self::LostEntries { .. }
+            | Self::Certificates { .. }
+            | Self::Token { .. }
+            | Self::Enroll(_)
+            | Self::Completions { .. } => Output::default(),
+        }
     }
 
     pub(crate) async fn perform(self, program: &Program) -> Done {

@@ -57,10 +57,13 @@ pub(crate) async fn run(program: &Program, arguments: Enroll) -> Done {
     let answer = NodeApi::new(&at, TIMEOUT).await?.send(&call).await?;
     let answer = match expect(answer, StatusCode::OK) {
         // A cluster id that the program has set itself cannot be wrong.
-        Err(why) if program.cluster.is_none() && why == EnrolmentError::NotSigned.to_string() => {
+        Err(why)
+            if program.cluster.is_none() && why.detail == EnrolmentError::NotSigned.to_string() =>
+        {
             Err(format!(
                 "{why}; it was signed for the cluster `{cluster}`: set CLUSTER_ID as on the nodes"
-            ))
+            )
+            .into())
         }
         answer => answer,
     }?;

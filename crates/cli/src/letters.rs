@@ -12,6 +12,7 @@ use serde_json::json;
 use tokio::time::sleep;
 
 use crate::client::Call;
+use crate::failure::CommandError;
 use crate::node::{NodeApi, expect, rejection};
 use crate::output::table;
 use crate::{Done, Output};
@@ -116,7 +117,7 @@ enum Retried {
 }
 
 impl Queue<'_> {
-    async fn list(&mut self) -> Result<Vec<DeadLetter>, String> {
+    async fn list(&mut self) -> Result<Vec<DeadLetter>, CommandError> {
         #[derive(Deserialize)]
         #[serde(rename_all = "camelCase")]
         struct DeadLetters {
@@ -127,7 +128,7 @@ impl Queue<'_> {
         letters.map(|letters| letters.dead_letters).ok_or_else(|| rejection(&answer))
     }
 
-    async fn change(&mut self, call: Call) -> Result<(), String> {
+    async fn change(&mut self, call: Call) -> Result<(), CommandError> {
         let answer = self.api.send_as_operator(call, self.data_dirs).await?;
         expect(answer, StatusCode::ACCEPTED).map(drop)
     }
@@ -166,7 +167,7 @@ impl Queue<'_> {
         waiting: &mut Vec<DeadLetter>,
         delivered: &mut usize,
         room: usize,
-    ) -> Result<Option<String>, String> {
+    ) -> Result<Option<String>, CommandError> {
         let mut polls = RETRY_TIMEOUT.as_millis() / POLL_INTERVAL.as_millis();
         while waiting.len() > room {
             let now = self.list().await?;

@@ -29,6 +29,7 @@ mod data_dir;
 mod doctor;
 mod enroll;
 mod events;
+mod failure;
 mod inspect;
 mod join_token;
 mod keys;

@@ -16,10 +16,14 @@ use crate::Status;
 use crate::admin_token::{TOKEN_FILE, TokenSource, operator_token};
 use crate::client::{Answer, Call, Client, RequestError};
 use crate::data_dir::{data_dirs, directory_of};
+use crate::failure::CommandError;
 use crate::output::printable;
 
 /// The timeout of a connection attempt to one of several addresses of a node.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The code of a response that is neither the expected one nor a problem of a node.
+const UNEXPECTED: &str = "unexpected-response";
 
 /// The HTTP API of a node.
 pub(crate) struct NodeApi {
@@ -36,13 +40,15 @@ pub(crate) struct Response {
 }
 
 impl Response {
-    /// The detail of the problem document with which a node rejects a request.
-    pub(crate) fn problem(&self) -> Option<String> {
+    /// The code and the detail of the problem document with which a node rejects a request.
+    pub(crate) fn problem(&self) -> Option<CommandError> {
         #[derive(Deserialize)]
         struct Problem {
+            code: Option<String>,
             detail: String,
         }
-        self.answer.json::<Problem>().map(|problem| printable(&problem.detail))
+        let Problem { code, detail } = self.answer.json()?;
+        Some(CommandError::new(code.as_deref().unwrap_or(UNEXPECTED), printable(&detail)))
     }
 }
 
@@ -56,9 +62,12 @@ impl Deref for Response {
 
 impl NodeApi {
     /// The API of the node at `at`, with a timeout for each request.
-    pub(crate) async fn new(at: &str, timeout: Duration) -> Result<Self, String> {
+    pub(crate) async fn new(at: &str, timeout: Duration) -> Result<Self, CommandError> {
         let (is_https, address) = split(at)?;
-        let mut client = Client::new(resolve(at).await?).host(address).timeout(timeout);
+        let mut client =
+            Client::new(resolve(at).await.map_err(|why| CommandError::new("unreachable", why))?)
+                .host(address)
+                .timeout(timeout);
         if is_https {
             let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
             client = client.https(host.trim_matches(['[', ']']))?;
@@ -66,10 +75,14 @@ impl NodeApi {
         Ok(Self { at: at.to_owned(), client })
     }
 
-    pub(crate) async fn send(&mut self, call: &Call) -> Result<Response, String> {
+    pub(crate) async fn send(&mut self, call: &Call) -> Result<Response, CommandError> {
         let answer = self.client.send(call).await;
         let answer = answer.map(|answer| Response { at: self.at.clone(), answer });
-        answer.map_err(|error| match error {
+        // Without a connection the request was not executed.
+        let is_unsent =
+            matches!(answer, Err(RequestError::NotConnected(_) | RequestError::InvalidRequest(_)));
+        let code = if is_unsent { "unreachable" } else { "no-response" };
+        let answer = answer.map_err(|error| match error {
             RequestError::NotConnected(error) if is_not_tls(&error) => {
                 format!("{}: the server there does not use TLS; use http:// in place of https://", self.at)
             }
@@ -85,7 +98,8 @@ impl NodeApi {
                 )
             }
             error => format!("{}: {error}", self.at),
-        })
+        });
+        answer.map_err(|why| CommandError::new(code, why))
     }
 
     /// Sends `call` with the admin token of the node, which [`token_for`] finds from `dir`. A rejected token is
@@ -94,22 +108,23 @@ impl NodeApi {
         &mut self,
         call: Call,
         dir: &Path,
-    ) -> Result<Response, String> {
+    ) -> Result<Response, CommandError> {
         let (token, source) = token_for(self, dir).await?;
         let answer = self.send(&call.header("authorization", format!("Bearer {token}"))).await?;
         if answer.status == StatusCode::UNAUTHORIZED {
-            return Err(format!("{}: {}\n{}", self.at, rejection(&answer), source.advice()));
+            let why = format!("{}: {}\n{}", self.at, rejection(&answer), source.advice());
+            return Err(CommandError::new("unauthorized", why));
         }
         Ok(answer)
     }
 
-    pub(crate) async fn status(&mut self) -> Result<Status, String> {
+    pub(crate) async fn status(&mut self) -> Result<Status, CommandError> {
         let (answer, _) = self.read_status().await?;
         answer.json().ok_or_else(|| rejection(&answer))
     }
 
     /// The response to `/cluster/status`, and whether it required the admin token, as on a server with authentication.
-    pub(crate) async fn read_status(&mut self) -> Result<(Response, bool), String> {
+    pub(crate) async fn read_status(&mut self) -> Result<(Response, bool), CommandError> {
         let call = Call::get("/cluster/status");
         let answer = self.send(&call).await?;
         if answer.status != StatusCode::UNAUTHORIZED {
@@ -120,7 +135,7 @@ impl NodeApi {
     }
 
     /// The name of the node, from a probe: it needs no credential.
-    pub(crate) async fn name(&mut self) -> Result<String, String> {
+    pub(crate) async fn name(&mut self) -> Result<String, CommandError> {
         #[derive(Deserialize)]
         struct Probe {
             node: String,
@@ -128,9 +143,10 @@ impl NodeApi {
         let answer = self.send(&Call::get("/livez")).await?;
         match answer.json::<Probe>() {
             Some(probe) => Ok(probe.node),
-            None if answer.status.is_success() => {
-                Err(format!("{}: the node is starting; try again later", self.at))
-            }
+            None if answer.status.is_success() => Err(CommandError::new(
+                "starting",
+                format!("{}: the node is starting; try again later", self.at),
+            )),
             None => Err(rejection(&answer)),
         }
     }
@@ -145,18 +161,19 @@ fn is_not_tls(error: &io::Error) -> bool {
 }
 
 /// Returns the reason of the node as an error, unless the response has `status`.
-pub(crate) fn expect(answer: Response, status: StatusCode) -> Result<Response, String> {
+pub(crate) fn expect(answer: Response, status: StatusCode) -> Result<Response, CommandError> {
     if answer.status == status { Ok(answer) } else { Err(rejection(&answer)) }
 }
 
 /// The reason why a node, or another server at its address, rejected a request.
-pub(crate) fn rejection(answer: &Response) -> String {
+pub(crate) fn rejection(answer: &Response) -> CommandError {
     answer.problem().unwrap_or_else(|| {
-        format!(
+        let why = format!(
             "the server at {} responded with status {}; a proxy may have answered in place of a node: check \
              the proxy, or set --at to the address of a node",
             answer.at, answer.status
-        )
+        );
+        CommandError::new(UNEXPECTED, why)
     })
 }
 
@@ -201,7 +218,7 @@ async fn first_accepting(addresses: &[SocketAddr]) -> SocketAddr {
 
 /// The admin token of the node `api`: from `ADMIN_TOKEN`, or from its data directory, which is `dir` or the
 /// subdirectory with its name.
-async fn token_for(api: &mut NodeApi, dir: &Path) -> Result<(String, TokenSource), String> {
+async fn token_for(api: &mut NodeApi, dir: &Path) -> Result<(String, TokenSource), CommandError> {
     if let Some(token) = operator_token()? {
         return Ok((token, TokenSource::Variable));
     }
@@ -210,11 +227,12 @@ async fn token_for(api: &mut NodeApi, dir: &Path) -> Result<(String, TokenSource
         path = directory_of(&api.name().await?, dir).join(TOKEN_FILE);
     }
     let token = read_text(&path).map_err(|error| {
-        format!(
+        let why = format!(
             "cannot read the admin token in {}: {error}\nrun this command on the machine of the node and \
              with its DATA_DIR, or set ADMIN_TOKEN",
             path.display()
-        )
+        );
+        CommandError::new("unauthorized", why)
     })?;
     Ok((token, TokenSource::File(path)))
 }
@@ -275,7 +293,7 @@ mod tests {
         let why = |body: &'static str| {
             let status = StatusCode::BAD_GATEWAY;
             let answer = Answer { status, body: body.into(), position: None, visible: true };
-            rejection(&Response { at: "front:80".to_owned(), answer })
+            rejection(&Response { at: "front:80".to_owned(), answer }).detail
         };
         assert_eq!(why(r#"{"detail":"no leader"}"#), "no leader");
         let other = why("<html>");

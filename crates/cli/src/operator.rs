@@ -14,6 +14,7 @@ use serde_json::{Value, json};
 
 use crate::client::Call;
 use crate::data_dir::data_dirs;
+use crate::failure::CommandError;
 use crate::node::{NodeApi, Response, expect};
 use crate::output::{printable, quoted, table_of};
 use crate::{Done, Output};
@@ -100,13 +101,13 @@ impl Target {
 }
 
 impl Operator {
-    pub(crate) async fn send(&mut self, call: Call) -> Result<Response, String> {
+    pub(crate) async fn send(&mut self, call: Call) -> Result<Response, CommandError> {
         self.api.send_as_operator(call, &self.data_dirs).await
     }
 
-    pub(crate) async fn get<T: DeserializeOwned>(&mut self, path: &str) -> Result<T, String> {
+    pub(crate) async fn get<T: DeserializeOwned>(&mut self, path: &str) -> Result<T, CommandError> {
         let answer = expect(self.send(Call::get(path)).await?, StatusCode::OK)?;
-        answer.json().ok_or_else(|| format!("cannot decode the response to GET {path}"))
+        answer.json().ok_or_else(|| format!("cannot decode the response to GET {path}").into())
     }
 }
 

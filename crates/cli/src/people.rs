@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use clap::Subcommand;
 use hyper::StatusCode;
-use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Deserialize;
 use serde_json::json;
 
 use crate::client::Call;
 use crate::node::{NodeApi, expect, rejection};
+use crate::operator::encoded;
 use crate::{Done, Output};
 
 /// How long a node may take to answer. A rotation of a million keys takes about a minute.
@@ -22,7 +22,7 @@ const TIMEOUT: Duration = Duration::from_secs(600);
 pub enum PeopleCommand {
     /// Erase a person: the personal data cannot be decrypted any more.
     Erase {
-        /// The id of the person, as in the names of streams: `catga.person/ID`.
+        /// The id of the person, as the program has written it. Join an id of several parts by `/`.
         person: String,
         /// The reason, which the journal keeps. It must have no personal data.
         #[arg(long)]
@@ -42,14 +42,10 @@ pub(crate) async fn run(
     let mut api = NodeApi::new(at, TIMEOUT).await?;
     match command {
         PeopleCommand::Erase { person, reason } => {
-            let encoded =
-                |text: &str| utf8_percent_encode(text.trim(), NON_ALPHANUMERIC).to_string();
             let (id, reason) = (encoded(&person), encoded(&reason));
             let call = Call::post(format!("/cluster/people/{id}/erase?reason={reason}"), &());
             expect(api.send_as_operator(call, data_dirs).await?, StatusCode::NO_CONTENT)?;
-            output.write(&json!({ "erased": person.trim() }), || {
-                format!("{} is erased", person.trim())
-            })
+            output.write(&json!({ "erased": person }), || format!("{person} is erased"))
         }
         PeopleCommand::Rotate => {
             #[derive(Deserialize)]

@@ -9,7 +9,7 @@ use catga::tools::EventReaders;
 use catga::{Backend, Builder, Layer};
 use clap::{CommandFactory, Parser, Subcommand};
 
-use crate::output::printable;
+use crate::failure::CommandError;
 use crate::rehearsal::Rehearser;
 use crate::{Command, Done, Output, completions, doctor, parse_arguments};
 
@@ -170,27 +170,25 @@ impl Program {
     fn perform(&self) -> Pin<Box<dyn Future<Output = bool> + '_>> {
         // Boxed, so that it is compiled once in this crate and not in each program.
         Box::pin(async {
-            let done = match parse_arguments::<Arguments>().command {
-                AnyCommand::Operator(command) => command.perform(self).await,
+            let (output, done) = match parse_arguments::<Arguments>().command {
+                AnyCommand::Operator(command) => (command.output(), command.perform(self).await),
                 AnyCommand::Doctor { output } => match self.load_variables() {
-                    Ok(()) => doctor::examine(output).await,
-                    Err(error) => Err(error.into()),
+                    Ok(()) => (output, doctor::examine(output).await),
+                    Err(error) => (output, Err(error.into())),
                 },
             };
-            self.report(done)
+            self.report(done, output)
         })
     }
 
     /// Writes any error to standard error. Returns true if the command has succeeded.
-    pub(crate) fn report(&self, done: Done) -> bool {
+    pub(crate) fn report(&self, done: Done, output: Output) -> bool {
         done.unwrap_or_else(|error| {
             // The reader of standard output, such as `head`, has closed the pipe.
             if is_broken_pipe(&*error) {
                 return true;
             }
-            let error = error.to_string().lines().map(printable).collect::<Vec<_>>().join("\n");
-            // If standard error is closed, there is still the exit code.
-            let _ = writeln!(io::stderr(), "error: {error}");
+            CommandError::of(&*error).write(output);
             false
         })
     }

@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 
 use crate::client::Call;
 use crate::data_dir::data_dir;
+use crate::failure::CommandError;
 use crate::node::{expect, rejection};
 use crate::operator::{Operator, Page, Paging, Target, encoded};
 use crate::output::{lines_of, table_of};
@@ -205,10 +206,12 @@ impl Selection {
         }
         let (mut recorded, mut rejected, count) = (0, Vec::new(), sagas.len());
         for saga in sagas {
-            let stopped = |why| format!("stopped at {saga}, after {recorded} of {count}: {why}");
+            let stopped = |why: CommandError| {
+                why.within(&format!("stopped at {saga}, after {recorded} of {count}"))
+            };
             let answer = node.send(saga.call(request)).await.map_err(stopped)?;
             if answer.status == StatusCode::CONFLICT {
-                rejected.push(rejection(&answer));
+                rejected.push(rejection(&answer).detail);
             } else {
                 expect(answer, StatusCode::NO_CONTENT).map_err(stopped)?;
                 recorded += 1;
@@ -220,7 +223,7 @@ impl Selection {
         Ok(rejected.is_empty())
     }
 
-    async fn paused(&self, node: &mut Operator) -> Result<Vec<SagaName>, String> {
+    async fn paused(&self, node: &mut Operator) -> Result<Vec<SagaName>, CommandError> {
         let (mut sagas, mut next) = (Vec::new(), Some(String::new()));
         while let Some(from) = next {
             let path = format!("/cluster/sagas?state=paused&from={}", encoded(&from));

@@ -100,10 +100,19 @@ pub struct Journal {
 pub(crate) async fn show(at: &str, output: Output) -> Done {
     let mut api = NodeApi::new(at, OPERATOR_TIMEOUT).await?;
     let (status, needs_token) = api.read_status().await?;
-    let health = match needs_token {
-        true => api.send_as_operator(Call::get("/health"), &data_dirs()?).await?,
-        false => api.send(&Call::get("/health")).await?,
+    let call = Call::get("/health");
+    let mut health = match needs_token {
+        true => api.send_as_operator(call.clone(), &data_dirs()?).await?,
+        false => api.send(&call).await?,
     };
+    // A server with callers may open its status, and still shows its findings only to operators.
+    if !needs_token
+        && health
+            .json::<Value>()
+            .is_some_and(|it| it["status"] != "Healthy" && it["findings"].is_null())
+    {
+        health = api.send_as_operator(call, &data_dirs()?).await.unwrap_or(health);
+    }
     // A node that is still starting returns an error instead.
     let read = status.json::<Value>().zip(status.json::<Status>());
     let (json, status) = read.ok_or_else(|| rejection(&status))?;

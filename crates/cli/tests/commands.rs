@@ -1,5 +1,7 @@
 //! The binary `catga` against a node that serves HTTP, and against its data directory.
 
+mod json_errors;
+mod person_ids;
 mod visits;
 
 use std::error::Error;
@@ -265,9 +267,17 @@ async fn an_operator_adds_a_key_and_looks_after_a_node_with_callers() -> Result<
 {
     let dir = tempfile::tempdir()?;
     let (data, file) = (dir.path().join("data"), dir.path().join("keys.toml"));
-    let add = ["keys", "add", "billing", "--grant", "a, b,", "--file", &file.to_string_lossy()];
+    let add = [
+        "keys",
+        "add",
+        "billing",
+        "--grant",
+        "a, catga:metrics,",
+        "--file",
+        &file.to_string_lossy(),
+    ];
     let key = String::from_utf8(catga(&add, &data).stdout)?;
-    assert!(fs::read_to_string(&file)?.contains(r#"grants = ["a", "b"]"#));
+    assert!(fs::read_to_string(&file)?.contains(r#"grants = ["a", "catga:metrics"]"#));
 
     let node = Catga::builder().data_dir(&*data.join("node1")).start().await?;
     let routes = Routes::new("Visits").callers(ApiKeys::in_file(&file)?);
