@@ -1,11 +1,12 @@
 use std::fmt;
+use std::time::Duration;
 
 use crate::{Event, EventMeta, Scope};
 
 /// Processes the events of one type after they are recorded or published.
 ///
-/// Recorded events are delivered in order and at least once; pass [`Delivery::idempotency_key`] to external
-/// systems. An ephemeral event is delivered once, while its publisher waits.
+/// Recorded events are delivered at least once, and those of one stream in order. Pass
+/// [`Delivery::idempotency_key`] to external systems. An ephemeral event is delivered once, while its publisher waits.
 /// `#[subscriber(name = "…", each = "node", from = "now")]` on a method of a service implements this.
 ///
 /// # Each node
@@ -27,7 +28,8 @@ use crate::{Event, EventMeta, Scope};
 ///
 /// The records and streams of subscribers have the reserved category `catga.subscriber`.
 ///
-/// An event whose delivery fails too often becomes a dead letter, in one effect with the move of the cursor.
+/// An event that keeps failing for some seconds is retried between the events of other streams. An event whose
+/// delivery fails too often becomes a dead letter, in one effect with the move of the cursor.
 /// [`ON_FAILURE`](Self::ON_FAILURE) decides what happens to later events.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` is not a subscriber",
@@ -49,6 +51,8 @@ pub trait Subscriber: Send + Sync + 'static {
     /// What happens to the events after a dead letter, with [`Each::Cluster`]. With [`Each::Node`] the subscriber
     /// pauses instead.
     const ON_FAILURE: OnFailure = OnFailure::Park;
+    /// The time limit of one attempt at a recorded event, in place of `limits.attempt_timeout`.
+    const ATTEMPT_TIMEOUT: Option<Duration> = None;
 
     /// Processes one event. After an error it is delivered again.
     fn deliver<'a>(

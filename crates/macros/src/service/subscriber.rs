@@ -9,7 +9,7 @@ use super::signature::{check_method, is_exclusive};
 use crate::syntax::block::{arguments, cfgs};
 use crate::syntax::errors::Errors;
 use crate::syntax::names::camel_case;
-use crate::syntax::options::{Options, stored_name, value};
+use crate::syntax::options::{Options, seconds, stored_name, value};
 use crate::syntax::spans::{located, relocated};
 
 /// A subscriber method.
@@ -25,6 +25,8 @@ pub(super) struct Subscriber {
     each: Option<Each>,
     from: Option<StartFrom>,
     on_failure: Option<OnFailure>,
+    /// In seconds.
+    attempt_timeout: Option<u64>,
     /// True if it has both `each` and `from`.
     is_complete: bool,
     /// The span of its attribute.
@@ -125,6 +127,7 @@ impl Subscriber {
             each: settings.each,
             from: settings.from,
             on_failure: settings.on_failure,
+            attempt_timeout: settings.attempt_timeout,
             is_complete: settings.is_complete,
             attribute: attribute.meta.span(),
             cfgs: cfgs(method),
@@ -161,6 +164,12 @@ impl Subscriber {
             };
             quote!(const ON_FAILURE: #root::OnFailure = #root::OnFailure::#on_failure;)
         });
+        let attempt_timeout = self.attempt_timeout.map(|seconds| {
+            quote! {
+                const ATTEMPT_TIMEOUT: ::core::option::Option<::core::time::Duration> =
+                    ::core::option::Option::Some(::core::time::Duration::from_secs(#seconds));
+            }
+        });
         let assertion = self.assertion(root);
         let deliver = self.deliver(block);
         quote! {
@@ -175,6 +184,7 @@ impl Subscriber {
                     const EACH: #root::Each = #root::Each::#each;
                     const FROM: #root::StartFrom = #root::StartFrom::#from;
                     #on_failure
+                    #attempt_timeout
                     #deliver
                 }
                 registrar.subscriber(#subscriber #turbofish);
@@ -298,6 +308,7 @@ struct SubscriberSettings {
     each: Option<Each>,
     from: Option<StartFrom>,
     on_failure: Option<OnFailure>,
+    attempt_timeout: Option<u64>,
     is_complete: bool,
 }
 
@@ -306,7 +317,8 @@ impl SubscriberSettings {
         let mut settings = Self::default();
         // Checked after all options are parsed.
         let mut policy: Option<LitStr> = None;
-        let mut options = Options::new("subscriber", &["name", "each", "from", "on_failure"]);
+        let known = &["name", "each", "from", "on_failure", "attempt_timeout"];
+        let mut options = Options::new("subscriber", known);
         if let Meta::NameValue(pair) = &attribute.meta {
             errors.on(pair, "write `#[subscriber(name = \"…\")]`");
             return settings;
@@ -327,6 +339,13 @@ impl SubscriberSettings {
                     settings.on_failure = Some(on_failure(&text)?);
                     policy = Some(text);
                 }
+                "attempt_timeout" => match seconds(option, input)? {
+                    0 => {
+                        let message = "an attempt needs some time: `attempt_timeout = \"20m\"`";
+                        return Err(syn::Error::new(option.span(), message));
+                    }
+                    seconds => settings.attempt_timeout = Some(seconds),
+                },
                 _ => settings.from = Some(from(&value(option, input, "from = \"now\"")?)?),
             }
             Ok(())
@@ -352,6 +371,13 @@ impl SubscriberSettings {
                 attribute.path().span(),
                 "say where this subscriber begins when it is first started: `from = \"now\"`, or \
                  \"start\"",
+            );
+        }
+        if options.has("attempt_timeout") && !options.has("each") {
+            errors.at(
+                attribute.path().span(),
+                "`attempt_timeout` is for subscribers of recorded events, which say `each`; an \
+                 ephemeral event is delivered within the call that publishes it",
             );
         }
         settings.is_complete = options.has("each") && options.has("from");
