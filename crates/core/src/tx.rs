@@ -122,7 +122,7 @@ impl Tx {
     }
 
     /// The wall time at the node that was called, the same for every attempt. In a delivery it is the time of
-    /// the event, which the recorded events get too.
+    /// the delivered event, and the recorded events get the time at which they are recorded.
     pub fn now(&self) -> Timestamp {
         self.shared.now
     }

@@ -7,7 +7,6 @@ mod live;
 mod past_state;
 mod payload_json;
 mod selection;
-mod time_search;
 
 use std::fmt;
 use std::sync::Arc;
@@ -60,7 +59,6 @@ impl Node {
             after: None,
             before: None,
             is_back: false,
-            is_resumed: false,
             is_at_end: false,
         }
     }
@@ -77,8 +75,6 @@ pub struct Events {
     after: Option<HistoryCursor>,
     before: Option<HistoryCursor>,
     is_back: bool,
-    /// True if reading resumes from the cursor of a page.
-    is_resumed: bool,
     /// True if the reader has caught up with the stream. It then tails the journal instead of the stream.
     is_at_end: bool,
 }
@@ -131,10 +127,9 @@ impl Events {
         self
     }
 
-    /// The events at or after `time`.
+    /// The events at or after `time`, wherever they are in the journal.
     ///
-    /// An event has the time of the node that was called. If the clocks of nodes differ by more than ten
-    /// minutes, some events may be missing.
+    /// An event has the time of the node that was called, so a later event may have an earlier time.
     pub fn since(mut self, time: Timestamp) -> Self {
         self.selection.since = Some(time);
         self
@@ -143,7 +138,6 @@ impl Events {
     /// The events after a position, an event or a cursor.
     pub fn after(mut self, place: impl Into<HistoryCursor>) -> Self {
         self.after = Some(place.into());
-        self.is_resumed = false;
         self
     }
 
@@ -168,7 +162,7 @@ impl Events {
     fn go_on(&mut self, next: HistoryCursor, is_at_end: bool) {
         let bound = if self.is_back { &mut self.before } else { &mut self.after };
         *bound = Some(next);
-        (self.is_resumed, self.is_at_end) = (true, is_at_end);
+        self.is_at_end = is_at_end;
     }
 
     /// Reads at most `limit` events. A page has at most 1,000 events, and at most 1 MiB of payloads unless one
@@ -195,19 +189,22 @@ impl Events {
         let (journal, host) = (&*self.node.0.journal, &self.node.0.host);
         let limit = limit.clamp(1, PAGE_EVENTS);
         let started = host.now();
-        let (low, high) = self.range(journal).await?;
+        let (low, high) = self.range(journal)?;
         let mut at = if self.is_back { high.next() } else { low };
         let bound = if self.is_back { self.before } else { self.after };
         let mut next = bound.unwrap_or_else(|| self.node.0.position_at(at).into());
         let is_end = |at: Offset| if self.is_back { at <= low.next() } else { at >= high };
         let (mut events, mut bytes, mut read) = (Vec::<RecordedEvent>::new(), 0, limit);
         let search = self.selection.search();
+        // A stream is read by its links. Summaries help only to pass the old part of a long stream.
+        let mut skips = self.selection.stream.is_none();
         while !is_end(at) {
-            let page = match self.skip(journal, at, (low, high), &search) {
+            let page = match if skips { self.skip(journal, at, (low, high), &search) } else { at } {
                 upto if upto != at => Page { events: Vec::new(), upto },
                 _ => self.read(journal, at, read).await?,
             };
             at = page.upto;
+            skips |= search.since.is_some();
             next = self.node.0.position_at(at).into();
             for event in page.events.into_iter().filter(|event| self.has(event)) {
                 let would_be = bytes + event.payload.len();
@@ -250,21 +247,15 @@ impl Events {
     }
 
     /// The offset range `(low, high]` that may contain matching events.
-    async fn range(&self, journal: &dyn Journal) -> Result<(Offset, Offset), Fault> {
+    fn range(&self, journal: &dyn Journal) -> Result<(Offset, Offset), Fault> {
         self.check_places()?;
-        let mut low = self.after.map_or(Offset::ZERO, HistoryCursor::offset_after);
+        let low = self.after.map_or(Offset::ZERO, HistoryCursor::offset_after);
         let applied = journal.applied().get();
         let high = self.before.map_or(applied, |before| before.offset_upto().min(applied));
-        if let Some(since) = self.selection.since
-            && low < high
-            && (self.is_back || !self.is_resumed)
-        {
-            low = time_search::offset_before(journal, (low, high), since).await?;
-        }
         Ok((low, high.max(low)))
     }
 
-    /// Skips effects in `(low, high]` that have no matching event. A stream is read by its links instead.
+    /// Skips effects in `(low, high]` that have no matching event.
     fn skip(
         &self,
         journal: &dyn Journal,
@@ -272,10 +263,9 @@ impl Events {
         (low, high): (Offset, Offset),
         search: &Search,
     ) -> Offset {
-        match self.selection.stream {
-            Some(_) => at,
-            None if self.is_back => journal.skip_before(at, search).max(low.next()),
-            None => journal.skip_after(at, search).min(high),
+        match self.is_back {
+            true => journal.skip_before(at, search).max(low.next()),
+            false => journal.skip_after(at, search).min(high),
         }
     }
 

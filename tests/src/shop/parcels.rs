@@ -83,7 +83,7 @@ impl ParcelHistory {
     }
 
     fn shipped(&mut self, event: &Shipped, meta: &EventMeta) {
-        assert_eq!(meta.at, event.at, "what is recorded has the time of the transaction");
+        assert!(meta.at >= event.at, "an event is recorded after its cause");
         self.shipped.push(event.number);
         self.at.push(event.at);
     }

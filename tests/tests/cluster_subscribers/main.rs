@@ -5,6 +5,7 @@ mod fixture;
 
 mod cursor;
 mod dead_letters;
+mod event_times;
 mod outages;
 mod ownership;
 mod pausing;

@@ -1,6 +1,6 @@
 use std::sync::Arc;
 
-use catga_core::Tag;
+use catga_core::{Tag, Timestamp};
 
 /// The search criteria of a reader, so that a journal can [skip](crate::Journal::skip_after) the parts of the history
 /// without a match.
@@ -20,11 +20,16 @@ pub struct Search {
     pub tags: Vec<Tag>,
     /// Events with this correlation id.
     pub correlation: Option<Arc<str>>,
+    /// Events of this time or later.
+    pub since: Option<Timestamp>,
 }
 
 impl Search {
     /// True if every event matches.
     pub fn is_for_all(&self) -> bool {
-        self.names.is_empty() && self.tags.is_empty() && self.correlation.is_none()
+        self.names.is_empty()
+            && self.tags.is_empty()
+            && self.correlation.is_none()
+            && self.since.is_none()
     }
 }

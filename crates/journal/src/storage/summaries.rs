@@ -17,7 +17,10 @@ use crate::storage::segment::{FileKind, SegmentError, read_whole, write_whole};
 
 pub(crate) use self::summary::SummaryBuilder;
 
-const EXTENSION: &str = ".summary";
+const EXTENSION: &str = ".summary2";
+
+/// The extension of summaries without times, which earlier builds write. They are deleted and built again.
+const FORMER_EXTENSION: &str = ".summary";
 
 /// The directory of the summaries.
 #[derive(Debug)]
@@ -115,6 +118,9 @@ impl Summaries {
         let ranges = self.ranges.get_or_init(|| {
             // Summaries that are not listed are built again.
             let names = self.files.list(&self.dir).unwrap_or_default();
+            for former in names.iter().filter(|name| name.ends_with(FORMER_EXTENSION)) {
+                let _ = self.files.remove(&self.dir.join(former));
+            }
             let number = |text| u64::from_str_radix(text, 16).ok();
             let ranges = names.iter().filter_map(|name| {
                 let (first, last) = name.strip_suffix(EXTENSION)?.split_once('-')?;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{Offset, Tag};
+use catga_core::{Offset, Tag, Timestamp};
 use catga_engine::Effect;
 use catga_host::Host;
 use catga_testkit::VirtualHost;
@@ -60,9 +60,12 @@ fn searches_visit_their_events_and_few_others_whatever_happens_to_the_files() {
             (effect.events[7].name, effect.events[9].tags) =
                 (name.clone().into(), vec![tag.clone()]);
             effect.metadata.correlation = Some(id.as_str().into());
+            // One effect in the middle is later than all others.
+            effect.at = Timestamp::from_millis(if number == 500 { 9000 } else { number });
             model.verdict(effect).await;
             let mut search = Search::default();
             match number % 3 {
+                _ if number == 500 => search.since = Some(Timestamp::from_millis(9000)),
                 0 => search.names = vec!["none".into(), name.into()],
                 1 => search.tags = vec![tag],
                 _ => search.correlation = Some(id.into()),

@@ -58,6 +58,7 @@ impl Selection {
             }
         }
         (search.tags, search.correlation) = (self.tags.clone(), self.correlation.clone());
+        search.since = self.since;
         search
     }
 

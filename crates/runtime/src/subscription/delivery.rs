@@ -143,7 +143,8 @@ impl OwnershipEpoch<'_> {
             }
             let events = staged.events.into_iter().chain(added).collect();
             let effect = InternalEffect {
-                at: event.meta.at,
+                // Never before its cause, whose node may have a faster clock.
+                at: self.wall_time().max(event.meta.at),
                 context,
                 events,
                 records,

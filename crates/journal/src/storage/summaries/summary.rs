@@ -1,7 +1,8 @@
-//! One summary: a range of effects in blocks, each with a Bloom filter of its names, tags and correlation ids.
+//! One summary: a range of effects in blocks, each with a Bloom filter of its names, tags and correlation ids, and
+//! with the latest time of its events.
 //!
-//! Layout, numbers 64-bit little-endian: the first offset; for each block its last offset, and its filter after the
-//! length.
+//! Layout, numbers 64-bit little-endian: the first offset; for each block its last offset, its latest time, and its
+//! filter after the length.
 
 use bytes::{Buf, BufMut};
 use catga_core::{Offset, payload_hash};
@@ -30,6 +31,8 @@ pub(super) struct Summary {
 #[derive(Debug, PartialEq, Eq)]
 struct Block {
     last: u64,
+    /// The latest wall time of its events. Times are in no order, since clocks differ and may be set back.
+    latest_ms: u64,
     filter: BloomFilter,
 }
 
@@ -53,6 +56,7 @@ impl Block {
         (search.names.is_empty() || search.names.iter().any(|name| has(Term::Name, name)))
             && search.tags.iter().all(|tag| has(Term::Tag, tag.as_str()))
             && search.correlation.as_ref().is_none_or(|id| has(Term::Correlation, id))
+            && search.since.is_none_or(|since| self.latest_ms >= since.as_millis())
     }
 }
 
@@ -87,8 +91,9 @@ impl Summary {
 
     pub(super) fn encode(&self) -> Vec<u8> {
         let mut bytes = self.first.to_le_bytes().to_vec();
-        for Block { last, filter } in &self.blocks {
+        for Block { last, latest_ms, filter } in &self.blocks {
             bytes.put_u64_le(*last);
+            bytes.put_u64_le(*latest_ms);
             bytes.put_u64_le(filter.as_bytes().len() as u64);
             bytes.put_slice(filter.as_bytes());
         }
@@ -101,9 +106,10 @@ impl Summary {
         let mut summary = Self { first, blocks: Vec::new() };
         while bytes.has_remaining() {
             let last = bytes.try_get_u64_le().ok().filter(|last| *last > summary.last())?;
+            let latest_ms = bytes.try_get_u64_le().ok()?;
             let length = usize::try_from(bytes.try_get_u64_le().ok()?).ok()?;
             let filter = BloomFilter::from_bytes(bytes.split_off(..length)?.to_vec())?;
-            summary.blocks.push(Block { last, filter });
+            summary.blocks.push(Block { last, latest_ms, filter });
         }
         (!summary.blocks.is_empty()).then_some(summary)
     }
@@ -115,15 +121,16 @@ pub(crate) struct SummaryBuilder {
     summary: Summary,
     /// The offset of the next record.
     next: u64,
-    /// The hashes of the terms of the current block, and its size.
+    /// The hashes of the terms of the current block, its size and its latest time.
     terms: Vec<u64>,
     events: usize,
+    latest_ms: u64,
 }
 
 impl SummaryBuilder {
     pub(crate) fn new(first: u64) -> Self {
         let summary = Summary { first, blocks: Vec::new() };
-        Self { summary, next: first, terms: Vec::new(), events: 0 }
+        Self { summary, next: first, terms: Vec::new(), events: 0, latest_ms: 0 }
     }
 
     pub(crate) fn first(&self) -> u64 {
@@ -142,6 +149,7 @@ impl SummaryBuilder {
     /// Adds the next record.
     pub(crate) fn push(&mut self, Record { effect, .. }: &Record) {
         for event in &effect.events {
+            self.latest_ms = self.latest_ms.max(effect.at.as_millis());
             self.terms.push(Term::Name.hash(&event.name));
             self.terms.extend(event.tags.iter().map(|tag| Term::Tag.hash(tag.as_str())));
         }
@@ -159,7 +167,8 @@ impl SummaryBuilder {
         self.terms.dedup();
         let mut filter = BloomFilter::with_capacity(TERMS_MIN.max(self.terms.len() as u64));
         self.terms.drain(..).for_each(|hash| filter.put(hash));
-        self.summary.blocks.push(Block { last: self.next - 1, filter });
+        let latest_ms = std::mem::take(&mut self.latest_ms);
+        self.summary.blocks.push(Block { last: self.next - 1, latest_ms, filter });
         self.events = 0;
     }
 
