@@ -2,7 +2,7 @@
 
 pub use catga_runtime::{
     CertificateStatus, ClusterStatus, CompensationState, Finding, Health, MemberState,
-    MemberStatus, ModuleStatus, NodeState, ProjectionStatus, Rehearsal, SagaState, SagaStatus,
-    SagaSummary, ScheduleStatus, SendStatus, StepState, StepStatus, SubscriberState,
-    SubscriberStatus,
+    MemberStatus, ModuleStatus, NodeState, OwnerlessSubscriber, ProjectionStatus, Rehearsal,
+    SagaState, SagaStatus, SagaSummary, ScheduleStatus, SendStatus, StepState, StepStatus,
+    SubscriberState, SubscriberStatus,
 };

@@ -19,6 +19,7 @@ use crate::people::{self, PeopleCommand};
 use crate::sagas::{self, SagasCommand};
 use crate::schedules::{self, SchedulesCommand};
 use crate::sends::{self, SendsCommand};
+use crate::subscribers::{self, SubscribersCommand};
 use crate::{Done, Output, Program, backups, certificates, inspect, status};
 
 /// The commands of an operator.
@@ -59,6 +60,15 @@ pub enum Command {
         /// What to do; the default is to count the dead letters by cause.
         #[command(subcommand)]
         command: Option<LettersCommand>,
+    },
+    /// List the subscribers, resume a paused one, or hand over or remove one of a former release.
+    Subscribers {
+        /// The node to ask.
+        #[command(flatten)]
+        target: Target,
+        /// What to do.
+        #[command(subcommand)]
+        command: SubscribersCommand,
     },
     /// Show, cancel and repair sagas, or check that this program can continue them.
     Sagas {
@@ -287,6 +297,7 @@ impl Command {
                 let command = command.unwrap_or(LettersCommand::Causes);
                 letters::run(&subscriber, command, &at, &data_dirs()?, output).await
             }
+            Self::Subscribers { target, command } => subscribers::run(command, &target).await,
             Self::Sagas { target, command } => sagas::run(program, command, &target).await,
             Self::Sends { target, command } => sends::run(command, &target).await,
             Self::Schedules { target, command } => schedules::run(command, &target).await,

@@ -48,6 +48,7 @@ mod sagas;
 mod schedules;
 mod sends;
 mod status;
+mod subscribers;
 
 pub use admin_token::{TOKEN_FILE, operator_token};
 pub use arguments::{parse_arguments, parse_matches};

@@ -1,5 +1,5 @@
 //! Operator routes over HTTP: cluster membership, backups, dead letters, personal data, the history,
-//! sagas, sends and schedules.
+//! subscribers, sagas, sends and schedules.
 //!
 //! They exist only on a server with an admin token or an operator grant.
 
@@ -12,6 +12,7 @@ mod resume;
 mod sagas;
 mod schedules;
 mod sends;
+mod subscribers;
 mod token;
 
 use std::sync::Arc;
@@ -97,7 +98,7 @@ pub(crate) fn unreserved_operations(
 
 /// The routes that the program can shadow.
 fn unreserved_routes() -> Vec<(BuiltIn, MethodRouter<AdminState>)> {
-    let routes = history::routes().into_iter().chain(sagas::routes());
+    let routes = history::routes().into_iter().chain(sagas::routes()).chain(subscribers::routes());
     routes.chain(sends::routes()).chain(schedules::routes()).chain([resume::route()]).collect()
 }
 

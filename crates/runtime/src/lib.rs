@@ -81,5 +81,5 @@ pub use status::{
     CertificateStatus, ClusterStatus, ClusterView, Finding, Health, ModuleStatus, NodeState,
     ProjectionStatus, SubscriberState, SubscriberStatus,
 };
-pub use subscription::{CursorStore, DeadLetter};
+pub use subscription::{CursorStore, DeadLetter, OwnerlessSubscriber};
 pub use view_store::ViewStore;

@@ -201,7 +201,7 @@ pub struct SubscriberStatus {
     pub each: Each,
     /// True if this node delivers its events.
     pub is_owner: bool,
-    /// The offset up to which events are processed. This and the next three fields are current only on the owner.
+    /// The offset up to which events are processed. This and the next four fields are current only on the owner.
     pub cursor: Offset,
     /// The number of effects after the cursor; for an inbox of a topic, the known backlog of messages. Zero except on
     /// the owner.
@@ -210,6 +210,10 @@ pub struct SubscriberStatus {
     pub dead_letters: usize,
     /// The number of events that wait behind dead letters.
     pub parked: usize,
+    /// The number of events that have failed and are retried while other streams go on.
+    pub deferred: usize,
+    /// The last error of the newest of those events.
+    pub(crate) deferred_error: Option<String>,
     /// The state of the subscriber.
     pub state: SubscriberState,
 }
@@ -219,7 +223,18 @@ impl SubscriberStatus {
         let is_owner = each == Each::Node;
         let state = if is_owner { SubscriberState::Running } else { SubscriberState::Idle };
         let cursor = Offset::ZERO;
-        Self { name, each, is_owner, cursor, behind: 0, dead_letters: 0, parked: 0, state }
+        Self {
+            name,
+            each,
+            is_owner,
+            cursor,
+            behind: 0,
+            dead_letters: 0,
+            parked: 0,
+            deferred: 0,
+            deferred_error: None,
+            state,
+        }
     }
 
     /// Problems of the subscriber, for the health of the node.
@@ -236,6 +251,13 @@ impl SubscriberStatus {
                  behind them"
             );
             warnings.push(Finding::new("dead-letters", message).with("subscriber", name));
+        }
+        if let Some(error) = self.deferred_error.as_ref().filter(|_| self.is_owner) {
+            let message = format!(
+                "subscriber `{name}` retries {} events, and later events of their streams wait: {error}",
+                self.deferred
+            );
+            warnings.push(Finding::new("delivery-failing", message).with("subscriber", name));
         }
         warnings
     }

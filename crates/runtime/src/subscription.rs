@@ -1,3 +1,4 @@
+mod attempt;
 mod bridges;
 mod cause;
 mod cursor;
@@ -5,9 +6,9 @@ mod cursor_store;
 mod dead_letter_queue;
 mod dead_letters;
 mod delivery;
-mod delivery_span;
 mod delivery_target;
 mod durable_offset;
+mod handover;
 mod inbox;
 mod node_cursor;
 mod node_cursors;
@@ -16,11 +17,16 @@ mod outage;
 mod outbox;
 mod outcome;
 mod owner;
+mod ownerless;
+mod ownerless_files;
 mod ownership_epoch;
+mod pause;
+mod processing;
 mod progress;
 mod recording;
 mod records;
 mod requests;
+mod retries;
 
 #[cfg(test)]
 mod fuzz;
@@ -28,6 +34,9 @@ mod fuzz;
 pub use self::cursor_store::CursorStore;
 pub use self::dead_letters::DeadLetter;
 pub(crate) use self::durable_offset::streams_with_dead_letters;
+pub use self::ownerless::OwnerlessSubscriber;
+pub(crate) use self::ownerless::recorded_subscribers;
+pub(crate) use self::records::is_of_subscriber;
 
 use std::fmt;
 use std::pin::pin;
@@ -45,9 +54,13 @@ use tokio::sync::Notify;
 use self::delivery_target::{LayeredSubscriber, SubscriptionTarget};
 use self::node_cursor::NodeCursor;
 use self::node_cursors::NodeCursors;
+use self::ownerless::ForeignCursors;
+use self::ownerless_files::OwnerlessFiles;
+use self::pause::Skip;
 use crate::Finding;
 use crate::balance::Workload;
 use crate::commit::Committer;
+use crate::supervisor::{Work, WorkKind};
 use crate::views::Views;
 use crate::{SubscriberState, SubscriberStatus};
 
@@ -69,6 +82,9 @@ const SIGNALLED: Offset = Offset(1);
 pub(crate) struct Subscriptions {
     all: Vec<Arc<Subscription>>,
     cursors: NodeCursors,
+    foreign: Arc<ForeignCursors>,
+    /// None if the node stores no cursors.
+    ownerless_files: Option<Arc<OwnerlessFiles>>,
 }
 
 pub(crate) struct Subscription {
@@ -77,6 +93,8 @@ pub(crate) struct Subscription {
     each: Each,
     from: StartFrom,
     on_failure: OnFailure,
+    /// Replaces `limits.attempt_timeout`.
+    attempt_timeout: Option<Duration>,
     target: SubscriptionTarget,
     /// The views that its service reads.
     views: Views,
@@ -84,6 +102,7 @@ pub(crate) struct Subscription {
     /// The stored cursor of a node subscriber; set before it runs, if the node stores cursors.
     node_cursor: OnceLock<Arc<NodeCursor>>,
     resumed: Notify,
+    skip: Mutex<Skip>,
     /// Signalled when the subscriber must stop.
     draining: Watermark,
     /// Signalled once the journal has a cursor of the subscriber.
@@ -101,8 +120,14 @@ impl Subscription {
         let target =
             SubscriptionTarget::Subscriber(Box::new(LayeredSubscriber { subscriber, layers }));
         let events = <H::Event as Event>::NAMES;
-        let (from, on_failure) = (H::FROM, H::ON_FAILURE);
-        Self { from, on_failure, views, ..Self::of(H::NAME, H::EACH, events, target) }
+        let (from, on_failure, attempt_timeout) = (H::FROM, H::ON_FAILURE, H::ATTEMPT_TIMEOUT);
+        Self {
+            from,
+            on_failure,
+            attempt_timeout,
+            views,
+            ..Self::of(H::NAME, H::EACH, events, target)
+        }
     }
 
     fn of(
@@ -117,11 +142,13 @@ impl Subscription {
             each,
             from: StartFrom::Now,
             on_failure: OnFailure::Park,
+            attempt_timeout: None,
             target,
             views: Views::default(),
             status: Mutex::new(SubscriberStatus::new(name, each)),
             node_cursor: OnceLock::new(),
             resumed: Notify::new(),
+            skip: Mutex::new(Skip::Impossible),
             draining: Watermark::default(),
             cursor_recorded: Watermark::default(),
             ended: Watermark::default(),
@@ -159,6 +186,19 @@ impl Subscription {
         self.each == Each::Cluster
     }
 
+    /// The supervisor's handle. The intake of an inbox has its own, so that its dead letters hide no stall.
+    fn work(&self, committer: &Committer) -> Work {
+        let kind = match self.target {
+            SubscriptionTarget::Outbox(_) => WorkKind::Outbox,
+            _ => WorkKind::Subscriber,
+        };
+        committer.supervisor.work(kind, self.name)
+    }
+
+    fn running(&self) {
+        self.set(|status| status.state = SubscriberState::Running);
+    }
+
     fn retrying(&self, event: &RecordedEvent, attempt: u32, error: &str) {
         let position = event.meta.position;
         tracing::warn!(subscriber = self.name, %position, attempt, error, "delivery failed");
@@ -174,18 +214,6 @@ impl Subscription {
         self.set(|status| {
             status.state = SubscriberState::Retrying { attempts: attempt - 1, error }
         });
-    }
-
-    fn paused(&self, error: String) {
-        tracing::error!(subscriber = self.name, error, "subscriber paused");
-        self.set(|status| status.state = SubscriberState::Paused { error });
-    }
-
-    /// Like [`paused`](Self::paused), but logs only the first pause.
-    fn pause_once(&self, error: String) {
-        if !matches!(&self.lock().state, SubscriberState::Paused { .. }) {
-            self.paused(error);
-        }
     }
 
     fn set(&self, change: impl FnOnce(&mut SubscriberStatus)) {
@@ -216,6 +244,8 @@ impl Subscriptions {
     ) {
         let node_subscribers =
             self.all.iter().filter(|subscription| !subscription.is_cluster_wide());
+        let names: Vec<_> = node_subscribers.clone().map(|it| it.name).collect();
+        self.ownerless_files = Some(Arc::new(OwnerlessFiles::find(store, &names)));
         self.cursors = NodeCursors::open(node_subscribers, host, store, (journal, now)).await;
     }
 
@@ -227,6 +257,9 @@ impl Subscriptions {
             host.spawn("subscriber", Box::pin(run))
         };
         let mut tasks: Vec<_> = self.all.iter().map(run).collect();
+        let own = self.cluster_wide_names().map(ToOwned::to_owned).collect();
+        let follow = self.foreign.clone().follow(committer.clone(), own);
+        tasks.push(host.spawn("foreign-cursors", Box::pin(follow)));
         if !self.cursors.is_empty() {
             let run = self.cursors.clone().run(host.clone());
             tasks.push(host.spawn_thread("cursors", Box::pin(run)));
@@ -246,15 +279,12 @@ impl Subscriptions {
     }
 
     pub(crate) fn resume(&self, name: &str) -> bool {
-        let Some(subscription) = self.all.iter().find(|subscription| subscription.name == name)
-        else {
-            return false;
-        };
-        let paused = matches!(subscription.lock().state, SubscriberState::Paused { .. });
-        if paused {
-            subscription.resumed.notify_one();
-        }
-        paused
+        let paused = self.get(name).filter(|subscription| subscription.is_paused());
+        paused.inspect(|subscription| subscription.resumed.notify_one()).is_some()
+    }
+
+    fn get(&self, name: &str) -> Option<&Arc<Subscription>> {
+        self.all.iter().find(|subscription| subscription.name == name)
     }
 
     /// The names of the cluster-wide subscribers.

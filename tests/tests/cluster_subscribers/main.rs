@@ -3,10 +3,12 @@
 
 mod fixture;
 
+mod bad_events;
 mod cursor;
 mod dead_letters;
 mod event_times;
 mod outages;
+mod ownerless;
 mod ownership;
 mod pausing;
 mod random_faults;

@@ -18,10 +18,10 @@ fn only_the_leader_delivers() {
         let [first, second, _] = shop.nodes.each_ref().map(|node| node.subscribers().remove(0));
         assert_eq!((first.each, first.is_owner), (Each::Cluster, true));
         assert_eq!((second.is_owner, second.state), (false, SubscriberState::Idle));
-        // A delivery half an hour later gets the time of the event.
+        // The transaction of a delivery that ends minutes later has the time of the event.
         shop.probe.block("node1", 2);
         shop.order(1, "a", 2).await;
-        host.sleep(Duration::from_secs(1800)).await;
+        host.sleep(Duration::from_secs(240)).await;
         shop.probe.release();
         shop.cluster.log().elect(Some(1));
         shop.order(0, "a", 3).await;

@@ -86,5 +86,8 @@ fn undecodable_event_pauses_the_subscriber() {
         shop.order(2, "a", 2).await;
         host.sleep(Duration::from_secs(5)).await;
         assert_eq!(shop.probe.numbers("notify"), [1], "it was recorded before it paused");
+        assert!(shop.nodes[1].skip_event("notify"));
+        shop.cluster.wait_until("it goes on", || shop.probe.numbers("notify") == [1, 2]).await;
+        assert_eq!(shop.letters("notify").await.len(), 1, "the skipped event is kept");
     });
 }

@@ -12,7 +12,7 @@ use catga_tests::shop::{GetParcelHistory, OrderItem};
 use crate::fixture::ParcelShop;
 
 /// Clients order at all nodes while leaders change, appends have unknown outcomes, and subscribers
-/// are slow and fail. Each event is shipped once, in order, and notified at least once.
+/// are slow and fail. Each event is shipped once, in the order of its parcel, and notified at least once.
 #[test]
 fn each_event_takes_effect_once_under_random_faults() {
     for seed in 0..40 {
@@ -70,10 +70,13 @@ fn run_at_random(seed: u64) -> (usize, usize, Duration) {
             shop.cluster.log().elect(Some((host.random() % 3) as usize));
         };
         tokio::join!(futures_util::future::join_all(clients), nemesis);
-        let shipped = shop.shipped_in_the_end(&host, ORDERS as usize).await;
+        let mut shipped = shop.shipped_in_the_end(&host, ORDERS as usize).await;
         let asked = shop.nodes[0].ask(GetParcelHistory).level(ReadLevel::Linearizable);
-        let ordered = asked.await.expect("a ledger").ordered;
+        let mut ordered = asked.await.expect("a ledger").ordered;
         assert_eq!(ordered.len() as u64, ORDERS, "seed {seed}");
+        // The sort is stable. An event that keeps failing lets other parcels pass.
+        shipped.sort_by_key(|number| number % 4);
+        ordered.sort_by_key(|number| number % 4);
         assert_eq!(shipped, ordered, "seed {seed}: each once, in order");
         assert_eq!(shop.probe.derived_max(), 1, "seed {seed}");
         let notified = || shop.probe.numbers("notify").into_iter().collect::<BTreeSet<_>>();

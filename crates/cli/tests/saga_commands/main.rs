@@ -1,6 +1,7 @@
-//! The commands for sagas, sends and schedules.
+//! The commands for sagas, sends, schedules and subscribers.
 
 mod shop;
+mod subscribers;
 
 use std::collections::BTreeMap;
 use std::error::Error;

@@ -107,6 +107,11 @@ impl Directory {
         self.lock().peers.values().any(|peer| peer.has_command(command))
     }
 
+    /// True if a reachable peer has the subscriber `name`.
+    pub(crate) fn has_subscriber(&self, name: &str) -> bool {
+        self.lock().peers.values().any(|peer| contains(&peer.subscribers, name))
+    }
+
     pub(crate) fn is_saga(&self, command: &str) -> bool {
         self.lock().peers.values().any(|peer| contains(&peer.sagas, command))
     }

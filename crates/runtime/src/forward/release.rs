@@ -1,4 +1,4 @@
-//! Asks a member which event schemas its release has.
+//! Asks a member which event schemas and subscribers its release has.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use catga_core::NodeName;
 use prost::Message;
 
 use super::ForwardResponse;
-use super::wire::{Body, Command, Id, ReleaseResponse, encode};
+use super::wire::{Body, Command, Id, ReleaseResponse, SubscriberNames, encode};
 use crate::PeerCalls;
 use crate::releases::Release;
 
@@ -29,7 +29,7 @@ pub(crate) async fn release_of(peers: &dyn PeerCalls, member: &NodeName) -> Rele
     let Ok(response) = peers.call(member, encode(Body::Release(()), WAIT), WAIT).await else {
         return ReleaseAnswer::Silent;
     };
-    if let Ok(ReleaseResponse { release: Some(release), reason_to_yield }) =
+    if let Ok(ReleaseResponse { release: Some(release), reason_to_yield, .. }) =
         Message::decode(response.clone())
     {
         return ReleaseAnswer::Announced { release, reason_to_yield };
@@ -48,12 +48,28 @@ pub(crate) async fn release_of(peers: &dyn PeerCalls, member: &NodeName) -> Rele
     }
 }
 
+/// The subscribers of `member` with `each = "cluster"`; none if it does not answer, or runs an older build.
+pub(crate) async fn subscribers_of(
+    peers: &dyn PeerCalls,
+    member: &NodeName,
+) -> Option<Vec<String>> {
+    let response = peers.call(member, encode(Body::Release(()), WAIT), WAIT).await.ok()?;
+    Some(ReleaseResponse::decode(response).ok()?.subscribers?.names)
+}
+
 /// A command without a name. Every build decodes it, and none has a handler for it.
 fn probe() -> Bytes {
     let id = Some(Id { session: 0, sequence: 0 });
     encode(Body::Command(Command { id, ..Command::default() }), WAIT)
 }
 
-pub(super) fn release_response(release: &Release, reason_to_yield: Option<String>) -> Bytes {
-    ReleaseResponse { release: Some(release.clone()), reason_to_yield }.encode_to_vec().into()
+pub(super) fn release_response(
+    release: &Release,
+    reason_to_yield: Option<String>,
+    subscribers: Vec<String>,
+) -> Bytes {
+    let subscribers = Some(SubscriberNames { names: subscribers });
+    ReleaseResponse { release: Some(release.clone()), reason_to_yield, subscribers }
+        .encode_to_vec()
+        .into()
 }

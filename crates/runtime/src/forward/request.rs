@@ -15,6 +15,7 @@ use crate::balance::Announcement;
 use crate::commit::session::{KEPT_MAX, SessionAcks};
 use crate::commit::{PayloadHashes, is_of_person, key_retention_ms};
 use crate::releases::is_registration;
+use crate::subscription::is_of_subscriber;
 
 /// The most requests of a batch. The leader handles a batch in one task, so a larger one would leave its
 /// other threads idle.
@@ -230,13 +231,16 @@ fn read_effect(entry: &Bytes) -> Result<Effect, ReadRequestError> {
     };
     let is_internal = |condition: &Condition| match condition {
         Condition::RecordAt { key, .. } | Condition::StreamAbsent { stream: key } => {
-            is_of_agenda(key)
+            is_of_agenda(key) || is_of_subscriber(key)
         }
         _ => false,
     };
     let decided = !effect.conditions.iter().all(is_internal)
         || !effect.records.iter().all(|record| {
-            is_of_person(record) || is_of_agenda(&record.key) || is_registration(&record.key)
+            is_of_person(record)
+                || is_of_agenda(&record.key)
+                || is_registration(&record.key)
+                || is_of_subscriber(&record.key)
         });
     if decided || (opens && !effect.events.is_empty()) {
         return Err(malformed(

@@ -49,7 +49,12 @@ impl NodeInner {
     fn announce_release(&self) -> Bytes {
         match self.lifecycle.is_running() && self.journal.failure().is_none() {
             true => {
-                release_response(&self.committer.releases.own, self.committer.reason_to_yield())
+                let subscribers = self.subscriptions.cluster_wide_names().map(Into::into).collect();
+                release_response(
+                    &self.committer.releases.own,
+                    self.committer.reason_to_yield(),
+                    subscribers,
+                )
             }
             false => ForwardResponse::retry(shutting_down()).encode(),
         }

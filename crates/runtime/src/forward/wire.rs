@@ -327,6 +327,16 @@ pub(super) struct ReleaseResponse {
     /// Why the member would give up leadership; none if it can lead.
     #[prost(string, optional, tag = "14")]
     pub(super) reason_to_yield: Option<String>,
+    /// None from an older build.
+    #[prost(message, optional, tag = "20")]
+    pub(super) subscribers: Option<SubscriberNames>,
+}
+
+/// The subscribers of a member with `each = "cluster"`.
+#[derive(Clone, PartialEq, Message)]
+pub(super) struct SubscriberNames {
+    #[prost(string, repeated, tag = "1")]
+    pub(super) names: Vec<String>,
 }
 
 /// The response to [`Body::WallClock`]. Its tag does not overlap with [`Response`], which a stopped node sends

@@ -15,7 +15,7 @@ use crate::agenda::stored::unreadable;
 use crate::commit::{Committer, Writes};
 use crate::saga::event::ANSWERED;
 use crate::saga::saga_needing;
-use crate::subscription::streams_with_dead_letters;
+use crate::subscription::{recorded_subscribers, streams_with_dead_letters};
 
 /// The maximum number of entries in one effect.
 const BATCH: usize = 256;
@@ -91,7 +91,9 @@ impl Holds {
             members.push((member.name.to_string(), progress));
         }
         // Read after the cursors: the effect that moves a cursor past a failed event also records its dead letter.
-        let subscribers: BTreeSet<_> = members.iter().flat_map(|(_, it)| &it.subscribers).collect();
+        let recorded = recorded_subscribers(&*committer.journal).await?;
+        let subscribers: BTreeSet<_> =
+            members.iter().flat_map(|(_, it)| &it.subscribers).chain(&recorded).collect();
         let mut dead_letters = BTreeMap::new();
         for subscriber in subscribers {
             let streams = streams_with_dead_letters(&*committer.journal, subscriber).await?;

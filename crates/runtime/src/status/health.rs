@@ -72,6 +72,7 @@ impl Node {
         findings.extend(node.tables.warnings());
         findings.extend(node.dependencies.warnings());
         findings.extend(node.subscriptions.warnings());
+        findings.extend(node.subscriptions.ownerless_findings(&node.committer));
         findings.extend(node.agenda.health_warnings());
         findings.extend(committer.supervisor.findings());
         findings.extend(committer.clock_warning().map(|why| Finding::new("clock-differs", why)));

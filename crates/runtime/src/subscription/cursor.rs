@@ -8,12 +8,28 @@ pub(super) struct EventPosition {
 }
 
 /// The last event that a subscriber has processed.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Cursor {
     /// All events of the effects up to this offset are processed.
     pub(super) upto: Offset,
     /// The number of processed events in the effect after `upto`.
     pub(super) done: u32,
+}
+
+/// The events after the offset `after` and up to `end`, which a subscriber has processed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct ProcessedRange {
+    pub(super) after: Offset,
+    pub(super) end: Cursor,
+}
+
+/// What a subscriber has processed, besides its cursor.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Coverage {
+    /// The offset after which it began; none if an earlier build has written its cursor.
+    pub(super) began: Option<Offset>,
+    /// What it had processed before a handover moved its cursor back, in order. The cursor jumps over these ranges.
+    pub(super) ahead: Vec<ProcessedRange>,
 }
 
 impl EventPosition {

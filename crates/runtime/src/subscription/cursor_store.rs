@@ -1,7 +1,9 @@
 #[cfg(test)]
 mod fuzz;
 
-use std::path::PathBuf;
+use std::collections::BTreeMap;
+use std::io;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::{Buf, BufMut, Bytes};
@@ -11,6 +13,8 @@ use catga_journal::segment::{FileKind, SlotFile};
 
 use super::cursor::Cursor;
 use crate::named_files::{NamedFiles, ReadError, WriteError, check_layout};
+
+const EXTENSION: &str = ".cursor";
 
 /// The layout of a cursor within its file.
 const LAYOUT: u32 = 1;
@@ -39,7 +43,7 @@ pub(super) struct CursorFile {
 impl CursorStore {
     /// A store in the directory `dir`, which is created with the first cursor.
     pub fn new(files: Arc<dyn Files>, dir: impl Into<PathBuf>) -> Self {
-        Self(NamedFiles::new(files, dir, ".cursor"))
+        Self(NamedFiles::new(files, dir, EXTENSION))
     }
 
     /// Opens the file of `key`; none if it does not exist. Blocks.
@@ -63,6 +67,32 @@ impl CursorStore {
         let (path, record) = (self.path(key), encode(cursor, key));
         let slots = SlotFile::create(&*self.0.files, &path, FileKind::Cursor, &record);
         Ok(CursorFile { key, slots: slots.await? })
+    }
+
+    /// The files of subscribers other than `names`, by the name of their subscriber. Blocks.
+    pub(super) fn others(&self, names: &[&str]) -> BTreeMap<String, PathBuf> {
+        let dir = self.0.path("");
+        let named = |file: String| (name_of(&file), dir.with_file_name(&file));
+        self.0.others(names).into_iter().map(named).collect()
+    }
+
+    /// Reads the cursor of `subscriber` from the file at `path`. Blocks.
+    pub(super) fn read(
+        &self,
+        path: &Path,
+        subscriber: &str,
+        incarnation: u64,
+    ) -> Result<Option<Cursor>, ReadError> {
+        let record = SlotFile::read(&*self.0.files, path, FileKind::Cursor)?;
+        record.map(|record| decode_of(record, subscriber, incarnation)).transpose()
+    }
+
+    /// Deletes the file at `path`, if it exists. Blocks.
+    pub(super) fn remove(&self, path: &Path) -> io::Result<()> {
+        match self.0.files.remove(path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+            removed => removed,
+        }
     }
 
     pub(super) fn path(&self, key: CursorKey) -> PathBuf {
@@ -95,18 +125,33 @@ fn encode(cursor: Cursor, key: CursorKey) -> Vec<u8> {
 }
 
 /// Returns the cursor, if it belongs to `key`.
-fn decode(mut record: Bytes, key: CursorKey) -> Result<Cursor, ReadError> {
+fn decode(record: Bytes, key: CursorKey) -> Result<Cursor, ReadError> {
+    decode_of(record, key.subscriber, key.incarnation)
+}
+
+fn decode_of(mut record: Bytes, subscriber: &str, expected: u64) -> Result<Cursor, ReadError> {
     check_layout(&mut record, LAYOUT)?;
     let done = record.try_get_u32_le()?;
-    if record.try_get_u64_le()? != payload_hash(key.subscriber.as_bytes()) {
+    if record.try_get_u64_le()? != payload_hash(subscriber.as_bytes()) {
         return Err(ReadError::OtherName("another subscriber".to_owned()));
     }
     let incarnation = record.try_get_u64_le()?;
-    if incarnation != key.incarnation {
+    if incarnation != expected {
         return Err(ReadError::OtherIncarnation(incarnation));
     }
     let upto = Offset(record.try_get_u64_le()?);
     Ok(Cursor { upto, done })
+}
+
+/// The name of the subscriber whose cursor is in `file`. The name of a file has only the start of a very long name.
+fn name_of(file: &str) -> String {
+    let mut parts = file.strip_suffix(EXTENSION).unwrap_or(file).split('%');
+    let mut name = Vec::from(parts.next().unwrap_or_default());
+    for part in parts {
+        let (hex, rest) = part.split_at_checked(2).unwrap_or(("", part));
+        name.extend(u8::from_str_radix(hex, 16).ok().into_iter().chain(rest.bytes()));
+    }
+    String::from_utf8_lossy(&name).into_owned()
 }
 
 #[cfg(test)]

@@ -32,6 +32,10 @@ pub(super) struct FailedEvent {
     pub(super) last_error: String,
     /// The wall time of the last attempt.
     pub(super) at: Timestamp,
+    /// The attempts that the owner still makes, between the events of other streams.
+    pub(super) attempts_left: u32,
+    /// True until it has used up its first attempts. Only then is it a dead letter to operators.
+    pub(super) is_deferred: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -46,7 +50,12 @@ impl DeadLetterQueue {
     }
 
     pub(super) fn dead_letters(&self) -> usize {
-        self.entries.iter().filter(|entry| entry.dead_letter.is_some()).count()
+        self.failed().filter(|event| !event.is_deferred).count()
+    }
+
+    /// The dead letters and the deferred events, oldest first.
+    pub(super) fn failed(&self) -> impl DoubleEndedIterator<Item = &FailedEvent> {
+        self.entries.iter().filter_map(|entry| entry.dead_letter.as_ref())
     }
 
     pub(super) fn parked(&self) -> usize {
@@ -73,14 +82,17 @@ impl DeadLetterQueue {
 
     pub(super) fn park(&mut self, stream: &StreamName, position: EventPosition) {
         if let Some(entry) = self.blocking(stream) {
-            entry.parked.push_back(position);
+            // After a handover, earlier events may arrive after later ones.
+            entry.parked.insert(entry.parked.partition_point(|it| *it < position), position);
         }
     }
 
-    /// Makes `event` a dead letter. Events of the stream that are parked already stay parked behind it.
+    /// Makes `event` a dead letter. If it `parks`, the parked events of the stream stay parked behind it.
     pub(super) fn dead_letter(&mut self, stream: &StreamName, parks: bool, event: FailedEvent) {
         match self.blocking(stream) {
-            Some(released) if released.dead_letter.is_none() => released.dead_letter = Some(event),
+            Some(released) if parks && released.dead_letter.is_none() => {
+                released.dead_letter = Some(event)
+            }
             _ => self.entries.push(StreamEntry {
                 stream: stream.clone(),
                 parks,
@@ -91,13 +103,55 @@ impl DeadLetterQueue {
     }
 
     pub(super) fn get(&self, position: EventPosition) -> Option<&FailedEvent> {
-        let mut events = self.entries.iter().filter_map(|entry| entry.dead_letter.as_ref());
-        events.find(|event| event.position == position)
+        self.failed().find(|event| event.position == position)
     }
 
     pub(super) fn get_mut(&mut self, position: EventPosition) -> Option<&mut FailedEvent> {
         let mut events = self.entries.iter_mut().filter_map(|entry| entry.dead_letter.as_mut());
         events.find(|event| event.position == position)
+    }
+
+    /// Makes the deferred event at `position` a dead letter. Unless it `parks`, that releases the events behind it.
+    pub(super) fn give_up(&mut self, position: EventPosition, parks: bool) {
+        let has_it = |entry: &&mut StreamEntry| {
+            entry.dead_letter.as_ref().is_some_and(|event| event.position == position)
+        };
+        let Some(entry) = self.entries.iter_mut().find(has_it) else { return };
+        let event = entry.dead_letter.take();
+        let event = event.map(|event| FailedEvent { is_deferred: false, ..event });
+        if parks {
+            entry.dead_letter = event;
+            return;
+        }
+        let (stream, parked) = (entry.stream.clone(), VecDeque::new());
+        self.entries.push(StreamEntry { stream, parks, dead_letter: event, parked });
+        self.remove_empty();
+    }
+
+    /// Adds the events of a predecessor's queue, except those that this subscriber has `processed`.
+    pub(super) fn inherit(&mut self, former: &Self, processed: impl Fn(EventPosition) -> bool) {
+        let is_new = |it| {
+            !processed(it)
+                && self.get(it).is_none()
+                && !self.entries.iter().any(|entry| entry.parked.contains(&it))
+        };
+        let mut inherited = former.clone();
+        for entry in &mut inherited.entries {
+            entry.dead_letter.take_if(|event| !is_new(event.position));
+            entry.parked.retain(|position| is_new(*position));
+        }
+        inherited.remove_empty();
+        for own in std::mem::take(&mut self.entries) {
+            if !own.parks || !inherited.blocks(&own.stream) {
+                inherited.entries.push(own);
+                continue;
+            }
+            // One entry parks a stream, so the later dead letter waits behind the earlier one.
+            for position in own.dead_letter.map(|it| it.position).into_iter().chain(own.parked) {
+                inherited.park(&own.stream, position);
+            }
+        }
+        *self = inherited;
     }
 
     /// Removes the dead letter at `position` and releases the events parked behind it.
@@ -151,6 +205,8 @@ mod tests {
             attempts: 3,
             last_error: "no".to_owned(),
             at: Timestamp::default(),
+            attempts_left: 0,
+            is_deferred: false,
         }
     }
 
@@ -194,6 +250,21 @@ mod tests {
         queue.park(&a, at(4));
         queue.remove(at(2));
         assert_eq!((queue.dead_letters(), queue.parked()), (1, 1));
+    }
+
+    #[test]
+    fn an_inherited_dead_letter_parks_the_later_one_of_its_stream() {
+        let (mut former, mut queue, a) =
+            (DeadLetterQueue::default(), DeadLetterQueue::default(), stream("a"));
+        former.dead_letter(&a, true, failed(1));
+        [2, 5].into_iter().for_each(|offset| former.park(&a, at(offset)));
+        former.dead_letter(&stream("b"), true, failed(6));
+        queue.dead_letter(&a, true, failed(5));
+        queue.park(&a, at(7));
+        queue.inherit(&former, |position| position > at(4));
+        queue.park(&a, at(3));
+        assert_eq!(queue.failed().collect::<Vec<_>>(), [&failed(1)]);
+        assert_eq!(queue.entries[0].parked, [2, 3, 5, 7].map(at));
     }
 
     #[test]

@@ -41,24 +41,26 @@ impl DeadLetter {
 
 /// The dead letters of subscribers with `each = "cluster"`, on any node.
 impl Node {
-    /// Lists the dead letters of `subscriber` in the whole cluster, oldest first.
+    /// Lists the dead letters of `subscriber` in the whole cluster, oldest first. No node needs to run it.
     ///
     /// # Errors
     /// When there is no such subscriber, or no leader confirms the head of the journal.
     pub async fn dead_letters(&self, subscriber: &str) -> Result<Vec<DeadLetter>, Fault> {
         let inner = &self.0;
-        if !inner.subscriptions.has_cluster_wide(subscriber) {
+        inner.confirmed_head(inner.limits.deadline).await?;
+        let keys = RecordKeys::of(subscriber);
+        if !inner.subscriptions.has_cluster_wide(subscriber)
+            && inner.journal.record(&keys.cursor).await?.is_none()
+        {
             let message =
                 format!("no subscriber with `each = \"cluster\"` is called `{subscriber}`");
             return Err(Fault::new(FaultCode::InvalidMessage, message));
         }
-        inner.confirmed_head(inner.limits.deadline).await?;
-        let keys = RecordKeys::of(subscriber);
         let Some(record) = inner.journal.record(&keys.queue).await? else { return Ok(Vec::new()) };
         let queue = keys.decode_queue(&record.value);
         let queue = queue.map_err(|why| Fault::new(FaultCode::Unreadable, why.to_string()))?;
         let dead_letters = queue.entries.into_iter().filter_map(|entry| {
-            let failed = entry.dead_letter?;
+            let failed = entry.dead_letter.filter(|failed| !failed.is_deferred)?;
             Some(DeadLetter {
                 event: failed.event_name,
                 position: inner.position_at(failed.position.offset),
@@ -123,6 +125,12 @@ impl Node {
         }
         check_incarnation(&*self.0.journal, position)?;
         let dead_letters = self.dead_letters(subscriber).await?;
+        if !self.0.subscriptions.is_run(subscriber, &self.0.committer) {
+            let message = format!(
+                "this node does not have the subscriber `{subscriber}`; ask a node that has it, or hand it over"
+            );
+            return Err(Fault::new(FaultCode::InvalidMessage, message));
+        }
         if !dead_letters.iter().any(|it| it.position == position && it.index == index) {
             let message =
                 format!("`{subscriber}` has no dead letter at position {position}, index {index}");

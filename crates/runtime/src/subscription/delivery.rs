@@ -1,18 +1,23 @@
+use std::future::pending;
 use std::sync::Arc;
+use std::time::Duration;
 
-use catga_core::{Offset, RecordedEvent, Source, SubscriberError, Tx};
+use catga_core::{Fault, FaultKind, Offset, RecordedEvent, Source, SubscriberError, Tx};
 
-use super::delivery_target::{BACKOFF, DeliveryError, DeliveryTarget, SubscriptionTarget};
+use super::delivery_target::{DeliveryError, DeliveryTarget, SubscriptionTarget};
 use super::outcome::{DeliveryOutcome, StopReason};
 use super::ownership_epoch::OwnershipEpoch;
 use super::progress::SubscriberProgress;
-use crate::SubscriberState;
 use crate::commit::{InternalEffect, not_ended, people_added};
 use crate::sends::{Cause, SendOrigin};
+use crate::supervisor::BACKOFF;
+
+/// How long all streams wait while one event is retried. So a short failure changes no order.
+const IN_LINE: Duration = Duration::from_secs(3);
 
 impl OwnershipEpoch<'_> {
-    /// Delivers an event and adopts `next` as the progress. Makes up to `attempts_max` attempts, with backoff. `tried`
-    /// is the number of attempts in earlier deliveries.
+    /// Delivers an event and adopts `next` as the progress. Makes up to `attempts_max` attempts, with backoff, while
+    /// other streams [can wait](IN_LINE). `tried` is the number of attempts in earlier deliveries.
     pub(super) async fn deliver(
         &mut self,
         event: &RecordedEvent,
@@ -30,20 +35,30 @@ impl OwnershipEpoch<'_> {
                 return Box::pin(self.retry_failed_message(it, event, tried, next)).await;
             }
         };
-        let mut failed = 0;
+        if committer.supervisor.is_held() {
+            self.unless_stopped(pending::<()>()).await?;
+        }
+        let (mut failed, until) = (0, committer.host.now().saturating_add(IN_LINE));
         loop {
             let attempt = tried.saturating_add(failed).saturating_add(1);
             let delivered = if target.records() {
                 self.deliver_with_tx(target, event, attempt, next).await?
             } else {
                 let delivery = target.deliver(event, attempt, None);
-                let delivered = subscription.traced(committer, (event, attempt), delivery).await;
+                let delivered =
+                    subscription.attempt((committer, &self.work), (event, attempt), delivery).await;
                 delivered.inspect(|()| self.advance(next.clone()))
             };
             let error = match delivered {
                 Ok(()) => {
-                    subscription.set(|status| status.state = SubscriberState::Running);
+                    subscription.running();
+                    self.work.advanced();
                     return Ok(DeliveryOutcome::Delivered);
+                }
+                Err(DeliveryError::Permanent(error)) => {
+                    subscription.running();
+                    let error = error.reason().to_owned();
+                    return Ok(DeliveryOutcome::Permanent { attempts: attempt, error });
                 }
                 Err(DeliveryError::Unreadable(error)) => {
                     return Ok(DeliveryOutcome::Unreadable(error));
@@ -57,12 +72,17 @@ impl OwnershipEpoch<'_> {
             };
             failed += 1;
             if failed >= attempts_max {
-                subscription.set(|status| status.state = SubscriberState::Running);
+                subscription.running();
                 let error = error.reason().to_owned();
                 return Ok(DeliveryOutcome::Failed { attempts: attempt, error });
             }
             subscription.retrying(event, attempt, error.reason());
             let wait = BACKOFF.delay(failed - 1, committer.host.random());
+            if committer.host.now().saturating_add(wait) > until {
+                subscription.running();
+                let (attempts_left, error) = (attempts_max - failed, error.reason().to_owned());
+                return Ok(DeliveryOutcome::Deferred { attempts: attempt, attempts_left, error });
+            }
             self.unless_stopped(committer.host.sleep(wait)).await?;
         }
     }
@@ -87,13 +107,14 @@ impl OwnershipEpoch<'_> {
             let source: Arc<dyn Source> = committer.clone();
             let mut tx = Tx::for_delivery(subscription.name, &event.meta, views, source);
             let delivery = target.deliver(event, attempt, Some(&mut tx));
-            let delivered = subscription.traced(committer, (event, attempt), delivery).await;
+            let delivered =
+                subscription.attempt((committer, &self.work), (event, attempt), delivery).await;
             if let Err(error) = delivered {
                 return Ok(Err(error));
             }
             let mut staged = match tx.finish() {
                 Ok(staged) => staged,
-                Err(fault) => return Ok(Err(failed(fault))),
+                Err(fault) => return Ok(Err(unrecorded(fault))),
             };
             let (added, mut records) = people_added(&staged.people);
             let context = &event.meta.context();
@@ -108,20 +129,20 @@ impl OwnershipEpoch<'_> {
                     SendOrigin { context, origin, id: meta.message_id, is_job: false, cause };
                 match committer.send_writes(&staged.sends, &sender) {
                     Ok(writes) => records.extend(writes.records),
-                    Err(fault) => return Ok(Err(failed(fault))),
+                    Err(fault) => return Ok(Err(unrecorded(fault))),
                 }
             }
             if !staged.boundaries.is_empty() {
                 self.unless_stopped(committer.forgetting_activated()).await?;
                 match committer.boundary_writes(&staged.boundaries) {
                     Ok(writes) => records.extend(writes.records),
-                    Err(fault) => return Ok(Err(failed(fault))),
+                    Err(fault) => return Ok(Err(unrecorded(fault))),
                 }
             }
             if last_conflict.is_some() {
                 for event in &staged.events {
                     if let Err(fault) = committer.check_not_ended(&event.stream).await {
-                        return Ok(Err(failed(fault)));
+                        return Ok(Err(unrecorded(fault)));
                     }
                 }
             }
@@ -139,7 +160,7 @@ impl OwnershipEpoch<'_> {
                     "it emitted an event of {bytes} bytes; the limit is {limit} \
                      (`limits.answer_bytes`)"
                 );
-                return Ok(Err(failed(why)));
+                return Ok(Err(permanent(why)));
             }
             let events = staged.events.into_iter().chain(added).collect();
             let effect = InternalEffect {
@@ -151,10 +172,16 @@ impl OwnershipEpoch<'_> {
                 conditions: staged.conditions,
                 directive: None,
             };
-            match self.commit(effect, next.clone()).await? {
+            let conflict = match self.commit(effect, next.clone()).await {
+                Err(StopReason::Failed(fault)) if fault.kind() == FaultKind::TooLarge => {
+                    return Ok(Err(permanent(fault)));
+                }
+                committed => committed?,
+            };
+            match conflict {
                 None => return Ok(Ok(())),
                 Some(at) if last_conflict == Some(at) => {
-                    return Ok(Err(failed(format!(
+                    return Ok(Err(permanent(format!(
                         "it emits to a stream that exists since offset {at} without loading it; \
                          load it and decide, or use `append`"
                     ))));
@@ -180,6 +207,18 @@ impl OwnershipEpoch<'_> {
             .await
             .map_err(|_| format!("the views of its service did not reach offset {wanted} in time"))
     }
+}
+
+/// The error of a transaction that cannot be recorded.
+fn unrecorded(fault: Fault) -> DeliveryError {
+    match fault.kind() {
+        FaultKind::Invalid | FaultKind::Mismatch | FaultKind::TooLarge => permanent(fault),
+        _ => failed(fault),
+    }
+}
+
+fn permanent(why: impl std::fmt::Display) -> DeliveryError {
+    DeliveryError::Permanent(SubscriberError::new(why))
 }
 
 fn failed(why: impl std::fmt::Display) -> DeliveryError {

@@ -5,13 +5,9 @@ use catga_core::{
     CallSite, Delivery, Layer, RecordedEvent, Scope, Subscriber, SubscriberError, Tx,
     deliver_recorded,
 };
-use catga_host::{Backoff, BoxFuture};
+use catga_host::BoxFuture;
 
 use crate::bridge::{BridgeMonitor, InboxTarget, OutboxTarget};
-
-/// The delays between the attempts to deliver an event.
-pub(super) const BACKOFF: Backoff =
-    Backoff::new(Duration::from_millis(100), Duration::from_secs(30));
 
 /// What a subscription delivers its events to.
 pub(super) enum SubscriptionTarget {
@@ -48,6 +44,8 @@ pub(super) trait DeliveryTarget: Send + Sync {
 pub(super) enum DeliveryError {
     /// The subscriber failed; another attempt may succeed.
     Failed(SubscriberError),
+    /// The subscriber failed, and another attempt would fail in the same way.
+    Permanent(SubscriberError),
     /// A dependency is unavailable. The attempt does not count, and is repeated after this delay.
     Postponed(SubscriberError, Duration),
     /// The event cannot be decoded; another attempt is useless.

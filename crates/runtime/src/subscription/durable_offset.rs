@@ -20,7 +20,7 @@ impl Subscription {
             let record = journal.record(&keys.cursor).await?;
             record
                 .and_then(|record| keys.decode_cursor(&record.value).ok())
-                .map(|(cursor, _)| cursor)
+                .map(|(cursor, ..)| cursor)
         } else {
             match self.node_cursor.get() {
                 Some(stored) => stored.synced().await,

@@ -1,7 +1,7 @@
 use catga_core::{Offset, StreamName, Timestamp};
 use catga_fuzz::{Choices, allocated};
 
-use super::cursor::{Cursor, EventPosition};
+use super::cursor::{Coverage, Cursor, EventPosition, ProcessedRange};
 use super::dead_letter_queue::{DeadLetterQueue, FailedEvent, StreamEntry};
 use super::records::{RecordKeys, cursor_value, decode_position, encode_position, queue_value};
 
@@ -19,6 +19,8 @@ fn entry(choices: &mut Choices<'_>) -> StreamEntry {
             attempts: choices.number() as u32,
             last_error: choices.text(40),
             at: Timestamp::from_millis(choices.number()),
+            attempts_left: choices.number() as u32,
+            is_deferred: choices.flip(),
         }),
         parked: (0..choices.below(5)).map(|_| position(choices)).collect(),
     }
@@ -31,8 +33,16 @@ fn records_of_a_subscriber_round_trip_or_are_rejected() {
         let mut choices = Choices::new(input);
         let cursor = Cursor { upto: Offset(choices.number()), done: choices.number() as u32 };
         let requests_upto = Offset(choices.number());
-        let value = cursor_value(cursor, requests_upto);
-        assert_eq!(keys.decode_cursor(&value), Ok((cursor, requests_upto)));
+        let began = choices.flip().then(|| Offset(choices.number()));
+        let ahead = (0..choices.below(3))
+            .map(|_| ProcessedRange { after: Offset(choices.number()), end: cursor });
+        let coverage = Coverage { began, ahead: ahead.collect() };
+        let value = cursor_value(cursor, requests_upto, &coverage);
+        assert_eq!(keys.decode_cursor(&value), Ok((cursor, requests_upto, coverage)));
+        let name = choices.text(12) + ["", "%2F", "/%25"][usize::from(choices.byte() % 3)];
+        let named = RecordKeys::of(&name);
+        assert_eq!(RecordKeys::subscriber_of(&named.queue), None);
+        assert_eq!(RecordKeys::subscriber_of(&named.cursor), Some(name));
         let entries = (0..choices.below(4)).map(|_| entry(&mut choices)).collect();
         let queue = DeadLetterQueue { entries };
         if let Some(value) = queue_value(&queue) {
@@ -46,9 +56,9 @@ fn records_of_a_subscriber_round_trip_or_are_rejected() {
         };
         choices.change(&mut bytes);
         match keys.decode_cursor(&bytes) {
-            Ok((cursor, requests_upto)) => {
-                let value = cursor_value(cursor, requests_upto);
-                assert_eq!(keys.decode_cursor(&value), Ok((cursor, requests_upto)));
+            Ok((cursor, requests_upto, coverage)) => {
+                let value = cursor_value(cursor, requests_upto, &coverage);
+                assert_eq!(keys.decode_cursor(&value), Ok((cursor, requests_upto, coverage)));
                 let next = position(&mut choices);
                 assert!(cursor.is_past(next) || next.offset > cursor.upto);
             }

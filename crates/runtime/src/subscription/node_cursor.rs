@@ -33,6 +33,8 @@ struct CursorState {
     notified: Offset,
     /// Why the file cannot be read or written.
     error: Option<String>,
+    /// True if a handover has set the cursor, until the subscriber continues there.
+    is_inherited: bool,
 }
 
 #[derive(Debug, Default)]
@@ -73,7 +75,12 @@ impl NodeCursor {
                 None
             }
         };
-        let current = CursorState { cursor, notified: cursor.unwrap_or_default().upto, error };
+        let current = CursorState {
+            cursor,
+            notified: cursor.unwrap_or_default().upto,
+            error,
+            is_inherited: false,
+        };
         let (current, file) = (Mutex::new(current), AsyncMutex::new(state));
         let this = Self { store, journal, key, current, file, moved };
         this.save(true).await;
@@ -92,17 +99,37 @@ impl NodeCursor {
         self.file.lock().await.synced
     }
 
-    /// Moves the cursor past a processed event.
-    pub(super) fn advance(&self, cursor: Cursor) {
+    /// Moves the cursor past a processed event. False if a handover has set it meanwhile.
+    pub(super) fn advance(&self, cursor: Cursor) -> bool {
         let mut current = self.lock();
+        if current.is_inherited {
+            return false;
+        }
         (current.cursor, current.notified) = (Some(cursor), cursor.upto);
         drop(current);
         self.moved.notify_one();
+        true
+    }
+
+    /// Sets the cursor to that of a predecessor.
+    pub(super) fn inherit(&self, cursor: Cursor) {
+        let mut current = self.lock();
+        (current.cursor, current.notified, current.is_inherited) =
+            (Some(cursor), cursor.upto, true);
+    }
+
+    /// The cursor that a handover has set since the last call.
+    pub(super) fn take_inherited(&self) -> Option<Cursor> {
+        let mut current = self.lock();
+        mem::take(&mut current.is_inherited).then_some(current.cursor).flatten()
     }
 
     /// Moves the cursor past effects without a matching event. Such moves are written less often.
     pub(super) fn skip_to(&self, upto: Offset) {
         let mut current = self.lock();
+        if current.is_inherited {
+            return;
+        }
         current.cursor = Some(Cursor::at(upto));
         if upto.0.saturating_sub(current.notified.0) >= SKIPPED_MAX {
             current.notified = upto;

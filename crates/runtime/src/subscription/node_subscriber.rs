@@ -1,20 +1,20 @@
 //! A subscriber with `each = "node"`: each node delivers all events and has a cursor of its own.
 
 use std::convert::Infallible;
-use std::pin::pin;
 use std::sync::Arc;
 
-use catga_core::{Offset, RecordedEvent};
+use catga_core::{Offset, RecordedEvent, SubscriberError};
 use catga_journal::Filter;
-use futures_util::future::{Either, select};
 
 use super::cursor::{Cursor, EventPosition};
-use super::delivery_target::{BACKOFF, DeliveryError, SubscriptionTarget};
+use super::delivery_target::{DeliveryError, SubscriptionTarget};
 use super::owner::EndedGuard;
+use super::pause::{HELD, resting};
 use super::{PAGE, SIGNALLED, Subscription};
-use crate::SubscriberState;
 use crate::commit::Committer;
-use crate::projector::{HISTORY_RETRY_WAIT, is_retried_read};
+use crate::projector::is_retried_read;
+use crate::race::unless;
+use crate::supervisor::{BACKOFF, Work};
 
 /// The node drains, or the journal has closed.
 struct Stopped;
@@ -37,15 +37,24 @@ impl Subscription {
         now: Offset,
     ) -> Result<Infallible, Stopped> {
         let (host, journal) = (&*committer.host, &*committer.journal);
-        let mut cursor = self.first_cursor(now).await?;
+        let (work, stored) = (&self.work(committer), self.node_cursor.get());
+        let mut cursor = self.first_cursor(work, now).await?;
         let filter = Filter::Names(self.events);
         let mut check = committer.misses.check_of("subscriber", self.name);
-        loop {
+        'pages: loop {
+            cursor = stored.and_then(|stored| stored.take_inherited()).unwrap_or(cursor);
             self.set(|status| status.cursor = cursor.upto);
             // After a loss of power the cursor of a follower may be ahead of its journal, until the leader has
             // sent the missing entries.
-            if !self.unless_draining(journal.applied().reach(cursor.upto.next())).await? {
-                return Err(Stopped);
+            let more = unless(self.resumed.notified(), journal.applied().reach(cursor.upto.next()));
+            let is_open = match journal.applied().get() > cursor.upto {
+                true => self.unless_draining(more).await?,
+                false => self.unless_draining(resting(work, more)).await?,
+            };
+            match is_open {
+                Some(true) => work.set_waiting(true),
+                Some(false) => return Err(Stopped),
+                None => continue,
             }
             match committer.releases.page(journal, cursor.upto, &filter, PAGE).await {
                 Ok(page) => {
@@ -58,28 +67,30 @@ impl Subscription {
                         if cursor.is_past(position) {
                             continue;
                         }
-                        self.deliver_or_pause(committer, event).await?;
+                        self.deliver_or_pause((committer, work), event).await?;
+                        work.advanced();
                         cursor = Cursor::after(position);
                         self.set(|status| status.cursor = cursor.upto);
-                        if let Some(stored) = self.node_cursor.get() {
-                            stored.advance(cursor);
+                        if stored.is_some_and(|stored| !stored.advance(cursor)) {
+                            continue 'pages;
                         }
                     }
                     cursor = Cursor::at(page.upto);
-                    if let Some(stored) = self.node_cursor.get() {
+                    work.advanced();
+                    if let Some(stored) = stored {
                         stored.skip_to(page.upto);
                     }
                 }
                 Err(fault) if is_retried_read(&fault) => {
-                    self.unless_draining(host.sleep(HISTORY_RETRY_WAIT)).await?;
+                    self.unless_draining(host.sleep(work.failed(&fault))).await?;
                 }
-                Err(fault) => self.pause(fault.to_string()).await?,
+                Err(fault) => self.unless_draining(self.pause(work, fault.to_string())).await?,
             }
         }
     }
 
     /// The stored cursor, or the initial cursor if the node stores none.
-    async fn first_cursor(&self, now: Offset) -> Result<Cursor, Stopped> {
+    async fn first_cursor(&self, work: &Work, now: Offset) -> Result<Cursor, Stopped> {
         let beginning = self.beginning(now);
         let Some(stored) = self.node_cursor.get() else { return Ok(beginning) };
         match stored.get() {
@@ -89,11 +100,11 @@ impl Subscription {
                     Offset::ZERO => "the first event of the journal",
                     _ => "the events since this start of the node",
                 };
-                self.pause(format!(
+                let why = format!(
                     "its cursor is unreadable, so it is unknown which events it has processed; \
                      once resumed, it begins with {begins}: {error}"
-                ))
-                .await?;
+                );
+                self.unless_draining(self.pause(work, why)).await?;
                 stored.advance(beginning);
                 Ok(beginning)
             }
@@ -101,10 +112,10 @@ impl Subscription {
     }
 
     /// Delivers one event. Retries with backoff, and pauses after the last attempt until the subscriber is
-    /// resumed.
+    /// resumed or the event is skipped.
     async fn deliver_or_pause(
         &self,
-        committer: &Committer,
+        (committer, work): (&Committer, &Work),
         event: &RecordedEvent,
     ) -> Result<(), Stopped> {
         let (host, attempts) = (&*committer.host, committer.limits.delivery_attempts);
@@ -116,47 +127,44 @@ impl Subscription {
             if self.draining.get() >= SIGNALLED {
                 return Err(Stopped);
             }
-            match self
-                .traced(committer, (event, attempt), target.deliver(event, attempt, None))
-                .await
-            {
+            let delivery = target.deliver(event, attempt, None);
+            let delivered = match committer.supervisor.is_held() {
+                true => Err(DeliveryError::Permanent(SubscriberError::new(HELD))),
+                false => self.attempt((committer, work), (event, attempt), delivery).await,
+            };
+            let why = match delivered {
                 Ok(()) => {
-                    self.set(|status| status.state = SubscriberState::Running);
+                    self.running();
                     return Ok(());
                 }
                 Err(DeliveryError::Failed(error)) if attempt < attempts => {
                     self.retrying(event, attempt, error.reason());
+                    // All later events wait, as during an outage.
+                    work.failed(&error);
                     self.unless_draining(host.sleep(BACKOFF.delay(attempt - 1, host.random())))
                         .await?;
                     attempt += 1;
-                }
-                Err(DeliveryError::Failed(error)) => {
-                    self.pause(format!("it failed {attempt} times; last error: {error}")).await?;
-                    attempt = 1;
+                    continue;
                 }
                 Err(DeliveryError::Postponed(error, wait)) => {
                     self.postponed(attempt, &error, wait);
                     self.unless_draining(host.sleep(wait)).await?;
+                    continue;
                 }
-                Err(DeliveryError::Unreadable(error)) => {
-                    self.pause(error).await?;
-                    attempt = 1;
+                Err(DeliveryError::Failed(error)) => {
+                    format!("it failed {attempt} times; last error: {error}")
                 }
+                Err(DeliveryError::Permanent(error)) => error.to_string(),
+                Err(DeliveryError::Unreadable(error)) => error,
+            };
+            if self.unless_draining(self.pause_at(work, event, &why)).await? {
+                return Ok(());
             }
+            attempt = 1;
         }
-    }
-
-    async fn pause(&self, error: String) -> Result<(), Stopped> {
-        self.paused(error);
-        self.unless_draining(self.resumed.notified()).await?;
-        self.set(|status| status.state = SubscriberState::Running);
-        Ok(())
     }
 
     async fn unless_draining<T>(&self, future: impl Future<Output = T>) -> Result<T, Stopped> {
-        match select(pin!(self.draining.reach(SIGNALLED)), pin!(future)).await {
-            Either::Left(_) => Err(Stopped),
-            Either::Right((output, _)) => Ok(output),
-        }
+        unless(self.draining.reach(SIGNALLED), future).await.ok_or(Stopped)
     }
 }

@@ -6,7 +6,6 @@
 use std::time::Duration;
 
 use catga_core::{RecordedEvent, StreamName};
-use catga_host::Backoff;
 
 use super::cause::cause;
 use super::cursor::EventPosition;
@@ -14,12 +13,13 @@ use super::dead_letter_queue::DeadLetterQueue;
 use super::outcome::{DeliveryOutcome, StopReason};
 use super::ownership_epoch::OwnershipEpoch;
 use crate::SubscriberState;
+use crate::supervisor::BACKOFF;
 
 /// The number of streams whose events must fail in a row, with the same cause, to count as an outage.
 const FAILURES: usize = 3;
 
-/// The backoff between probes during an outage.
-const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(60));
+/// The step of the backoff at which the probes begin: about a second.
+const FIRST_WAIT: u32 = 3;
 
 /// How long an event waits for the end of an outage before it also becomes a dead letter. Several bad events may share
 /// a cause, and must not block the other events forever.
@@ -43,8 +43,8 @@ pub(super) enum Recovery {
     Delivered,
     /// The event must be delivered again, with a new budget of attempts.
     Deliver,
-    /// The event has waited too long. `attempts` is its total number of attempts.
-    DeadLetter { attempts: u32 },
+    /// The event has waited too long, or cannot succeed. `attempts` is its total number of attempts.
+    DeadLetter { attempts: u32, error: String },
 }
 
 impl RecentFailures {
@@ -106,16 +106,14 @@ impl OwnershipEpoch<'_> {
         if self.unrecorded > 0 {
             self.record().await?;
         }
-        let subscriber = self.subscription.name;
-        tracing::error!(
-            subscriber,
-            error,
-            "delivery is suspended: events of at least {FAILURES} streams failed in a row with the same cause; \
-             retrying with backoff; check the services that the \
-             subscriber calls"
+        let outage = format!(
+            "events of {FAILURES} streams failed in a row with the same cause; check the services that the \
+             subscriber calls: {error}"
         );
         let give_up_at = self.committer.host.now().saturating_add(OUTAGE_WAIT_MAX);
-        for wait in 0.. {
+        for wait in FIRST_WAIT.. {
+            // Each probe is recorded, so it waits for the longer backoff of an attempt.
+            self.work.failed(&outage);
             self.subscription.set(|status| {
                 status.state = SubscriberState::Retrying { attempts, error: error.to_owned() };
             });
@@ -132,6 +130,7 @@ impl OwnershipEpoch<'_> {
             if let Some(dead_letter) = self.progress.queue().get(first) {
                 self.failures.add_cause(&dead_letter.last_error);
             }
+            self.retry_if_due().await?;
             let next = self.progress.after(EventPosition::of(event));
             match self.deliver(event, attempts, &next, 1).await? {
                 DeliveryOutcome::Delivered => {
@@ -140,14 +139,18 @@ impl OwnershipEpoch<'_> {
                     self.failures.clear();
                     return Ok(Recovery::Delivered);
                 }
-                DeliveryOutcome::Failed { attempts: made, error } => {
+                DeliveryOutcome::Permanent { attempts, error } => {
+                    return Ok(Recovery::DeadLetter { attempts, error });
+                }
+                DeliveryOutcome::Failed { attempts: made, error }
+                | DeliveryOutcome::Deferred { attempts: made, error, .. } => {
                     attempts = made;
                     self.failures.add_cause(&error);
                 }
                 DeliveryOutcome::Unreadable(_) => break,
             }
             if self.committer.host.now() >= give_up_at {
-                return Ok(Recovery::DeadLetter { attempts });
+                return Ok(Recovery::DeadLetter { attempts, error: error.to_owned() });
             }
         }
         self.failures.clear();
@@ -168,8 +171,7 @@ impl OwnershipEpoch<'_> {
 
     /// The dead letters with a cause of the outage, oldest first.
     fn dead_letters_of_outage(&self) -> Vec<EventPosition> {
-        let dead_letters = self.progress.queue().entries.iter();
-        let dead_letters = dead_letters.filter_map(|entry| entry.dead_letter.as_ref());
+        let dead_letters = self.progress.queue().failed();
         let dead_letters =
             dead_letters.filter(|dead_letter| self.failures.include(&dead_letter.last_error));
         dead_letters.map(|dead_letter| dead_letter.position).collect()

@@ -115,7 +115,7 @@ impl OwnershipEpoch<'_> {
                     self.dead_letter(event, 1, error, next).await?
                 }
                 PublishState::Unreadable(error) if !is_blocked => {
-                    return self.record_and_pause(error.clone()).await.map(|()| false);
+                    return self.pause_at(event, error.clone()).await.map(|_| false);
                 }
                 PublishState::Unconfirmed(_) if !is_blocked => {
                     self.check_active()?;

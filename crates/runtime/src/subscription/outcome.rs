@@ -12,6 +12,17 @@ pub(super) enum DeliveryOutcome {
         attempts: u32,
         error: String,
     },
+    /// The attempts failed for so long that the remaining ones must not delay other streams.
+    Deferred {
+        attempts: u32,
+        attempts_left: u32,
+        error: String,
+    },
+    /// An attempt failed in a way that no further attempt can change.
+    Permanent {
+        attempts: u32,
+        error: String,
+    },
     /// The event cannot be decoded.
     Unreadable(String),
 }

@@ -8,9 +8,10 @@ use std::task::Poll;
 use catga_core::Offset;
 use catga_host::timeout;
 
-use super::delivery_target::{BACKOFF, SubscriptionTarget};
+use super::delivery_target::SubscriptionTarget;
 use super::outcome::StopReason;
 use super::ownership_epoch::OwnershipEpoch;
+use super::pause::resting;
 use super::{SIGNALLED, Subscription};
 use crate::SubscriberState;
 use crate::balance::Workload;
@@ -21,29 +22,28 @@ impl Subscription {
     pub(super) async fn run_owned(self: Arc<Self>, committer: Arc<Committer>, now: Offset) {
         let _ended = EndedGuard(&self);
         let host = &committer.host;
-        let mut failures = 0;
+        let (work, mut follows_fault) = (self.work(&committer), false);
         loop {
             // Read before the role, so that no change in between is missed.
             let changes = committer.ownership_changes().get();
             let reason = if committer.owns(Workload::Subscriber(self.name)) {
                 let mut epoch = OwnershipEpoch::new(&self, &committer, changes);
-                let reason = match &self.target {
+                epoch.follows_fault = follows_fault;
+                match &self.target {
                     SubscriptionTarget::Inbox(target) => {
                         Box::pin(epoch.run_with_intake(target, now)).await
                     }
                     _ => epoch.run(now).await,
-                };
-                if epoch.has_recorded {
-                    failures = 0;
                 }
-                reason
             } else {
                 self.idle(SubscriberState::Idle);
-                match self.unless_stopped(&committer, changes, pending::<()>()).await {
+                let idle = resting(&work, pending::<()>());
+                match self.unless_stopped(&committer, changes, idle).await {
                     Ok(()) => continue,
                     Err(reason) => reason,
                 }
             };
+            follows_fault = matches!(reason, StopReason::Failed(_));
             let error = match reason {
                 StopReason::Draining | StopReason::JournalClosed => {
                     return self.idle(SubscriberState::Idle);
@@ -52,14 +52,9 @@ impl Subscription {
                 StopReason::Fenced => "the cursor changed after this owner read it".to_owned(),
                 StopReason::Failed(fault) => fault.to_string(),
             };
-            failures += 1;
-            tracing::warn!(
-                subscriber = self.name,
-                error,
-                "the subscriber restarts from its cursor"
-            );
-            self.idle(SubscriberState::Retrying { attempts: failures, error });
-            let wait = BACKOFF.delay(failures - 1, host.random());
+            let wait = work.failed(&error);
+            let attempts = work.outage().map_or(1, |(failures, _)| failures);
+            self.idle(SubscriberState::Retrying { attempts, error });
             let stopped = self.unless_stopped(&committer, changes, pending::<()>());
             let _ = timeout(&**host, wait, stopped).await;
         }

@@ -3,24 +3,28 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use catga_broker::Publisher;
-use catga_core::{Offset, OnFailure, ReadLevel, RecordedEvent, Timestamp};
-use catga_journal::Filter;
+use catga_core::{FaultCode, Offset, OnFailure, ReadLevel, RecordedEvent, Timestamp};
 use catga_journal::failpoints::Failpoint;
+use catga_journal::{Filter, RecordWatch};
 
-use super::cursor::{Cursor, EventPosition};
+use super::cursor::EventPosition;
 use super::dead_letter_queue::{DeadLetterLimits, FailedEvent};
 use super::delivery_target::SubscriptionTarget;
-use super::outage::{RecentFailures, Recovery};
-use super::outcome::{DeliveryOutcome, StopReason};
-use super::progress::SubscriberProgress;
+use super::outage::RecentFailures;
+use super::outcome::StopReason;
+use super::pause::resting;
+use super::progress::{SubscriberProgress, read_progress};
 use super::records::RecordKeys;
+use super::retries::RetryTimes;
 use super::{PAGE, SIGNALLED, Subscription, WINDOW};
 use crate::SubscriberState;
 use crate::agenda::failures::shortened;
 use crate::commit::Committer;
 use crate::forward::confirmed_head;
-use crate::projector::{HISTORY_RETRY_WAIT, is_retried_read};
+use crate::projector::is_retried_read;
+use crate::race::unless;
 use crate::retention::MissCheck;
+use crate::supervisor::Work;
 
 /// The maximum number of effects without a matching event before the cursor is recorded. A new owner rereads them.
 const SKIPPED_MAX: u64 = 65_536;
@@ -32,7 +36,10 @@ const SKIPPED_MAX: u64 = 65_536;
 pub(super) struct OwnershipEpoch<'s> {
     pub(super) subscription: &'s Subscription,
     pub(super) committer: &'s Arc<Committer>,
+    pub(super) work: Work,
     pub(super) keys: RecordKeys,
+    /// Reports that a subscriber was handed over to this one.
+    pub(super) handovers: Arc<RecordWatch>,
     /// The number of ownership changes at the start; the next one ends the epoch.
     changes: Offset,
     /// The offset at which the cursor's record was last written; none if it does not exist.
@@ -44,7 +51,9 @@ pub(super) struct OwnershipEpoch<'s> {
     pub(super) unrecorded: usize,
     /// When to record the cursor at the latest.
     pub(super) record_at: Option<Duration>,
-    pub(super) has_recorded: bool,
+    /// True if the former epoch has ended in a fault of the journal.
+    pub(super) follows_fault: bool,
+    pub(super) retry_times: RetryTimes,
     pub(super) failures: RecentFailures,
     /// The connection of an outbox.
     pub(super) publisher: Option<Box<dyn Publisher>>,
@@ -57,17 +66,24 @@ impl<'s> OwnershipEpoch<'s> {
         committer: &'s Arc<Committer>,
         changes: Offset,
     ) -> Self {
+        let keys = RecordKeys::of(subscription.name);
+        let handovers = committer.journal.watch_records(keys.predecessor.as_str());
+        // A handover may be older than this epoch.
+        handovers.written(keys.predecessor.as_str());
         Self {
             subscription,
             committer,
-            keys: RecordKeys::of(subscription.name),
+            work: subscription.work(committer),
+            keys,
+            handovers,
             changes,
             fence: None,
             progress: SubscriberProgress::beginning(Offset::ZERO),
             recorded: Offset::ZERO,
             unrecorded: 0,
             record_at: None,
-            has_recorded: false,
+            follows_fault: false,
+            retry_times: RetryTimes::default(),
             failures: RecentFailures::default(),
             publisher: None,
             miss_check: committer.misses.check_of("subscriber", subscription.name),
@@ -92,10 +108,15 @@ impl<'s> OwnershipEpoch<'s> {
     }
 
     async fn deliver_all(&mut self, now: Offset) -> Result<Infallible, StopReason> {
+        self.work.set_waiting(true);
         self.acquire(now).await?;
         loop {
             self.check_active()?;
+            if self.handovers.take_lowest().is_some() {
+                Box::pin(self.take_over()).await?;
+            }
             self.handle_requests().await?;
+            self.retry_if_due().await?;
             self.deliver_released().await?;
             match self.progress.queue().full_reason(self.dead_letter_limits()) {
                 Some(why) => self.wait_for_room(why).await?,
@@ -123,6 +144,10 @@ impl<'s> OwnershipEpoch<'s> {
                 self.failures = RecentFailures::of(progress.queue());
                 (self.fence, self.progress) = (Some(fence), progress);
                 self.recorded = self.progress.cursor.upto;
+                if self.follows_fault {
+                    // Otherwise each restart repeats deliveries while the journal takes no writes.
+                    self.record().await?;
+                }
             }
             None => {
                 self.progress =
@@ -141,19 +166,14 @@ impl<'s> OwnershipEpoch<'s> {
 
     /// Reads the recorded progress and the offset at which the cursor was written.
     async fn read_progress(&self) -> Result<Option<(Offset, SubscriberProgress)>, StopReason> {
-        let journal = &self.committer.journal;
         loop {
-            // Read the cursor first: if both records change in between, the next effect conflicts.
-            let cursor = journal.record(&self.keys.cursor).await.map_err(StopReason::Failed)?;
-            let Some(cursor) = cursor else { return Ok(None) };
-            let queue = journal.record(&self.keys.queue).await.map_err(StopReason::Failed)?;
-            let queue = queue.as_ref().map(|record| &record.value);
-            match SubscriberProgress::decode(&self.keys, &cursor.value, queue) {
-                Ok(progress) => return Ok(Some((cursor.offset, progress))),
-                Err(error) => {
+            match read_progress(&*self.committer.journal, self.subscription.name).await {
+                Err(fault) if fault.code() == FaultCode::Unreadable => {
                     self.subscription.cursor_recorded.advance(SIGNALLED);
-                    self.pause(error.to_string()).await?;
+                    let pause = self.subscription.pause(&self.work, fault.message().to_owned());
+                    self.unless_stopped(pause).await?;
                 }
+                read => return read.map_err(StopReason::Failed),
             }
         }
     }
@@ -173,13 +193,19 @@ impl<'s> OwnershipEpoch<'s> {
             return self.wait_for_events().await;
         }
         let filter = Filter::Names(self.subscription.events);
-        let page = match self.committer.releases.page(&**journal, upto, &filter, limit).await {
+        let mut page = match self.committer.releases.page(&**journal, upto, &filter, limit).await {
             Ok(page) => page,
             Err(fault) if is_retried_read(&fault) => {
-                return self.unless_stopped(self.committer.host.sleep(HISTORY_RETRY_WAIT)).await;
+                return self
+                    .unless_stopped(self.committer.host.sleep(self.work.failed(&fault)))
+                    .await;
             }
             Err(fault) => return self.record_and_pause(fault.to_string()).await,
         };
+        if let Some(processed) = self.progress.coverage.ahead.first() {
+            page.upto = page.upto.min(processed.after);
+            page.events.retain(|event| event.meta.position.offset <= processed.after);
+        }
         let cursor = self.progress.cursor;
         let wants = |event: &RecordedEvent| {
             filter.wants(&event.name) && !cursor.is_past(EventPosition::of(event))
@@ -206,51 +232,13 @@ impl<'s> OwnershipEpoch<'s> {
             }
             self.record_if_due().await?;
         }
-        self.progress.cursor = Cursor::at(page.upto);
+        self.progress.reach(page.upto);
+        self.work.advanced();
         self.update_status();
         if page.upto.0.saturating_sub(self.recorded.0) >= SKIPPED_MAX {
             self.record().await?;
         }
         Ok(())
-    }
-
-    /// Parks the event after the cursor, delivers it or makes it a dead letter.
-    async fn process(&mut self, event: &RecordedEvent) -> Result<(), StopReason> {
-        let (position, stream) = (EventPosition::of(event), &event.meta.stream);
-        if self.progress.queue().blocks(stream) {
-            let mut next = self.progress.after(position);
-            next.queue_mut().park(stream, position);
-            self.advance(next);
-            return Ok(());
-        }
-        if Failpoint::CursorBeforeDelivery.is_active() {
-            self.progress = self.progress.after(position);
-            self.record().await?;
-        }
-        loop {
-            let next = self.progress.after(position);
-            let attempts_max = self.committer.limits.delivery_attempts;
-            match self.deliver(event, 0, &next, attempts_max).await? {
-                DeliveryOutcome::Delivered => {
-                    self.failures.clear();
-                    return Ok(());
-                }
-                DeliveryOutcome::Unreadable(error) => self.record_and_pause(error).await?,
-                DeliveryOutcome::Failed { attempts, error } => {
-                    if !self.failures.are_outage(&error) {
-                        return self.dead_letter(event, attempts, &error, next).await;
-                    }
-                    match self.wait_for_recovery(event, attempts, &error).await? {
-                        Recovery::Delivered => return Ok(()),
-                        Recovery::Deliver => {}
-                        Recovery::DeadLetter { attempts } => {
-                            let next = self.progress.after(position);
-                            return self.dead_letter(event, attempts, &error, next).await;
-                        }
-                    }
-                }
-            }
-        }
     }
 
     /// Makes the event a dead letter and records that together with `next`.
@@ -259,17 +247,33 @@ impl<'s> OwnershipEpoch<'s> {
         event: &RecordedEvent,
         attempts: u32,
         error: &str,
+        next: SubscriberProgress,
+    ) -> Result<(), StopReason> {
+        self.set_aside(event, (attempts, 0), error, next).await
+    }
+
+    /// Puts the event into the queue and records that together with `next`. Without attempts left it is a dead letter.
+    pub(super) async fn set_aside(
+        &mut self,
+        event: &RecordedEvent,
+        (attempts, attempts_left): (u32, u32),
+        error: &str,
         mut next: SubscriberProgress,
     ) -> Result<(), StopReason> {
-        let (position, subscriber) = (event.meta.position, self.subscription.name);
-        tracing::error!(subscriber, %position, attempts, error, "delivery gave up: the event is a dead letter");
+        let is_deferred = attempts_left > 0;
+        if !is_deferred {
+            self.log_dead_letter(event, attempts, error);
+        }
         let failed = FailedEvent {
             position: EventPosition::of(event),
             event_name: event.name.to_string(),
             attempts,
             last_error: shortened(error),
             at: self.wall_time(),
+            attempts_left,
+            is_deferred,
         };
+        self.retry_times.schedule(&failed, self.committer);
         if next.queue().is_empty() {
             // Older requests cannot refer to this dead letter.
             next.requests_upto = self.committer.journal.applied().get();
@@ -281,39 +285,53 @@ impl<'s> OwnershipEpoch<'s> {
             self.unless_stopped(self.committer.host.sleep(Duration::from_secs(1))).await?;
         }
         self.failures.add(&event.meta.stream, error);
-        let parks = self.subscription.on_failure == OnFailure::Park;
+        let parks = is_deferred || self.subscription.on_failure == OnFailure::Park;
         next.queue_mut().dead_letter(&event.meta.stream, parks, failed);
         self.progress = next;
-        self.record().await
+        self.record().await.inspect(|()| self.work.advanced())
+    }
+
+    pub(super) fn log_dead_letter(&self, event: &RecordedEvent, attempts: u32, error: &str) {
+        let (position, subscriber) = (event.meta.position, self.subscription.name);
+        tracing::error!(subscriber, %position, attempts, error, "delivery gave up: the event is a dead letter");
     }
 
     async fn wait_for_events(&mut self) -> Result<(), StopReason> {
-        let committer = self.committer;
-        let more = committer.journal.applied().reach(self.progress.cursor.upto.next());
-        let is_open = match self.record_at {
-            None => self.unless_stopped(more).await?,
-            Some(at) => match self.unless_stopped(committer.deadlines.by(at, more)).await? {
-                Ok(is_open) => is_open,
-                Err(_) => return self.record().await,
-            },
-        };
-        if is_open { Ok(()) } else { Err(StopReason::JournalClosed) }
+        let applied = self.committer.journal.applied();
+        match self.rest(applied.reach(self.progress.cursor.upto.next())).await? {
+            Some(true) => Ok(()),
+            Some(false) => Err(StopReason::JournalClosed),
+            None => self.record_if_due().await,
+        }
     }
 
-    /// Pauses until a request about a dead letter may have made room, or the subscriber is resumed.
+    /// Waits without work until `future` is ready. None if a record, a retry or a handover is due first.
+    async fn rest<T>(&self, future: impl Future<Output = T>) -> Result<Option<T>, StopReason> {
+        let retry_at = self.next_retry().map(|(at, _)| at);
+        let future = unless(self.handovers.changed(), future);
+        let woken = async {
+            match self.record_at.into_iter().chain(retry_at).min() {
+                Some(at) => self.committer.deadlines.by(at, future).await.ok().flatten(),
+                None => future.await,
+            }
+        };
+        self.unless_stopped(resting(&self.work, woken)).await
+    }
+
+    /// Pauses until a retry or a request about a dead letter may have made room, or the subscriber is resumed.
     async fn wait_for_room(&mut self, why: String) -> Result<(), StopReason> {
         if self.unrecorded > 0 {
             self.record().await?;
         }
-        let committer = self.committer;
-        self.subscription.pause_once(why);
-        let requested = committer.journal.applied().reach(self.progress.requests_upto.next());
-        let resumed = self.subscription.resumed.notified();
-        self.unless_stopped(futures_util::future::select(requested, Box::pin(resumed))).await?;
+        if self.next_retry().is_none() {
+            self.subscription.pause_once(why);
+        }
+        let requested = self.committer.journal.applied().reach(self.progress.requests_upto.next());
+        self.rest(unless(requested, self.subscription.resumed.notified())).await?;
         // Before the status changes, so that it shows `Paused` until there is room.
         self.handle_requests().await?;
         if self.progress.queue().full_reason(self.dead_letter_limits()).is_none() {
-            self.subscription.set(|status| status.state = SubscriberState::Running);
+            self.subscription.running();
         }
         Ok(())
     }
@@ -322,15 +340,7 @@ impl<'s> OwnershipEpoch<'s> {
         if self.unrecorded > 0 {
             self.record().await?;
         }
-        self.pause(error).await
-    }
-
-    /// Pauses until the subscriber is resumed.
-    async fn pause(&self, error: String) -> Result<(), StopReason> {
-        self.subscription.paused(error);
-        self.unless_stopped(self.subscription.resumed.notified()).await?;
-        self.subscription.set(|status| status.state = SubscriberState::Running);
-        Ok(())
+        self.unless_stopped(self.subscription.pause(&self.work, error)).await
     }
 
     /// # Errors
@@ -364,7 +374,10 @@ impl<'s> OwnershipEpoch<'s> {
     pub(super) fn update_status(&self) {
         let queue = self.progress.queue();
         let (dead_letters, parked) = (queue.dead_letters(), queue.parked());
+        let deferred = queue.failed().filter(|event| event.is_deferred);
+        let retry_error = queue.failed().rfind(|it| it.is_deferred).map(|it| it.last_error.clone());
         self.subscription.set(|status| {
+            (status.deferred, status.deferred_error) = (deferred.count(), retry_error);
             status.cursor = self.progress.cursor.upto;
             (status.dead_letters, status.parked) = (dead_letters, parked);
         });

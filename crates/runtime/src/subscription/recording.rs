@@ -21,6 +21,7 @@ impl OwnershipEpoch<'_> {
         self.unrecorded += 1;
         let now = self.committer.host.now();
         self.record_at.get_or_insert(now.saturating_add(LINGER));
+        self.work.advanced();
         self.update_status();
     }
 
@@ -58,7 +59,6 @@ impl OwnershipEpoch<'_> {
         self.progress = next.recorded();
         self.recorded = self.progress.cursor.upto;
         (self.unrecorded, self.record_at) = (0, None);
-        self.has_recorded = true;
         self.update_status();
     }
 

@@ -1,14 +1,17 @@
-//! The two records that the journal keeps of each subscriber with `each = "cluster"`.
+//! The records that the journal keeps of each subscriber with `each = "cluster"`.
 
 use bytes::Bytes;
 use catga_core::{Offset, StreamName, Timestamp};
 use prost::Message;
 
-use super::cursor::{Cursor, EventPosition};
+use super::cursor::{Coverage, Cursor, EventPosition, ProcessedRange};
 use super::dead_letter_queue::{DeadLetterQueue, FailedEvent, StreamEntry};
 
 /// The reserved category of the records and of the [request](super::requests) streams.
 pub(super) const CATEGORY: &str = "catga.subscriber";
+
+/// The prefix of all records.
+pub(super) const PREFIX: &str = "catga.subscriber/";
 
 /// The minimum format version that a reader must support.
 const VERSION: u32 = 1;
@@ -21,6 +24,8 @@ pub(super) struct RecordKeys {
     pub(super) cursor: StreamName,
     /// Deleted while the queue is empty.
     pub(super) queue: StreamName,
+    /// The name of a subscriber that was handed over to this one, until the owner has taken it over.
+    pub(super) predecessor: StreamName,
 }
 
 /// A record cannot be decoded.
@@ -41,6 +46,20 @@ struct CursorRecord {
     done: u32,
     #[prost(uint64, tag = "4")]
     requests_upto: u64,
+    #[prost(uint64, optional, tag = "5")]
+    began: Option<u64>,
+    #[prost(message, repeated, tag = "6")]
+    ahead: Vec<RangeRecord>,
+}
+
+#[derive(Clone, Copy, PartialEq, Message)]
+struct RangeRecord {
+    #[prost(uint64, tag = "1")]
+    after: u64,
+    #[prost(uint64, tag = "2")]
+    upto: u64,
+    #[prost(uint32, tag = "3")]
+    done: u32,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -75,6 +94,11 @@ struct FailedEventRecord {
     last_error: String,
     #[prost(uint64, tag = "5")]
     at_ms: u64,
+    /// An earlier build skips these two fields, and so takes a deferred event for a dead letter.
+    #[prost(uint32, tag = "14")]
+    attempts_left: u32,
+    #[prost(bool, tag = "15")]
+    is_deferred: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Message)]
@@ -88,16 +112,34 @@ struct PositionRecord {
 impl RecordKeys {
     pub(super) fn of(subscriber: &str) -> Self {
         let key = |record: &str| StreamName::new(CATEGORY, &(subscriber, record));
-        Self { cursor: key("cursor"), queue: key("dead-letters") }
+        Self { cursor: key("cursor"), queue: key("dead-letters"), predecessor: key("predecessor") }
     }
 
-    /// Returns the cursor and the offset up to which requests are handled.
-    pub(super) fn decode_cursor(&self, value: &[u8]) -> Result<(Cursor, Offset), UnreadableRecord> {
+    /// The name of the subscriber, if `key` is that of a cursor.
+    pub(super) fn subscriber_of(key: &StreamName) -> Option<String> {
+        let escaped = key.as_str().strip_prefix(PREFIX)?.strip_suffix("/cursor")?;
+        Some(escaped.replace("%2F", "/").replace("%25", "%"))
+    }
+
+    /// Returns the cursor, the offset up to which requests are handled, and the coverage.
+    pub(super) fn decode_cursor(
+        &self,
+        value: &[u8],
+    ) -> Result<(Cursor, Offset, Coverage), UnreadableRecord> {
         let record =
             CursorRecord::decode(value).map_err(|error| unreadable(&self.cursor, error))?;
         check_version(&self.cursor, record.version)?;
         let cursor = Cursor { upto: Offset(record.upto), done: record.done };
-        Ok((cursor, Offset(record.requests_upto)))
+        let range = |RangeRecord { after, upto, done }| ProcessedRange {
+            after: Offset(after),
+            end: Cursor { upto: Offset(upto), done },
+        };
+        let ahead = record.ahead.into_iter().map(range).collect();
+        Ok((
+            cursor,
+            Offset(record.requests_upto),
+            Coverage { began: record.began.map(Offset), ahead },
+        ))
     }
 
     pub(super) fn decode_queue(&self, value: &[u8]) -> Result<DeadLetterQueue, UnreadableRecord> {
@@ -107,11 +149,30 @@ impl RecordKeys {
     }
 }
 
-pub(super) fn cursor_value(cursor: Cursor, requests_upto: Offset) -> Bytes {
+pub(super) fn cursor_value(cursor: Cursor, requests_upto: Offset, coverage: &Coverage) -> Bytes {
     let Cursor { upto, done } = cursor;
-    CursorRecord { version: VERSION, upto: upto.0, done, requests_upto: requests_upto.0 }
-        .encode_to_vec()
-        .into()
+    let range = |ProcessedRange { after, end }: &ProcessedRange| RangeRecord {
+        after: after.0,
+        upto: end.upto.0,
+        done: end.done,
+    };
+    let (began, ahead) =
+        (coverage.began.map(|it| it.0), coverage.ahead.iter().map(range).collect());
+    CursorRecord {
+        version: VERSION,
+        upto: upto.0,
+        done,
+        requests_upto: requests_upto.0,
+        began,
+        ahead,
+    }
+    .encode_to_vec()
+    .into()
+}
+
+/// True for the record of a subscriber.
+pub(crate) fn is_of_subscriber(key: &StreamName) -> bool {
+    key.as_str().starts_with(PREFIX)
 }
 
 /// Encodes the queue; none if it is empty, which deletes its record.
@@ -162,6 +223,8 @@ impl From<&StreamEntry> for EntryRecord {
             attempts: event.attempts,
             last_error: event.last_error.clone(),
             at_ms: event.at.as_millis(),
+            attempts_left: event.attempts_left,
+            is_deferred: event.is_deferred,
         };
         Self {
             stream: entry.stream.as_str().to_owned(),
@@ -180,6 +243,8 @@ impl From<EntryRecord> for StreamEntry {
             attempts: event.attempts,
             last_error: event.last_error,
             at: Timestamp::from_millis(event.at_ms),
+            attempts_left: event.attempts_left,
+            is_deferred: event.is_deferred,
         };
         Self {
             stream: StreamName::from_stored(entry.stream),
@@ -199,8 +264,8 @@ mod tests {
         let keys = RecordKeys::of("ship/it");
         assert_eq!(keys.cursor.as_str(), "catga.subscriber/ship%2Fit/cursor");
         let cursor = Cursor { upto: Offset(70), done: 2 };
-        let decoded = keys.decode_cursor(&cursor_value(cursor, Offset(90)));
-        assert_eq!(decoded, Ok((cursor, Offset(90))));
+        let decoded = keys.decode_cursor(&cursor_value(cursor, Offset(90), &Coverage::default()));
+        assert_eq!(decoded, Ok((cursor, Offset(90), Coverage::default())));
         let position = EventPosition { offset: Offset(71), index: 3 };
         let event = FailedEvent {
             position,
@@ -208,6 +273,8 @@ mod tests {
             attempts: 10,
             last_error: "no".into(),
             at: Timestamp::from_millis(5),
+            attempts_left: 2,
+            is_deferred: true,
         };
         let mut queue = DeadLetterQueue::default();
         let stream = StreamName::new("order", "1");

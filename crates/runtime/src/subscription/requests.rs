@@ -1,7 +1,7 @@
 //! Requests to retry or discard dead letters. Any node records them as events; the owner of the
 //! subscriber handles them in order, so that they survive the failure of any node.
 
-use catga_core::{NewEvent, Offset, RecordedEvent, StreamName};
+use catga_core::{NewEvent, Offset, OnFailure, RecordedEvent, StreamName};
 use catga_journal::Filter;
 
 use super::PAGE;
@@ -45,7 +45,7 @@ impl OwnershipEpoch<'_> {
     pub(super) async fn handle_requests(&mut self) -> Result<(), StopReason> {
         let journal = &self.committer.journal;
         let stream = StreamName::new(CATEGORY, self.subscription.name);
-        while self.progress.queue().dead_letters() > 0
+        while self.progress.queue().failed().next().is_some()
             && self.progress.requests_upto < journal.applied().get()
         {
             let page = journal.page(self.progress.requests_upto, &REQUESTS, PAGE).await;
@@ -84,12 +84,14 @@ impl OwnershipEpoch<'_> {
         mut next: SubscriberProgress,
         attempts_max: u32,
     ) -> Result<bool, StopReason> {
-        let tried = next.queue().get(position).map_or(0, |failed| failed.attempts);
+        let failed = next.queue().get(position);
+        let (tried, left) = failed.map_or((0, 0), |failed| (failed.attempts, failed.attempts_left));
         let mut removed = next.clone();
         removed.queue_mut().remove(position);
-        let (attempts, error) = match self.event_at(position).await? {
-            None => (tried, "the event is not in the journal".to_owned()),
-            Some(event) => match self.deliver(&event, tried, &removed, attempts_max).await? {
+        let event = self.event_at(position).await?;
+        let (attempts, left, error) = match &event {
+            None => (tried, 0, "the event is not in the journal".to_owned()),
+            Some(event) => match self.deliver(event, tried, &removed, attempts_max).await? {
                 DeliveryOutcome::Delivered => {
                     if self.unrecorded > 0 {
                         // Record immediately, so that the dead letter is no longer listed.
@@ -97,13 +99,24 @@ impl OwnershipEpoch<'_> {
                     }
                     return Ok(true);
                 }
-                DeliveryOutcome::Failed { attempts, error } => (attempts, error),
-                DeliveryOutcome::Unreadable(error) => (tried.saturating_add(1), error),
+                DeliveryOutcome::Failed { attempts, error } => {
+                    (attempts, left.saturating_sub(attempts_max), error)
+                }
+                DeliveryOutcome::Deferred { attempts, attempts_left, error } => {
+                    (attempts, attempts_left, error)
+                }
+                DeliveryOutcome::Permanent { attempts, error } => (attempts, 0, error),
+                DeliveryOutcome::Unreadable(error) => (tried.saturating_add(1), 0, error),
             },
         };
         if let Some(failed) = next.queue_mut().get_mut(position) {
             (failed.attempts, failed.last_error) = (attempts, shortened(&error));
-            failed.at = self.wall_time();
+            (failed.at, failed.attempts_left) = (self.wall_time(), left);
+            self.retry_times.schedule(failed, self.committer);
+            if failed.is_deferred && left == 0 {
+                event.inspect(|event| self.log_dead_letter(event, attempts, &error));
+                next.queue_mut().give_up(position, self.subscription.on_failure == OnFailure::Park);
+            }
         }
         self.progress = next;
         self.record().await.map(|()| false)
@@ -127,11 +140,15 @@ impl OwnershipEpoch<'_> {
                     self.record_if_due().await?;
                     continue;
                 }
-                DeliveryOutcome::Failed { attempts, error } => (attempts, error),
+                DeliveryOutcome::Failed { attempts, error }
+                | DeliveryOutcome::Permanent { attempts, error } => ((attempts, 0), error),
+                DeliveryOutcome::Deferred { attempts, attempts_left, error } => {
+                    ((attempts, attempts_left), error)
+                }
                 // Make it a dead letter: a pause would block the other streams.
-                DeliveryOutcome::Unreadable(error) => (1, error),
+                DeliveryOutcome::Unreadable(error) => ((1, 0), error),
             };
-            self.dead_letter(&event, attempts, &error, next).await?;
+            self.set_aside(&event, attempts, &error, next).await?;
         }
         Ok(())
     }

@@ -13,6 +13,7 @@ use super::{Leader, LeaderCall, Resolution};
 use crate::PeerError;
 use crate::balance::Directory;
 use crate::commit::Committer;
+use crate::forward::order::ORDER_BYTES_MAX;
 use crate::forward::{
     EncodedAnswer, ForwardResponse, LeaderHead, Order, RequestBatcher, head_request,
 };
@@ -114,6 +115,10 @@ impl<'a> LeaderCall<'a> {
     ) -> Result<(Committed, Option<NodeName>), Fault> {
         self.last_tried = Some(Leader { term: order.term, node: leader.clone() });
         let request = order.encode(self.until.saturating_sub(self.context.host.now()));
+        if request.len() > ORDER_BYTES_MAX {
+            let message = format!("the effect exceeds the limit of {ORDER_BYTES_MAX} bytes");
+            return Err(Fault::new(FaultCode::CommandTooLarge, message));
+        }
         let response = match self.exchange(leader, batcher.send(leader, request, self.until)).await
         {
             Ok(response) => response,

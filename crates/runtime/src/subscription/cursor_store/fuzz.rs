@@ -5,10 +5,21 @@ use catga_fuzz::Choices;
 use catga_host::Disk;
 use catga_journal::segment::{FileKind, SlotFile};
 
-use super::{Cursor, CursorKey, CursorStore, decode};
+use super::{Cursor, CursorKey, CursorStore, decode, name_of};
 use crate::named_files::damage::{damage, read_damaged};
 
 const MAIL: CursorKey = CursorKey { subscriber: "mail", incarnation: 7 };
+
+#[test]
+fn the_name_of_a_file_tells_its_subscriber() {
+    let store = CursorStore::new(Arc::new(Disk), "cursors");
+    catga_fuzz::target!(2_000, 20, |input: &[u8]| {
+        let name: String = String::from_utf8_lossy(input).chars().take(16).collect();
+        assert!(name_of(&name).len() <= 3 * name.len());
+        let path = store.0.path(&name);
+        assert_eq!(name_of(&path.file_name().expect("a name").to_string_lossy()), name);
+    });
+}
 
 #[test]
 fn a_damaged_cursor_is_not_used() {

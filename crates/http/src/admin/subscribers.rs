@@ -1,0 +1,180 @@
+//! Lists subscribers, gets paused ones going, and removes or hands over those of former releases.
+
+use axum::extract::{Path, Request, State};
+use axum::http::Method;
+use axum::response::Response;
+use axum::routing::{MethodRouter, delete, get, post};
+use catga_core::{Each, Fault, FaultCode};
+use catga_runtime::{OwnerlessSubscriber, SubscriberState, SubscriberStatus};
+use serde_json::{Value, json};
+
+use super::AdminState;
+use super::request::{found, object, recorded};
+use crate::document::BuiltIn;
+
+/// The OpenAPI description and the handler of each route.
+pub(super) fn routes() -> [(BuiltIn, MethodRouter<AdminState>); 5] {
+    [
+        (LIST, get(list)),
+        (REMOVE, delete(remove)),
+        (HAND_OVER, post(hand_over)),
+        (RESUME, post(resume)),
+        (SKIP, post(skip)),
+    ]
+}
+
+const SUBSCRIBER: (&str, &str) = ("subscriber", "The name of the subscriber");
+
+const LIST: BuiltIn = BuiltIn {
+    method: Method::GET,
+    path: "/cluster/subscribers",
+    name: "ListSubscribers",
+    summary: "Lists the subscribers and bridges of this node, and those without an owner",
+    for_operators: true,
+    params: &[],
+    query: &[],
+    takes_body: false,
+    status: "200",
+    answer: "`items`, each with `name`, `each`, `state`, `behind`, `deadLetters`, `waiting` and `error`",
+    reply: Some(object),
+};
+
+const REMOVE: BuiltIn = BuiltIn {
+    method: Method::DELETE,
+    path: "/cluster/subscribers/{subscriber}",
+    name: "RemoveSubscriber",
+    summary: "Deletes the cursor and the dead letters of a subscriber that the program no longer has",
+    params: &[SUBSCRIBER],
+    status: "204",
+    answer: "Done",
+    reply: None,
+    ..LIST
+};
+
+const HAND_OVER: BuiltIn = BuiltIn {
+    method: Method::POST,
+    path: "/cluster/subscribers/{subscriber}/hand-over/{successor}",
+    name: "HandOverSubscriber",
+    summary: "Gives the cursor and the dead letters of a former subscriber to its successor",
+    params: &[SUBSCRIBER, ("successor", "The name of a subscriber of this node")],
+    answer: "The request is recorded",
+    ..REMOVE
+};
+
+const RESUME: BuiltIn = BuiltIn {
+    method: Method::POST,
+    path: "/cluster/subscribers/{subscriber}/resume",
+    name: "ResumeSubscriber",
+    summary: "Resumes a subscriber that is paused on this node",
+    ..REMOVE
+};
+
+const SKIP: BuiltIn = BuiltIn {
+    path: "/cluster/subscribers/{subscriber}/skip",
+    name: "SkipEventOfSubscriber",
+    summary: "Resumes a subscriber that is paused on this node, after the event at which it paused",
+    ..RESUME
+};
+
+async fn list(State(state): State<AdminState>, request: Request) -> Response {
+    let (trace, query) = state.trace_and_query(request);
+    let result = async {
+        query.finish()?;
+        let ownerless = state.node.ownerless_subscribers().await?.into_iter().map(ownerless_item);
+        let items: Vec<_> = state.node.subscribers().iter().map(item).chain(ownerless).collect();
+        Ok(json!({ "items": items }))
+    };
+    found(result.await, trace)
+}
+
+fn item(status: &SubscriberStatus) -> Value {
+    let (state, error) = match &status.state {
+        SubscriberState::Idle => ("idle", None),
+        SubscriberState::Retrying { error, .. } => ("retrying", Some(error)),
+        SubscriberState::Paused { error } => ("paused", Some(error)),
+        _ => ("running", None),
+    };
+    // Only the owner has current numbers.
+    let known = |number: usize| status.is_owner.then_some(number);
+    json!({
+        "name": status.name,
+        "each": each(status.each),
+        "state": state,
+        "behind": status.is_owner.then_some(status.behind),
+        "deadLetters": known(status.dead_letters),
+        "waiting": known(status.parked),
+        "error": error,
+    })
+}
+
+fn ownerless_item(subscriber: OwnerlessSubscriber) -> Value {
+    json!({
+        "name": subscriber.name,
+        "each": each(subscriber.each),
+        "state": "ownerless",
+        "behind": null,
+        "deadLetters": subscriber.dead_letters,
+        "waiting": subscriber.parked,
+        "error": null,
+    })
+}
+
+fn each(each: Each) -> &'static str {
+    if each == Each::Cluster { "cluster" } else { "node" }
+}
+
+async fn remove(
+    State(state): State<AdminState>,
+    Path(name): Path<String>,
+    request: Request,
+) -> Response {
+    change(&state, request, state.node.remove_subscriber(&name)).await
+}
+
+async fn hand_over(
+    State(state): State<AdminState>,
+    Path((name, successor)): Path<(String, String)>,
+    request: Request,
+) -> Response {
+    change(&state, request, state.node.hand_over_subscriber(&name, &successor)).await
+}
+
+async fn resume(
+    State(state): State<AdminState>,
+    Path(name): Path<String>,
+    request: Request,
+) -> Response {
+    let resume = async { check_paused(state.node.resume_subscriber(&name), &name, "paused") };
+    change(&state, request, resume).await
+}
+
+async fn skip(
+    State(state): State<AdminState>,
+    Path(name): Path<String>,
+    request: Request,
+) -> Response {
+    let skip = async { check_paused(state.node.skip_event(&name), &name, "paused at an event") };
+    change(&state, request, skip).await
+}
+
+fn check_paused(was_paused: bool, name: &str, paused: &str) -> Result<(), Fault> {
+    was_paused.then_some(()).ok_or_else(|| {
+        let message = format!(
+            "no subscriber `{name}` is {paused} on this node; ask the node whose health reports the pause"
+        );
+        Fault::new(FaultCode::WrongState, message)
+    })
+}
+
+async fn change(
+    state: &AdminState,
+    request: Request,
+    change: impl Future<Output = Result<(), Fault>>,
+) -> Response {
+    let (trace, query) = state.trace_and_query(request);
+    let result = async {
+        query.finish()?;
+        Ok(change.await?)
+    };
+    recorded(result.await, trace)
+}
