@@ -270,6 +270,25 @@ impl Fault {
                 | FaultKind::Storage
         ) || self.0.code == FaultCode::InDoubt
     }
+
+    /// True if the same message would fail in the same way, however often it is retried.
+    ///
+    /// Some faults are neither permanent nor [retryable](Self::is_retryable), such as a panic or a missing handler.
+    /// They may pass with another release, or when another system is back.
+    pub fn is_permanent(&self) -> bool {
+        matches!(
+            self.0.code,
+            FaultCode::InvalidMessage
+                | FaultCode::Denied
+                | FaultCode::PayloadMismatch
+                | FaultCode::CommandTooLarge
+                | FaultCode::AnswerTooLarge
+                | FaultCode::StreamExists
+                | FaultCode::StreamEnded
+                | FaultCode::Forgotten
+                | FaultCode::PersonErased
+        )
+    }
 }
 
 impl fmt::Display for Fault {
