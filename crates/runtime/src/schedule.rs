@@ -1,6 +1,7 @@
 //! Schedules: commands that the leader sends at the times of a cron expression.
 
 mod cron;
+mod dialect;
 mod firing;
 #[cfg(test)]
 mod fuzz;

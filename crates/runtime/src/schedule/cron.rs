@@ -4,12 +4,16 @@ use croner::parser::{CronParser, FixedTimeRule, Seconds, Year};
 use jiff::ZonedDateTime;
 use jiff::tz::{TimeZone, TimeZoneDatabase};
 
+use super::dialect::standard;
+
 /// A cron expression in a time zone.
 #[derive(Debug)]
 pub(super) struct Cron {
     /// The normalized expression: single spaces, followed by the zone.
     pub(super) text: String,
     pattern: croner::Cron,
+    /// Of the days of the pattern, only the one this far before the last of its month counts.
+    days_before_last: Option<i8>,
     zone: TimeZone,
 }
 
@@ -23,11 +27,12 @@ impl Cron {
         // As in Vixie cron, a fixed time runs once if daylight saving time skips or repeats it.
         let parser = CronParser::builder().seconds(Seconds::Optional).year(Year::Disallowed);
         let parser = parser.fixed_time_rule(FixedTimeRule::NoWildcard).build();
+        let expression = standard(&fields)?;
         let pattern =
-            parser.parse(&fields.join(" ")).map_err(|error| match fields.split_last() {
+            parser.parse(&expression.text).map_err(|error| match fields.split_last() {
                 Some((last, others))
                     if last.starts_with(char::is_alphabetic)
-                        && parser.parse(&others.join(" ")).is_ok() =>
+                        && standard(others).is_ok_and(|it| parser.parse(&it.text).is_ok()) =>
                 {
                     format!("`{last}` is no IANA time zone, such as Europe/Berlin")
                 }
@@ -35,13 +40,26 @@ impl Cron {
             })?;
         let zone = zone.unwrap_or(TimeZone::UTC);
         let text = format!("{} {}", fields.join(" "), zone.iana_name().unwrap_or(last));
-        let cron = Self { text, pattern, zone };
+        let cron = Self { text, pattern, days_before_last: expression.days_before_last, zone };
         cron.after(Timestamp::default()).ok_or("it is never due")?;
         Ok(cron)
     }
 
     /// The first occurrence after `time`.
     pub(super) fn after(&self, time: Timestamp) -> Option<Timestamp> {
+        let mut next = self.match_after(time)?;
+        while let Some(days) = self.days_before_last {
+            let at = self.zoned(next)?;
+            if at.days_in_month() - at.day() == days {
+                break;
+            }
+            let end_ms = at.end_of_day().ok()?.timestamp().as_millisecond().cast_unsigned();
+            next = self.match_after(next.max(Timestamp::from_millis(end_ms)))?;
+        }
+        Some(next)
+    }
+
+    fn match_after(&self, time: Timestamp) -> Option<Timestamp> {
         let from = self.zoned(time)?;
         let next = self.pattern.find_next_occurrence(&from, false).ok()?.timestamp();
         // croner drops a skipped time if its gap ends on a day that does not match, as in America/Nuuk.
@@ -129,6 +147,8 @@ mod tests {
             ("0 0 30 2 *", "never due"),
             ("0 25 * * *", "MINUTE HOUR"),
             ("", "MINUTE HOUR"),
+            ("0 9 * * MON/2", "write `MON-SAT/2` or `MON-SUN/2`"),
+            ("0 9 L-2W * *", "write `L-N` alone"),
         ] {
             let error = Cron::parse(text).expect_err(text);
             assert!(error.contains(why), "{text}: {error}");

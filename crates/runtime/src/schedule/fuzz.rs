@@ -3,7 +3,8 @@ use catga_fuzz::Choices;
 
 use super::cron::Cron;
 
-const FIELDS: [&str; 8] = ["*", "*", "*", "2", "*/3", "1-5", "1,4", "5#2"];
+const FIELDS: [&str; 12] =
+    ["*", "*", "*", "2", "*/3", "1-5", "1,4", "5#2", "2/2", "5-2", "6-3/2", "L-3"];
 const ZONES: [&str; 4] = ["", "Europe/Berlin", "australia/lord_howe", "America/Santiago"];
 
 #[test]
