@@ -85,7 +85,7 @@ impl<F: Format> Saga<F> {
         Step::new(&self.link, request, StepResult::answer::<C::Format, C::Reply, C::Error>)
     }
 
-    /// Waits for `duration`, at most 100 years. Time in which no node runs does not count.
+    /// Waits for `duration`, at most 100 years. Time in which no node runs counts too.
     ///
     /// ```
     /// # async fn example(saga: &catga::Saga) {

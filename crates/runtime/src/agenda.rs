@@ -5,8 +5,10 @@
 //! the condition that its record is unchanged, so two owners never both proceed. `docs/internals/agenda.md` describes
 //! the records.
 
+mod backlogs;
 pub(crate) mod catalog;
 mod census;
+pub(crate) mod downtime;
 pub(crate) mod failures;
 #[cfg(test)]
 mod fuzz;
@@ -18,7 +20,9 @@ pub(crate) mod prefixes;
 pub(crate) mod restore;
 mod scanner;
 pub(crate) mod schemas;
+mod slots;
 pub(crate) mod stored;
+mod supervision;
 pub(crate) mod time;
 pub(crate) mod workers;
 
@@ -30,7 +34,9 @@ use catga_core::{Offset, Timestamp};
 use catga_journal::Watermark;
 
 use self::catalog::{Catalog, JoinedHandlers};
+use self::downtime::LastReading;
 use self::metrics::AgendaMetrics;
+pub(crate) use self::supervision::NO_TIME_LIMIT;
 use crate::Finding;
 use crate::SagaHook;
 use crate::commit::Committer;
@@ -52,6 +58,8 @@ pub(crate) struct Agenda {
     pub(crate) handovers: Handovers,
     /// True while a stream is scheduled to be forgotten.
     pub(crate) waits_to_forget: AtomicBool,
+    /// The reading of the clocks before this process, until its first owner has counted the downtime.
+    pub(crate) last_reading: Mutex<Option<LastReading>>,
     warnings: Mutex<Warnings>,
     callers_released: Watermark,
     draining: Watermark,
@@ -88,6 +96,7 @@ impl Agenda {
             metrics: AgendaMetrics::register(metrics),
             handovers: Handovers::default(),
             waits_to_forget: AtomicBool::new(false),
+            last_reading: Mutex::default(),
             warnings: Mutex::default(),
             callers_released: Watermark::default(),
             draining: Watermark::default(),

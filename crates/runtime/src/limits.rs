@@ -42,10 +42,11 @@ pub struct Limits {
     pub keys: usize,
     /// The most sends that wait or are dead letters: 1,000,000. Past the limit, commands that add sends are rejected.
     pub sends: usize,
-    /// The most sends that run at once: 256. The others wait in the journal.
+    /// The most sends that run at once: 256. The others wait in the journal. While all these slots are taken, each
+    /// command may still run an eighth as many, as long as it stays within the limit itself.
     pub sends_running: usize,
     /// The most sagas that run steps at once: 4,096. A saga that waits for a timer, an event, a child or a retry
-    /// does not count.
+    /// does not count. Each command has a reserve, as for `sends_running`.
     pub sagas_running: usize,
     /// The timeout of one attempt at a call of a saga, or at a send or step without a `Tx`: 5 minutes. `within`
     /// replaces it for a step.

@@ -28,6 +28,7 @@ pub(crate) use self::read_upto::read_upto;
 pub(crate) use self::readers::Readers;
 use crate::agenda::Agenda;
 use crate::race::unless;
+use crate::supervisor::WorkKind;
 
 /// The pause after a check that found nothing due. It limits the rate of checks, since every saga adds an entry.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -64,8 +65,8 @@ impl Retention {
     pub(crate) async fn run(self) {
         let agenda = &self.agenda;
         if agenda.committer.journal.time_ms().is_some() {
-            unless(agenda.draining(), agenda.retrying(("retention", ""), || self.run_rounds()))
-                .await;
+            let task = (WorkKind::Task, "retention");
+            unless(agenda.draining(), agenda.supervise(task, || self.run_rounds())).await;
         }
     }
 

@@ -8,6 +8,7 @@ mod cursors;
 mod dispatch;
 pub(crate) mod event;
 mod event_waits;
+mod failure_records;
 mod function;
 mod handle;
 mod handover;

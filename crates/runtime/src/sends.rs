@@ -5,6 +5,7 @@ mod count;
 mod handle;
 mod record;
 mod staging;
+pub(crate) mod stored;
 mod worker;
 
 pub(crate) use self::cause::Cause;

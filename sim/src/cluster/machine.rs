@@ -39,6 +39,8 @@ pub(super) struct Machine {
     engine: AtomicU32,
     /// Number of process starts.
     incarnations: AtomicU64,
+    /// The times at which a restarted node has led from its start, and so may have measured a downtime.
+    pub(super) led_from_restart_ms: Arc<Mutex<Vec<u64>>>,
     /// Calls that the node answered while it was not the leader.
     pub(super) forwarded: Arc<AtomicU64>,
     from_checkpoint: AtomicU64,
@@ -96,6 +98,7 @@ impl Machine {
             bank: OnceLock::new(),
             engine: AtomicU32::new(ENGINE_VERSION),
             incarnations: AtomicU64::new(0),
+            led_from_restart_ms: Arc::default(),
             forwarded: Arc::default(),
             from_checkpoint: AtomicU64::new(0),
             taken_over: AtomicU64::new(0),

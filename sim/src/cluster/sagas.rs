@@ -27,6 +27,9 @@ const INTERVAL_MS: u64 = 200;
 /// The maximum wall clock skew. A clock that is behind delays dated sends and schedules, and thus the run.
 const SKEW_MAX_MS: u64 = 1_500;
 
+/// No timer of the shop is longer.
+const TIMER_MAX_MS: u64 = 10_000;
+
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 impl ClusterSimulation {
@@ -71,7 +74,17 @@ impl ClusterSimulation {
         self.oracle.verdict()?;
         let payments: Vec<_> = bank.payments().values().cloned().collect();
         let coverage = &mut self.oracle.lock().coverage;
-        check_timers(&events, coverage)?;
+        let led = self
+            .machines
+            .iter()
+            .flat_map(|it| it.led_from_restart_ms.lock().expect("not poisoned").clone());
+        let restarts: Vec<_> = led.collect();
+        // Each such start compares the wall clocks of two machines.
+        let error_ms = |at_ms: u64| {
+            let recent = at_ms.saturating_sub(TIMER_MAX_MS)..=at_ms;
+            2 * SKEW_MAX_MS * restarts.iter().filter(|start| recent.contains(start)).count() as u64
+        };
+        check_timers(&events, error_ms, coverage)?;
         answered.iter().try_for_each(|order| check_order(order, &events, &payments, coverage))
     }
 

@@ -10,8 +10,13 @@ use super::Invariant;
 use crate::sagas::messages::{Fact, Recorded};
 use crate::{Coverage, Violation};
 
-/// Checks the whole history. No send may still be pending.
-pub(crate) fn check_timers(events: &[Recorded], coverage: &mut Coverage) -> Result<(), Violation> {
+/// Checks the whole history. No send may still be pending. `error_ms` is by how much wrong wall clocks may have
+/// overstated the downtimes of a timer that fires at a time.
+pub(crate) fn check_timers(
+    events: &[Recorded],
+    error_ms: impl Fn(u64) -> u64,
+    coverage: &mut Coverage,
+) -> Result<(), Violation> {
     // The token and the earliest time of each armed alarm.
     let (mut armed, mut last_second) = (BTreeMap::new(), None);
     for event in events {
@@ -46,7 +51,7 @@ pub(crate) fn check_timers(events: &[Recorded], coverage: &mut Coverage) -> Resu
         };
         counts.fired_timers += 1;
         coverage.evaluated.count(Invariant::Timers);
-        if event.at_ms < due_ms {
+        if event.at_ms + error_ms(event.at_ms) < due_ms {
             return broken(format!("is {} ms early", due_ms - event.at_ms));
         }
     }

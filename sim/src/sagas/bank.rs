@@ -34,7 +34,7 @@ impl Bank {
         self.payments.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) fn now_ms(&self) -> u64 {
+    pub(crate) fn now_ms(&self) -> u64 {
         self.host.now().as_millis() as u64
     }
 

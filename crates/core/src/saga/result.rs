@@ -72,11 +72,12 @@ impl StepResult {
     /// Encodes the answer of one attempt at a step.
     ///
     /// # Errors
-    /// For a fault, a transient rejection, and an answer that cannot be recorded.
+    /// For a fault that is not [permanent](Fault::is_permanent), a transient rejection, and an answer that cannot be recorded.
     pub fn of_attempt<F: Format, T: Wire, E: DomainError>(
         answer: Answer<T, E>,
     ) -> Result<Self, AttemptError> {
         match answer {
+            Err(Failure::Fault(fault)) if fault.is_permanent() => Ok(Self::Fault(fault)),
             Err(failure) if failure.rejection().is_none_or(E::is_transient) => {
                 Err(AttemptError::Transient(failure.to_string()))
             }

@@ -95,7 +95,7 @@ impl<'s, T> Step<'s, T> {
 
 impl<T, E> Step<'_, Result<T, E>> {
     /// Ends the step with the fault `step-timed-out` if it has no result after `duration`, counted across all
-    /// attempts.
+    /// attempts. The time in which the step waits for its turn behind parallel steps does not count.
     pub fn within(self, duration: Duration) -> Self {
         let due = Due::After(duration).checked(self.untyped.link.info.began);
         self.change(|request| due.map(|_| request.within = Some(duration)))

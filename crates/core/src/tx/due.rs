@@ -10,7 +10,7 @@ const YEARS_MAX: u32 = 100;
 /// When a send or a timer is due.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Due {
-    /// After this much journal time, which no change of a wall clock affects.
+    /// After this much time. Setting a wall clock while a node runs does not affect it.
     After(Duration),
     /// When the wall clock of the leader shows this time.
     At(Timestamp),

@@ -85,7 +85,7 @@ impl Tx {
 }
 
 impl SendOptions<'_> {
-    /// Runs the command after `delay`, at most 100 years. Time in which no node runs does not count.
+    /// Runs the command after `delay`, at most 100 years. Time in which no node runs counts too.
     pub fn after(self, delay: Duration) -> Self {
         self.due(Due::After(delay))
     }

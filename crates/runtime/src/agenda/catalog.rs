@@ -32,17 +32,6 @@ pub(crate) trait JoinedHandler: Send + Sync + 'static {
         joined: &'a JoinedJob<'a>,
         key: Option<(IdempotencyKey, PayloadHashes)>,
     ) -> BoxFuture<'a, Result<Offset, JoinedError>>;
-
-    /// As [`try_joined`](Self::try_joined), without an idempotency key.
-    fn run_joined<'a>(
-        &'a self,
-        payload: &'a Bytes,
-        context: &'a Context,
-        joined: &'a JoinedJob<'a>,
-    ) -> BoxFuture<'a, Result<Offset, String>> {
-        let joined = self.try_joined(payload, context, joined, None);
-        Box::pin(async { joined.await.map_err(|error| error.to_string()) })
-    }
 }
 
 /// Why a joined command has no effect: a fault, or the text of a rejection that is not recorded.

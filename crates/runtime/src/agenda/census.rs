@@ -13,6 +13,7 @@ use crate::balance::Workload;
 use crate::race::unless;
 use crate::saga::{self, SagaRecord, SagaState};
 use crate::schedule::{self, ScheduleRecord};
+use crate::sends::stored::{FAILURES_PREFIX, StoredSend};
 use crate::sends::{self, SendRecord};
 
 const PAUSE_MIN: Duration = Duration::from_secs(1);
@@ -41,10 +42,10 @@ struct Census {
 /// Recounts the jobs after each change, until a read fails.
 pub(super) async fn run(agenda: &Agenda) -> Result<(), Fault> {
     let committer = &agenda.committer;
-    let watched = [saga::PREFIX, sends::PREFIX, schedule::PREFIX, RESUMED];
-    let [sagas, sends, schedules, resumed] =
+    let watched = [saga::PREFIX, sends::PREFIX, FAILURES_PREFIX, schedule::PREFIX, RESUMED];
+    let [sagas, sends, failures, schedules, resumed] =
         watched.map(|key| committer.journal.watch_records(key));
-    if committer.owns(Workload::Sagas) {
+    if committer.owns(Workload::Sagas) && !committer.supervisor.is_held() {
         saga::retry_blocked_by_code(agenda).await?;
     }
     loop {
@@ -53,7 +54,8 @@ pub(super) async fn run(agenda: &Agenda) -> Result<(), Fault> {
         committer.sends.correct(estimate, census.waiting_sends + census.dead_sends);
         census.publish(agenda);
         let next = committer.host.now() + PAUSE_MIN.max(PAUSE_PER_RECORD * census.records);
-        let jobs = unless(sagas.changed(), unless(sends.changed(), schedules.changed()));
+        let sends = unless(sends.changed(), failures.changed());
+        let jobs = unless(sagas.changed(), unless(sends, schedules.changed()));
         unless(jobs, unless(resumed.changed(), committer.sends.limit_reached())).await;
         committer.host.sleep(next.saturating_sub(committer.host.now())).await;
     }
@@ -79,7 +81,8 @@ impl Census {
             census.add_saga(&name, &record);
         }
         let mut scan = RecordScan::new(journal, sends::PREFIX, "");
-        while let Some(ScannedRecord { name, record, .. }) = scan.next::<SendRecord>().await? {
+        while let Some(ScannedRecord { name, offset, record }) = scan.next::<SendRecord>().await? {
+            let record = StoredSend::complete(journal, &name, offset, record).await?.record;
             census.add_job(&name, is_held(record.incarnation));
             census.add_send(&name, &record);
         }

@@ -1,14 +1,10 @@
 use std::time::Duration;
 
-use catga_host::Backoff;
 use prost::Message;
 
 use super::time::{Now, Time};
 use crate::commit::Committer;
-
-/// The delays between the attempts at a send or a step, and after faults of the journal.
-pub(crate) const BACKOFF: Backoff =
-    Backoff::new(Duration::from_millis(100), Duration::from_secs(60));
+use crate::supervisor::BACKOFF;
 
 /// The number of failed attempts at which the leader's health warns about a send or a step.
 const WARN_ATTEMPTS: u32 = 10;
@@ -57,12 +53,4 @@ impl Failures {
 
 pub(crate) fn shortened(text: &str) -> String {
     text.chars().take(ERROR_CHARS_MAX).collect()
-}
-
-/// The error of an attempt that has reached `limits.attempt_timeout`.
-pub(crate) fn attempt_timed_out(committer: &Committer) -> String {
-    format!(
-        "the attempt timed out after {:?} (`limits.attempt_timeout`)",
-        committer.limits.attempt_timeout
-    )
 }

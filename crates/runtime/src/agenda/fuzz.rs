@@ -3,7 +3,8 @@ use catga_core::StreamName;
 use catga_fuzz::Choices;
 use prost::Message;
 
-use super::pointer::{JobKind, parse};
+use super::downtime::{Downtimes, Reading};
+use super::pointer::{JobKind, PointerValue, parse};
 use super::stored::{decode, encode};
 use super::time::{Clock, Time};
 use crate::saga::SagaRecord;
@@ -11,6 +12,7 @@ use crate::saga::event::SagaEvent;
 use crate::saga::run_history::RunHistory;
 use crate::schedule::ScheduleRecord;
 use crate::sends::SendRecord;
+use crate::sends::stored::SendFailures;
 
 #[test]
 fn pointers_round_trip_and_sort_by_time() {
@@ -40,7 +42,17 @@ fn records_and_events_of_the_agenda_round_trip_or_are_rejected() {
         let mut history = RunHistory::default();
         for bytes in input.chunks(2).chain(input.chunks(6)).chain([input]) {
             decoded::<SendRecord>(bytes);
+            decoded::<SendFailures>(bytes);
             decoded::<SagaRecord>(bytes);
+            decoded::<Reading>(bytes);
+            PointerValue::read(&Bytes::copy_from_slice(bytes));
+            if let Some(downtimes) = decoded::<Downtimes>(bytes) {
+                let mut time = Time::new(Clock::Journal, 1000);
+                time.set_after = Some(0);
+                let shortened = downtimes.apply(time);
+                assert!(shortened.ms <= time.ms && downtimes.apply(shortened) == shortened);
+                downtimes.cohorts();
+            }
             decoded::<ScheduleRecord>(bytes);
             if let Some(event) = decoded::<SagaEvent>(bytes) {
                 RunHistory::default().apply_remaining(event.clone());

@@ -4,30 +4,30 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use catga_core::{CatchPanic, Fault, NO_CONTEXT, StreamName};
+use catga_core::{Fault, NO_CONTEXT};
 use catga_host::BoxFuture;
 use catga_journal::{Survives, Watermark};
 use futures_util::StreamExt;
 use futures_util::future::join;
 use futures_util::stream::FuturesUnordered;
 
-use super::failures::BACKOFF;
+use super::downtime::{DOWNTIMES, Downtimes, record_clocks};
 use super::pointer::JobKind;
 use super::scanner::Scanner;
-use super::time::Clock;
+use super::time::{Clock, Now};
 use super::workers::{Mailbox, Workers};
 use super::{Agenda, SIGNALLED, census};
 use crate::balance::Workload;
 use crate::commit::Writes;
 use crate::forward::confirmed_head;
+use crate::mutex::lock;
 use crate::race::unless;
 use crate::saga::EventWaits;
+use crate::supervisor::WorkKind::{self, Task};
 use crate::{saga, sends};
 
-/// The time without a fault after which the backoff of a task is reset.
-const RECOVERED: Duration = Duration::from_secs(10);
-
-/// How often the journal time is recorded while a timer waits. A crash loses the time since the last entry.
+/// How often the journal time is recorded while a timer waits. The effect has a reading of both
+/// clocks, so that a step of the wall clock before it does not count as a downtime.
 const RECORD_TIME_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Runs the jobs of this node. It is replaced when their ownership changes.
@@ -70,42 +70,16 @@ impl Agenda {
             census::clear(&self);
         }
     }
-
-    /// Runs `task` again after each fault, with a backoff, until it succeeds or the node drains.
-    pub(crate) async fn retrying<T, F: Future<Output = Result<T, Fault>>>(
-        &self,
-        (task, subject): (&str, &str),
-        mut run: impl FnMut() -> F,
-    ) -> Option<T> {
-        let (host, mut failures) = (&self.committer.host, 0_u32);
-        loop {
-            let started = host.now();
-            let error = match CatchPanic::new(run()).await {
-                Ok(Ok(output)) => return Some(output),
-                Ok(Err(fault)) => fault.to_string(),
-                Err(panic) => format!("panicked: {panic}"),
-            };
-            if host.now() > started + RECOVERED {
-                failures = 0;
-            }
-            // The first failure is not logged: each leader change fails all effects in flight.
-            if failures > 0 {
-                tracing::warn!(task, subject, error, "a task of the agenda failed; trying again");
-            }
-            unless(self.draining(), host.sleep(BACKOFF.delay(failures, host.random()))).await?;
-            failures = failures.saturating_add(1);
-        }
-    }
 }
 
 impl Owner {
     fn new(agenda: &Arc<Agenda>) -> Arc<Self> {
-        let limits = &agenda.committer.limits;
+        let (limits, supervisor) = (&agenda.committer.limits, &agenda.committer.supervisor);
         Arc::new(Self {
             agenda: Arc::clone(agenda),
             event_waits: EventWaits::default(),
-            sends: Workers::new(limits.sends_running),
-            sagas: Workers::new(limits.sagas_running),
+            sends: Workers::new(supervisor, WorkKind::Send, limits.sends_running),
+            sagas: Workers::new(supervisor, WorkKind::Saga, limits.sagas_running),
             ended: Watermark::default(),
         })
     }
@@ -117,66 +91,91 @@ impl Owner {
         let committer = &agenda.committer;
         if let Some(context) = committer.forward_context().filter(|_| !committer.leads()) {
             // Catch up first, so that jobs completed by the former owner do not run again.
-            agenda.retrying(("catching up", ""), || confirmed_head(context)).await;
+            agenda.supervise((Task, "catching up"), || confirmed_head(context)).await;
         }
         // The entries just applied may make this node outdated. It must start no job then.
-        agenda.retrying(("registrations", ""), || committer.confirm_release()).await;
-        let owns_sagas = committer.owns(Workload::Sagas);
-        let _handovers = owns_sagas.then(|| agenda.handovers.open(committer.limits.sagas_running));
-        let on_each_clock = |kind| Clock::ALL.map(|clock| Scanner::new(owner, kind, clock));
-        let scanners = JobKind::ALL.map(on_each_clock);
-        let tasks = FuturesUnordered::<BoxFuture<'_, Option<()>>>::new();
-        for scanner in scanners.as_flattened() {
-            if matches!(scanner.kind, JobKind::Saga) && !owns_sagas {
-                continue;
-            }
-            tasks.push(Box::pin(agenda.retrying(("scanner", &scanner.prefix), || scanner.run())));
+        agenda.supervise((Task, "registrations"), || committer.confirm_release()).await;
+        let last_reading = lock(&agenda.last_reading).take();
+        if let Some(reading) = last_reading {
+            agenda.supervise((Task, "downtime"), || reading.count(committer)).await;
         }
-        for schedule in
-            agenda.schedules.iter().filter(|it| committer.owns(Workload::Schedule(&it.name)))
-        {
-            tasks.push(Box::pin(
-                agenda.retrying(("schedule", &schedule.name), || schedule.run(agenda)),
-            ));
+        let runs_jobs = !committer.supervisor.is_held();
+        let owns_sagas = runs_jobs && committer.owns(Workload::Sagas);
+        let _handovers = owns_sagas.then(|| agenda.handovers.open(committer.limits.sagas_running));
+        let kinds = [runs_jobs.then_some(JobKind::Send), owns_sagas.then_some(JobKind::Saga)];
+        let kinds: Vec<_> = kinds.into_iter().flatten().collect();
+        let on_each_clock =
+            |kind: &JobKind| Clock::ALL.map(|clock| Scanner::new(owner, *kind, clock));
+        let scanners: Vec<_> = kinds.iter().flat_map(on_each_clock).collect();
+        let tasks = FuturesUnordered::<BoxFuture<'_, Option<()>>>::new();
+        for scanner in &scanners {
+            tasks.push(Box::pin(agenda.supervise((Task, &scanner.name), || scanner.run())));
+        }
+        let run = || owner.scan_cohorts(&kinds);
+        tasks.push(Box::pin(agenda.supervise((Task, "timers after a downtime"), run)));
+        for schedule in &agenda.schedules {
+            if runs_jobs && committer.owns(Workload::Schedule(&schedule.name)) {
+                let work = (WorkKind::Schedule, schedule.name.as_str());
+                tasks.push(Box::pin(agenda.supervise(work, || schedule.run(agenda))));
+            }
         }
         if owns_sagas {
             let run = || owner.event_waits.run(agenda);
-            tasks.push(Box::pin(agenda.retrying(("event waits", ""), run)));
+            tasks.push(Box::pin(agenda.supervise((Task, "waits for events"), run)));
         }
         if committer.runs_here() {
-            tasks.push(Box::pin(agenda.retrying(("census", ""), || census::run(agenda))));
+            tasks.push(Box::pin(agenda.supervise((Task, "count of jobs"), || census::run(agenda))));
         } else if owns_sagas {
             let run = || saga::retry_blocked_by_code(agenda);
-            tasks.push(Box::pin(agenda.retrying(("blocked sagas", ""), run)));
+            tasks.push(Box::pin(agenda.supervise((Task, "blocked sagas"), run)));
         }
         let clock = async {
             while agenda.committer.journal.guarantees().survives != Survives::Nothing {
                 agenda.committer.host.sleep(RECORD_TIME_INTERVAL).await;
-                self.record_time(scanners.as_flattened()).await;
+                self.record_time(&scanners).await;
             }
         };
         unless(agenda.draining(), join(tasks.count(), clock)).await;
         self.sends.idle().await;
         self.sagas.idle().await;
-        self.record_time(scanners.as_flattened()).await;
+        self.record_time(&scanners).await;
     }
 
-    /// Records the journal time with an empty effect if a timer may be pending, in the journal or in a running saga.
+    /// Dispatches the timers that a downtime has brought forward, until a read fails.
+    async fn scan_cohorts(self: &Arc<Self>, kinds: &[JobKind]) -> Result<(), Fault> {
+        let journal = &*self.agenda.committer.journal;
+        let watch = journal.watch_records(DOWNTIMES);
+        loop {
+            let mut scans = FuturesUnordered::<BoxFuture<'_, Result<(), Fault>>>::new();
+            for cohort in Downtimes::read(journal).await?.cohorts() {
+                for kind in kinds {
+                    let scanner = Scanner::of_cohort(self, *kind, cohort.clone());
+                    scans.push(Box::pin(async move { scanner.run().await }));
+                }
+            }
+            // A scan ends only with a fault.
+            if let Some(ended) = unless(watch.changed(), scans.next()).await {
+                ended.transpose()?;
+                watch.changed().await;
+            }
+        }
+    }
+
+    /// Records the journal time with an effect if a timer may be pending, in the journal or in a running saga.
     /// Streams that are scheduled to be forgotten wait for weeks, so they trigger this only at shutdown.
     async fn record_time(&self, scanners: &[Scanner<'_>]) {
-        let forgets =
-            self.agenda.is_draining() && self.agenda.waits_to_forget.load(Ordering::Relaxed);
-        if (forgets || scanners.iter().any(Scanner::has_timers) || !self.sagas.are_idle())
-            && let Err(fault) =
-                self.agenda.committer.commit_writes(Writes::default(), &NO_CONTEXT).await
-        {
+        let (agenda, mut writes) = (&self.agenda, Writes::default());
+        if scanners.iter().any(Scanner::has_timers) || !self.sagas.are_idle() {
+            record_clocks(Now::of(&agenda.committer), &mut writes);
+        } else if !(agenda.is_draining() && agenda.waits_to_forget.load(Ordering::Relaxed)) {
+            return;
+        }
+        if let Err(fault) = agenda.committer.commit_writes(writes, &NO_CONTEXT).await {
             tracing::debug!(%fault, "cannot record the journal time");
         }
     }
 
-    /// Posts a due pointer to the worker of its job. Spawns the worker if there is none.
-    pub(super) async fn dispatch(self: &Arc<Self>, kind: JobKind, job: &str, pointer: &StreamName) {
-        let Some(mailbox) = self.workers(kind).post(job, pointer).await else { return };
+    pub(super) fn spawn_worker(self: &Arc<Self>, kind: JobKind, mailbox: Arc<Mailbox>) {
         let owner = Arc::clone(self);
         let worker = async move {
             unless(owner.ended.reach(SIGNALLED), owner.work(kind, &mailbox)).await;
@@ -196,12 +195,12 @@ impl Owner {
                 // The pointers stay in the journal, for the next owner.
                 mailbox.take();
             } else {
-                self.agenda.retrying((kind.name(), &mailbox.job), run).await;
+                self.agenda.retrying(&mailbox.work, run).await;
             }
         }
     }
 
-    fn workers(&self, kind: JobKind) -> &Workers {
+    pub(super) fn workers(&self, kind: JobKind) -> &Workers {
         match kind {
             JobKind::Send => &self.sends,
             JobKind::Saga => &self.sagas,

@@ -1,8 +1,10 @@
-//! Pointers: empty records whose keys, `catga.agenda/KIND/CLOCK/TIME/NONCE/JOB`, say when a job is due.
+//! Pointers: records whose keys, `catga.agenda/KIND/CLOCK/TIME/NONCE/JOB`, say when a job is due.
 
 use std::fmt::Write;
 
+use bytes::Bytes;
 use catga_core::StreamName;
+use prost::Message;
 
 use super::time::{Clock, Time};
 
@@ -15,8 +17,6 @@ pub(crate) enum JobKind {
 }
 
 impl JobKind {
-    pub(crate) const ALL: [Self; 2] = [Self::Send, Self::Saga];
-
     pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Send => "send",
@@ -36,6 +36,28 @@ impl JobKind {
         let mut key = String::with_capacity(64 + job.len());
         write!(key, "{PREFIX}{kind}/{clock}/{ms:016x}/{nonce:x}/{job}").expect("a string grows");
         StreamName::from_stored(key)
+    }
+}
+
+/// What a scanner knows of a job without reading its record. Older builds leave it empty.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct PointerValue {
+    /// The command of a send. That of a saga is in the name of its job.
+    #[prost(string, tag = "1")]
+    pub(super) command: String,
+    /// See [`Time::set_after`].
+    #[prost(uint64, optional, tag = "2")]
+    pub(super) set_after: Option<u64>,
+}
+
+impl PointerValue {
+    pub(crate) fn of(time: Time, command: &str) -> Bytes {
+        Self { command: command.to_owned(), set_after: time.set_after }.encode_to_vec().into()
+    }
+
+    /// A value that cannot be decoded counts as empty, which at most delays the job.
+    pub(super) fn read(value: &Bytes) -> Self {
+        Self::decode(value.clone()).unwrap_or_default()
     }
 }
 

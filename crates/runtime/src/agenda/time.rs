@@ -10,7 +10,7 @@ use crate::commit::Committer;
 pub(crate) const WALL_CHECK_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The clock against which a [`Time`] is checked.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Enumeration)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Enumeration)]
 pub(crate) enum Clock {
     /// Always due. The journal time serves only as a sort key.
     Ready = 0,
@@ -38,11 +38,14 @@ pub(crate) struct Time {
     clock: i32,
     #[prost(uint64, tag = "2")]
     pub(crate) ms: u64,
+    /// For a timer that counts [downtimes](super::downtime): the applied offset when it was set.
+    #[prost(uint64, optional, tag = "3")]
+    pub(crate) set_after: Option<u64>,
 }
 
 impl Time {
     pub(crate) fn new(clock: Clock, ms: u64) -> Self {
-        Self { clock: clock.into(), ms }
+        Self { clock: clock.into(), ms, set_after: None }
     }
 
     /// Sleeps until this time should be checked again.
@@ -61,6 +64,7 @@ pub(crate) struct Now {
     pub(crate) wall: Timestamp,
     /// True if the members have confirmed the wall clock. Otherwise no wall time is due.
     pub(crate) is_wall_confirmed: bool,
+    applied: u64,
 }
 
 impl Now {
@@ -71,6 +75,7 @@ impl Now {
             journal_ms,
             wall: Timestamp::from_millis(wall_ms),
             is_wall_confirmed: committer.is_wall_confirmed(wall_ms),
+            applied: committer.journal.applied().get().0,
         }
     }
 
@@ -89,7 +94,9 @@ impl Now {
             Due::After(wait) if Failpoint::TimerByWallClock.is_active() => {
                 Time::new(Clock::Wall, self.wall_at(self.after(wait)).as_millis())
             }
-            Due::After(wait) if !wait.is_zero() => self.after(wait),
+            Due::After(wait) if !wait.is_zero() => {
+                Time { set_after: Some(self.applied), ..self.after(wait) }
+            }
             Due::At(time) if time > self.wall || !self.is_wall_confirmed => {
                 Time::new(Clock::Wall, time.as_millis())
             }

@@ -3,63 +3,98 @@ use std::sync::{Arc, Mutex};
 
 use catga_core::StreamName;
 use catga_journal::Journal;
-use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
+use tokio::sync::{Notify, Semaphore};
 
+use super::slots::{Slot, Slots};
 use crate::mutex::lock;
+use crate::supervisor::{Supervisor, Work, WorkKind};
 
-/// The running jobs of one kind: at most one worker for each job, and a limit for all.
+/// The running jobs of one kind: at most one worker for each job, each in a slot of its command.
 #[derive(Debug)]
 pub(super) struct Workers {
+    supervisor: Arc<Supervisor>,
+    kind: WorkKind,
     mailboxes: Mutex<BTreeMap<String, Arc<Mailbox>>>,
-    permits: Arc<Semaphore>,
-    limit: u32,
+    emptied: Notify,
+    slots: Mutex<BTreeMap<String, Arc<Slots>>>,
+    shared: Arc<Semaphore>,
+    limit: usize,
 }
 
 /// The due pointers of one job, for its worker.
 #[derive(Debug)]
 pub(crate) struct Mailbox {
     pub(crate) job: String,
+    /// The jobs of its command.
+    pub(crate) work: Work,
     pointers: Mutex<Vec<StreamName>>,
     filled: Notify,
-    _permit: OwnedSemaphorePermit,
+    _slot: Slot,
 }
 
 impl Workers {
-    pub(super) fn new(limit: usize) -> Self {
-        let limit = u32::try_from(limit).unwrap_or(u32::MAX);
+    pub(super) fn new(supervisor: &Arc<Supervisor>, kind: WorkKind, limit: usize) -> Self {
+        let limit = limit.min(Semaphore::MAX_PERMITS);
         Self {
+            supervisor: Arc::clone(supervisor),
+            kind,
             mailboxes: Mutex::default(),
-            permits: Arc::new(Semaphore::new(limit as usize)),
+            emptied: Notify::new(),
+            slots: Mutex::default(),
+            shared: Arc::new(Semaphore::new(limit)),
             limit,
         }
     }
 
-    /// Posts `pointer` to the worker of `job`. If it has none, waits for a permit and returns a new worker's mailbox.
-    pub(super) async fn post(&self, job: &str, pointer: &StreamName) -> Option<Arc<Mailbox>> {
-        let mut permit = None;
-        loop {
-            {
-                let mut mailboxes = lock(&self.mailboxes);
-                if let Some(mailbox) = mailboxes.get(job) {
-                    mailbox.put([pointer.clone()]);
-                    return None;
-                }
-                if let Some(_permit) = permit {
-                    let (pointers, filled) = (Mutex::new(vec![pointer.clone()]), Notify::new());
-                    let mailbox =
-                        Arc::new(Mailbox { job: job.to_owned(), pointers, filled, _permit });
-                    mailboxes.insert(job.to_owned(), Arc::clone(&mailbox));
-                    return Some(mailbox);
-                }
-            }
-            permit = Some(Arc::clone(&self.permits).acquire_owned().await.ok()?);
+    pub(super) fn slots(&self, command: &str) -> Arc<Slots> {
+        let mut all = lock(&self.slots);
+        if let Some(slots) = all.get(command) {
+            return Arc::clone(slots);
         }
+        let work = self.supervisor.work(self.kind, command);
+        let slots = Arc::new(Slots::new(work, &self.shared, self.limit));
+        all.insert(command.to_owned(), Arc::clone(&slots));
+        slots
+    }
+
+    /// Posts `pointer` to the worker of `job`. Returns false if it has none.
+    pub(super) fn post(&self, job: &str, pointer: &StreamName) -> bool {
+        lock(&self.mailboxes).get(job).inspect(|mailbox| mailbox.put([pointer.clone()])).is_some()
+    }
+
+    /// Returns the mailbox for a new worker of `job`. None if the job has got a worker meanwhile, which gets `pointer`.
+    pub(super) fn open(
+        &self,
+        job: &str,
+        pointer: &StreamName,
+        work: &Work,
+        slot: Slot,
+    ) -> Option<Arc<Mailbox>> {
+        let mut mailboxes = lock(&self.mailboxes);
+        if let Some(mailbox) = mailboxes.get(job) {
+            mailbox.put([pointer.clone()]);
+            return None;
+        }
+        let (pointers, filled) = (Mutex::new(vec![pointer.clone()]), Notify::new());
+        let mailbox = Arc::new(Mailbox {
+            job: job.to_owned(),
+            work: work.clone(),
+            pointers,
+            filled,
+            _slot: slot,
+        });
+        mailboxes.insert(job.to_owned(), Arc::clone(&mailbox));
+        Some(mailbox)
     }
 
     /// Removes the mailbox if it is empty. Returns false if its worker must continue.
     pub(super) fn release(&self, mailbox: &Mailbox) -> bool {
         let mut mailboxes = lock(&self.mailboxes);
-        mailbox.is_empty() && mailboxes.remove(&mailbox.job).is_some()
+        let is_released = mailbox.is_empty() && mailboxes.remove(&mailbox.job).is_some();
+        if mailboxes.is_empty() {
+            self.emptied.notify_one();
+        }
+        is_released
     }
 
     pub(super) fn are_idle(&self) -> bool {
@@ -68,7 +103,9 @@ impl Workers {
 
     /// Ready when no worker runs.
     pub(super) async fn idle(&self) {
-        drop(self.permits.acquire_many(self.limit).await);
+        while !self.are_idle() {
+            self.emptied.notified().await;
+        }
     }
 }
 

@@ -9,7 +9,9 @@ use futures_util::future::{Either, select};
 
 use super::assembly::Assembly;
 use super::{Builder, DEFAULT_NAME, Options, balancing};
+use crate::agenda::downtime::LastReading;
 use crate::commit::Committer;
+use crate::mutex::lock;
 use crate::people::{check_root_keys, erase_again};
 use crate::projector::resume;
 use crate::retention::{Readers, Retention};
@@ -213,6 +215,7 @@ fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> 
             journal.shutdown().await;
             return Err(journal_fault(fault));
         }
+        let last_reading = LastReading::read(&*journal).await;
         let mut hashing = None;
         if let Some(views) = views {
             let projectors = &assembly.wiring.projectors;
@@ -229,6 +232,7 @@ fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> 
             assembly.subscriptions.resume_cursors(&host, &cursors, (&journal, now)).await;
         }
         let node = assembly.launch(name, (host, now), limits, committer, deadlines_task, listener);
+        *lock(&node.0.agenda.last_reading) = last_reading;
         if let Some(dir) = data_dir {
             let _ = node.0.data_dir.set(dir);
         }

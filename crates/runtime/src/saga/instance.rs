@@ -1,4 +1,3 @@
-use bytes::Bytes;
 use catga_core::{Condition, Fault, Offset, StreamName, Timestamp};
 use catga_journal::Journal;
 
@@ -6,8 +5,9 @@ use super::cursors::CursorRecords;
 use super::event::{RunStart, RunSummary, SagaChange, SagaEvent};
 use super::run_history::RunHistory;
 use super::{SagaId, SagaRecord};
-use crate::agenda::pointer::JobKind;
-use crate::agenda::stored::{StoredCommand, decode, encode, read, unreadable};
+use crate::agenda::downtime::Downtimes;
+use crate::agenda::pointer::{JobKind, PointerValue};
+use crate::agenda::stored::{StoredCommand, decode, read, unreadable};
 use crate::agenda::time::{Clock, Now, Time};
 use crate::commit::{Committer, Writes, changed_meanwhile};
 use crate::sends::SendRecord;
@@ -86,7 +86,11 @@ impl Instance {
     /// Reads the current run of a saga; none if the saga does not exist.
     pub(super) async fn load(journal: &dyn Journal, id: &SagaId) -> Result<Option<Self>, Fault> {
         let stream = id.stream();
-        let mut saga = Self::of_record(id.clone(), read(journal, stream).await?);
+        let mut stored = read::<SagaRecord>(journal, stream).await?;
+        if let Some((_, record)) = &mut stored {
+            record.load_failures(journal, id).await?;
+        }
+        let mut saga = Self::of_record(id.clone(), stored);
         if saga.stored.is_none() {
             let page = journal.stream_page_before(stream, Offset(u64::MAX), 1).await?;
             let Some(last) = page.events.first() else { return Ok(None) };
@@ -110,6 +114,9 @@ impl Instance {
             saga.history.began.events_from.get_or_insert(saga.loaded_upto.0);
         }
         (saga.cursor_records, saga.has_former_waits) = (saga.cursor_records_at_load(), true);
+        if saga.history.counts_downtimes() {
+            saga.history.apply_downtimes(&Downtimes::read(journal).await?);
+        }
         Ok(Some(saga))
     }
 
@@ -204,10 +211,15 @@ impl Instance {
         self.pending_bytes = 0;
         writes.require(key.clone(), self.stored.as_ref().map(|(offset, _)| *offset));
         if self.has_ended() {
+            self.record.failures.clear();
+        }
+        let stored = self.stored.as_ref().map(|(_, stored)| stored);
+        self.record.write_failures(stored, &self.id, &mut writes);
+        if self.has_ended() {
             self.record.alarms.clear();
             writes.delete(key.clone());
         } else {
-            writes.put(key.clone(), encode(&self.record));
+            writes.put(key.clone(), self.record.encoded());
         }
         let former = self.stored.as_ref().map_or(&[][..], |(_, stored)| &stored.alarms);
         let mut removed = std::mem::take(&mut self.pointers);
@@ -221,11 +233,13 @@ impl Instance {
             let is_passed = alarm.clock() != Clock::Ready && removed.contains(&key);
             removed.retain(|other| *other != key);
             if is_passed || !former.contains(alarm) {
-                writes.put(key, Bytes::new());
+                writes.put(key, PointerValue::of(*alarm, ""));
             }
         }
-        removed
-            .extend(former.iter().filter(|alarm| !self.record.alarms.contains(alarm)).map(pointer));
+        let is_kept = |former: &Time| {
+            self.record.alarms.iter().any(|it| (it.clock(), it.ms) == (former.clock(), former.ms))
+        };
+        removed.extend(former.iter().filter(|alarm| !is_kept(alarm)).map(pointer));
         removed.sort();
         removed.dedup();
         removed.into_iter().for_each(|key| writes.delete(key));
@@ -236,7 +250,7 @@ impl Instance {
         let was_blocked = self.stored.as_ref().is_some_and(|(_, stored)| stored.block.is_some());
         if let Some(block) = self.record.block.as_ref().filter(|_| !was_blocked) {
             let state = self.record.state().as_str();
-            tracing::error!(saga = %self.id, state, reason = block.reason, "a saga is blocked; see `sagas show`");
+            tracing::error!(saga = %self.id, state, reason = block.reason, "a saga is blocked; see `sagas status`");
         }
         self.stored = (!self.has_ended()).then(|| (offset, self.record.clone()));
     }
@@ -265,6 +279,7 @@ impl Instance {
         self.pending_bytes = 0;
         if let Some((at, stored)) = &mut self.stored {
             (*at, stored.version) = (offset, self.record.version);
+            stored.place_failures();
         }
         Ok(())
     }

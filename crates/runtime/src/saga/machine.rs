@@ -3,7 +3,9 @@
 mod attempts;
 mod ending;
 mod injection;
+mod open_steps;
 mod planning;
+mod runnable;
 mod signals;
 mod step_span;
 
@@ -13,13 +15,16 @@ use catga_core::saga::StepResult;
 use catga_core::{Context, Fault, FaultCode, StreamName, Timestamp};
 
 use self::attempts::Attempt;
+use self::open_steps::{Group, OpenSteps};
 use super::event::{SagaChange, StepKind};
 use super::function::Function;
 use super::instance::Instance;
 use super::record::Blocker;
 use crate::agenda::Agenda;
 use crate::agenda::catalog::AttemptResult;
+use crate::agenda::downtime::record_clocks;
 use crate::agenda::time::{Clock, Now, Time};
+use crate::supervisor::Interrupted;
 
 /// The size of pending events above which an effect is committed before the saga continues.
 const BATCH_BYTES: usize = 1 << 20;
@@ -30,6 +35,7 @@ pub(super) struct Machine<'a> {
     context: Context,
     /// None before the function starts and after it ends. Boxed, since it is moved for each result.
     pub(super) function: Option<Box<Function>>,
+    open: OpenSteps,
     /// Why the saga is cancelled.
     cancel: Option<String>,
     /// The key of the cancel request, cached at the first read.
@@ -64,6 +70,7 @@ impl<'a> Machine<'a> {
         Self {
             agenda,
             context: saga.history.began.context.to_context(),
+            open: OpenSteps::of(&saga.history),
             saga,
             function: None,
             cancel: None,
@@ -164,7 +171,36 @@ impl<'a> Machine<'a> {
     }
 
     fn push(&mut self, step: u32, change: SagaChange) {
+        use SagaChange::{Abandoned, Completed, Deferred, Planned};
+        if matches!(&change, Planned(plan) if plan.due.is_some()) {
+            record_clocks(self.now, &mut self.saga.pending);
+        }
+        let moves_step = matches!(change, Planned(_) | Completed(_) | Deferred(_) | Abandoned(()));
+        if moves_step && let Some(former) = self.saga.history.steps.get(step as usize) {
+            self.open.remove(step, former);
+        }
         self.saga.push(self.now.wall, step, change);
+        if moves_step && self.saga.history.step(step).is_open() {
+            self.open.insert(step, self.saga.history.step(step));
+        }
+    }
+
+    /// Pauses a saga whose worker has panicked or has ended the process.
+    pub(super) fn block_after(&mut self, why: &Interrupted) {
+        if self.saga.has_ended() {
+            return;
+        }
+        let (history, is_by_crash) = (&self.saga.history, matches!(why, Interrupted::Crashed(_)));
+        let steps = self.open.steps(Group::Command).chain(self.open.steps(Group::External));
+        let steps: Vec<_> = steps.filter(|step| history.step(*step).is_open()).take(2).collect();
+        // Of several open steps, it is not known which one an operator should skip.
+        let step = match history.outcome {
+            Some(_) => history.next_compensation().map(|(step, _)| step),
+            None => steps.first().copied().filter(|_| steps.len() == 1),
+        };
+        // A new owner retries what another release may run, but it must not crash again.
+        let is_by_code = !is_by_crash;
+        self.block(Blocker { step, is_by_code, is_by_crash, ..Blocker::by_code(why.to_string()) });
     }
 
     fn block(&mut self, block: Blocker) {
@@ -190,7 +226,7 @@ impl<'a> Machine<'a> {
             Some(before) => self.signals_read.has_reached(*due) && self.now.wall_at(*due) < before,
             None => self.has_fired(*due),
         });
-        let (step, _) = fired.min_by_key(|(_, due)| self.now.wall_at(*due))?;
+        let (step, _) = fired.min_by_key(|(step, due)| (self.now.wall_at(*due), *step))?;
         let plan = &self.saga.history.step(step).plan;
         if plan.kind() == StepKind::Timer {
             return Some((step, Ok(StepResult::Reply(Default::default()))));
@@ -202,11 +238,11 @@ impl<'a> Machine<'a> {
         Some((step, Ok(StepResult::Fault(Fault::new(FaultCode::StepTimedOut, message)))))
     }
 
-    /// The due times of the steps that the function awaits.
+    /// On each clock, the awaited step that is due first.
     fn timers(&self) -> impl Iterator<Item = (u32, Time)> {
-        self.function.iter().flat_map(|function| {
-            let timer = |step: &u32| Some((*step, self.saga.history.step(*step).plan.due?));
-            function.open.keys().filter_map(timer).filter(|(step, _)| function.awaits(*step))
+        Clock::ALL.into_iter().filter_map(|clock| {
+            let step = self.awaited_in(Group::Timer(clock)).next()?;
+            Some((step, self.saga.history.step(step).plan.due?))
         })
     }
 

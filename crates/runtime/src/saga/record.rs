@@ -37,6 +37,9 @@ pub(crate) struct SagaRecord {
     pub(super) is_compensating: bool,
     #[prost(bool, tag = "11")]
     pub(crate) is_half_full: bool,
+    /// True if the failures have [records of their own](super::failure_records).
+    #[prost(bool, tag = "14")]
+    pub(super) has_failure_records: bool,
     #[prost(fixed64, tag = "15")]
     pub(super) tuple_order: u64,
 }
@@ -58,6 +61,9 @@ pub(crate) struct Blocker {
     /// The name of the request, if that step has another name.
     #[prost(string, optional, tag = "5")]
     pub(super) name: Option<String>,
+    /// True if the saga has ended the process several times. It is not rehearsed then.
+    #[prost(bool, tag = "15")]
+    pub(super) is_by_crash: bool,
 }
 
 impl Blocker {

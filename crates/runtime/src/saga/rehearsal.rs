@@ -109,6 +109,7 @@ async fn rehearse_on(
         rehearsal.sagas += 1;
         let id = SagaId::of_job(&open.name);
         if is_own(&id.parts().0)
+            && !open.record.block.as_ref().is_some_and(|block| block.is_by_crash)
             && let Some(saga) = Instance::load(journal, &id).await?
         {
             let mut warnings = Vec::new();

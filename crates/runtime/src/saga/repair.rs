@@ -118,9 +118,12 @@ impl SagaHandle<'_> {
 pub(crate) async fn retry_blocked_by_code(agenda: &Agenda) -> Result<(), Fault> {
     let committer = &agenda.committer;
     let (mut scan, mut commits) = (RecordScan::new(&*committer.journal, PREFIX, ""), Vec::new());
-    while let Some(ScannedRecord { name, offset, record }) = scan.next::<SagaRecord>().await? {
+    while let Some(ScannedRecord { name, offset, mut record }) = scan.next::<SagaRecord>().await? {
         if record.block.as_ref().is_some_and(|block| block.is_by_code) {
-            let mut saga = Instance::of_record(SagaId::of_job(&name), Some((offset, record)));
+            let id = SagaId::of_job(&name);
+            // So that the effect removes them.
+            record.load_failures(&*committer.journal, &id).await?;
+            let mut saga = Instance::of_record(id, Some((offset, record)));
             saga.unblock(Now::of(committer));
             commits.push(committer.commit_writes(saga.take_writes(), &NO_CONTEXT));
         }

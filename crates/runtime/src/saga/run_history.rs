@@ -8,6 +8,7 @@ use prost::Message;
 use serde::Serialize;
 
 use super::event::{Plan, ResultKind, RunStart, SagaChange, SagaEvent, StepKind, StoredResult};
+use crate::agenda::downtime::Downtimes;
 use crate::agenda::stored::StoredCommand;
 use crate::agenda::time::Time;
 
@@ -40,6 +41,8 @@ pub(crate) struct RunHistory {
     /// The step that got a result last.
     last_result: Option<u32>,
     results: u32,
+    /// The step that was compensated or skipped last. Compensations run in reverse order, so no later one is left.
+    last_compensated: Option<usize>,
 }
 
 #[derive(Debug)]
@@ -85,6 +88,11 @@ impl RunHistory {
         self.bytes += event.encoded_len();
         let (at, number) = (Timestamp::from_millis(event.at_ms), event.step);
         let step = self.steps.get_mut(number as usize);
+        if let Some(SagaChange::Compensated(()) | SagaChange::CompensationSkipped(())) =
+            event.change
+        {
+            self.last_compensated = Some(number as usize).filter(|_| step.is_some());
+        }
         match event.change? {
             SagaChange::Began(began) => {
                 let unshared_cursors = began.cursors.keys().cloned().collect();
@@ -191,6 +199,21 @@ impl RunHistory {
         }
     }
 
+    /// True if a downtime may bring a timer of the run forward.
+    pub(super) fn counts_downtimes(&self) -> bool {
+        let is_pending = |step: &&RecordedStep| step.completion.is_none();
+        let mut times = self.steps.iter().filter(is_pending).filter_map(|step| step.plan.due);
+        self.outcome.is_none() && times.any(|due| due.set_after.is_some())
+    }
+
+    pub(super) fn apply_downtimes(&mut self, downtimes: &Downtimes) {
+        for step in &mut self.steps {
+            step.plan.due = step.plan.due.map(|due| downtimes.apply(due));
+        }
+        let deadlines = self.steps.iter().filter(|step| step.plan.kind() == StepKind::Deadline);
+        self.deadline = deadlines.filter_map(|step| step.plan.due).min_by_key(|due| due.ms);
+    }
+
     pub(super) fn answer(&self) -> Option<&StoredResult> {
         match &self.outcome {
             Some(RunOutcome::Answered(answer)) => Some(answer),
@@ -206,7 +229,9 @@ impl RunHistory {
         let is_due = |step| self.needs_compensation(step);
         let number = match Failpoint::CompensationInOrder.is_active() {
             true => self.steps.iter().position(is_due)?,
-            false => self.steps.iter().rposition(is_due)?,
+            false => self.steps[..self.last_compensated.unwrap_or(self.steps.len())]
+                .iter()
+                .rposition(is_due)?,
         };
         Some((number as u32, self.steps[number].plan.compensation.as_ref()?))
     }

@@ -8,7 +8,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use catga_core::saga::{AttemptError, StepResult};
-use catga_core::{Context, Fault, Offset, StreamName};
+use catga_core::{Context, Failure, Fault, Offset, StreamName};
 use catga_host::timeout;
 use catga_journal::failpoints::Failpoint;
 use futures_util::StreamExt;
@@ -22,13 +22,14 @@ use super::hook::Moment;
 use super::instance::Instance;
 use super::machine::Machine;
 use super::{EventWaits, SagaId};
-use crate::agenda::Agenda;
 use crate::agenda::stored::{StoredCommand, unreadable};
 use crate::agenda::time::Now;
 use crate::agenda::workers::Mailbox;
+use crate::agenda::{Agenda, NO_TIME_LIMIT};
 use crate::commit::{JoinedJob, changed_meanwhile};
 use crate::mutex::lock;
 use crate::race::{unless, yield_now};
+use crate::supervisor::Interrupted;
 
 /// How long a waiting saga stays in memory if a replay would be long.
 const LINGER: Duration = Duration::from_secs(1);
@@ -44,6 +45,7 @@ pub(crate) async fn run(
 ) -> Result<(), Fault> {
     let id = SagaId::of_job(&mailbox.job);
     let (journal, mut may_run_ahead) = (&*agenda.committer.journal, true);
+    let mut interrupted = None;
     loop {
         let (saga, function, caller) = match agenda.handovers.take(&id, journal).await? {
             Some(handover) => (handover.saga, handover.function, Some(handover.answer)),
@@ -66,6 +68,9 @@ pub(crate) async fn run(
         let span = tracing::debug_span!("saga", saga = %id, trace_id);
         let mut machine = Machine::new(agenda, saga);
         machine.function = function;
+        if let Some(why) = &interrupted {
+            machine.block_after(why);
+        }
         let machine = Mutex::new(machine);
         let mut worker = Worker {
             agenda,
@@ -88,6 +93,12 @@ pub(crate) async fn run(
                 mailbox.put(worker.pointers);
                 match stop {
                     Stop::RanAhead => may_run_ahead = false,
+                    Stop::Interrupted(
+                        why @ (Interrupted::Crashed(_) | Interrupted::Panicked(_)),
+                    ) if interrupted.is_none() => interrupted = Some(why),
+                    Stop::Interrupted(why) => {
+                        return Err(Fault::internal(format!("saga {id}: {why}")));
+                    }
                     Stop::Failed(fault) => return Err(fault),
                 }
             }
@@ -99,6 +110,7 @@ pub(crate) async fn run(
 enum Stop {
     /// The function has seen the answer of a command whose effect failed to commit.
     RanAhead,
+    Interrupted(Interrupted),
     Failed(Fault),
 }
 
@@ -124,8 +136,22 @@ struct Worker<'a> {
 
 impl<'a> Worker<'a> {
     async fn run(&mut self) -> Result<(), Stop> {
-        let (agenda, event_waits) = (self.agenda, self.event_waits);
+        let mailbox = self.mailbox;
         self.machine().has_unread_signals = true;
+        loop {
+            // With the version, a saga that advances between crashes is not suspected of them.
+            let item = (mailbox.job.as_str(), self.machine().saga.record.version);
+            let attempted = mailbox.work.attempt(item, NO_TIME_LIMIT, pin!(self.run_steps())).await;
+            let is_waiting = attempted.map_err(Stop::Interrupted)??;
+            if !is_waiting || !self.linger().await {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Runs the function and its steps. Returns true once the saga waits, and false if it ends or the node drains.
+    async fn run_steps(&mut self) -> Result<bool, Stop> {
+        let (agenda, event_waits) = (self.agenda, self.event_waits);
         loop {
             let pointers = self.mailbox.take();
             self.pointers.extend_from_slice(&pointers);
@@ -149,14 +175,12 @@ impl<'a> Worker<'a> {
             let has_mail = !self.mailbox.is_empty();
             let machine = self.machine();
             if machine.saga.has_ended() || (agenda.is_draining() && !machine.is_calling()) {
-                return Ok(());
+                return Ok(false);
             }
             if has_mail || machine.has_more || machine.has_unread_signals {
                 yield_now().await;
             } else if !machine.saga.record.is_running() {
-                if !self.linger().await {
-                    return Ok(());
-                }
+                return Ok(true);
             } else if !agenda.is_draining()
                 && let Some((step, command)) = machine.start_attempts()
             {
@@ -178,14 +202,14 @@ impl<'a> Worker<'a> {
     async fn commit(&mut self) -> Result<(), Fault> {
         let (agenda, writes) = (self.agenda, self.machine().saga.take_writes());
         let commit = || agenda.committer.commit_writes(writes.clone(), &self.context);
-        let task = ("saga", self.mailbox.job.as_str());
-        let committed = self.while_calling(pin!(agenda.retrying(task, commit))).await;
+        let committed = self.while_calling(pin!(agenda.retrying(&self.mailbox.work, commit))).await;
         self.committed(committed.flatten().ok_or_else(changed_meanwhile)?);
         Ok(())
     }
 
     fn committed(&mut self, offset: Offset) {
         self.pointers.clear();
+        self.mailbox.work.advanced();
         let saga = &mut self.machine.get_mut().unwrap_or_else(PoisonError::into_inner).saga;
         saga.committed(offset);
         if let Some(answer) = saga.history.answer()
@@ -227,17 +251,24 @@ impl<'a> Worker<'a> {
         };
         let handler = &agenda.joined_handlers[command.name.as_str()];
         let joined = JoinedJob { origin: &origin, cause: Some(&cause), writes: &joined };
-        let run = handler.run_joined(&command.payload, &self.context, &joined);
+        let run = handler.try_joined(&command.payload, &self.context, &joined, None);
         let committed = self.while_calling(pin!(run.instrument(span))).await;
         match (committed, last.into_inner().unwrap_or_else(PoisonError::into_inner)) {
             (Ok(offset), Some(_)) if runs_ahead => self.committed(offset),
             (Ok(offset), Some(answer)) => {
+                self.mailbox.work.advanced();
                 self.machine().finish_command(step, answer);
                 self.machine().saga.draft_committed(offset, has_event.load(Ordering::Relaxed))?;
             }
             (Err(_), Some(_)) if runs_ahead => return Err(Stop::RanAhead),
             // If the command's effect is still in flight, either it or the record of this failure conflicts.
-            (Err(error), _) => self.machine().finish(step, Err(AttemptError::Transient(error))),
+            (Err(error), _) => {
+                let attempted = match error {
+                    Failure::Fault(fault) if fault.is_permanent() => Ok(StepResult::Fault(fault)),
+                    error => Err(AttemptError::Transient(error.to_string())),
+                };
+                self.machine().finish(step, attempted);
+            }
             (Ok(_), None) => return Err(changed_meanwhile().into()),
         }
         Ok(())

@@ -1,13 +1,17 @@
-use catga_core::{Fault, NO_CONTEXT, Timestamp};
+use std::panic::{AssertUnwindSafe, catch_unwind};
 
+use catga_core::{Fault, NO_CONTEXT, Timestamp, panic_message};
+
+use super::cron::Cron;
 use super::{CheckedSchedule, LATE_MAX_MS, Missed, ScheduleRecord, key};
 use crate::agenda::Agenda;
 use crate::agenda::restore::RESUMED;
-use crate::agenda::stored::{StoredContext, encode, read};
+use crate::agenda::stored::{StoredCommand, StoredContext, encode, read};
 use crate::agenda::time::{Clock, Now, Time};
-use crate::commit::Writes;
+use crate::commit::{Committer, Writes};
 use crate::saga::SagaId;
 use crate::sends::{self, SendRecord};
+use crate::supervisor::{Work, WorkKind};
 
 const MISSED_MAX: usize = 100;
 
@@ -19,6 +23,7 @@ impl CheckedSchedule {
     pub(crate) async fn run(&self, agenda: &Agenda) -> Result<(), Fault> {
         let (committer, journal) = (&agenda.committer, &*agenda.committer.journal);
         let (key, resumed) = (key(&self.name), journal.watch_records(RESUMED));
+        let (work, mut started) = (committer.supervisor.work(WorkKind::Schedule, &self.name), None);
         committer.agenda_activated().await;
         loop {
             let (offset, record) = read::<ScheduleRecord>(journal, &key).await?.unzip();
@@ -35,28 +40,42 @@ impl CheckedSchedule {
                 continue;
             }
             let now_ms = now.wall.as_millis();
+            // A recorded expression holds until this one takes effect, so that an edit loses no occurrence.
+            let (upto, edited) = (
+                Timestamp::from_millis(record.upto_ms),
+                now.wall.min(*started.get_or_insert(now.wall)),
+            );
+            let former =
+                (record.cron != self.cron.text).then(|| Cron::parse(&record.cron).ok()).flatten();
+            let former = former.filter(|cron| cron.after(upto).is_some_and(|next| next <= edited));
             if record.upto_ms > now_ms + AHEAD_MAX_MS {
                 let recorded = Timestamp::from_millis(record.upto_ms);
                 tracing::warn!(schedule = self.name, %recorded, "a schedule is ahead of this clock; it continues from now");
                 record.upto_ms = now_ms;
-            } else if record.cron != self.cron.text {
+            } else if record.cron != self.cron.text && former.is_none() {
                 (record.cron, record.upto_ms) =
-                    (self.cron.text.clone(), now_ms.max(record.upto_ms));
+                    (self.cron.text.clone(), edited.max(upto).as_millis());
             } else {
-                let next = self.cron.after(Timestamp::from_millis(record.upto_ms));
+                let cron = former.as_ref().unwrap_or(&self.cron);
+                let next = cron.after(upto);
                 let next = Time::new(Clock::Wall, next.map_or(u64::MAX, Timestamp::as_millis));
                 if !now.has_reached(next) {
+                    work.set_waiting(false);
+                    agenda.warnings().due_schedules.remove(&self.name);
                     next.wait(committer).await;
                     continue;
                 }
                 agenda.warnings().due_schedules.insert(self.name.clone(), next.ms);
+                work.set_waiting(true);
                 self.wait_for_former(agenda, &record).await?;
                 committer.confirm_wall().await;
-                self.fire(agenda, &mut record, &mut writes)?;
+                let until = if former.is_some() { edited } else { Now::of(committer).wall };
+                self.fire(committer, &work, (cron, until), &mut record, &mut writes)?;
             }
             writes.require(key.clone(), offset);
             writes.put(key.clone(), encode(&record));
             committer.commit_writes(writes, &NO_CONTEXT).await?;
+            work.advanced();
             agenda.warnings().due_schedules.remove(&self.name);
         }
     }
@@ -83,34 +102,58 @@ impl CheckedSchedule {
         Ok(())
     }
 
-    /// Moves the record past the next occurrence that is not skipped, and sends its command.
+    /// Moves the record past the next occurrence of `cron` up to `until` that is not skipped, and sends its command.
     fn fire(
         &self,
-        agenda: &Agenda,
+        committer: &Committer,
+        work: &Work,
+        (cron, until): (&Cron, Timestamp),
         record: &mut ScheduleRecord,
         writes: &mut Writes,
     ) -> Result<(), Fault> {
-        let committer = &agenda.committer;
         let (now, upto) = (Now::of(committer), Timestamp::from_millis(record.upto_ms));
         let count = if self.missed == Missed::All { MISSED_MAX } else { 1 };
-        let Some(&at) = self.cron.last_between(upto, now.wall, count).first() else {
-            return Ok(());
-        };
+        let Some(&at) = cron.last_between(upto, until, count).first() else { return Ok(()) };
         record.upto_ms = at.as_millis();
         let is_skipped =
             self.missed == Missed::None && now.wall.as_millis() > at.as_millis() + LATE_MAX_MS;
-        if let Some(from) = self.cron.after(upto).filter(|first| is_skipped || *first != at) {
+        if let Some(from) = cron.after(upto).filter(|first| is_skipped || *first != at) {
             tracing::warn!(schedule = self.name, %from, "a schedule skips missed occurrences");
         }
-        if !is_skipped {
-            let command = (&(self.make)(at)?).into();
-            committer.check_size(&command).map_err(Fault::internal)?;
-            let origin = format!("{}/{}", key(&self.name), at.as_millis());
-            let send = SendRecord::new(committer, &origin, command, StoredContext::default());
-            (record.last_ms, record.send) = (Some(at.as_millis()), send.id.clone());
-            self.command.clone_into(&mut record.command);
-            send.write(committer, &record.send, Some(now.ready()), writes);
+        if is_skipped {
+            return Ok(());
+        }
+        let command =
+            match work.begin(at.as_millis()).map(|_attempt| self.command_at(at, committer)) {
+                Ok(Ok(command)) => Ok(command),
+                // It is tried again until the next occurrence is due.
+                Ok(Err(fault)) if cron.after(at).is_none_or(|next| next > now.wall) => {
+                    return Err(fault);
+                }
+                Ok(Err(fault)) => Err(fault.to_string()),
+                Err(crashed) => Err(crashed.to_string()),
+            };
+        match command {
+            Ok(command) => {
+                let origin = format!("{}/{}", key(&self.name), at.as_millis());
+                let send = SendRecord::new(committer, &origin, command, StoredContext::default());
+                (record.last_ms, record.send) = (Some(at.as_millis()), send.id.clone());
+                self.command.clone_into(&mut record.command);
+                send.write(committer, &record.send, Some(now.ready()), writes);
+            }
+            Err(error) => {
+                tracing::error!(schedule = self.name, %at, error, "a schedule skips an occurrence: its command cannot be made");
+            }
         }
         Ok(())
+    }
+
+    fn command_at(&self, at: Timestamp, committer: &Committer) -> Result<StoredCommand, Fault> {
+        let made = catch_unwind(AssertUnwindSafe(|| (self.make)(at))).map_err(|panic| {
+            Fault::internal(format!("making its command panicked: {}", panic_message(&*panic)))
+        });
+        let command = (&made??).into();
+        committer.check_size(&command).map_err(Fault::internal)?;
+        Ok(command)
     }
 }

@@ -1,11 +1,12 @@
-use catga_core::{Fault, FaultCode, Offset, Timestamp};
+use catga_core::{Fault, FaultCode, Timestamp};
 use serde::Serialize;
 
-use super::{PREFIX, SendRecord, key};
+use super::stored::StoredSend;
+use super::{PREFIX, SendRecord};
+use crate::agenda::downtime::Downtimes;
 use crate::agenda::failures::Failures;
 use crate::agenda::listing::RecordScan;
-use crate::agenda::stored::read;
-use crate::agenda::time::Now;
+use crate::agenda::time::{Now, Time};
 use crate::{Listing, Node, payload_json};
 
 /// The sends that have not run, from [`Node::sends`]. It works on any node, and its reads are linearizable.
@@ -56,7 +57,7 @@ impl Sends<'_> {
         self.list_where(from, limit, |_| true).await
     }
 
-    /// As [`list`](Self::list), but only the sends that have failed for `limits.retry_period`.
+    /// As [`list`](Self::list), but only the sends that are no longer retried.
     ///
     /// # Errors
     /// When the journal cannot be read.
@@ -73,9 +74,10 @@ impl Sends<'_> {
     /// # Errors
     /// `not-found` if it has run or never existed.
     pub async fn get(self, name: &str) -> Result<SendStatus, Fault> {
-        let (_, record) = self.read(name).await?;
-        let payload = Some(payload_json(&record.command.payload));
-        Ok(SendStatus { payload, ..self.status(name, record) })
+        let send = self.read(name).await?;
+        let (payload, due) = (Some(payload_json(&send.record.command.payload)), send.due());
+        let downtimes = Downtimes::read(&*self.0.0.journal).await?;
+        Ok(SendStatus { payload, ..self.status(name, send.record, due, &downtimes) })
     }
 
     /// Retries a failed send immediately, and then for another `limits.retry_period`.
@@ -83,15 +85,13 @@ impl Sends<'_> {
     /// # Errors
     /// `not-found`, or `wrong-state` if no attempt has failed.
     pub async fn retry(self, name: &str) -> Result<(), Fault> {
-        let (committer, (offset, mut record)) = (&self.0.0.committer, self.read(name).await?);
-        if record.failures.attempts == 0 {
+        let (committer, mut send) = (&self.0.0.committer, self.read(name).await?);
+        if send.record.failures.attempts == 0 {
             let message = format!("cannot retry send {name}: no attempt has failed");
             return Err(Fault::new(FaultCode::WrongState, message));
         }
-        let mut writes = record.removal(name, offset);
-        record.failures = Failures::default();
-        record.write(committer, name, Some(Now::of(committer).ready()), &mut writes);
-        committer.request_writes(writes).await
+        send.record.failures = Failures::default();
+        committer.request_writes(send.rewrite(committer, Some(Now::of(committer).ready()))).await
     }
 
     /// Removes a send without running it.
@@ -99,9 +99,9 @@ impl Sends<'_> {
     /// # Errors
     /// `not-found` if it has run or never existed.
     pub async fn discard(self, name: &str) -> Result<(), Fault> {
-        let (offset, mut record) = self.read(name).await?;
-        self.0.0.committer.request_writes(record.removal(name, offset)).await?;
-        tracing::info!(send = name, command = record.command.name, "discarded a send");
+        let mut send = self.read(name).await?;
+        self.0.0.committer.request_writes(send.removal()).await?;
+        tracing::info!(send = name, command = send.record.command.name, "discarded a send");
         Ok(())
     }
 
@@ -111,24 +111,44 @@ impl Sends<'_> {
         limit: usize,
         wanted: fn(&SendRecord) -> bool,
     ) -> Result<Listing<SendStatus>, Fault> {
-        let scan = RecordScan::new(self.0.0.current_journal().await?, PREFIX, from);
-        scan.list(limit, |name, record| wanted(&record).then(|| self.status(name, record))).await
+        let journal = self.0.0.current_journal().await?;
+        let downtimes = &Downtimes::read(journal).await?;
+        let item = |name: &str, record: SendRecord| {
+            let (is_large, due) = (record.is_large(), record.due);
+            wanted(&record).then(|| (self.status(name, record, due, downtimes), is_large))
+        };
+        let listed = RecordScan::new(journal, PREFIX, from).list(limit, item).await?;
+        let mut items = Vec::new();
+        for (mut status, is_large) in listed.items {
+            if is_large && let Some(send) = StoredSend::read(journal, &status.name).await? {
+                let due = send.due();
+                status = self.status(&status.name, send.record, due, downtimes);
+            }
+            items.push(status);
+        }
+        Ok(Listing { items, next: listed.next })
     }
 
-    async fn read(self, name: &str) -> Result<(Offset, SendRecord), Fault> {
-        let found = read(self.0.0.current_journal().await?, &key(name)).await?;
+    async fn read(self, name: &str) -> Result<StoredSend, Fault> {
+        let found = StoredSend::read(self.0.0.current_journal().await?, name).await?;
         found.ok_or_else(|| {
             Fault::new(FaultCode::NotFound, format!("there is no send {name}; it may have run"))
         })
     }
 
-    fn status(self, name: &str, record: SendRecord) -> SendStatus {
+    fn status(
+        self,
+        name: &str,
+        record: SendRecord,
+        due: Option<Time>,
+        downtimes: &Downtimes,
+    ) -> SendStatus {
         let Failures { attempts, last_error, .. } = record.failures;
         SendStatus {
             name: name.to_owned(),
             command: record.command.name,
             payload: None,
-            due: record.due.map(|due| Now::of(&self.0.0.committer).wall_at(due)),
+            due: due.map(|due| Now::of(&self.0.0.committer).wall_at(downtimes.apply(due))),
             attempts,
             last_error: (attempts > 0).then_some(last_error),
         }

@@ -1,13 +1,13 @@
-use bytes::Bytes;
 use catga_core::{Offset, StreamName};
 use catga_journal::failpoints::Failpoint;
 use prost::Message;
 
 use super::Cause;
+use crate::agenda::downtime::record_clocks;
 use crate::agenda::failures::Failures;
-use crate::agenda::pointer::JobKind;
+use crate::agenda::pointer::{JobKind, PointerValue};
 use crate::agenda::stored::{StoredCommand, StoredContext, derived_key, encode};
-use crate::agenda::time::Time;
+use crate::agenda::time::{Now, Time};
 use crate::commit::{Committer, Writes};
 
 pub(crate) const PREFIX: &str = "catga.send/";
@@ -92,8 +92,11 @@ impl SendRecord {
     ) {
         (self.due, self.nonce) = (due, committer.host.random());
         writes.put(key(name), encode(&self));
-        if let Some(pointer) = self.pointer(name) {
-            writes.put(pointer, Bytes::new());
+        if let Some((pointer, due)) = self.pointer(name).zip(due) {
+            writes.put(pointer, PointerValue::of(due, &self.command.name));
+            if due.set_after.is_some() {
+                record_clocks(Now::of(committer), writes);
+            }
         }
     }
 

@@ -1,74 +1,97 @@
-use std::sync::{Mutex, PoisonError};
-use std::time::Duration;
+use std::pin::pin;
+use std::sync::Mutex;
 
+use bytes::Bytes;
 use catga_core::saga::{AttemptError, StepResult};
-use catga_core::{CatchPanic, Context, Fault, FaultCode, NO_CONTEXT, StreamName};
-use catga_host::timeout;
+use catga_core::{Context, Failure, Fault, NO_CONTEXT, StreamName};
 use tracing::Instrument;
 
-use super::{SendRecord, key};
-use crate::agenda::Agenda;
-use crate::agenda::catalog::Handler;
-use crate::agenda::failures::attempt_timed_out;
-use crate::agenda::stored::read;
+use super::stored::{StoredSend, failures_key};
+use crate::agenda::catalog::{AttemptResult, Handler};
 use crate::agenda::workers::Mailbox;
+use crate::agenda::{Agenda, NO_TIME_LIMIT};
 use crate::balance::Workload;
 use crate::commit::{JoinedJob, Writes, changed_meanwhile};
+use crate::mutex::lock;
 use crate::saga;
+use crate::supervisor::{Interrupted, Work};
 
-/// Runs the send of `mailbox` if the mailbox has its current pointer, and removes stale pointers.
+/// Runs the send of `mailbox` if the mailbox has its due pointer, and removes stale pointers.
 pub(crate) async fn run(agenda: &Agenda, mailbox: &Mailbox) -> Result<(), Fault> {
     let pointers = mailbox.take();
-    // The program's decoder may panic, and the pointers must not be lost.
-    let handled = CatchPanic::new(handle(agenda, &mailbox.job, &pointers)).await;
-    let handled = handled.unwrap_or_else(|panic| Err(Fault::new(FaultCode::Panicked, panic)));
-    handled.inspect_err(|_| mailbox.put(pointers))
+    handle(agenda, mailbox, &pointers).await.inspect_err(|_| mailbox.put(pointers))
 }
 
-async fn handle(agenda: &Agenda, name: &str, pointers: &[StreamName]) -> Result<(), Fault> {
-    let (committer, journal) = (&agenda.committer, &*agenda.committer.journal);
-    if let Some((offset, mut record)) = read::<SendRecord>(journal, &key(name)).await?
-        && record.pointer(name).is_some_and(|own| pointers.contains(&own))
+async fn handle(agenda: &Agenda, mailbox: &Mailbox, pointers: &[StreamName]) -> Result<(), Fault> {
+    let (committer, name) = (&agenda.committer, mailbox.job.as_str());
+    if let Some(mut send) = StoredSend::read(&*committer.journal, name).await?
+        && send.due_pointer().is_some_and(|due| pointers.contains(&due))
     {
         // The send's owner receives the same pointers.
-        if !committer.owns(Workload::Sends(&record.command.name))
-            || agenda.holds(record.incarnation).await?
+        if !committer.owns(Workload::Sends(&send.record.command.name))
+            || agenda.holds(send.record.incarnation).await?
         {
             return Ok(());
         }
-        let span = tracing::debug_span!("send", name, command = record.command.name);
-        let (removal, context) = (record.removal(name, offset), record.context.to_context());
-        DueSend { agenda, name, record, context, removal }.run().instrument(span).await?;
+        let span = tracing::debug_span!("send", name, command = send.record.command.name);
+        let (removal, context) = (send.removal(), send.record.context.to_context());
+        let work = &mailbox.work;
+        DueSend { agenda, work, name, send, context, removal }.run().instrument(span).await?;
+        work.advanced();
     }
-    // The send has run or was replaced, so none of the pointers is its current one.
-    let mut stale = Writes::default();
+    remove_stale(agenda, name, pointers).await
+}
+
+/// Removes the pointers and the failures of a send that was replaced or removed.
+async fn remove_stale(agenda: &Agenda, name: &str, pointers: &[StreamName]) -> Result<(), Fault> {
+    let (journal, mut stale) = (&*agenda.committer.journal, Writes::default());
     for pointer in pointers {
         if journal.record(pointer).await?.is_some() {
             stale.delete(pointer.clone());
         }
     }
+    if stale.records.is_empty() {
+        return Ok(());
+    }
+    let failures = journal.record(&failures_key(name)).await?;
+    let send = StoredSend::read(journal, name).await?;
+    stale.records.retain(|write| !send.as_ref().is_some_and(|send| send.has_pointer(&write.key)));
+    if let Some(failures) = failures
+        && !send.is_some_and(|send| send.has_separate_failures())
+    {
+        stale.require(failures_key(name), Some(failures.offset));
+        stale.delete(failures_key(name));
+    }
     if !stale.records.is_empty() {
-        committer.commit_writes(stale, &NO_CONTEXT).await?;
+        agenda.committer.commit_writes(stale, &NO_CONTEXT).await?.ok_or_else(changed_meanwhile)?;
     }
     Ok(())
 }
 
 struct DueSend<'a> {
     agenda: &'a Agenda,
+    work: &'a Work,
     name: &'a str,
-    record: SendRecord,
+    send: StoredSend,
     context: Context,
     removal: Writes,
+}
+
+/// How the program's code has handled a send.
+struct Handled {
+    rejection: Option<String>,
+    /// The effect that removes the send; none if the handler's effect did.
+    uncommitted: Option<Writes>,
 }
 
 impl DueSend<'_> {
     /// Makes one attempt, and records its success or its failure.
     async fn run(mut self) -> Result<(), Fault> {
-        let mut postponed = None;
-        let attempted = self.attempt(&mut postponed).await;
-        let (agenda, send, command) = (self.agenda, self.name, self.record.command.name.clone());
-        let committer = &agenda.committer;
-        let error = match attempted {
+        let attempted = self.attempt().await;
+        let (agenda, send, command) =
+            (self.agenda, self.name, self.send.record.command.name.clone());
+        let (committer, failures) = (&agenda.committer, &mut self.send.record.failures);
+        let (error, is_retried) = match attempted {
             Ok(rejection) => {
                 committer.sends.add(-1);
                 agenda.metrics.count_send(if rejection.is_some() { "rejected" } else { "done" });
@@ -77,105 +100,105 @@ impl DueSend<'_> {
                 }
                 return Ok(());
             }
-            Err(error) => error,
+            Err(AttemptError::Postponed { error, wait }) => {
+                failures.postpone(&error, wait, committer);
+                agenda.metrics.count_send("postponed");
+                let writes = self.send.retry_later(committer);
+                return committer.commit_writes(writes, &self.context).await.map(drop);
+            }
+            Err(AttemptError::Transient(error)) => (error, true),
+            Err(AttemptError::Permanent(error)) => (error, false),
         };
-        let failures = &mut self.record.failures;
-        if let Some(wait) = postponed {
-            failures.postpone(&error, wait, committer);
-            let due = Some(failures.next_attempt);
-            self.record.write(committer, send, due, &mut self.removal);
-            agenda.metrics.count_send("postponed");
-            return committer.commit_writes(self.removal, &self.context).await.map(drop);
-        }
-        let due = failures.add(&error, committer).then_some(failures.next_attempt);
-        let attempts = failures.attempts;
-        self.record.write(committer, send, due, &mut self.removal);
+        let (is_retried, attempts) =
+            (failures.add(&error, committer) && is_retried, failures.attempts);
+        let writes = match is_retried {
+            true => self.send.retry_later(committer),
+            false => self.send.rewrite(committer, None),
+        };
         // A conflict means that the attempt did commit, or that the send was replaced or removed.
-        if committer.commit_writes(self.removal, &self.context).await?.is_some() {
+        if committer.commit_writes(writes, &self.context).await?.is_some() {
             agenda.metrics.count_send("failed");
-            match due {
-                Some(_) => {
-                    tracing::warn!(send, command, attempts, error, "a send failed; trying again")
-                }
-                None => tracing::error!(
+            if is_retried {
+                tracing::warn!(send, command, attempts, error, "a send failed; trying again");
+            } else {
+                tracing::error!(
                     send,
                     command,
                     attempts,
                     error,
                     "a send gave up: it is a dead letter"
-                ),
+                );
             }
         }
         Ok(())
     }
 
-    /// Runs the command and removes the send. Returns the rejection, if there is one. Sets `postponed` after a failure
-    /// that does not count as an attempt.
-    async fn attempt(&self, postponed: &mut Option<Duration>) -> Result<Option<String>, String> {
-        let Self { agenda, record, context, removal, .. } = self;
-        let (committer, command) = (&agenda.committer, &record.command);
-        let (entry, payload) = agenda.catalog.entry_of(command)?;
-        let answer =
-            match &entry.handler {
-                Handler::Durable => {
-                    let last = Mutex::new(None);
-                    let joined = |answer| {
-                        *last.lock().unwrap_or_else(PoisonError::into_inner) = Some(answer);
-                        Ok(removal.clone())
-                    };
-                    let handler = &agenda.joined_handlers[command.name.as_str()];
-                    handler
-                        .run_joined(
-                            &payload,
-                            context,
-                            &JoinedJob {
-                                origin: &record.id,
-                                cause: Some(&record.cause_of_handler()),
-                                writes: &joined,
-                            },
-                        )
-                        .await?;
-                    last.into_inner().unwrap_or_else(PoisonError::into_inner)
-                }
-                Handler::Plain(run) => {
-                    let attempt = run(payload, context.clone(), committer.journal.applied().get());
-                    let answer =
-                        match timeout(&*committer.host, committer.limits.attempt_timeout, attempt)
-                            .await
-                        {
-                            Ok(Ok(answer)) => Some(answer),
-                            // The handler has answered, and a send does not record the answer.
-                            Ok(Err(AttemptError::Permanent(_))) => None,
-                            Ok(Err(AttemptError::Transient(error))) => return Err(error),
-                            Ok(Err(AttemptError::Postponed { error, wait })) => {
-                                *postponed = Some(wait);
-                                return Err(error);
-                            }
-                            Err(_) => return Err(attempt_timed_out(committer)),
-                        };
-                    self.commit(removal).await?;
-                    answer
-                }
-                Handler::Saga(_) => {
-                    let mut writes = removal.clone();
-                    let digest = (entry.schemas.digest)(&command.payload);
-                    let begin =
-                        saga::begin_by_send(committer, record, record.sent_at, digest).await;
-                    writes.append(begin.map_err(|fault| fault.to_string())?);
-                    self.commit(&writes).await?;
-                    None
-                }
-            };
-        Ok(match answer {
-            Some(StepResult::Rejection(error)) => Some((entry.rejection)(&error)),
-            _ => None,
-        })
+    /// Runs the command and removes the send. Returns the rejection, if there is one.
+    async fn attempt(&self) -> Result<Option<String>, AttemptError> {
+        let (agenda, record) = (self.agenda, &self.send.record);
+        let time_limit = match agenda.catalog.get(&record.command.name).map(|it| &it.handler) {
+            Ok(Handler::Plain(_)) => agenda.committer.limits.attempt_timeout,
+            // `limits.deadline` bounds a handler with a `Tx`.
+            _ => NO_TIME_LIMIT,
+        };
+        // With the offset, a send that an operator retries is a new item.
+        let item = (record.id.as_str(), self.send.offset.0);
+        let attempted = self.work.attempt(item, time_limit, pin!(self.call_handler())).await;
+        let Handled { rejection, uncommitted } = attempted.map_err(|why| match why {
+            Interrupted::Crashed(_) => AttemptError::Permanent(why.to_string()),
+            _ => AttemptError::Transient(why.to_string()),
+        })??;
+        if let Some(writes) = uncommitted {
+            // Only the commit is retried, so that a full disk does not rerun the handler.
+            let commit = || agenda.committer.commit_writes(writes.clone(), &self.context);
+            let committed = agenda.retrying(self.work, commit).await.flatten();
+            committed.ok_or_else(|| AttemptError::Transient(changed_meanwhile().to_string()))?;
+        }
+        Ok(rejection)
     }
 
-    /// Retries the commit, so that a full disk does not rerun the handler.
-    async fn commit(&self, writes: &Writes) -> Result<(), String> {
-        let commit = || self.agenda.committer.commit_writes(writes.clone(), &self.context);
-        let committed = self.agenda.retrying(("send", self.name), commit).await;
-        committed.flatten().map(drop).ok_or_else(|| changed_meanwhile().to_string())
+    async fn call_handler(&self) -> Result<Handled, AttemptError> {
+        let (Self { agenda, context, removal, .. }, record) = (self, &self.send.record);
+        let (committer, command) = (&agenda.committer, &record.command);
+        // Another release may decode the command.
+        let (entry, payload) = agenda.catalog.entry_of(command).map_err(AttemptError::Transient)?;
+        let (answer, uncommitted): (AttemptResult, _) = match &entry.handler {
+            Handler::Durable => {
+                let last = Mutex::new(StepResult::Reply(Bytes::new()));
+                let joined = |answer| {
+                    *lock(&last) = answer;
+                    Ok(removal.clone())
+                };
+                let cause = record.cause_of_handler();
+                let joined = JoinedJob { origin: &record.id, cause: Some(&cause), writes: &joined };
+                let handler = &agenda.joined_handlers[command.name.as_str()];
+                match handler.try_joined(&payload, context, &joined, None).await {
+                    Ok(_) => (Ok(lock(&last).clone()), None),
+                    Err(Failure::Fault(fault)) if fault.is_permanent() => {
+                        (Ok(StepResult::Fault(fault)), None)
+                    }
+                    Err(error) => (Err(AttemptError::Transient(error.to_string())), None),
+                }
+            }
+            Handler::Plain(run) => {
+                let answer = run(payload, context.clone(), committer.journal.applied().get()).await;
+                (answer, Some(removal.clone()))
+            }
+            Handler::Saga(_) => {
+                let mut writes = removal.clone();
+                let digest = (entry.schemas.digest)(&command.payload);
+                let begin = saga::begin_by_send(committer, record, record.sent_at, digest).await;
+                writes.append(begin.map_err(|fault| AttemptError::Transient(fault.to_string()))?);
+                (Ok(StepResult::Reply(Bytes::new())), Some(writes))
+            }
+        };
+        let rejection = match answer {
+            Ok(StepResult::Fault(fault)) => return Err(AttemptError::Permanent(fault.to_string())),
+            Ok(StepResult::Rejection(error)) => Some((entry.rejection)(&error)),
+            // The latter is an answer that cannot be recorded, and a send does not record its answer.
+            Ok(_) | Err(AttemptError::Permanent(_)) => None,
+            Err(error) => return Err(error),
+        };
+        Ok(Handled { rejection, uncommitted })
     }
 }

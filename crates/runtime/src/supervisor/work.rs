@@ -29,6 +29,8 @@ pub(crate) enum WorkKind {
     Send,
     Schedule,
     Saga,
+    /// A task of the node itself, such as the one that finds due sends.
+    Task,
 }
 
 impl WorkKind {
@@ -43,6 +45,7 @@ impl WorkKind {
             Self::Send => "send",
             Self::Schedule => "schedule",
             Self::Saga => "saga",
+            Self::Task => "task",
         }
     }
 

@@ -8,6 +8,7 @@ use catga::prelude::*;
 use catga::{Backend, Cluster, DataDir, Parts, StartFault};
 use catga_core::NodeName;
 use catga_host::Host;
+use catga_journal::Role;
 use order_cluster::service::Orders;
 
 use super::{DATA, Machine, Process, lock, name};
@@ -28,7 +29,7 @@ impl Machine {
             }
             process.faults = self.host.disk().counts().faults;
         }
-        self.incarnations.fetch_add(1, Ordering::Relaxed);
+        let is_restart = self.incarnations.fetch_add(1, Ordering::Relaxed) > 0;
         let cluster =
             cluster(self.number, tuning).engine_version_max(self.engine.load(Ordering::Relaxed));
         let watched = ObservedCluster { cluster, process: Arc::clone(&process) };
@@ -42,9 +43,14 @@ impl Machine {
                 .service(|wiring| BusyStream { guard: wiring.projection() }),
         };
         let started = builder.backend(watched).start();
+        let (bank, led) = (self.bank.get().cloned(), Arc::clone(&self.led_from_restart_ms));
         let start = async move {
             let started = started.await;
             let mut process = lock(&process);
+            let role = process.journal.as_ref().map(|journal| journal.leadership().role);
+            if is_restart && role == Some(Role::Leader) {
+                lock(&led).extend(bank.map(|bank| bank.now_ms()));
+            }
             match started {
                 Ok(node) => process.node = Some(node),
                 Err(error) => {

@@ -3,21 +3,21 @@
 use std::task::{Context, Poll};
 
 use catga_core::saga::{Action, AttemptError, StepResult};
+use catga_core::{Fault, FaultCode};
 use catga_host::BoxFuture;
 use tracing::Span;
 
 use super::Machine;
+use super::open_steps::Group;
 use crate::agenda::catalog::{AttemptResult, Handler};
-use crate::agenda::failures::attempt_timed_out;
+use crate::agenda::failures::shortened;
 use crate::agenda::stored::StoredCommand;
 use crate::agenda::time::Time;
 use crate::saga::StepState;
-use crate::saga::event::{SagaChange, StepKind, StoredResult};
+use crate::saga::event::{SagaChange, StoredResult};
 use crate::saga::record::Blocker;
 use crate::saga::upcast::{current_result, stored_result};
-
-/// The maximum number of a saga's steps that run or wait for a retry at once.
-const PARALLEL_MAX: usize = 256;
+use crate::supervisor::Interrupted;
 
 pub(super) struct Attempt {
     /// None if the step has a `within` limit.
@@ -30,36 +30,10 @@ pub(super) struct Attempt {
 }
 
 impl Machine<'_> {
-    /// The steps or the compensation for which an attempt is due.
-    pub(super) fn runnable(&self) -> impl Iterator<Item = u32> {
-        let (history, record) = (&self.saga.history, &self.saga.record);
-        let steps = self.function.iter().filter(|_| self.cancel.is_none()).flat_map(|function| {
-            function.open.keys().copied().filter(|step| {
-                let (recorded, kind) = (history.step(*step), history.step(*step).plan.kind());
-                (kind.is_external() || kind == StepKind::Command)
-                    && recorded.deferred.is_none()
-                    && function.awaits(*step)
-            })
-        });
-        let compensation = history.next_compensation().filter(|_| record.block.is_none());
-        let mut room = PARALLEL_MAX
-            .saturating_sub(self.running().count() + self.awaited(record.failures.keys()).count());
-        steps.chain(compensation.map(|(step, _)| step)).filter(move |step| {
-            match record.failures.get(step) {
-                _ if self.attempts.contains_key(step) => false,
-                Some(failures) => self.now.has_reached(failures.next_attempt),
-                None => room.checked_sub(1).map(|left| room = left).is_some(),
-            }
-        })
-    }
-
     /// Starts the attempts that are due. Returns the first command whose handler takes a `Tx`, for the worker.
     pub(in crate::saga) fn start_attempts(&mut self) -> Option<(u32, StoredCommand)> {
         let (agenda, mut durable) = (self.agenda, None);
         for step in self.runnable().collect::<Vec<_>>() {
-            if durable.is_some() && self.saga.history.step(step).plan.kind() == StepKind::Command {
-                continue;
-            }
             if let Some(function) = &mut self.function {
                 self.is_woken = true;
                 if !function.probe(step) {
@@ -93,8 +67,11 @@ impl Machine<'_> {
             let started = agenda.committer.tracer.as_ref().map(|tracer| tracer.host().now());
             self.attempts
                 .insert(step, Attempt { timeout, handler, span: self.span(step), started });
+            self.dequeue(step);
         }
-        durable
+        self.queue_unstarted(durable.as_ref().map(|(step, _)| *step));
+        // The new times of dequeued steps are committed first, since the command's effect may have no other event.
+        durable.filter(|_| self.saga.pending.events.is_empty())
     }
 
     pub(in crate::saga) fn span(&self, step: u32) -> Span {
@@ -140,7 +117,7 @@ impl Machine<'_> {
         self.running().filter_map(|step| self.attempts[&step].timeout)
     }
 
-    fn running(&self) -> impl Iterator<Item = u32> {
+    pub(super) fn running(&self) -> impl Iterator<Item = u32> {
         self.awaited(self.attempts.keys())
     }
 
@@ -165,17 +142,15 @@ impl Machine<'_> {
             let is_late =
                 |step: &u32| self.attempts[step].timeout.is_some_and(|at| self.now.has_reached(at));
             let step = self.running().find(is_late)?;
-            Some((step, Err(AttemptError::Transient(attempt_timed_out(&self.agenda.committer)))))
+            let why = Interrupted::TimedOut(self.agenda.committer.limits.attempt_timeout);
+            Some((step, Err(AttemptError::Transient(why.to_string()))))
         })
     }
 
     /// The first deferred result that the function awaits.
     pub(super) fn next_deferred(&self) -> Option<(u32, &StoredResult)> {
-        let function = self.function.as_ref()?;
-        function.open.keys().find_map(|step| {
-            let result = self.saga.history.step(*step).deferred.as_ref()?;
-            function.awaits(*step).then_some((*step, result))
-        })
+        let step = self.awaited_in(Group::Deferred).next()?;
+        Some((step, self.saga.history.step(step).deferred.as_ref()?))
     }
 
     /// Records how an attempt has ended, unless the function has dropped its step.
@@ -191,6 +166,9 @@ impl Machine<'_> {
             function.driver.abort_call(id);
         }
         self.attempts.remove(&step);
+        if attempted.is_err() {
+            self.dequeue(step);
+        }
         let finished = match attempted {
             Ok(result) => self.change_for(step, result).map(|change| self.complete(step, change)),
             Err(AttemptError::Transient(error)) => self.fail(step, &error),
@@ -220,7 +198,9 @@ impl Machine<'_> {
     /// event must not be consumed. Only the answer of an attempt is recorded; other results are read again later.
     fn defer(&mut self, step: u32, result: StepResult) {
         self.has_unread_signals |= self.saga.history.step(step).plan.kind().is_wait();
-        if !matches!(result, StepResult::Fault(_)) && self.attempts.remove(&step).is_some() {
+        let is_timeout =
+            matches!(&result, StepResult::Fault(it) if it.code() == FaultCode::StepTimedOut);
+        if !is_timeout && self.attempts.remove(&step).is_some() {
             self.saga.record.failures.remove(&step);
             match self.checked(self.saga.history.step(step).plan.command(), result) {
                 Ok(result) => self.push(step, SagaChange::Deferred(result)),
@@ -240,6 +220,18 @@ impl Machine<'_> {
         step: u32,
         result: StepResult,
     ) -> Result<SagaChange, Blocker> {
+        let result = match result {
+            StepResult::Fault(fault) if self.saga.history.outcome.is_some() => {
+                return Err(Blocker::by_step(
+                    step,
+                    &format!("{} has failed: {fault}", self.describe(step)),
+                ));
+            }
+            StepResult::Fault(fault) if fault.is_permanent() => {
+                StepResult::Fault(Fault::new(fault.code(), shortened(fault.message())))
+            }
+            result => result,
+        };
         if self.saga.history.outcome.is_none() {
             let result = self.checked(self.saga.history.step(step).plan.command(), result);
             return result.map(SagaChange::Completed).map_err(|why| self.unrecordable(step, &why));

@@ -7,6 +7,7 @@ use catga_core::{Fault, FaultCode};
 use catga_journal::failpoints::Failpoint;
 
 use super::Machine;
+use super::open_steps::OpenSteps;
 use crate::agenda::catalog::Handler;
 use crate::agenda::failures::shortened;
 use crate::retention::RetentionQueue;
@@ -86,6 +87,7 @@ impl Machine<'_> {
                 ..history.began.clone()
             };
             self.saga.begin_run(self.now, began);
+            self.open = OpenSteps::default();
             // Otherwise `advance` would loop forever for a function without steps.
             self.has_more = true;
             return Ok(true);

@@ -8,6 +8,7 @@ use catga_core::{Boundary, Fault, FaultCode, Offset, RecordedEvent, StreamName, 
 use catga_journal::{Journal, KeptFrom};
 
 use super::Machine;
+use super::open_steps::Group;
 use crate::agenda::catalog::AttemptResult;
 use crate::agenda::stored::{encode, read, unreadable};
 use crate::agenda::time::Now;
@@ -120,9 +121,9 @@ impl Machine<'_> {
     /// may be late.
     pub(super) fn check_signals(&mut self) {
         let Some(function) = &self.function else { return };
-        let is_wait = |step: &u32| self.saga.history.step(*step).plan.kind().is_wait();
+        let is_held = |step: u32| function.open.contains_key(&step);
         let is_due = |due| self.now.has_reached(due) && !self.signals_read.has_reached(due);
-        let is_stale = function.open.keys().any(is_wait)
+        let is_stale = self.open.steps(Group::Wait).any(is_held)
             && self.timers().map(|(_, due)| due).chain(self.deadline()).any(is_due);
         self.has_unread_signals |=
             is_stale || self.held_waits.iter().any(|step| function.awaits(*step));
