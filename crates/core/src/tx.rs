@@ -1,10 +1,13 @@
 mod due;
 mod ending;
+mod folded;
 mod loaded;
 mod opened;
 mod person;
 mod send;
+mod small_map;
 mod source;
+mod staged;
 
 use std::borrow::Cow;
 use std::fmt;
@@ -21,6 +24,8 @@ pub use self::person::StagedPerson;
 pub use self::send::{SendOptions, StagedSend};
 use self::source::RecordedAggregate;
 pub use self::source::{AggregateSlice, AggregateState, AggregateType, Source, StreamSlice};
+use self::staged::ExpectedStream;
+pub use self::staged::Staged;
 use crate::id::delivery_id;
 use crate::{
     Aggregate, Condition, Context, Event, EventMeta, Fault, FaultCode, FoldError, Folds, MessageId,
@@ -42,42 +47,12 @@ struct TxState {
     message_id: MessageId,
     incarnation: u64,
     now: Timestamp,
-    /// The offset of the service's views when the handler started.
+    /// The offset of the oldest view that the handler may read, when it started.
     views: Offset,
     context: Context,
     source: Arc<dyn Source>,
     /// Shared with the loaded aggregates of this attempt.
     staged: Mutex<Staged>,
-}
-
-/// The result of a transaction.
-#[derive(Debug, Default)]
-pub struct Staged {
-    /// The events, in the order in which they were emitted.
-    pub events: Vec<NewEvent>,
-    /// The conditions that must hold when the events are applied.
-    pub conditions: Vec<Condition>,
-    /// The states that opened streams have after the events, as far as they are known.
-    pub states: Vec<(StreamName, AggregateState)>,
-    /// The people whose data it encrypts.
-    pub people: Vec<StagedPerson>,
-    /// The sends that it adds and removes, in order.
-    pub sends: Vec<StagedSend>,
-    /// The streams that it ends or begins again.
-    pub boundaries: Vec<StagedBoundary>,
-    open: Vec<OpenStream>,
-    /// The first fault of a method that returns no `Result`.
-    error: Option<Fault>,
-}
-
-/// A stream that the transaction has opened.
-#[derive(Debug)]
-struct OpenStream {
-    name: StreamName,
-    /// The version, including the events of the transaction.
-    version: u64,
-    /// The last state that an aggregate staged for the stream.
-    state: Option<AggregateState>,
 }
 
 impl Tx {
@@ -145,7 +120,8 @@ impl Tx {
     /// [`open`](Self::open) it and emit there.
     ///
     /// # Errors
-    /// When the aggregate cannot begin with such an event.
+    /// When the aggregate cannot begin with such an event. [`StreamExists`](FaultCode::StreamExists) if this
+    /// transaction has loaded the stream and found it, or has recorded an event in it.
     pub fn create<E: StreamEvent>(&mut self, event: E) -> Result<Loaded<E::Stream>, Fault>
     where
         E::Stream: Aggregate + Folds<E>,
@@ -153,10 +129,14 @@ impl Tx {
         let stream = event
             .stream()
             .ok_or_else(|| Fault::internal(format!("event `{}` has no stream", E::NAME)))?;
+        self.shared.staged().check_absent(&stream, E::NAME)?;
         Loaded::begin(self.shared.clone(), stream, event)
     }
 
     /// Records `event` at the end of its stream, at any version. The command fails if the stream has ended.
+    ///
+    /// It does not read the stream. So use it only for events that the aggregate accepts at any place. If this
+    /// transaction has opened or created the stream, an event at a wrong place fails the command.
     pub fn append<E: StreamEvent>(&mut self, event: E) {
         self.shared.stage(&event, ExpectedStream::Any);
     }
@@ -207,44 +187,33 @@ impl Tx {
         key: &(impl StreamKey + Sync + ?Sized),
     ) -> Result<Opened<A>, Fault> {
         let stream = StreamName::of::<A>(key);
-        let recorded = RecordedAggregate::<A>::read(&*self.shared.source, &stream).await?;
-        let mut staged = self.shared.staged();
-        staged.check_not_ended(&stream)?;
-        // If the stream has changed since it was opened before, both conditions together never hold.
-        let condition = recorded.condition(&stream);
-        if !staged.conditions.contains(&condition) {
-            push(&mut staged.conditions, condition);
-        }
-        let RecordedAggregate { mut state, mut version, mut bytes, .. } = recorded;
-        // The state includes events that this transaction has emitted before.
-        for event in staged.events.iter().filter(|event| event.stream == stream) {
-            version += 1;
-            bytes += event.payload.len();
-            let event = self.shared.as_recorded(event, version);
-            let folded = event.fold_into(state.map(Arc::unwrap_or_clone)).map_err(unreadable)?;
-            state = Some(Arc::new(folded));
-        }
-        if !staged.open.iter().any(|open| open.name == stream) {
-            push(&mut staged.open, OpenStream { name: stream.clone(), version, state: None });
-        }
-        drop(staged);
         let shared = &self.shared;
-        let loaded = state.map(|state| {
-            let (stream, shared) = (stream.clone(), Arc::clone(shared));
-            Loaded { state, version, bytes, stream, shared }
-        });
+        let known = shared.staged().known::<A>(&stream)?;
+        let folded = match known {
+            Some(folded) => folded,
+            None => {
+                let recorded = RecordedAggregate::<A>::read(&*shared.source, &stream).await?;
+                shared.staged().fix(&stream, recorded)
+            }
+        };
+        let mut staged = shared.staged();
+        let folded = shared.fold_staged(&staged, &stream, folded)?;
+        staged.keep(&stream, &folded);
+        drop(staged);
+        let loaded = folded.into_loaded(&stream, shared);
         Ok(Opened { loaded, stream, shared: Arc::clone(shared) })
     }
 
     /// Makes the effect conflict if an event with `tag` is newer than the views that this handler reads.
     ///
+    /// That includes the views and tables of other services, which it reads through queries.
+    ///
     /// Reading a view alone adds no condition: two commands may decide from the same state (write skew).
     pub fn require(&mut self, tag: Tag) {
         let after = self.shared.views;
         let mut staged = self.shared.staged();
-        let condition = Condition::TagQuiet { tag, after };
-        if !staged.conditions.contains(&condition) {
-            staged.conditions.push(condition);
+        if !std::mem::replace(staged.tags.entry(&tag), true) {
+            staged.conditions.push(Condition::TagQuiet { tag, after });
         }
     }
 
@@ -257,12 +226,7 @@ impl Tx {
         if let Some(fault) = staged.error.take() {
             return Err(fault);
         }
-        // Drop a state that lacks events emitted through another handle of the stream.
-        let known = |open: OpenStream| {
-            let state = open.state.filter(|state| state.version == open.version)?;
-            Some((open.name, state))
-        };
-        staged.states = std::mem::take(&mut staged.open).into_iter().filter_map(known).collect();
+        staged.collect_states();
         Ok(staged)
     }
 }
@@ -277,11 +241,6 @@ impl fmt::Debug for Tx {
     }
 }
 
-enum ExpectedStream {
-    Absent,
-    Any,
-}
-
 impl TxState {
     fn staged(&self) -> MutexGuard<'_, Staged> {
         self.staged.lock().unwrap_or_else(PoisonError::into_inner)
@@ -290,7 +249,11 @@ impl TxState {
     fn stage<E: StreamEvent>(&self, event: &E, expected: ExpectedStream) {
         let encoded = new_event(event);
         let mut staged = self.staged();
-        if let Err(fault) = encoded.and_then(|(event, _)| staged.push(event, expected)) {
+        let pushed = encoded.and_then(|(event, _)| {
+            staged.check_place(&event)?;
+            staged.push(event, expected)
+        });
+        if let Err(fault) = pushed {
             staged.fail(fault);
         }
     }
@@ -320,34 +283,6 @@ impl TxState {
     }
 }
 
-impl Staged {
-    fn push(&mut self, event: NewEvent, expected: ExpectedStream) -> Result<(), Fault> {
-        self.check_not_ended(&event.stream)?;
-        if matches!(expected, ExpectedStream::Absent)
-            && !self.conditions.iter().any(|condition| condition.is_on(&event.stream))
-        {
-            let condition = Condition::StreamAbsent { stream: event.stream.clone() };
-            push(&mut self.conditions, condition);
-        }
-        if let Some(open) = self.open.iter_mut().find(|open| open.name == event.stream) {
-            open.version += 1;
-        }
-        push(&mut self.events, event);
-        Ok(())
-    }
-
-    fn set_state(&mut self, stream: &StreamName, state: AggregateState) {
-        if let Some(open) = self.open.iter_mut().find(|open| open.name == *stream) {
-            open.state = Some(state);
-        }
-    }
-
-    #[cold]
-    fn fail(&mut self, fault: Fault) {
-        self.error.get_or_insert(fault);
-    }
-}
-
 impl Condition {
     /// The stream whose version the condition is about; none for another kind.
     pub fn stream(&self) -> Option<&StreamName> {
@@ -357,10 +292,6 @@ impl Condition {
             | Self::WrittenBy { stream, .. } => Some(stream),
             Self::RecordAt { .. } | Self::TagQuiet { .. } => None,
         }
-    }
-
-    fn is_on(&self, stream: &StreamName) -> bool {
-        self.stream() == Some(stream)
     }
 }
 

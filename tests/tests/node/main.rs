@@ -14,6 +14,7 @@ mod layers;
 mod lifecycle;
 mod metadata;
 mod node_subscribers;
+mod one_stream;
 mod personal_data;
 mod projections;
 mod queries;

@@ -1,7 +1,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::{Loaded, Staged, Tx};
+use super::{Loaded, Tx};
 use crate::{Aggregate, Boundary, Fault, Folds, StreamEvent, StreamName};
 
 /// An event of a transaction that ends its stream or begins it again.
@@ -48,8 +48,9 @@ impl<A: Aggregate> Loaded<A> {
     where
         A: Folds<E>,
     {
-        let state = Some(A::clone(&self.state));
-        if let Err(fault) = self.push_boundary(Boundary::End, state, &event) {
+        let ended = self.take_state();
+        let ended = ended.and_then(|state| self.push_boundary(Boundary::End, Some(state), &event));
+        if let Err(fault) = ended {
             self.shared.staged().fail(fault);
         }
     }
@@ -92,7 +93,7 @@ impl<A: Aggregate> Loaded<A> {
                 E::NAME
             ))
         };
-        let fault = if !self.shared.staged().is_at(&self.stream, self.version) {
+        let fault = if self.shared.staged().version_of(&self.stream) != self.version {
             refused("the transaction has recorded events that this aggregate lacks; load it again")
         } else {
             match self.push_boundary(Boundary::BeginAgain, None, &event) {
@@ -113,14 +114,14 @@ impl<A: Aggregate> Loaded<A> {
     where
         A: Folds<E>,
     {
-        // Also counts the events that the transaction has recorded without this aggregate.
-        let version = self.shared.staged().version_of(&self.stream) + 1;
+        let version = self.version + 1;
         let (state, bytes) = self.shared.append_to(&self.stream, state, version, event)?;
         (self.state, self.version, self.bytes) = (Arc::new(state), version, bytes);
         let mut staged = self.shared.staged();
-        if let Some(event) = staged.events.iter_mut().rfind(|event| event.stream == self.stream) {
-            event.tags.push(boundary.tag());
-        }
+        let known = staged.streams.entry(&self.stream);
+        known.has_ended = boundary == Boundary::End;
+        let last = known.last_run.end - 1;
+        staged.events[last].tags.push(boundary.tag());
         let (stream, forget_after) = (self.stream.clone(), A::FORGET_AFTER);
         staged.boundaries.push(StagedBoundary { stream, boundary, version, forget_after });
         Ok(())
@@ -132,36 +133,5 @@ impl Tx {
     #[doc(hidden)]
     pub fn has_boundaries(&self) -> bool {
         !self.shared.staged().boundaries.is_empty()
-    }
-}
-
-impl Staged {
-    /// The streams that get events without a condition on their version, each once. They must not have ended.
-    pub fn appended_streams(&self) -> Vec<StreamName> {
-        let streams = self.events.iter().map(|event| &event.stream);
-        let is_unconditional =
-            |stream: &&StreamName| !self.conditions.iter().any(|it| it.is_on(stream));
-        let mut streams: Vec<_> = streams.filter(is_unconditional).cloned().collect();
-        streams.sort_unstable();
-        streams.dedup();
-        streams
-    }
-
-    /// Fails if this transaction has ended `stream`.
-    pub(super) fn check_not_ended(&self, stream: &StreamName) -> Result<(), Fault> {
-        let is_end = |it: &StagedBoundary| it.boundary == Boundary::End && it.stream == *stream;
-        if self.boundaries.iter().any(is_end) { Err(Fault::stream_ended(stream)) } else { Ok(()) }
-    }
-
-    /// The version of a stream that the transaction has opened or created, with its events.
-    fn version_of(&self, stream: &StreamName) -> u64 {
-        match self.open.iter().find(|open| open.name == *stream) {
-            Some(open) => open.version,
-            None => self.events.iter().filter(|event| event.stream == *stream).count() as u64,
-        }
-    }
-
-    fn is_at(&self, stream: &StreamName, version: u64) -> bool {
-        self.version_of(stream) == version
     }
 }

@@ -2,14 +2,19 @@ use std::fmt;
 use std::ops::Deref;
 use std::sync::Arc;
 
+use super::folded::Folded;
+use super::staged::place_of;
 use super::{AggregateState, ExpectedStream, TxState, new_event, unreadable};
 use crate::{Aggregate, Fault, Folds, StreamEvent, StreamName};
 
 /// An aggregate that a transaction has loaded, with which it appends events to the stream.
 ///
-/// A transaction can have several at the same time.
+/// A transaction can have several at the same time. Two of the same stream do not see each other's events until they
+/// emit one themselves.
 pub struct Loaded<A> {
     pub(super) state: Arc<A>,
+    /// The state before its first event. It stands in while `state` is folded, so that further events need no copy.
+    pub(super) former: Option<Arc<A>>,
     pub(super) version: u64,
     /// The length of the payloads from which the state is folded.
     pub(super) bytes: usize,
@@ -40,7 +45,8 @@ impl<A: Aggregate> Loaded<A> {
         A: Folds<E>,
     {
         let (state, bytes) = shared.append_to(&stream, None, 1, &event)?;
-        let loaded = Self { state: Arc::new(state), version: 1, bytes, stream, shared };
+        let state = Arc::new(state);
+        let loaded = Self { state, former: None, version: 1, bytes, stream, shared };
         loaded.stage_state();
         Ok(loaded)
     }
@@ -49,7 +55,7 @@ impl<A: Aggregate> Loaded<A> {
     where
         A: Folds<E>,
     {
-        let state = Some(A::clone(&self.state));
+        let state = Some(self.take_state()?);
         let version = self.version + 1;
         let (state, bytes) = self.shared.append_to(&self.stream, state, version, &event)?;
         (self.state, self.version) = (Arc::new(state), version);
@@ -58,13 +64,35 @@ impl<A: Aggregate> Loaded<A> {
         Ok(())
     }
 
-    /// Offers the state to the next transaction on the stream.
-    pub(super) fn stage_state(&self) {
+    /// Returns the state to fold the next event into, with all events that the transaction has for the stream.
+    pub(super) fn take_state(&mut self) -> Result<A, Fault> {
+        let mut staged = self.shared.staged();
+        let known = staged.streams.entry(&self.stream);
+        let is_behind = known.version() > self.version;
         if !A::USES_META {
+            // It would share the state. The next event replaces it.
+            known.state = None;
+        }
+        let former = self.former.get_or_insert_with(|| Arc::clone(&self.state));
+        let mut state = Some(std::mem::replace(&mut self.state, Arc::clone(former)));
+        if is_behind {
+            let behind = Folded { state, version: self.version, bytes: self.bytes };
+            Folded { state, version: self.version, bytes: self.bytes } =
+                self.shared.fold_staged(&staged, &self.stream, behind)?;
+        }
+        Ok(Arc::unwrap_or_clone(state.expect("a fold keeps a state")))
+    }
+
+    /// Offers the state to the next load, and to the next transaction on the stream.
+    pub(super) fn stage_state(&self) {
+        let mut staged = self.shared.staged();
+        let known = staged.streams.entry(&self.stream);
+        known.place_of = Some(place_of::<A>);
+        if known.is_opened && !A::USES_META {
             let Self { version, bytes, .. } = *self;
-            let state =
-                AggregateState { state: self.state.clone(), version, bytes, undecided: None };
-            self.shared.staged().set_state(&self.stream, state);
+            let state = self.state.clone();
+            known.state = Some(AggregateState { state, version, bytes, undecided: None });
+            known.is_state_final = true;
         }
     }
 

@@ -1,5 +1,6 @@
 use std::fmt;
 
+use super::folded::Folded;
 use super::{Loaded, TxState};
 use crate::{Aggregate, Fault, Folds, StreamEvent, StreamName};
 use std::sync::Arc;
@@ -25,7 +26,16 @@ impl<A: Aggregate> Opened<A> {
     where
         A: Folds<E>,
     {
-        match self.loaded {
+        let loaded = match self.loaded {
+            // The transaction may have begun the stream since it was opened.
+            None => {
+                let (stream, shared) = (&self.stream, &self.shared);
+                let folded = shared.fold_staged(&shared.staged(), stream, Folded::ABSENT)?;
+                folded.into_loaded(stream, shared)
+            }
+            loaded => loaded,
+        };
+        match loaded {
             Some(mut loaded) => {
                 loaded.push(event)?;
                 Ok(loaded)

@@ -35,15 +35,16 @@ impl Tx {
         if id.is_empty() {
             return Err(Fault::invalid("the id of a person is empty"));
         }
-        let known = |staged: &StagedPerson| staged.person.stored_id() == &*id;
-        if let Some(staged) = self.shared.staged().people.iter().find(|staged| known(staged)) {
-            return Ok(staged.person.clone());
+        let known = self.shared.staged().person_indexes.get(&id).copied();
+        if let Some(index) = known {
+            return Ok(self.shared.staged().people[index].person.clone());
         }
         let found = self.shared.source.person(&id).await?;
         let person = found.person.clone();
         let mut staged = self.shared.staged();
         let key = person_record(&id);
         staged.conditions.push(Condition::RecordAt { key, offset: found.recorded });
+        *staged.person_indexes.entry(&id) = staged.people.len();
         staged.people.push(found);
         Ok(person)
     }

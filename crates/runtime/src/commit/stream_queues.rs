@@ -181,13 +181,14 @@ impl EffectDecision {
         queues: &Arc<StreamQueues>,
         attempt: AttemptId,
         streams: Vec<StreamName>,
-        states: Vec<(StreamName, AggregateState)>,
+        mut states: Vec<(StreamName, AggregateState)>,
     ) -> Self {
+        states.sort_unstable_by(|(one, _), (other, _)| one.cmp(other));
         let counted = Arc::new(SetOnce::new());
         let mut by_stream = queues.lock();
         for stream in &streams {
-            let state = states.iter().find(|(name, _)| name == stream);
-            let state = state.map(|(_, state)| state.clone());
+            let index = states.binary_search_by(|(name, _)| name.cmp(stream));
+            let state = index.ok().map(|index| states[index].1.clone());
             let state = state.map(|state| AggregateState { undecided: Some(attempt), ..state });
             let effect = UndecidedEffect { attempt, state, counted: Arc::clone(&counted) };
             by_stream.entry(stream.clone()).or_default().undecided = Some(effect);

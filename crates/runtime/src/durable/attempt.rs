@@ -181,7 +181,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         if let Some(forwarded) = &mut call.forwarded {
             forwarded.proposed = recorded.clone();
         }
-        let changed = reader.changed(&staged.events);
+        let changed = reader.changed(&staged);
         let conditions = staged.conditions.iter().map(|condition| condition.stream().cloned());
         let appended = staged.appended_streams();
         let conditions = conditions.chain(appended.iter().cloned().map(Some)).collect();

@@ -3,8 +3,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use catga_core::{
-    AggregateSlice, AggregateState, AggregateType, AttemptId, Fault, NewEvent, Offset,
-    SnapshotCodec, Source, StagedPerson, StreamName, StreamSlice,
+    AggregateSlice, AggregateState, AggregateType, AttemptId, Fault, Offset, SnapshotCodec, Source,
+    Staged, StagedPerson, StreamName, StreamSlice,
 };
 
 use catga_journal::failpoints::Failpoint;
@@ -81,14 +81,11 @@ impl StreamReader {
         true
     }
 
-    /// The streams that `events` change and whose permits the attempt holds.
-    pub(super) fn changed(&self, events: &[NewEvent]) -> Vec<StreamName> {
+    /// The streams that `staged` changes and whose permits the attempt holds.
+    pub(super) fn changed(&self, staged: &Staged) -> Vec<StreamName> {
         let used = self.used();
         let streams = used.permits.iter().map(StreamPermit::stream);
-        streams
-            .filter(|stream| events.iter().any(|event| event.stream == **stream))
-            .cloned()
-            .collect()
+        streams.filter(|stream| staged.changes(stream)).cloned().collect()
     }
 
     /// Releases the permits after the effect of `attempt` is proposed. The effect appends to the streams `changed` and
@@ -115,7 +112,8 @@ impl StreamReader {
         let Committer { streams, host, deadlines, .. } = &*self.committer;
         let has_permit = {
             let used = self.used();
-            if let Some(own) = used.permits.iter().find(|permit| permit.stream() == stream) {
+            // A transaction reads each stream once, so only the permit from a conflict can be held already.
+            if let Some(own) = used.permits.first().filter(|permit| permit.stream() == stream) {
                 return own.undecided();
             }
             !used.permits.is_empty()

@@ -1,0 +1,97 @@
+//! The state of a stream within a transaction.
+
+use std::sync::Arc;
+
+use super::source::RecordedAggregate;
+use super::staged::{Staged, place_of};
+use super::{AggregateState, Loaded, TxState, push, unreadable};
+use crate::{Aggregate, Fault, StreamName};
+
+/// An aggregate at a version of its stream, which may include staged events.
+pub(super) struct Folded<A> {
+    /// None at version zero.
+    pub(super) state: Option<Arc<A>>,
+    pub(super) version: u64,
+    /// The length of the payloads from which the state is folded.
+    pub(super) bytes: usize,
+}
+
+impl<A: Aggregate> Folded<A> {
+    pub(super) const ABSENT: Self = Self { state: None, version: 0, bytes: 0 };
+
+    pub(super) fn into_loaded(self, stream: &StreamName, tx: &Arc<TxState>) -> Option<Loaded<A>> {
+        let Self { state, version, bytes } = self;
+        let (state, stream, shared) = (state?, stream.clone(), Arc::clone(tx));
+        Some(Loaded { state, former: None, version, bytes, stream, shared })
+    }
+}
+
+impl Staged {
+    /// A state of `stream` that needs no read, since a condition fixes its recorded events.
+    ///
+    /// # Errors
+    /// When the transaction has ended the stream.
+    pub(super) fn known<A: Aggregate>(
+        &self,
+        stream: &StreamName,
+    ) -> Result<Option<Folded<A>>, Fault> {
+        let Some(known) = self.streams.get(stream) else { return Ok(None) };
+        if known.has_ended {
+            return Err(Fault::stream_ended(stream));
+        }
+        let kept =
+            known.state.clone().and_then(|AggregateState { state, version, bytes, .. }| {
+                Some(Folded { state: Some(state.downcast().ok()?), version, bytes })
+            });
+        Ok(kept.or((known.base == Some(0)).then_some(Folded::ABSENT)))
+    }
+
+    /// Adds the condition that `stream` stays as it was read.
+    pub(super) fn fix<A: Aggregate>(
+        &mut self,
+        stream: &StreamName,
+        recorded: RecordedAggregate<A>,
+    ) -> Folded<A> {
+        let condition = recorded.condition(stream);
+        let RecordedAggregate { state, version, bytes, .. } = recorded;
+        let is_first = self.streams.entry(stream).base.replace(version).is_none();
+        // If the stream has changed since it was read before, both conditions together never hold.
+        if is_first || !self.conditions.contains(&condition) {
+            push(&mut self.conditions, condition);
+        }
+        Folded { state, version, bytes }
+    }
+
+    /// Marks `stream` as opened, and keeps `folded` for its next load.
+    pub(super) fn keep<A: Aggregate>(&mut self, stream: &StreamName, folded: &Folded<A>) {
+        let Folded { version, bytes, .. } = *folded;
+        let erased = |state: Arc<A>| AggregateState { state, version, bytes, undecided: None };
+        let known = self.streams.entry(stream);
+        known.state = folded.state.clone().map(erased);
+        known.is_state_final = !A::USES_META;
+        known.is_opened = true;
+        known.place_of = Some(place_of::<A>);
+    }
+}
+
+impl TxState {
+    /// Folds the staged events of `stream` that `folded` lacks.
+    pub(super) fn fold_staged<A: Aggregate>(
+        &self,
+        staged: &Staged,
+        stream: &StreamName,
+        mut folded: Folded<A>,
+    ) -> Result<Folded<A>, Fault> {
+        let known = staged.streams.get(stream).filter(|it| it.version() > folded.version);
+        let Some(known) = known else { return Ok(folded) };
+        let mut state = folded.state.map(Arc::unwrap_or_clone);
+        for index in known.events_after(folded.version) {
+            let event = &staged.events[index];
+            folded.version += 1;
+            folded.bytes += event.payload.len();
+            let event = self.as_recorded(event, folded.version);
+            state = Some(event.fold_into(state).map_err(unreadable)?);
+        }
+        Ok(Folded { state: state.map(Arc::new), ..folded })
+    }
+}

@@ -1,0 +1,189 @@
+//! What a transaction has staged, indexed so that no operation walks all events or conditions.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use super::small_map::SmallMap;
+use super::{AggregateState, StagedBoundary, StagedPerson, StagedSend, push};
+use crate::{
+    Aggregate, Condition, EventVisitor, Fault, FaultCode, NewEvent, StreamEvent, StreamName,
+    StreamPlace, Tag,
+};
+
+/// The result of a transaction.
+#[derive(Debug, Default)]
+pub struct Staged {
+    /// The events, in the order in which they were emitted.
+    pub events: Vec<NewEvent>,
+    /// The conditions that must hold when the events are applied.
+    pub conditions: Vec<Condition>,
+    /// The states that opened streams have after the events, as far as they are known.
+    pub states: Vec<(StreamName, AggregateState)>,
+    /// The people whose data it encrypts.
+    pub people: Vec<StagedPerson>,
+    /// The sends that it adds and removes, in order.
+    pub sends: Vec<StagedSend>,
+    /// The streams that it ends or begins again.
+    pub boundaries: Vec<StagedBoundary>,
+    pub(super) streams: SmallMap<StreamName, StagedStream, 2>,
+    /// True for each tag that has a condition.
+    pub(super) tags: SmallMap<Tag, bool, 4>,
+    /// The index of each person in `people`.
+    pub(super) person_indexes: SmallMap<Arc<str>, usize, 2>,
+    /// The first fault of a method that returns no `Result`.
+    pub(super) error: Option<Fault>,
+}
+
+/// What a transaction knows about one stream.
+#[derive(Debug, Default)]
+pub(super) struct StagedStream {
+    /// The version before the transaction; none unless a condition fixes it.
+    pub(super) base: Option<u64>,
+    /// The number of its events in the transaction.
+    count: u64,
+    /// The indexes of its last adjacent events in [`Staged::events`].
+    pub(super) last_run: Range<usize>,
+    earlier_runs: Vec<Range<usize>>,
+    pub(super) is_opened: bool,
+    pub(super) has_ended: bool,
+    /// The newest state that was folded, if the stream is opened.
+    pub(super) state: Option<AggregateState>,
+    /// False if `state` depends on positions, which the staged events lack.
+    pub(super) is_state_final: bool,
+    /// Where its aggregate accepts the event of a name; none if the aggregate is unknown.
+    pub(super) place_of: Option<fn(&str) -> StreamPlace>,
+}
+
+/// The condition that an event adds to a stream without one.
+pub(super) enum ExpectedStream {
+    Absent,
+    Any,
+}
+
+impl StagedStream {
+    /// The version, including the events of the transaction.
+    pub(super) fn version(&self) -> u64 {
+        self.base.unwrap_or(0) + self.count
+    }
+
+    /// The indexes of its staged events that follow `version`.
+    pub(super) fn events_after(&self, version: u64) -> Vec<usize> {
+        let missing = self.version().saturating_sub(version) as usize;
+        let runs = self.earlier_runs.iter().chain([&self.last_run]);
+        let mut indexes: Vec<_> = runs.cloned().flatten().rev().take(missing).collect();
+        indexes.reverse();
+        indexes
+    }
+
+    fn add_event(&mut self, index: usize) {
+        if self.last_run.end != index {
+            let run = std::mem::replace(&mut self.last_run, index..index);
+            self.earlier_runs.extend((!run.is_empty()).then_some(run));
+        }
+        self.last_run.end += 1;
+        self.count += 1;
+    }
+}
+
+impl Staged {
+    /// The streams that get events without a condition on their version, each once. They must not have ended.
+    pub fn appended_streams(&self) -> Vec<StreamName> {
+        let streams = self.events.iter().map(|event| &event.stream);
+        let is_unconditional =
+            |stream: &&StreamName| self.streams.get(stream).is_none_or(|it| it.base.is_none());
+        let mut streams: Vec<_> = streams.filter(is_unconditional).cloned().collect();
+        streams.sort_unstable();
+        streams.dedup();
+        streams
+    }
+
+    /// True if one of the [`events`](Self::events) belongs to `stream`; called by the runtime.
+    #[doc(hidden)]
+    pub fn changes(&self, stream: &StreamName) -> bool {
+        !self.events.is_empty() && self.streams.get(stream).is_some_and(|it| it.count > 0)
+    }
+
+    pub(super) fn push(&mut self, event: NewEvent, expected: ExpectedStream) -> Result<(), Fault> {
+        let stream = self.streams.entry(&event.stream);
+        if stream.has_ended {
+            return Err(Fault::stream_ended(&event.stream));
+        }
+        if matches!(expected, ExpectedStream::Absent) && stream.base.is_none() {
+            stream.base = Some(0);
+            push(&mut self.conditions, Condition::StreamAbsent { stream: event.stream.clone() });
+        }
+        stream.add_event(self.events.len());
+        push(&mut self.events, event);
+        Ok(())
+    }
+
+    /// Fails if the aggregate of the event's stream is known, and could never be loaded after this event.
+    pub(super) fn check_place(&self, event: &NewEvent) -> Result<(), Fault> {
+        let NewEvent { stream, name, .. } = event;
+        let known = self.streams.get(stream).filter(|it| !it.has_ended);
+        match known.and_then(|it| Some((it.place_of?(name), it.version()))) {
+            Some((StreamPlace::First, 1..)) => Err(exists(stream, name)),
+            Some((StreamPlace::Later, 0)) => Err(Fault::new(
+                FaultCode::Unreadable,
+                format!("event `{name}` cannot be the first event of stream {stream}"),
+            )),
+            _ => Ok(()),
+        }
+    }
+
+    /// Fails if the transaction knows that `stream` has events. `event` is the name of its first one.
+    pub(super) fn check_absent(&self, stream: &StreamName, event: &str) -> Result<(), Fault> {
+        match self.streams.get(stream) {
+            Some(known) if known.has_ended => Err(Fault::stream_ended(stream)),
+            Some(known) if known.version() > 0 => Err(exists(stream, event)),
+            _ => Ok(()),
+        }
+    }
+
+    /// The version of a stream that the transaction has opened or created, with its events.
+    pub(super) fn version_of(&self, stream: &StreamName) -> u64 {
+        self.streams.get(stream).map_or(0, StagedStream::version)
+    }
+
+    /// Fills [`states`](Self::states) with the states that have all events of their streams.
+    pub(super) fn collect_states(&mut self) {
+        let Self { streams, states, .. } = self;
+        streams.for_each(|name, stream| {
+            if let Some(state) = stream.state.take()
+                && stream.is_state_final
+                && stream.count > 0
+                && state.version == stream.version()
+            {
+                push(states, (name.clone(), state));
+            }
+        });
+    }
+
+    #[cold]
+    pub(super) fn fail(&mut self, fault: Fault) {
+        self.error.get_or_insert(fault);
+    }
+}
+
+/// Where the aggregate `A` accepts the event `name`.
+pub(super) fn place_of<A: Aggregate>(name: &str) -> StreamPlace {
+    struct Search<'a>(&'a str, StreamPlace);
+    impl EventVisitor for Search<'_> {
+        fn visit<E: StreamEvent>(&mut self, place: StreamPlace) {
+            if E::NAME == self.0 {
+                self.1 = place;
+            }
+        }
+    }
+    let mut search = Search(name, StreamPlace::Any);
+    A::visit_events(&mut search);
+    search.1
+}
+
+#[cold]
+fn exists(stream: &StreamName, event: &str) -> Fault {
+    let message = format!(
+        "event `{event}` cannot begin stream {stream}, which exists; emit an event that continues it"
+    );
+    Fault::new(FaultCode::StreamExists, message)
+}
