@@ -1,6 +1,7 @@
 mod call_site;
 mod current_call;
 mod grants;
+mod view_set;
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -8,6 +9,7 @@ use std::time::Duration;
 pub use self::call_site::{CallSite, CallSiteScope};
 pub use self::current_call::{CurrentCall, CurrentCallScope};
 pub use self::grants::Grants;
+pub use self::view_set::{ViewSet, ViewsReadBy};
 use crate::{MessageId, Position, Report};
 
 /// The metadata of a call. All fields are optional.

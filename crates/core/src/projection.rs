@@ -8,7 +8,7 @@ use serde::de::DeserializeOwned;
 use crate::format::read_back::write_readable;
 use crate::{
     Answer, DecodeError, EncodeError, EventVisitor, Fault, FaultCode, FoldError, Format, Offset,
-    Position, RecordedEvent,
+    Position, RecordedEvent, ViewSet,
 };
 
 /// A read model: a fold over the events of all streams, on every node.
@@ -114,17 +114,23 @@ impl<T: Serialize + DeserializeOwned> Checkpointed for T {
 /// Read access to a projection on this node. Clones are cheap.
 ///
 /// The projection is read in closures, so that no lock is held across an `.await`.
-pub struct View<P>(Arc<ViewCell<P>>);
+pub struct View<P>(Arc<ViewCell<P>>, ViewSet);
 
 impl<P: Projection> View<P> {
     /// A view of `value`, for tests.
     pub fn of(value: P) -> Self {
-        Self(Arc::new(ViewCell::new(value)))
+        Self::over(Arc::new(ViewCell::new(value)))
     }
 
     /// A view of the state in `cell`.
     pub fn over(cell: Arc<ViewCell<P>>) -> Self {
-        Self(cell)
+        Self(cell, ViewSet::default())
+    }
+
+    /// The same view, whose reads a transaction sees as `set`; called by the runtime.
+    #[doc(hidden)]
+    pub fn noted_as(self, set: ViewSet) -> Self {
+        Self(self.0, set)
     }
 
     /// Reads the projection; `read` returns a reply or a rejection.
@@ -153,13 +159,14 @@ impl<P: Projection> View<P> {
         if let Some(quarantined) = self.0.quarantined.get() {
             return Err(quarantined.fault());
         }
+        self.1.note_read();
         Ok(read(&state))
     }
 }
 
 impl<P> Clone for View<P> {
     fn clone(&self) -> Self {
-        Self(self.0.clone())
+        Self(self.0.clone(), self.1)
     }
 }
 

@@ -22,7 +22,7 @@ pub use self::store::{
     Cancelled, TableBackend, TableError, TableFuture, TablePlace, TableQuery, TableStore,
 };
 pub use self::value::{SqlValue, ToSqlValue};
-use crate::{EventVisitor, Fault, FaultCode, FoldError, Quarantined, RecordedEvent};
+use crate::{EventVisitor, Fault, FaultCode, FoldError, Quarantined, RecordedEvent, ViewSet};
 
 /// A read model in SQL, which need not fit into memory: a fold of the events of all streams into rows.
 ///
@@ -83,6 +83,7 @@ pub struct Table<T> {
     reader: Arc<dyn ReadTable>,
     /// True if queries are allowed after the table has stopped.
     is_read_stopped: bool,
+    noted_as: ViewSet,
     projection: PhantomData<fn() -> T>,
 }
 
@@ -104,14 +105,21 @@ pub trait ReadTable: fmt::Debug + Send + Sync + 'static {
 impl<T: TableProjection> Table<T> {
     /// A table that is read through `reader`.
     pub fn over(reader: Arc<dyn ReadTable>) -> Self {
-        Self { reader, is_read_stopped: false, projection: PhantomData }
+        let noted_as = ViewSet::default();
+        Self { reader, is_read_stopped: false, noted_as, projection: PhantomData }
+    }
+
+    /// The same table, whose reads a transaction sees as `set`; called by the runtime.
+    #[doc(hidden)]
+    pub fn noted_as(self, set: ViewSet) -> Self {
+        Self { noted_as: set, ..self }
     }
 
     /// The same table, which can be read after it has [stopped](Self::stopped) too. Its rows then lack the event
     /// that stopped it, and all later ones.
     ///
-    /// Use it for queries where stale rows are better than none. A command must not rely on such rows: `Tx::require`
-    /// does not cover the missing events.
+    /// Use it for queries where stale rows are better than none. A transaction that reads such rows and calls
+    /// `Tx::require` fails, since no condition covers the missing events.
     ///
     /// ```
     /// # use catga_core::{Fault, Table, TableProjection};
@@ -174,9 +182,11 @@ impl<T: TableProjection> Table<T> {
 
     async fn query(&self, query: TableQuery) -> Result<RowSet, Fault> {
         match self.stopped() {
-            Some(why) if !self.is_read_stopped => Err(has_stopped(why)),
-            _ => self.reader.query(query).await,
+            Some(why) if !self.is_read_stopped => return Err(has_stopped(why)),
+            Some(_) => ViewSet::STOPPED.note_read(),
+            None => self.noted_as.note_read(),
         }
+        self.reader.query(query).await
     }
 
     #[cold]
@@ -187,8 +197,7 @@ impl<T: TableProjection> Table<T> {
 
 impl<T> Clone for Table<T> {
     fn clone(&self) -> Self {
-        let is_read_stopped = self.is_read_stopped;
-        Self { reader: self.reader.clone(), is_read_stopped, projection: PhantomData }
+        Self { reader: self.reader.clone(), ..*self }
     }
 }
 

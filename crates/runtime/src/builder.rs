@@ -22,7 +22,6 @@ pub use self::module::Module;
 pub use self::overrides::{AnyBackend, Overridable};
 pub use self::start_error::{StartError, StartFault};
 pub use self::wiring::Wiring;
-use crate::views::Views;
 use crate::{Backend, Inbox, Limits, Memory, Schedule};
 
 /// Builds and starts a node.
@@ -181,7 +180,8 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
     pub fn subscriber<T: Subscriber>(mut self, subscriber: T) -> Self {
         let handlers = self.handlers.clone();
         self.steps.push(Box::new(move |assembly| {
-            assembly.add_subscriber(subscriber, handlers, Views::default())
+            let views = assembly.wiring.views.take_views();
+            assembly.add_subscriber(subscriber, handlers, views)
         }));
         self
     }

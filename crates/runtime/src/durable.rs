@@ -249,8 +249,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
                     StreamReader::after_conflict(committer.clone(), call.until, permit)
                 }
             };
-            let conflict = last_conflict.as_ref().map(|conflict| conflict.at);
-            if let Err(fault) = self.catch_up(call, context, conflict).await {
+            if let Err(fault) = self.catch_up(call, context, last_conflict.as_ref()).await {
                 return Execution::Failed(fault);
             }
             if let Err(fault) = committer.check_release() {
@@ -283,8 +282,9 @@ impl<S, E, H> DurableDispatch<S, E, H> {
                 }
                 // The same conflict again: the handler does not load the stream, which exists or has ended.
                 Err(conflict)
-                    if last_conflict
-                        .is_some_and(|last| !last.ran_ahead && last.at == conflict.at) =>
+                    if !conflict.is_on_tag
+                        && last_conflict
+                            .is_some_and(|last| !last.ran_ahead && last.at == conflict.at) =>
                 {
                     if let Some(stream) = &conflict.stream {
                         committer.forget_state(stream);
@@ -313,12 +313,12 @@ impl<S, E, H> DurableDispatch<S, E, H> {
 
     /// Waits until the journal and the service's views reach the highest of these offsets: the head when the command
     /// arrived, the position that its caller has seen, and the last conflict. A lagging view could reject a command
-    /// that depends on an acknowledged one.
+    /// that depends on an acknowledged one. After a conflict on a tag, it waits for all views that the condition covers.
     async fn catch_up(
         &self,
         call: &AdmittedCommand<'_>,
         context: &Context,
-        conflict: Option<Offset>,
+        conflict: Option<&Conflict>,
     ) -> Result<(), Fault> {
         let committer = &self.committer;
         let mut wanted = committer.journal.applied().get();
@@ -328,15 +328,22 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         if let Some(orderer) = &call.orderer {
             wanted = wanted.max(Offset(orderer.head.applied));
         }
-        wanted = wanted.max(conflict.unwrap_or_default());
+        wanted = wanted.max(conflict.map_or(Offset::ZERO, |conflict| conflict.at));
+        let tagged = conflict.filter(|conflict| conflict.is_on_tag).map(|conflict| conflict.at);
         let applied = committer.journal.applied();
         // The usual case, which reads no clock.
-        if applied.get() >= wanted && self.views.are_at_after_yield(wanted).await {
+        if tagged.is_none()
+            && applied.get() >= wanted
+            && self.views.are_at_after_yield(wanted).await
+        {
             return Ok(());
         }
         let reached = async {
             applied.reach(wanted).await;
             self.views.reach(wanted).await;
+            if let Some(tagged) = tagged {
+                Box::pin(self.views.guarded.reach(tagged)).await;
+            }
         };
         let until =
             call.until.min(committer.host.now().saturating_add(committer.limits.visible_wait));

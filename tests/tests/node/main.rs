@@ -7,6 +7,7 @@ mod commands;
 mod defaults;
 mod durable;
 mod former_names;
+mod guards;
 mod history;
 mod hot_streams;
 mod large_views;

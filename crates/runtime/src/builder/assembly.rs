@@ -94,7 +94,7 @@ impl Assembly {
     ) {
         let made = make(&mut self.wiring);
         self.wiring.dependencies.check(&mut self.wiring.faults);
-        let views = self.wiring.take_views();
+        let views = self.wiring.views.take_views();
         match made {
             Ok(service) => S::register(&mut ServiceRegistrar {
                 assembly: self,
@@ -190,6 +190,7 @@ impl Assembly {
         listener: Option<Arc<dyn OpenListener>>,
     ) -> Node {
         let journal = committer.journal.clone();
+        self.wiring.views.link(&self.views);
         let metrics = Metrics::new(committer.tracer.clone());
         metrics.register(|registry| committer.misses.register(registry));
         self.wiring.dependencies.start(&host, &metrics);

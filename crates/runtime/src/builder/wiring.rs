@@ -15,7 +15,7 @@ use crate::outside::Dependencies;
 use crate::projector::Projector;
 use crate::releases::EventSchemas;
 use crate::tables::{TableDefinition, TableState};
-use crate::views::Views;
+use crate::views::{ViewReach, Views};
 use crate::{Client, NodeHandle, People, StartFault};
 
 /// Gives a service its dependencies while it is built: views of projections, tables, and clients of other
@@ -35,8 +35,7 @@ pub struct Wiring {
     names: BTreeMap<&'static str, (TypeId, &'static str)>,
     /// The contracts of all clients.
     contracts: Vec<(&'static str, ContractList)>,
-    /// The views of the service that is being built.
-    views: Vec<Arc<Watermark>>,
+    pub(crate) views: ViewReach,
     pub(crate) node: Arc<OnceLock<Weak<NodeInner>>>,
     pub(crate) faults: Vec<StartFault>,
 }
@@ -52,7 +51,7 @@ impl Wiring {
             schemas: EventSchemas::default(),
             names: BTreeMap::new(),
             contracts: Vec::new(),
-            views: Vec::new(),
+            views: ViewReach::default(),
             node: Arc::default(),
             faults: Vec::new(),
         }
@@ -64,11 +63,7 @@ impl Wiring {
     /// answered once it holds their own events.
     pub fn projection<P: Projection>(&mut self) -> View<P> {
         if let Some((cell, folded)) = self.cells.get::<P, (Arc<ViewCell<P>>, Arc<Watermark>)>() {
-            let (cell, folded) = (cell.clone(), folded.clone());
-            if !self.views.iter().any(|view| Arc::ptr_eq(view, &folded)) {
-                self.views.push(folded);
-            }
-            return View::over(cell);
+            return View::over(cell.clone()).noted_as(self.views.add_view(folded));
         }
         if self.has_projection(P::NAME) {
             self.faults.push(StartFault::TwoProjections { name: P::NAME });
@@ -79,8 +74,7 @@ impl Wiring {
         let folded = projector.folded.clone();
         self.projectors.push(projector);
         self.cells.insert::<P, _>((cell.clone(), folded.clone()));
-        self.views.push(folded);
-        View::over(cell)
+        View::over(cell).noted_as(self.views.add_view(&folded))
     }
 
     /// Returns the table `T`: a projection into SQL.
@@ -111,10 +105,8 @@ impl Wiring {
                 table
             }
         };
-        if !self.views.iter().any(|view| Arc::ptr_eq(view, &table.folded)) {
-            self.views.push(table.folded.clone());
-        }
-        Table::over(table)
+        let set = self.views.add_view(&table.folded);
+        Table::over(table).noted_as(set)
     }
 
     /// Declares that handlers load the aggregate `A`, so that its events can change in a rolling upgrade.
@@ -149,16 +141,18 @@ impl Wiring {
     /// Returns a client of the contract `C`. It works once the node runs.
     pub fn client<C: Contract>(&mut self) -> Client<C> {
         self.refer_to::<C>();
-        Client::wired(self.node_handle())
+        self.views.add_client(ContractList::of::<C>().iter().map(|(message, _)| message));
+        Client::wired(NodeHandle::new(self.node.clone()))
     }
 
     /// Returns a handle that decrypts personal data and erases people. It works once the node runs.
     pub fn people(&self) -> People {
-        People::wired(self.node_handle())
+        People::wired(NodeHandle::new(self.node.clone()))
     }
 
     /// Returns a handle to the node that is being built. It works once the node runs.
     pub fn node_handle(&self) -> NodeHandle {
+        self.views.add_node_handle();
         NodeHandle::new(self.node.clone())
     }
 
@@ -188,11 +182,6 @@ impl Wiring {
         Views::new(
             projections.chain(self.tables.iter().map(|table| table.folded.clone())).collect(),
         )
-    }
-
-    /// Takes the views that were requested since the last call.
-    pub(crate) fn take_views(&mut self) -> Views {
-        Views::new(std::mem::take(&mut self.views))
     }
 
     /// Adds a fault for each message of a contract that has no handler.

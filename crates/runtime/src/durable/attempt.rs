@@ -3,7 +3,7 @@ use std::sync::Arc;
 use catga_core::saga::StepResult;
 use catga_core::{
     Answer, CallSite, CatchPanic, Context, Durable, Fault, FaultCode, Handle, Layer, Offset,
-    Request, Service, Source, StreamName, Tx, handler_panicked,
+    Request, Service, Source, StreamName, Tx, ViewSet, handler_panicked,
 };
 use catga_engine::{InvalidEffect, RecordedAnswer, Verdict};
 use catga_journal::failpoints::Failpoint;
@@ -20,6 +20,7 @@ use crate::commit::{
 use crate::payload_order::tuple_order;
 use crate::sends::SendOrigin;
 use crate::telemetry::Stage;
+use crate::views::Guard;
 
 /// An attempt that was not recorded, since another effect came first.
 pub(super) struct Conflict {
@@ -29,6 +30,8 @@ pub(super) struct Conflict {
     pub(super) stream: Option<StreamName>,
     /// True if the attempt started from an undecided effect that was not recorded.
     pub(super) ran_ahead: bool,
+    /// True if a tag or a person has changed, and no stream.
+    pub(super) is_on_tag: bool,
 }
 
 /// A proposed effect.
@@ -61,16 +64,18 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         call.enter(Stage::Handler);
         let has_digest = call.joined.is_none() && committer.records_digests();
         let order = message.as_ref().filter(|_| has_digest).map_or(0, tuple_order);
-        let views = self.views.offset(committer.journal.applied().get());
+        let guard = self.views.guarded.begin(committer.journal.applied().get());
         let reader = Arc::new(reader);
         let source: Arc<dyn Source> = reader.clone();
         let incarnation = committer.journal.incarnation();
-        let mut tx = Tx::new(call.id, incarnation, call.at, views, context.clone(), source);
+        let mut tx = Tx::new(call.id, incarnation, call.at, guard.offset, context.clone(), source);
         let handled = HandlerCall { service: &*self.service, message, context, tx: &mut tx };
-        let handled = CatchPanic::new(CallSite::Transaction.scope(self.handlers.around(handled)));
-        let answer = match committer.deadlines.by(call.until, handled).await {
-            Ok(Ok((answer, _))) => answer,
-            Ok(Err(panic)) => handler_panicked::<M, _, _>(&panic),
+        let handled = ViewSet::read_by(CatchPanic::new(
+            CallSite::Transaction.scope(self.handlers.around(handled)),
+        ));
+        let (answer, read) = match committer.deadlines.by(call.until, handled).await {
+            Ok((Ok((answer, _)), read)) => (answer, read),
+            Ok((Err(panic), read)) => (handler_panicked::<M, _, _>(&panic), read),
             Err(_) => return Ok(Execution::Failed(too_late())),
         };
         if !committer.all_have_agenda() && tx.has_sends() {
@@ -96,19 +101,26 @@ impl<S, E, H> DurableDispatch<S, E, H> {
             return Ok(Execution::Failed(fault));
         }
         // Not async, so that the large effect is not stored in this future.
-        let proposed = match self.propose::<M>(&answer, tx, context, call, &reader, order) {
-            Ok(Some(proposed)) => proposed,
-            unrecorded => {
-                // No condition guards an unrecorded answer, so check that the effects it started from were recorded.
-                if !reader.start_counted().await {
-                    return Err(Conflict { at: Offset::ZERO, stream: None, ran_ahead: true });
+        let proposed =
+            match self.propose::<M>(&answer, (tx, (guard, read)), context, call, &reader, order) {
+                Ok(Some(proposed)) => proposed,
+                unrecorded => {
+                    // No condition guards an unrecorded answer, so check that the effects it started from were recorded.
+                    if !reader.start_counted().await {
+                        let at = Offset::ZERO;
+                        return Err(Conflict {
+                            at,
+                            stream: None,
+                            ran_ahead: true,
+                            is_on_tag: false,
+                        });
+                    }
+                    return Ok(match unrecorded {
+                        Err(fault) => Execution::Failed(fault),
+                        Ok(_) => Execution::Completed(answer, None),
+                    });
                 }
-                return Ok(match unrecorded {
-                    Err(fault) => Execution::Failed(fault),
-                    Ok(_) => Execution::Completed(answer, None),
-                });
-            }
-        };
+            };
         let ProposedEffect { pending, conditions, decision } = proposed;
         let verdict =
             committer.wait_for_verdict(call, pending).await.map(|committed| committed.verdict);
@@ -129,9 +141,10 @@ impl<S, E, H> DurableDispatch<S, E, H> {
             }
             Ok(Verdict::Conflict { at, condition }) => {
                 let failed = conditions.get(condition as usize).cloned().flatten();
+                let is_on_tag = failed.is_none();
                 // A tag has no queue, but the commands that change it may share a stream with this one.
                 let stream = failed.or_else(|| conditions.iter().flatten().next().cloned());
-                return Err(Conflict { at, stream, ran_ahead: reader.ran_ahead() });
+                return Err(Conflict { at, stream, ran_ahead: reader.ran_ahead(), is_on_tag });
             }
             Ok(Verdict::Invalid(InvalidEffect::PayloadMismatch)) => {
                 match committer.same_command(call, inspect).await {
@@ -150,7 +163,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
     fn propose<M: Request>(
         &self,
         answer: &Answer<M::Reply, M::Error>,
-        tx: Tx,
+        (tx, views): (Tx, (Guard, ViewSet)),
         context: &Context,
         call: &mut AdmittedCommand<'_>,
         reader: &StreamReader,
@@ -159,6 +172,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         let committer = &self.committer;
         let Some(recorded) = recorded::<M>(answer, call.joined.is_some())? else { return Ok(None) };
         let mut staged = tx.finish()?;
+        self.views.guarded.finish(views, &mut staged.conditions)?;
         if answer.is_err() {
             // A rejection records no events and sends, but its conditions must hold.
             staged.events.clear();

@@ -2,7 +2,7 @@ use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{Fault, FaultKind, Offset, RecordedEvent, Source, SubscriberError, Tx};
+use catga_core::{Fault, FaultKind, Offset, RecordedEvent, Source, SubscriberError, Tx, ViewSet};
 
 use super::delivery_target::{DeliveryError, DeliveryTarget, SubscriptionTarget};
 use super::outcome::{DeliveryOutcome, StopReason};
@@ -97,18 +97,19 @@ impl OwnershipEpoch<'_> {
         next: &SubscriberProgress,
     ) -> Result<Result<(), DeliveryError>, StopReason> {
         let (subscription, committer) = (self.subscription, self.committer);
-        let mut last_conflict = None;
+        let (mut last_conflict, mut has_tags) = (None, false);
         for _ in 0..=committer.limits.reruns {
             let wanted = event.meta.position.offset.max(last_conflict.unwrap_or_default());
-            if let Err(error) = self.catch_up(wanted).await {
+            if let Err(error) = self.catch_up(wanted, has_tags).await {
                 return Ok(Err(failed(error)));
             }
-            let views = subscription.views.offset(committer.journal.applied().get());
+            let guard = subscription.views.guarded.begin(committer.journal.applied().get());
             let source: Arc<dyn Source> = committer.clone();
-            let mut tx = Tx::for_delivery(subscription.name, &event.meta, views, source);
+            let mut tx = Tx::for_delivery(subscription.name, &event.meta, guard.offset, source);
             let delivery = target.deliver(event, attempt, Some(&mut tx));
-            let delivered =
-                subscription.attempt((committer, &self.work), (event, attempt), delivery).await;
+            let delivery =
+                subscription.attempt((committer, &self.work), (event, attempt), delivery);
+            let (delivered, read) = ViewSet::read_by(delivery).await;
             if let Err(error) = delivered {
                 return Ok(Err(error));
             }
@@ -116,6 +117,11 @@ impl OwnershipEpoch<'_> {
                 Ok(staged) => staged,
                 Err(fault) => return Ok(Err(unrecorded(fault))),
             };
+            has_tags =
+                match subscription.views.guarded.finish((guard, read), &mut staged.conditions) {
+                    Ok(has_tags) => has_tags,
+                    Err(fault) => return Ok(Err(failed(fault))),
+                };
             let (added, mut records) = people_added(&staged.people);
             let context = &event.meta.context();
             if !staged.sends.is_empty() {
@@ -148,8 +154,8 @@ impl OwnershipEpoch<'_> {
             }
             let appended = staged.appended_streams();
             staged.conditions.extend(appended.iter().map(not_ended));
-            if staged.events.is_empty() && records.is_empty() {
-                // Nothing is written, so the conditions need no check.
+            if staged.events.is_empty() && records.is_empty() && !has_tags {
+                // Nothing is written, and no view that lags can be the reason.
                 self.advance(next.clone());
                 return Ok(Ok(()));
             }
@@ -180,7 +186,7 @@ impl OwnershipEpoch<'_> {
             };
             match conflict {
                 None => return Ok(Ok(())),
-                Some(at) if last_conflict == Some(at) => {
+                Some(at) if last_conflict == Some(at) && !has_tags => {
                     return Ok(Err(permanent(format!(
                         "it emits to a stream that exists since offset {at} without loading it; \
                          load it and decide, or use `append`"
@@ -193,12 +199,16 @@ impl OwnershipEpoch<'_> {
         Ok(Err(failed(format!("it conflicted with other commands {runs} times in a row"))))
     }
 
-    /// Waits a bounded time until the views of the subscriber's service have folded `wanted`.
-    async fn catch_up(&self, wanted: Offset) -> Result<(), String> {
+    /// Waits a bounded time until the views of the subscriber's service have folded `wanted`. After a conflict of a
+    /// delivery that `has_tags`, it waits for all views that their conditions cover.
+    async fn catch_up(&self, wanted: Offset, has_tags: bool) -> Result<(), String> {
         let committer = self.committer;
         let reached = async {
             committer.journal.applied().reach(wanted).await;
             self.subscription.views.reach(wanted).await;
+            if has_tags {
+                self.subscription.views.guarded.reach(wanted).await;
+            }
         };
         let until = committer.host.now().saturating_add(committer.limits.visible_wait);
         committer

@@ -1,0 +1,56 @@
+//! Tracks the views and tables that a transaction reads, also through the queries that it asks.
+
+use std::cell::Cell;
+use std::pin::Pin;
+use std::task::{Context, Poll};
+
+thread_local! {
+    /// The views that the future which this thread polls has read.
+    static READ: Cell<u64> = const { Cell::new(0) };
+}
+
+/// A set of the views and tables of a node, as bits. The runtime assigns all bits but [`STOPPED`](Self::STOPPED).
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ViewSet(pub u64);
+
+impl ViewSet {
+    /// Stands for any table that has stopped.
+    pub const STOPPED: Self = Self(1 << 63);
+
+    /// Notes that the current future reads these views.
+    #[inline]
+    pub(crate) fn note_read(self) {
+        READ.set(READ.get() | self.0);
+    }
+
+    /// Polls `future`. Its output comes with the views that it has read.
+    pub fn read_by<F: Future>(future: F) -> ViewsReadBy<F> {
+        ViewsReadBy { read: 0, future }
+    }
+}
+
+pin_project_lite::pin_project! {
+    /// The future of [`ViewSet::read_by`].
+    #[derive(Debug)]
+    #[must_use = "futures do nothing unless polled"]
+    pub struct ViewsReadBy<F> {
+        read: u64,
+        #[pin]
+        future: F,
+    }
+}
+
+impl<F: Future> Future for ViewsReadBy<F> {
+    type Output = (F::Output, ViewSet);
+
+    #[inline]
+    fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
+        let this = self.project();
+        let outer = READ.replace(*this.read);
+        let polled = this.future.poll(cx);
+        *this.read = READ.get();
+        // An outer transaction may decide from the answer of this one.
+        READ.set(outer | *this.read);
+        polled.map(|output| (output, ViewSet(*this.read)))
+    }
+}

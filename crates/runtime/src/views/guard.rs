@@ -1,0 +1,193 @@
+//! Decides from which offset on the condition of `Tx::require` counts events.
+//!
+//! It is the offset of the oldest view that the handler may read. Not all views of the node count, since one table
+//! that lags would then delay the commands of all services. A service's guard covers its own views and those of the
+//! services that it can ask. It also learns the views that its handlers reach in any other way.
+
+use std::any::TypeId;
+use std::collections::HashMap;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
+
+use catga_core::{Condition, Fault, FaultCode, Offset, ViewSet};
+use catga_journal::Watermark;
+
+use super::Views;
+
+/// The views from this number on share a bit.
+const LAST_BIT: usize = 62;
+
+/// The views of a node, by their numbers.
+type Numbered = Arc<OnceLock<Vec<Arc<Watermark>>>>;
+
+/// The views that the conditions of one service cover.
+#[derive(Debug, Default)]
+pub(crate) struct GuardedViews {
+    /// A [`ViewSet`], which only grows.
+    set: AtomicU64,
+    all: Numbered,
+}
+
+/// The guard of one attempt.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Guard {
+    /// The offset of the covered view that was furthest behind when the attempt began.
+    pub(crate) offset: Offset,
+    covered: u64,
+}
+
+impl GuardedViews {
+    /// Begins an attempt on a node that has applied `applied`. A quarantined view does not count: it rejects reads,
+    /// and would make each effect with a `Tx::require` conflict for good.
+    pub(crate) fn begin(&self, applied: Offset) -> Guard {
+        let covered = self.set.load(Ordering::Relaxed);
+        let lagging = self.members(covered).filter_map(|folded| {
+            let offset = folded.get();
+            (offset < applied && !folded.is_closed()).then_some(offset)
+        });
+        Guard { offset: lagging.min().unwrap_or(applied), covered }
+    }
+
+    /// Makes the conditions of an attempt cover the views that it has `read`. Returns true if one is on a tag.
+    ///
+    /// # Errors
+    /// When the attempt requires a tag, and has read a table that has stopped.
+    pub(crate) fn finish(
+        &self,
+        (guard, read): (Guard, ViewSet),
+        conditions: &mut [Condition],
+    ) -> Result<bool, Fault> {
+        if !conditions.iter().any(|condition| matches!(condition, Condition::TagQuiet { .. })) {
+            return Ok(false);
+        }
+        if read.0 & ViewSet::STOPPED.0 != 0 {
+            return Err(Fault::new(
+                FaultCode::ProjectionQuarantined,
+                "the handler has read a table that has stopped, so `Tx::require` cannot guard its \
+                 decision; `/health` names the table",
+            ));
+        }
+        if read.0 & !guard.covered != 0 {
+            // The age of what it has read is unknown. If a tag was ever used, the handler runs again, and is covered.
+            self.set.fetch_or(read.0, Ordering::Relaxed);
+            for condition in conditions {
+                if let Condition::TagQuiet { after, .. } = condition {
+                    *after = Offset::ZERO;
+                }
+            }
+        }
+        Ok(true)
+    }
+
+    /// Waits until all covered views are folded up to `offset` or quarantined.
+    pub(crate) async fn reach(&self, offset: Offset) {
+        let members: Vec<_> = self.members(self.set.load(Ordering::Relaxed)).collect();
+        for folded in members {
+            folded.reach(offset).await;
+        }
+    }
+
+    fn members(&self, set: u64) -> impl Iterator<Item = &Arc<Watermark>> {
+        let all = self.all.get().filter(|_| set != 0).map_or(&[][..], Vec::as_slice);
+        let numbered = all.iter().enumerate();
+        numbered.filter(move |(number, _)| set & bit(*number) != 0).map(|(_, folded)| folded)
+    }
+}
+
+fn bit(number: usize) -> u64 {
+    1 << number.min(LAST_BIT)
+}
+
+/// Collects which views each service can reach, while a node is built.
+#[derive(Debug, Default)]
+pub(crate) struct ViewReach {
+    numbered: Vec<Arc<Watermark>>,
+    all: Numbered,
+    /// Each service with the messages that its clients can send.
+    services: Vec<(Arc<GuardedViews>, Vec<TypeId>)>,
+    /// The views and the messages of the service that is being built.
+    own: Vec<Arc<Watermark>>,
+    asks: Vec<TypeId>,
+    asks_anything: AtomicBool,
+}
+
+impl ViewReach {
+    /// Gives a view to the service that is being built. Returns the set that its reads must note.
+    pub(crate) fn add_view(&mut self, folded: &Arc<Watermark>) -> ViewSet {
+        index_in(&mut self.own, folded);
+        ViewSet(bit(index_in(&mut self.numbered, folded)))
+    }
+
+    /// Notes that the service that is being built can send `messages`.
+    pub(crate) fn add_client(&mut self, messages: impl Iterator<Item = TypeId>) {
+        self.asks.extend(messages);
+    }
+
+    /// Notes that the service that is being built can send any message.
+    pub(crate) fn add_node_handle(&self) {
+        self.asks_anything.store(true, Ordering::Relaxed);
+    }
+
+    /// Ends a service, and returns its views.
+    pub(crate) fn take_views(&mut self) -> Views {
+        let own = std::mem::take(&mut self.own);
+        let set = match std::mem::take(self.asks_anything.get_mut()) {
+            true => !ViewSet::STOPPED.0,
+            false => own.iter().fold(0, |set, it| set | bit(index_in(&mut self.numbered, it))),
+        };
+        let guarded = Arc::new(GuardedViews { set: set.into(), all: self.all.clone() });
+        self.services.push((guarded.clone(), std::mem::take(&mut self.asks)));
+        Views { own: own.into(), guarded }
+    }
+
+    /// Extends each guard by the views of the services that it can ask, once all services are built.
+    pub(crate) fn link(&self, by_message: &HashMap<TypeId, Views>) {
+        let _ = self.all.set(self.numbered.clone());
+        let mut has_grown = true;
+        while std::mem::take(&mut has_grown) {
+            for (guarded, asks) in &self.services {
+                for asked in asks.iter().filter_map(|message| by_message.get(message)) {
+                    let more = asked.guarded.set.load(Ordering::Relaxed);
+                    has_grown |= more & !guarded.set.fetch_or(more, Ordering::Relaxed) != 0;
+                }
+            }
+        }
+    }
+}
+
+/// The index of `folded` in `list`, to which it is added if it is missing.
+fn index_in(list: &mut Vec<Arc<Watermark>>, folded: &Arc<Watermark>) -> usize {
+    list.iter().position(|known| Arc::ptr_eq(known, folded)).unwrap_or_else(|| {
+        list.push(folded.clone());
+        list.len() - 1
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn guard_covers_services_that_are_asked_indirectly_and_no_quarantined_view() {
+        let [far, unrelated, own] = [3, 1, 7].map(|it| Arc::new(Watermark::new(Offset(it))));
+        let (near_query, far_query) = (TypeId::of::<u8>(), TypeId::of::<u16>());
+        let mut reach = ViewReach::default();
+        let mut service = |view: Option<&Arc<Watermark>>, asks: Option<TypeId>| {
+            view.map(|view| reach.add_view(view));
+            reach.add_client(asks.into_iter());
+            reach.take_views()
+        };
+        let asking = service(Some(&own), Some(near_query));
+        let near = service(None, Some(far_query));
+        service(Some(&unrelated), None);
+        let by_message =
+            HashMap::from([(near_query, near), (far_query, service(Some(&far), None))]);
+        reach.link(&by_message);
+        let offset = || asking.guarded.begin(Offset(9)).offset;
+        assert_eq!(offset(), Offset(3));
+        far.close();
+        assert_eq!(offset(), Offset(7));
+        own.close();
+        assert_eq!(offset(), Offset(9));
+    }
+}
