@@ -1,5 +1,6 @@
 //! The traits that separate the runtime from a journal, and a replica from a log.
 
+pub(crate) mod answer_version;
 pub(crate) mod compaction;
 mod default_reads;
 pub(crate) mod entry_times;

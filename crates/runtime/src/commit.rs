@@ -50,6 +50,7 @@ use self::clock_check::ClockCheck;
 pub(crate) use self::engine_upgrade::EngineUpgrade;
 use self::faults::in_doubt;
 pub(crate) use self::faults::{invalid_effect, too_late, unencodable};
+pub(crate) use self::forwarding::CommandParts;
 use self::in_flight::InFlightCommands;
 pub(crate) use self::internal_effect::InternalEffect;
 pub use self::key_retention::check_key_retention;

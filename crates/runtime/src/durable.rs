@@ -8,9 +8,11 @@ mod remote_dispatch;
 mod routing;
 mod stream_reader;
 mod untyped_dispatch;
+mod versions;
 
 pub(crate) use self::remote_dispatch::RemoteDispatch;
 pub(crate) use self::untyped_dispatch::UntypedDispatch;
+pub(crate) use self::versions::CommandVersions;
 
 use std::future::poll_fn;
 use std::pin::{Pin, pin};
@@ -30,7 +32,7 @@ use self::attempt::Conflict;
 use self::calls::EdgeCall;
 use self::command_log::log;
 use self::encoding::{payload, shape_of};
-use self::outcome::{decode_outcome, emitted_without_load, undecodable};
+use self::outcome::{emitted_without_load, undecodable};
 use self::routing::Route;
 use self::stream_reader::StreamReader;
 use crate::commit::{AdmittedCommand, CommandLookup, Committer};
@@ -49,6 +51,7 @@ pub(crate) struct DurableDispatch<S, E, H> {
     pub(crate) handlers: Arc<H>,
     pub(crate) committer: Arc<Committer>,
     pub(crate) views: Views,
+    pub(crate) versions: CommandVersions,
     pub(crate) metrics: HandlerMetrics,
 }
 
@@ -229,7 +232,10 @@ impl<S, E, H> DurableDispatch<S, E, H> {
                     return Execution::Recorded(offset, outcome);
                 }
                 Ok(CommandLookup::Run(in_flight)) => Some(in_flight),
-                Err(fault) => return Execution::Failed(fault),
+                Err(fault) => {
+                    let fault = Box::pin(self.versions.check_mismatch::<M>(committer, call, fault));
+                    return Execution::Failed(fault.await);
+                }
             }
         } else {
             None
@@ -367,7 +373,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         // A retry by idempotency key reports the id of the first call.
         report.message_id = outcome.message_id;
         self.wait_visible(offset, report).await;
-        decode_outcome::<M>(outcome, Some(offset))
+        self.versions.decode::<M>(outcome, Some(offset))
     }
 
     /// Waits a bounded time until the service's views have folded the effect, and reports its position.

@@ -29,7 +29,7 @@ pub(crate) use order::Order;
 pub(crate) use release::{ReleaseAnswer, release_of, subscribers_of};
 pub(crate) use remote_handler::{RemoteHandler, RemoteHandlers};
 pub(crate) use request::{
-    ForwardedCommand, announce_request, command_request, effect_request, head_request,
+    ForwardedCommand, SentVersion, announce_request, command_request, effect_request, head_request,
 };
 pub(crate) use request_batcher::RequestBatcher;
 pub(crate) use request_handler::{PeerRequestHandler, journal_fault_response};

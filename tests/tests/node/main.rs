@@ -3,6 +3,7 @@
 //! The modules are one program, because each program compiles the generic code of a node again.
 
 mod checkpoints;
+mod command_versions;
 mod commands;
 mod defaults;
 mod durable;

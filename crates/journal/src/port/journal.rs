@@ -375,6 +375,8 @@ pub struct RecordedOutcome {
     pub refused: bool,
     /// The encoded reply or rejection.
     pub payload: Bytes,
+    /// None if the command had no past schemas, or an earlier build has recorded the answer.
+    pub version: Option<crate::AnswerVersion>,
 }
 
 /// Selects events by name.

@@ -19,8 +19,8 @@ use catga_engine::{Effect, IdempotencyKey, Metadata, RecordWrite, RecordedAnswer
 use self::chunked_list::ChunkedList;
 use self::interner::Interner;
 use self::last_events::LastEvents;
-use crate::RecordedOutcome;
 use crate::storage::record::{Record, StreamLink, add_metadata};
+use crate::{AnswerVersion, RecordedOutcome};
 
 /// All effects that counted after the base offset, and their events.
 ///
@@ -203,7 +203,8 @@ impl History {
             RecordedAnswer::Reply(payload) => (false, payload.clone()),
             RecordedAnswer::Rejection(payload) => (true, payload.clone()),
         };
-        Some(RecordedOutcome { message_id: effect.id, refused, payload })
+        let version = AnswerVersion::of(&effect.records);
+        Some(RecordedOutcome { message_id: effect.id, refused, payload, version })
     }
 
     /// The digest of the command whose effect is at `offset`; none if it is not in this history.

@@ -16,8 +16,8 @@ use bytes::{Buf, BufMut, Bytes};
 use catga_core::{EventMeta, Offset, Position, RecordedEvent, StreamName};
 use catga_engine::{Effect, Entry, Metadata, RecordedAnswer};
 
-use crate::RecordedOutcome;
 use crate::storage::segment::SegmentError;
+use crate::{AnswerVersion, RecordedOutcome};
 
 pub(crate) use self::removed::RemovedParts;
 
@@ -152,7 +152,8 @@ fn outcome(effect: &Effect) -> RecordedOutcome {
         RecordedAnswer::Reply(payload) => (false, payload.clone()),
         RecordedAnswer::Rejection(payload) => (true, payload.clone()),
     };
-    RecordedOutcome { message_id: effect.id, refused, payload }
+    let version = AnswerVersion::of(&effect.records);
+    RecordedOutcome { message_id: effect.id, refused, payload, version }
 }
 
 #[cfg(test)]

@@ -100,31 +100,41 @@ pub(super) fn reply_since<M: Request>() -> u32 {
 
 /// Upcasts a reply whose version is not recorded, if all schemas that decode it give the same value.
 fn unversioned_reply<M: Request>(reply: &Bytes) -> Result<Bytes, String> {
-    let mut readers: Vec<_> = (1..M::VERSION).filter_map(M::past_reply).collect();
+    unversioned::<M::Format, _>((1..M::VERSION).filter_map(M::past_reply).collect(), reply)
+}
+
+/// Upcasts a payload without a version, if the current schema and the past `readers` that decode it agree.
+pub(crate) fn unversioned<F: Format, T: Wire>(
+    mut readers: Vec<ReadPast<T>>,
+    payload: &Bytes,
+) -> Result<Bytes, String> {
     if readers.is_empty() {
-        return Ok(reply.clone());
+        return Ok(payload.clone());
     }
-    readers.push(M::Format::decode);
-    let payload: &[u8] = reply;
-    // A panic comes from the conversion, so that schema did decode the reply.
+    readers.push(F::decode);
+    let payload: &[u8] = payload;
+    // A panic comes from the conversion, so that schema did decode the payload.
     readers.retain(|read| catch_unwind(|| read(payload).is_ok()).unwrap_or(true));
-    let readings = readers.into_iter().map(|read| upcast::<M::Format, _>(read, payload));
+    let readings = readers.into_iter().map(|read| upcast::<F, T>(read, payload));
     let readings: Result<Vec<_>, _> = readings.collect();
     let mut readings = readings.map_err(|why| format!("cannot be upcast: {why}"))?;
     readings.dedup_by_key(|reading| {
-        let order = M::Format::decode::<M::Reply>(reading).map_or(0, |reply| tuple_order(&reply));
-        (M::Format::digest(reading), order)
+        let order = F::decode::<T>(reading).map_or(0, |value| tuple_order(&value));
+        (F::digest(reading), order)
     });
     match &readings[..] {
         [reading] => Ok(reading.clone()),
         [] => Err("has no version, and no schema decodes it".to_owned()),
         _ => Err("has no version, and several schemas decode it to different values; \
-                  give the new reply a shape of its own"
+                  give the new schema a shape of its own"
             .to_owned()),
     }
 }
 
-fn upcast<F: Format, T: Wire>(read: ReadPast<T>, payload: &[u8]) -> Result<Bytes, String> {
+pub(crate) fn upcast<F: Format, T: Wire>(
+    read: ReadPast<T>,
+    payload: &[u8],
+) -> Result<Bytes, String> {
     let current = catch_unwind(|| read(payload));
     let current =
         current.map_err(|panic| format!("its conversion panicked: {}", panic_message(&*panic)))?;

@@ -102,6 +102,13 @@ impl Directory {
         handlers.nth(turn).map(|(name, _)| name.clone())
     }
 
+    /// A reachable peer with a durable handler for `command` that is not among `excluded`.
+    pub(crate) fn handler_except(&self, command: &str, excluded: &[NodeName]) -> Option<NodeName> {
+        let state = self.lock();
+        let mut handlers = state.peers.iter().filter(|(_, peer)| contains(&peer.durable, command));
+        handlers.find(|(name, _)| !excluded.contains(name)).map(|(name, _)| name.clone())
+    }
+
     /// True if a reachable peer has a handler of any kind for `command`.
     pub(crate) fn has_handler(&self, command: &str) -> bool {
         self.lock().peers.values().any(|peer| peer.has_command(command))

@@ -14,7 +14,7 @@ use crate::agenda::Agenda;
 use crate::agenda::catalog::{Catalog, Handler, JoinedHandlers};
 use crate::balance::Announcement;
 use crate::commit::{Committer, EngineUpgrade, SingleNodeUpgrade};
-use crate::durable::{DurableDispatch, RemoteDispatch, UntypedDispatch};
+use crate::durable::{CommandVersions, DurableDispatch, RemoteDispatch, UntypedDispatch};
 use crate::forward::{PeerRequestHandler, RemoteHandlers};
 use crate::metrics::Metrics;
 use crate::node::NodeInner;
@@ -152,7 +152,8 @@ impl Assembly {
         let views = self.wiring.all_views();
         self.sagas.push(Box::new(move |registry, agenda, metrics| {
             let (agenda, metrics) = (agenda.clone(), metrics.handler(M::NAME));
-            registry.insert::<M>(RemoteDispatch { agenda, edge, views, metrics });
+            let versions = CommandVersions::of::<M>();
+            registry.insert::<M>(RemoteDispatch { agenda, edge, views, versions, metrics });
         }));
     }
 
@@ -319,6 +320,7 @@ impl<S: Service, E: Layer, H: Layer> Registrar<S> for ServiceRegistrar<'_, S, E,
                     handlers: handlers.clone(),
                     committer: committer.clone(),
                     views: views.clone(),
+                    versions: CommandVersions::of::<M>(),
                     metrics: metrics.handler(M::NAME),
                 };
                 if committer.peers.is_some() {

@@ -92,8 +92,11 @@ impl Committer {
         {
             return Err(self.reject(name, overload));
         }
-        let forwarded =
-            ForwardedState { acks: command.acks.clone(), proposed: RecordedAnswer::default() };
+        let forwarded = ForwardedState {
+            acks: command.acks.clone(),
+            proposed: RecordedAnswer::default(),
+            version: command.version,
+        };
         let (id, bytes) = (command.id, command.payload.len());
         let key = idempotency_key(name, context);
         let mut admitted =

@@ -43,6 +43,8 @@ pub(crate) struct ForwardedState {
     pub(crate) acks: SessionAcks,
     /// The answer that the last attempt proposed; the peer gets these bytes.
     pub(crate) proposed: RecordedAnswer,
+    /// The version of the command at the peer; zero if its build sends none.
+    pub(crate) version: u32,
 }
 
 /// Tells the session on drop whether the id can still be retried.

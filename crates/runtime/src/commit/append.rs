@@ -117,7 +117,7 @@ impl Committer {
         match self.append_locally(&mut call, effect).await {
             Ok(offset) => {
                 let (refused, payload) = (false, Bytes::new());
-                let outcome = RecordedOutcome { message_id: id, refused, payload };
+                let outcome = RecordedOutcome { message_id: id, refused, payload, version: None };
                 ForwardResponse::Completed(EncodedAnswer {
                     outcome,
                     offset: Some(offset),

@@ -4,11 +4,13 @@ use bytes::Bytes;
 use catga_core::{Context, Fault, FaultCode, NodeName, Report};
 
 use super::{AdmittedCommand, Committer};
-use crate::forward::{EncodedAnswer, LeaderCall, Placement, Resolution, Target, command_request};
+use crate::forward::{
+    EncodedAnswer, LeaderCall, Placement, Resolution, SentVersion, Target, command_request,
+};
 use crate::views::Views;
 
-/// The name, the payload and the context of a command.
-type CommandParts<'a> = (&'a str, &'a Bytes, &'a Context);
+/// The name, the version, the payload and the context of a command.
+pub(crate) type CommandParts<'a> = (&'a str, SentVersion, &'a Bytes, &'a Context);
 
 impl Committer {
     /// Sends the command to the node `to` once; see [`LeaderCall::send`].
@@ -16,7 +18,7 @@ impl Committer {
         &self,
         leader_call: &mut LeaderCall<'_>,
         call: &mut AdmittedCommand<'_>,
-        (name, payload, context): CommandParts<'_>,
+        (name, version, payload, context): CommandParts<'_>,
         to: &NodeName,
         placement: Placement,
     ) -> Result<Option<EncodedAnswer>, Resolution> {
@@ -24,8 +26,8 @@ impl Committer {
         let (payload, command) = ((payload, Some(call.hashes)), (call.id, call.at));
         // A command in doubt must not be rejected early, since its outcome would stay unknown.
         let handling = (placement, call.is_rejectable && !leader_call.is_in_doubt());
-        let request =
-            command_request(name, payload, command, self.acks(call), context, handling, remaining);
+        let (name, acks) = ((name, version), self.acks(call));
+        let request = command_request(name, payload, command, acks, context, handling, remaining);
         // Set before the await, since this future may be dropped during it.
         call.set_in_doubt(true);
         let mut sent = match self.balance.as_ref().filter(|_| placement != Placement::Leader) {
@@ -51,13 +53,13 @@ impl Committer {
         let balance = self.balance.as_ref().expect("only a balanced node has remote commands");
         let (name, directory) = (command.0, &balance.directory);
         let mut leader_call = self.leader_call(call);
-        let mut running_at = None;
+        let (mut next, mut refused_by) = (None, Vec::new());
         let resolution = loop {
             let target = match leader_call.next_target().await {
                 Ok(target) => target,
                 Err(resolution) => break resolution,
             };
-            let to = match (running_at.take().or_else(|| directory.next_handler(name)), target) {
+            let to = match (next.take().or_else(|| directory.next_handler(name)), target) {
                 (Some(handler), _) => handler,
                 (None, _) if directory.is_plain(name) => break Err(records_nothing(name)),
                 // A leader that is not balanced announces nothing.
@@ -72,10 +74,18 @@ impl Committer {
                     call.set_in_doubt(answer.offset.is_none() && leader_call.is_in_doubt());
                     return Ok(answer);
                 }
-                Ok(None) => running_at = leader_call.is_running().then_some(to),
+                Ok(None) => next = leader_call.is_running().then_some(to),
                 // The node has restarted with other services, or had not announced them yet.
                 Err(Err(fault)) if fault.code() == FaultCode::NoHandler => {
                     leader_call.postpone(fault.message().to_owned());
+                }
+                // Another node may have the version of this caller.
+                Err(Err(fault))
+                    if fault.code() == FaultCode::UpgradePending && !refused_by.contains(&to) =>
+                {
+                    leader_call.postpone(fault.message().to_owned());
+                    refused_by.push(to);
+                    next = directory.handler_except(name, &refused_by);
                 }
                 Err(resolution) => break resolution,
             }

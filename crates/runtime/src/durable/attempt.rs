@@ -149,7 +149,9 @@ impl<S, E, H> DurableDispatch<S, E, H> {
             Ok(Verdict::Invalid(InvalidEffect::PayloadMismatch)) => {
                 match committer.same_command(call, inspect).await {
                     Ok(of) => Execution::recorded(committer, of).await,
-                    Err(fault) => Execution::Failed(fault),
+                    Err(fault) => Execution::Failed(
+                        Box::pin(self.versions.check_mismatch::<M>(committer, call, fault)).await,
+                    ),
                 }
             }
             Ok(Verdict::Invalid(rejection)) => {
@@ -192,6 +194,9 @@ impl<S, E, H> DurableDispatch<S, E, H> {
                 ),
             ));
         }
+        if let RecordedAnswer::Reply(reply) = &recorded {
+            self.versions.check_reply_to::<M>(call, reply)?;
+        }
         if let Some(forwarded) = &mut call.forwarded {
             forwarded.proposed = recorded.clone();
         }
@@ -227,6 +232,8 @@ impl<S, E, H> DurableDispatch<S, E, H> {
                 RecordedAnswer::None => return Err(Fault::internal("a command has no answer")),
             };
             (joined.writes)(answer)?.join(&mut effect);
+        } else if let Some(version) = self.versions.of_answer::<M>(call) {
+            effect.records.push(version.to_write());
         }
         let attempt = effect.attempt;
         let pending = committer.propose(call, effect)?;

@@ -1,40 +1,24 @@
-use catga_core::{
-    Answer, DecodeError, Failure, Fault, FaultCode, Format, Offset, Outcome, ReadBackError, Request,
-};
+use catga_core::{DecodeError, Fault, FaultCode, Offset, Outcome, ReadBackError, Request};
 use catga_journal::RecordedOutcome;
 
 use crate::commit::AdmittedCommand;
 
-/// Decodes the answer in `outcome`, which is recorded at `recorded_at`, or not recorded if that is none.
-pub(super) fn decode_outcome<M: Request>(
-    outcome: &RecordedOutcome,
-    recorded_at: Option<Offset>,
-) -> Answer<M::Reply, M::Error> {
-    let unreadable = |error| Failure::Fault(unreadable_outcome::<M>(outcome, recorded_at, &error));
-    if outcome.refused {
-        Err(Failure::Domain(M::Format::decode(&outcome.payload).map_err(unreadable)?))
-    } else {
-        M::Format::decode(&outcome.payload).map_err(unreadable)
-    }
-}
-
 /// A recorded command never gets the outcome `NotExecuted`.
 #[cold]
-fn unreadable_outcome<M: Request>(
+pub(super) fn unreadable_outcome(
+    name: &str,
     outcome: &RecordedOutcome,
     recorded_at: Option<Offset>,
-    error: &DecodeError,
+    error: &str,
 ) -> Fault {
     let what = if outcome.refused { "rejection" } else { "reply" };
     let Some(offset) = recorded_at else {
-        let message =
-            format!("the leader's {what} to `{}` cannot be decoded here: {error}", M::NAME);
+        let message = format!("the leader's {what} to `{name}` cannot be decoded here: {error}");
         return Fault::new(FaultCode::Unreadable, message);
     };
     let message = format!(
-        "`{}` is recorded at offset {offset} and is not executed again, but its recorded {what} \
-         cannot be decoded: {error}; check the state before you send a new command",
-        M::NAME
+        "`{name}` is recorded at offset {offset} and is not executed again, but its recorded {what} \
+         cannot be decoded: {error}; check the state before you send a new command"
     );
     Fault::new(FaultCode::Unreadable, message).with_outcome(Outcome::Unknown)
 }

@@ -11,7 +11,7 @@ use catga_core::{
 
 use super::command_log::log;
 use super::encoding::payload;
-use super::outcome::decode_outcome;
+use super::versions::CommandVersions;
 use crate::agenda::Agenda;
 use crate::metrics::HandlerMetrics;
 use crate::node::check_incarnation;
@@ -24,6 +24,7 @@ pub(crate) struct RemoteDispatch<E> {
     pub(crate) edge: Arc<E>,
     /// All views of the node, since no local service declares which views the callers read.
     pub(crate) views: Views,
+    pub(crate) versions: CommandVersions,
     pub(crate) metrics: HandlerMetrics,
 }
 
@@ -95,7 +96,7 @@ impl<M: Request, E: Layer> Call for RemoteCall<'_, E, M> {
 
     async fn proceed(self) -> Self::Outcome {
         let Self {
-            dispatch: RemoteDispatch { agenda, views, .. },
+            dispatch: RemoteDispatch { agenda, views, versions, .. },
             message,
             context,
             report,
@@ -115,11 +116,13 @@ impl<M: Request, E: Layer> Call for RemoteCall<'_, E, M> {
         let report = report.insert(Report::new(call.id));
         call.stopwatch = stopwatch;
         call.enter(Stage::Forward);
-        let answer = Box::pin(committer.pass_on(&mut call, (M::NAME, &payload, context))).await;
+        let command = (M::NAME, versions.sent::<M>(&payload), &payload, context);
+        let answer = Box::pin(committer.pass_on(&mut call, command)).await;
         call.enter(Stage::Show);
         let answer = answer.inspect_err(|fault| committer.check_expired(call.id, fault))?;
         committer.report_answer(&answer, views, report).await;
-        decode_outcome::<M>(&answer.outcome, answer.offset)
+        versions
+            .decode::<M>(&answer.outcome, answer.offset)
             .map_err(|failure| call.mark_if_in_doubt(failure))
     }
 }

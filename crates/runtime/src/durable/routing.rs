@@ -7,9 +7,8 @@ use catga_core::{
 };
 use catga_host::BoxFuture;
 
-use super::outcome::decode_outcome;
 use super::{DurableDispatch, Execution};
-use crate::commit::{AdmittedCommand, Committer, Orderer};
+use crate::commit::{AdmittedCommand, CommandParts, Committer, Orderer};
 use crate::forward::{
     EncodedAnswer, LeaderCall, OnConflict, Placement, Resolution, Target, is_retried_at_leader,
 };
@@ -59,7 +58,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
             Routed::Here(Execution::Failed(fault)) => Err(Failure::Fault(fault)),
             Routed::Elsewhere(answer) => {
                 self.committer.report_answer(&answer, &self.views, report).await;
-                let answer = decode_outcome::<M>(&answer.outcome, answer.offset);
+                let answer = self.versions.decode::<M>(&answer.outcome, answer.offset);
                 answer.map_err(|failure| call.mark_if_in_doubt(failure))
             }
         }
@@ -81,7 +80,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         H: Layer,
     {
         let mut handler = TypedHandler { dispatch: self, message, payload, context, answer: None };
-        let command = (M::NAME, payload, context);
+        let command = (M::NAME, self.versions.sent::<M>(payload), payload, context);
         match Router(&self.committer).route(command, call, route, &mut handler).await {
             Routed::Here(Execution::Completed(_, offset)) => {
                 let answer = handler.answer.expect("a completed handler has left its answer");
@@ -154,7 +153,7 @@ struct Router<'a>(&'a Committer);
 impl<'a> Router<'a> {
     fn route(
         self,
-        command: (&'static str, &'a Bytes, &'a Context),
+        command: CommandParts<'a>,
         call: &'a mut AdmittedCommand<'_>,
         route: Route,
         handler: &'a mut dyn LocalHandler,
@@ -165,7 +164,7 @@ impl<'a> Router<'a> {
 
     async fn run_attempts(
         &self,
-        command: (&'static str, &Bytes, &Context),
+        command: CommandParts<'_>,
         call: &mut AdmittedCommand<'_>,
         mut route: Route,
         handler: &mut dyn LocalHandler,

@@ -7,7 +7,7 @@ use catga_core::{
 };
 use catga_engine::RecordedAnswer;
 use catga_host::BoxFuture;
-use catga_journal::RecordedOutcome;
+use catga_journal::{AnswerVersion, RecordedOutcome};
 
 use super::encoding::unreadable_answer;
 use super::routing::{Route, Routed};
@@ -72,6 +72,14 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         {
             return ForwardResponse::failed(fault);
         }
+        let payload = &match self.versions.received::<M>(command.version, &command.payload) {
+            Ok(payload) => payload,
+            // The sender has the handler too, and runs the command itself.
+            Err(fault) if command.placement == Placement::Queue => {
+                return ForwardResponse::retry(fault);
+            }
+            Err(fault) => return ForwardResponse::failed(fault),
+        };
         let remaining = context.deadline.unwrap_or(committer.limits.deadline);
         let hashes = command.hashes;
         let hashes = hashes.unwrap_or_else(|| PayloadHashes::of::<M::Format>(&command.payload));
@@ -83,7 +91,6 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         let mut message = None;
         // The peer may have sent it before, to this leader or an earlier one.
         let may_be_retry = true;
-        let payload = &command.payload;
         let is_routed = command.placement != Placement::Leader && committer.balance.is_some();
         let execution = if is_routed {
             let is_queued_here = command.placement == Placement::Queue;
@@ -97,7 +104,9 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         };
         match execution {
             Execution::Completed(answer, offset) => {
-                response::<M>(&mut call, answer, offset).unwrap_or_else(ForwardResponse::failed)
+                let version = self.versions.of_answer::<M>(&call);
+                response::<M>(&mut call, answer, offset, version)
+                    .unwrap_or_else(ForwardResponse::failed)
             }
             Execution::Recorded(offset, outcome) => ForwardResponse::Completed(EncodedAnswer {
                 outcome,
@@ -124,10 +133,11 @@ fn response<M: Request>(
     call: &mut AdmittedCommand<'_>,
     answer: Answer<M::Reply, M::Error>,
     offset: Option<Offset>,
+    version: Option<AnswerVersion>,
 ) -> Result<ForwardResponse, Fault> {
     let proposed = call.forwarded.as_mut().map(|it| std::mem::take(&mut it.proposed));
     let answered = |refused: bool, payload: Bytes, message_id: MessageId| {
-        let outcome = RecordedOutcome { message_id, refused, payload };
+        let outcome = RecordedOutcome { message_id, refused, payload, version };
         ForwardResponse::Completed(EncodedAnswer { outcome, offset, stages: None })
     };
     match (offset, proposed) {

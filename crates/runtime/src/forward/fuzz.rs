@@ -8,13 +8,13 @@ use catga_core::{
 };
 use catga_engine::{Directive, Effect, InvalidEffect, Verdict};
 use catga_fuzz::{Choices, CountingAllocator, allocated};
-use catga_journal::{Committed, RecordedOutcome};
+use catga_journal::{AnswerVersion, Committed, RecordedOutcome};
 
 use super::request::BATCH_REQUESTS_MAX;
 use super::request::{IncomingRequest, PeerRequest, ReadRequestError, RequestBody, batch_request};
 use super::response::{batch_response, responses_of};
 use super::{
-    EncodedAnswer, ForwardResponse, ForwardedCommand, OnConflict, Order, Placement,
+    EncodedAnswer, ForwardResponse, ForwardedCommand, OnConflict, Order, Placement, SentVersion,
     announce_request, command_request, effect_request, head_request,
 };
 use crate::balance::Announcement;
@@ -76,6 +76,7 @@ fn command(choices: &mut Choices<'_>) -> PeerRequest {
         context: context(choices, id, remaining),
         placement: *choices.one_of(&[Placement::Leader, Placement::Any, Placement::Queue]),
         is_rejectable: choices.flip(),
+        version: choices.number() as u32,
     };
     PeerRequest { body: RequestBody::Command(Box::new(command)), remaining }
 }
@@ -128,10 +129,11 @@ fn encoded(request: &PeerRequest) -> Bytes {
                 context,
                 placement,
                 is_rejectable,
+                version,
             } = &**command;
             let (payload, command) = ((payload, *hashes), (*id, *at));
             command_request(
-                name,
+                (name, SentVersion { version: *version, is_ambiguous: false }),
                 payload,
                 command,
                 acks.clone(),
@@ -145,6 +147,24 @@ fn encoded(request: &PeerRequest) -> Bytes {
         RequestBody::Order(order) => order.clone().encode(request.remaining),
         RequestBody::Announce(own) => announce_request(own.as_deref().cloned(), request.remaining),
     }
+}
+
+fn answer_version(choices: &mut Choices<'_>) -> AnswerVersion {
+    let [handler, reply_since, caller] = [(); 3].map(|()| choices.number() as u32);
+    AnswerVersion { handler, reply_since, caller }
+}
+
+#[test]
+fn the_version_of_an_answer_is_read_back() {
+    catga_fuzz::target!(ITERATIONS, BYTES, |input: &[u8]| {
+        let mut choices = Choices::new(input);
+        let version = answer_version(&mut choices);
+        let mut write = version.to_write();
+        assert_eq!(AnswerVersion::of(std::slice::from_ref(&write)), Some(version));
+        write.key =
+            catga_core::StreamName::from_stored(format!("{}{}", write.key, choices.text(9)));
+        let _ = AnswerVersion::of(&[write]);
+    });
 }
 
 fn try_request(bytes: &Bytes) {
@@ -252,6 +272,7 @@ fn answer(choices: &mut Choices<'_>) -> ForwardResponse {
                 message_id: id(choices),
                 refused: choices.flip(),
                 payload: Bytes::copy_from_slice(choices.bytes(90)),
+                version: choices.flip().then(|| answer_version(choices)),
             },
             offset: choices.flip().then(|| Offset(choices.number())),
             stages: choices

@@ -9,7 +9,7 @@ use catga_engine::{Directive, Effect, Entry};
 use prost::Message;
 
 use super::order::{ORDER_BYTES_MAX, Order};
-use super::wire::{self, Body, Placement, VERSION, encode};
+use super::wire::{self, Body, CHECKS_COMMAND_VERSIONS, Placement, VERSION, encode, encode_for};
 use crate::agenda::prefixes::is_of_agenda;
 use crate::balance::Announcement;
 use crate::commit::session::{KEPT_MAX, SessionAcks};
@@ -63,6 +63,8 @@ pub(super) enum IncomingRequest {
 pub(crate) struct ForwardedCommand {
     pub(crate) name: String,
     pub(crate) payload: Bytes,
+    /// The version of the command's schema; zero from an earlier build.
+    pub(crate) version: u32,
     /// None from older releases: hash the payload then.
     pub(crate) hashes: Option<PayloadHashes>,
     pub(crate) id: MessageId,
@@ -77,6 +79,14 @@ pub(crate) struct ForwardedCommand {
     pub(crate) is_rejectable: bool,
 }
 
+/// The version with which a command is sent.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct SentVersion {
+    pub(crate) version: u32,
+    /// True if a past schema reads the payload as another value. A build that ignores versions must refuse it.
+    pub(crate) is_ambiguous: bool,
+}
+
 /// Why a request cannot be decoded.
 #[derive(Debug, PartialEq, thiserror::Error)]
 pub(super) enum ReadRequestError {
@@ -84,13 +94,15 @@ pub(super) enum ReadRequestError {
     TooLarge(usize, usize),
     #[error("it is malformed: {0}")]
     Malformed(String),
-    #[error("it has version {0} of the protocol between nodes, and this node supports {VERSION}")]
+    #[error(
+        "it has version {0} of the protocol between nodes, and this node supports {CHECKS_COMMAND_VERSIONS}"
+    )]
     Newer(u32),
 }
 
 /// Encodes the request to run the command `name`.
 pub(crate) fn command_request(
-    name: &str,
+    (name, sent): (&str, SentVersion),
     (payload, hashes): (&Bytes, Option<PayloadHashes>),
     (id, at): (MessageId, Timestamp),
     acks: SessionAcks,
@@ -124,8 +136,10 @@ pub(crate) fn command_request(
         digest: hashes.map(|hashes| hashes.digest),
         placement: placement.into(),
         is_rejectable,
+        version: sent.version,
     };
-    encode(Body::Command(command), remaining)
+    let protocol = if sent.is_ambiguous { CHECKS_COMMAND_VERSIONS } else { VERSION };
+    encode_for(protocol, Body::Command(command), remaining)
 }
 
 /// Encodes the request to commit `effect`, which needs no handler.
@@ -169,7 +183,7 @@ impl IncomingRequest {
             return Err(ReadRequestError::TooLarge(length, limit));
         }
         let request = request.map_err(malformed)?;
-        if request.version > VERSION {
+        if request.version > CHECKS_COMMAND_VERSIONS {
             return Err(ReadRequestError::Newer(request.version));
         }
         let remaining = Duration::from_micros(request.remaining_us);
@@ -277,6 +291,7 @@ impl ForwardedCommand {
         Ok(Self {
             name: command.name,
             payload: command.payload,
+            version: command.version,
             hashes: command
                 .payload_hash
                 .zip(command.digest)

@@ -2,7 +2,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use catga_core::{Fault, FaultCode, FieldFault, MessageId, NodeName, Offset, Outcome};
-use catga_journal::{Committed, Leadership, RecordedOutcome};
+use catga_journal::{AnswerVersion, Committed, Leadership, RecordedOutcome};
 use prost::Message;
 
 use super::wire::{self, LeaderHead, ResponseBody, VERSION};
@@ -69,6 +69,7 @@ impl ForwardResponse {
                 ResponseBody::Completed(wire::Completed {
                     refused: outcome.refused,
                     payload: outcome.payload,
+                    version: outcome.version.map(Into::into),
                     id: Some(outcome.message_id.into()),
                     offset: offset.map(|offset| offset.0),
                     stages_exported: stages.as_ref().is_some_and(|stages| stages.is_exported),
@@ -108,6 +109,7 @@ impl ForwardResponse {
                     message_id: MessageId::from(completed.id.ok_or("it has no id")?),
                     refused: completed.refused,
                     payload: completed.payload,
+                    version: completed.version.map(Into::into),
                 },
                 offset: completed.offset.map(Offset),
                 stages: PeerStages::read(&completed.stages, completed.stages_exported),
@@ -182,6 +184,18 @@ fn fault(failed: wire::Failed) -> Fault {
     match failed.retry_after_ms {
         Some(ms) => fault.with_retry_after(Duration::from_millis(ms)),
         None => fault,
+    }
+}
+
+impl From<AnswerVersion> for wire::AnswerVersion {
+    fn from(AnswerVersion { handler, reply_since, caller }: AnswerVersion) -> Self {
+        Self { handler, reply_since, caller }
+    }
+}
+
+impl From<wire::AnswerVersion> for AnswerVersion {
+    fn from(wire::AnswerVersion { handler, reply_since, caller }: wire::AnswerVersion) -> Self {
+        Self { handler, reply_since, caller }
     }
 }
 

@@ -6,13 +6,14 @@ use catga_core::{
     Outcome, Position, SessionId, StreamName, Timestamp, TraceContext,
 };
 use catga_engine::{Directive, Effect};
-use catga_journal::RecordedOutcome;
+use catga_journal::{AnswerVersion, RecordedOutcome};
 
 use super::request::BATCH_REQUESTS_MAX;
 use super::request::{IncomingRequest, PeerRequest, ReadRequestError, RequestBody, batch_request};
 use super::response::{batch_response, responses_of};
 use super::{
-    EncodedAnswer, ForwardResponse, ForwardedCommand, Placement, command_request, effect_request,
+    EncodedAnswer, ForwardResponse, ForwardedCommand, Placement, SentVersion, command_request,
+    effect_request,
 };
 use crate::commit::PayloadHashes;
 use crate::commit::session::SessionAcks;
@@ -43,6 +44,7 @@ fn command() -> (ForwardedCommand, Bytes) {
         placement: Placement::Leader,
         is_rejectable: true,
         name: "order.create".to_owned(),
+        version: 3,
         payload: Bytes::from_static(b"payload"),
         hashes: Some(PayloadHashes { exact: 3, digest: u64::MAX }),
         id: ID,
@@ -50,10 +52,20 @@ fn command() -> (ForwardedCommand, Bytes) {
         acks: SessionAcks { low_water: 5, kept: vec![1, 4] },
         context: context(),
     };
-    let ForwardedCommand { name, payload, hashes, id, at, acks, context, placement, is_rejectable } =
-        command.clone();
+    let ForwardedCommand {
+        name,
+        payload,
+        hashes,
+        id,
+        at,
+        acks,
+        context,
+        placement,
+        is_rejectable,
+        version,
+    } = command.clone();
     let bytes = command_request(
-        &name,
+        (&name, SentVersion { version, is_ambiguous: true }),
         (&payload, hashes),
         (id, at),
         acks,
@@ -87,6 +99,18 @@ fn a_leader_of_an_earlier_release_scopes_the_key_as_this_one_does() {
 }
 
 #[test]
+fn only_an_ambiguous_command_needs_a_peer_that_checks_versions() {
+    for (is_ambiguous, protocol) in [(false, 1), (true, 2)] {
+        let name = ("n", SentVersion { version: 2, is_ambiguous });
+        let (payload, id) = ((&Bytes::new(), None), (ID, Timestamp::default()));
+        let (acks, handling) = (SessionAcks::default(), (Placement::Leader, false));
+        let bytes = command_request(name, payload, id, acks, &context(), handling, REMAINING);
+        // Field 1 is the version of the protocol.
+        assert_eq!(bytes[..2], [8, protocol]);
+    }
+}
+
+#[test]
 fn only_effects_without_a_handler_are_forwarded() {
     let id = MessageId::new(SessionId(0), 5);
     let mut effect = Effect::new(id, AttemptId { message: id, term: 1, sequence: 2 });
@@ -109,6 +133,7 @@ fn responses_round_trip() {
         message_id: ID,
         refused,
         payload: Bytes::from_static(b"answer"),
+        version: refused.then_some(AnswerVersion { handler: 3, reply_since: 2, caller: 1 }),
     };
     let fields = vec![FieldFault { field: "f".to_owned(), what: "w".to_owned() }];
     let fault = Fault::new(FaultCode::StorageFull, "full").with_fields(fields);
@@ -167,7 +192,7 @@ fn a_single_request_cannot_use_the_limit_of_a_batch() {
     let payload = Bytes::from(vec![7; 70 << 10]);
     let context = Context::default();
     let bytes = command_request(
-        "n",
+        ("n", SentVersion::default()),
         (&payload, None),
         id,
         SessionAcks::default(),

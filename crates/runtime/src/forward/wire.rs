@@ -12,6 +12,9 @@ use crate::releases::Release;
 /// The minimum protocol version that a reader must support.
 pub(super) const VERSION: u32 = 1;
 
+/// The protocol version of a request whose reader must not skip [`Command::version`]. It is the newest one.
+pub(super) const CHECKS_COMMAND_VERSIONS: u32 = 2;
+
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct Request {
     #[prost(uint32, tag = "1")]
@@ -196,6 +199,9 @@ pub(super) struct Command {
     /// Zero for the default. Set only once all members support it.
     #[prost(uint64, tag = "20")]
     pub(super) key_retention_ms: u64,
+    /// The version of the command's schema; zero from an earlier build.
+    #[prost(uint32, tag = "24")]
+    pub(super) version: u32,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -285,6 +291,19 @@ pub(super) struct Completed {
     /// True if the node has exported the spans of the stages.
     #[prost(bool, tag = "6")]
     pub(super) stages_exported: bool,
+    /// None if the command has no past schemas, and from an earlier build.
+    #[prost(message, optional, tag = "7")]
+    pub(super) version: Option<AnswerVersion>,
+}
+
+#[derive(Clone, Copy, PartialEq, Message)]
+pub(super) struct AnswerVersion {
+    #[prost(uint32, tag = "1")]
+    pub(super) handler: u32,
+    #[prost(uint32, tag = "2")]
+    pub(super) reply_since: u32,
+    #[prost(uint32, tag = "3")]
+    pub(super) caller: u32,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -348,6 +367,11 @@ pub(super) struct WallClock {
 }
 
 pub(super) fn encode(body: Body, remaining: Duration) -> Bytes {
+    encode_for(VERSION, body, remaining)
+}
+
+/// Encodes a request that a node refuses unless it supports the protocol `version`.
+pub(super) fn encode_for(version: u32, body: Body, remaining: Duration) -> Bytes {
     let remaining_us = u64::try_from(remaining.as_micros()).unwrap_or(u64::MAX);
-    Request { version: VERSION, remaining_us, body: Some(body) }.encode_to_vec().into()
+    Request { version, remaining_us, body: Some(body) }.encode_to_vec().into()
 }

@@ -1,0 +1,205 @@
+//! A command and its answer are upcast or refused when they cross between two releases.
+
+use catga::prelude::*;
+use catga::{Builder, FaultCode, Outcome};
+use catga_tests::{TestCluster, fault};
+
+#[derive(Event, Serialize, Deserialize)]
+#[event(name = "purse.paid", stream = Purse, key = purse)]
+struct Paid {
+    purse: u32,
+}
+
+#[derive(Clone, Default)]
+struct Purse;
+
+#[aggregate(name = "purse")]
+impl Purse {
+    fn paid(&mut self, _event: &Paid) {}
+}
+
+#[derive(DomainError, Clone, Debug, PartialEq, thiserror::Error, Serialize, Deserialize)]
+enum Declined {
+    #[error("nothing to pay")]
+    Nothing,
+    #[error("the limit is {0}")]
+    Limit(u64),
+}
+
+/// Amounts are euros.
+mod first {
+    use super::*;
+
+    #[derive(Command, Serialize, Deserialize)]
+    #[command(name = "purse.pay", reply = String, error = Declined)]
+    pub(super) struct Pay(pub(super) u64);
+
+    #[derive(Command, Serialize, Deserialize)]
+    #[command(name = "purse.empty", reply = u64)]
+    pub(super) struct Empty;
+
+    pub(super) struct Purses;
+
+    #[service]
+    impl Purses {
+        async fn pay(&self, cmd: Pay, tx: &mut Tx) -> Answer<String, Declined> {
+            tx.append(Paid { purse: 1 });
+            Ok(format!("{} euros", cmd.0))
+        }
+
+        async fn empty(&self, _cmd: Empty, tx: &mut Tx) -> Answer<u64> {
+            tx.append(Paid { purse: 1 });
+            Ok(7)
+        }
+    }
+
+    pub(super) fn node() -> Builder {
+        Catga::builder().service(|_| Purses)
+    }
+}
+
+/// Defines a release whose amounts are `$per_euro` parts of a euro.
+macro_rules! release {
+    ($name:ident, $version:literal, $per_euro:literal, past $past:literal, $factor:literal) => {
+        mod $name {
+            use super::*;
+
+            #[derive(Command, Serialize, Deserialize)]
+            #[command(name = "purse.pay", version = $version, past = PastPay, reply = String, error = Declined)]
+            pub(super) struct Pay(pub(super) u64);
+
+            #[derive(catga::Past, Deserialize)]
+            #[past(name = "purse.pay", version = $past)]
+            pub(super) struct PastPay(u64);
+
+            impl From<PastPay> for Pay {
+                fn from(past: PastPay) -> Self {
+                    Self(past.0 * $factor)
+                }
+            }
+
+            #[derive(Command, Serialize, Deserialize)]
+            #[command(name = "purse.empty", version = $version, reply = Amount, past_reply = PastAmount)]
+            pub(super) struct Empty;
+
+            #[derive(Debug, PartialEq, Serialize, Deserialize)]
+            pub(super) struct Amount(pub(super) u64);
+
+            #[derive(catga::Past, Deserialize)]
+            #[past(name = "purse.empty", version = $past)]
+            pub(super) struct PastAmount(u64);
+
+            impl From<PastAmount> for Amount {
+                fn from(past: PastAmount) -> Self {
+                    Self(past.0 * $factor)
+                }
+            }
+
+            pub(super) struct Purses;
+
+            #[service]
+            impl Purses {
+                async fn pay(&self, cmd: Pay, tx: &mut Tx) -> Answer<String, Declined> {
+                    tx.append(Paid { purse: 1 });
+                    match cmd.0 / $per_euro {
+                        _ if cmd.0 == 0 => Err(Declined::Nothing.into()),
+                        100.. => Err(Declined::Limit(100 * $per_euro).into()),
+                        euros => Ok(format!("{euros} euros")),
+                    }
+                }
+
+                async fn empty(&self, _cmd: Empty, tx: &mut Tx) -> Answer<Amount> {
+                    tx.append(Paid { purse: 1 });
+                    Ok(Amount(7 * $per_euro))
+                }
+            }
+
+            pub(super) fn node() -> Builder {
+                Catga::builder().service(|_| Purses)
+            }
+        }
+    };
+}
+
+release!(second, 2, 100, past 1, 100);
+release!(third, 3, 1000, past 2, 10);
+
+async fn payments(node: &Node) -> usize {
+    node.events().of::<Paid>().page(100).await.expect("read").events.len()
+}
+
+#[test]
+fn newer_leader_upcasts_a_command_and_refuses_what_the_caller_would_misread() {
+    catga_testkit::run(1, async |host| {
+        let cluster = TestCluster::in_memory(&host);
+        let leader = cluster.start(0, second::node()).await;
+        let older = cluster.start(1, first::node()).await;
+        assert_eq!(older.send(first::Pay(5)).await, Ok("5 euros".to_owned()));
+        assert_eq!(older.send(first::Pay(0)).await, Err(Failure::Domain(Declined::Nothing)));
+        assert_eq!(fault(older.send(first::Pay(200)).await).code(), FaultCode::Unreadable);
+        let refused = fault(older.send(first::Empty).await);
+        assert_eq!(refused.code(), FaultCode::UpgradePending, "{refused}");
+        assert_eq!((refused.outcome(), payments(&leader).await), (Outcome::NotExecuted, 1));
+    });
+}
+
+#[test]
+fn older_leader_refuses_a_newer_command() {
+    catga_testkit::run(2, async |host| {
+        let cluster = TestCluster::in_memory(&host);
+        let leader = cluster.start(0, first::node()).await;
+        let newer = cluster.start(1, second::node()).await;
+        let refused = fault(newer.send(second::Pay(500)).await);
+        assert_eq!(refused.code(), FaultCode::UpgradePending, "{refused}");
+        assert_eq!((refused.outcome(), payments(&leader).await), (Outcome::NotExecuted, 0));
+    });
+}
+
+#[test]
+fn remote_command_runs_on_the_node_that_has_its_version() {
+    catga_testkit::run(3, async |host| {
+        let cluster = TestCluster::on_server(&host, 3, 3);
+        let _older = cluster.start(0, first::node()).await;
+        let _newer = cluster.start(1, second::node()).await;
+        let caller = cluster.start(2, Catga::builder().remote::<second::Pay>()).await;
+        for _ in 0..4 {
+            assert_eq!(caller.send(second::Pay(500)).await, Ok("5 euros".to_owned()));
+        }
+    });
+}
+
+#[test]
+fn answer_under_a_key_is_upcast_or_refused_by_another_release() {
+    catga_testkit::run(4, async |host| {
+        let cluster = TestCluster::on_raft(&host, 4, 1);
+        let start = async |builder| cluster.start_alone(0, builder).await.expect("it starts");
+        let node = start(first::node()).await;
+        assert_eq!(node.send(first::Empty).key("first").await, Ok(7));
+        node.shutdown().await;
+        cluster.power_cycle(0).await;
+
+        let node = start(second::node()).await;
+        let unsure = fault(node.send(second::Empty).key("first").await);
+        assert_eq!((unsure.code(), unsure.outcome()), (FaultCode::Unreadable, Outcome::Unknown));
+        for _ in 0..2 {
+            assert_eq!(node.send(second::Empty).key("second").await, Ok(second::Amount(700)));
+        }
+        node.send(second::Pay(500)).key("pay").await.expect("paid");
+        let other = fault(node.send(second::Pay(600)).key("pay").await);
+        assert_eq!(other.code(), FaultCode::PayloadMismatch);
+        node.shutdown().await;
+        cluster.power_cycle(0).await;
+
+        let node = start(third::node()).await;
+        assert_eq!(node.send(third::Empty).key("second").await, Ok(third::Amount(7000)));
+        // A new key would pay twice.
+        let unsure = fault(node.send(third::Pay(5000)).key("pay").await);
+        assert_eq!((unsure.code(), unsure.outcome()), (FaultCode::Unreadable, Outcome::Unknown));
+        node.shutdown().await;
+        cluster.power_cycle(0).await;
+
+        let node = start(first::node()).await;
+        let newer = fault(node.send(first::Empty).key("second").await);
+        assert_eq!((newer.code(), payments(&node).await), (FaultCode::Unreadable, 3));
+    });
+}
