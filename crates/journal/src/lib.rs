@@ -46,8 +46,8 @@ pub use port::watermark::{Reached, Watermark};
 pub use replica::{CheckpointPace, DiskOptions, Replica, ReplicaApplier, ReplicaOptions};
 pub use storage::archived_segments::ArchivedSegments;
 pub use storage::checkpoint::{
-    Backup, BackupError, Backups, DumpedEffect, ErasedPeople, FileReport, ParseWhichError, Which,
-    WholeBackup, dump_history, verify_history,
+    Backup, BackupError, Backups, DumpedEffect, ErasedPeople, FileReport, ParseWhichError,
+    RebuildGap, Which, WholeBackup, dump_history, verify_history,
 };
 pub use storage::locked_files::LockedFiles;
 pub use storage::segment;

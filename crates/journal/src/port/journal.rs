@@ -275,6 +275,11 @@ pub trait Journal: fmt::Debug + Send + Sync + 'static {
         None
     }
 
+    /// See [`Log::behind`](crate::Log::behind).
+    fn behind(&self) -> Option<String> {
+        None
+    }
+
     /// The reason why the journal is degraded, if it is. Reads still work.
     fn degraded(&self) -> Option<String> {
         None

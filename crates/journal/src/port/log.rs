@@ -90,6 +90,12 @@ pub trait Log: Send + Sync + 'static {
         None
     }
 
+    /// Says that this node has long failed to apply entries that its cluster has committed. Its local reads are stale
+    /// then, so it is not ready. It still forwards commands.
+    fn behind(&self) -> Option<String> {
+        None
+    }
+
     /// The reason why the log is degraded, if it is. Reads still work.
     fn degraded(&self) -> Option<String> {
         None

@@ -52,7 +52,7 @@ pub trait Outgoing: Send + 'static {
     fn read(&mut self, from: PieceOffset, bytes: usize) -> Result<Bytes, Fault>;
 
     /// Verifies a piece that the receiver found corrupt. If it is corrupt here too, it is
-    /// [repaired](Repairable).
+    /// [repaired](Repairable) or rebuilt.
     fn doubt(&mut self, piece: u32);
 }
 

@@ -4,9 +4,10 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use catga_core::Fault;
-use catga_host::BoxFuture;
-use tokio::sync::oneshot;
+use catga_host::{BoxFuture, timeout};
+use tokio::sync::{Mutex, MutexGuard, oneshot};
 
+use super::checkpoint::RETRY_INTERVAL;
 use super::disk::ReplicaDisk;
 use super::faults;
 use super::pieces::disk;
@@ -42,5 +43,18 @@ impl ReplicaDisk {
     /// Fails once the replica is shutting down.
     pub(super) fn check_open(&self) -> Result<(), Fault> {
         if self.is_closing.load(Ordering::Relaxed) { Err(faults::shutting_down()) } else { Ok(()) }
+    }
+
+    /// Takes `lock`, unless the replica shuts down first: its holder may be waiting for disk space.
+    pub(super) async fn lock_while_open<'a>(
+        &self,
+        lock: &'a Mutex<()>,
+    ) -> Result<MutexGuard<'a, ()>, Fault> {
+        loop {
+            self.check_open()?;
+            if let Ok(guard) = timeout(&*self.host, RETRY_INTERVAL, lock.lock()).await {
+                return Ok(guard);
+            }
+        }
     }
 }

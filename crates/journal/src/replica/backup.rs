@@ -10,9 +10,9 @@ use tokio::sync::oneshot;
 
 use super::checkpoint::RETRY_INTERVAL;
 use super::checkpointer::LOG_DELAY;
-use super::faults;
 use super::pieces::disk;
-use super::shared::ReplicaShared;
+use super::shared::{ReplicaShared, durable_state};
+use super::{faults, index_repair};
 use crate::storage::checkpoint::backups::BackupOrigin;
 use crate::storage::checkpoint::{Manifest, OutgoingPieces};
 use crate::{Backup, BackupError, Backups, Log};
@@ -106,6 +106,14 @@ impl<L: Log> BackupSource<L> {
         loop {
             let shared = upgrade(&self.shared)?;
             let disk = disk(&shared)?;
+            if index_repair::is_due(&shared) {
+                if let Some(fault) = disk.index_repair.fault() {
+                    return Err(fault.into());
+                }
+                drop(shared);
+                self.host.sleep(REPAIR_TIME).await;
+                continue;
+            }
             {
                 // The lock keeps files from being removed until they are open.
                 let lock = timeout(&*self.host, RETRY_INTERVAL, disk.write_lock.lock()).await;
@@ -116,7 +124,12 @@ impl<L: Log> BackupSource<L> {
                     }
                 };
                 if let Some(newest) = disk.newest().filter(|newest| newest.offset() >= from) {
-                    let opened = OutgoingPieces::open(disk.checkpoints.clone(), &newest)?;
+                    let index = durable_state(&shared)?.index;
+                    let opened =
+                        match OutgoingPieces::open(disk.checkpoints.clone(), &newest, index) {
+                            Err(_) if index_repair::is_due(&shared) => continue,
+                            opened => opened?,
+                        };
                     let (cluster, node) = (disk.options.cluster.clone(), shared.node.clone());
                     return Ok((newest, opened, BackupOrigin { cluster, node, at }));
                 }

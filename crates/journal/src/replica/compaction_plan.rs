@@ -8,6 +8,7 @@ use catga_engine::{FORGETS_EVENTS, RecordWrite, RecordedAnswer};
 
 use super::background::behind;
 use super::disk::ReplicaDisk;
+use super::leftover_callers::{CallerTimes, has_leftover_caller};
 use super::reads;
 use super::shared::{ReplicaShared, durable_state};
 use crate::Compaction;
@@ -76,10 +77,7 @@ impl<'a> Planner<'a> {
         if requested.unwrap_or_default().0 != sealed.generation {
             return Ok(Some(compaction));
         }
-        let planned = match self.is_worthwhile(&sealed) {
-            Ok(true) => self.plan(&sealed).map(Some),
-            other => other.map(|_| None),
-        };
+        let planned = self.plan_if_due(&sealed);
         // A corrupt segment does not block the compaction of later segments.
         let planned = planned.or_else(|fault| match fault.code() {
             FaultCode::Unreadable | FaultCode::HistoryDamaged => {
@@ -100,7 +98,36 @@ impl<'a> Planner<'a> {
         Ok(Some(compaction))
     }
 
-    /// Estimates whether the records with forgotten events would shrink enough. Old answers alone start no compaction.
+    fn plan_if_due(&self, sealed: &SealedSegment) -> Result<Option<(Bytes, u64)>, Fault> {
+        if !self.is_worthwhile(sealed)? && !self.has_old_callers(sealed)? {
+            return Ok(None);
+        }
+        // Old answers stay while their keys are remembered, so the plan may remove nothing.
+        Ok(Some(self.plan(sealed)?).filter(|(_, hash)| *hash != sealed.hash))
+    }
+
+    /// True if earlier compactions have left callers of forgotten events, whose answers have become old.
+    fn has_old_callers(&self, sealed: &SealedSegment) -> Result<bool, Fault> {
+        if sealed.generation == 0 {
+            return Ok(false);
+        }
+        if let Some(times) = self.disk.leftover_callers.get(sealed) {
+            return Ok(times.is_due(self.answers_from));
+        }
+        let mut times = CallerTimes::default();
+        for next in self.durable.archive.records_of(sealed) {
+            self.disk.check_open()?;
+            let (offset, bytes) = next.map_err(|error| self.durable.fault(error))?;
+            let record = decode(offset, bytes)?;
+            if has_leftover_caller(&record) {
+                times.add(record.effect.at);
+            }
+        }
+        self.disk.leftover_callers.put(sealed, times);
+        Ok(times.is_due(self.answers_from))
+    }
+
+    /// Estimates whether the records with forgotten events would shrink enough. Old answers alone do not count.
     fn is_worthwhile(&self, sealed: &SealedSegment) -> Result<bool, Fault> {
         let (mut all, mut freed, samples) = (0, 0, SAMPLES.min(sealed.count()));
         for sample in 0..samples {

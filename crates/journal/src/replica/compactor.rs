@@ -214,15 +214,7 @@ async fn replace(
     source: &SealedSegment,
     rewritten: &RewrittenSegment,
 ) -> Result<bool, Fault> {
-    // A checkpoint holds the lock while it waits for disk space, and a shutdown must not wait for that.
-    let _guard = loop {
-        disk.check_open()?;
-        if let Ok(guard) =
-            timeout(&*disk.host, super::checkpoint::RETRY_INTERVAL, disk.write_lock.lock()).await
-        {
-            break guard;
-        }
-    };
+    let _guard = disk.lock_while_open(&disk.write_lock).await?;
     let current = durable_state(shared)?.archive;
     if !may_replace(shared, rewritten.sealed.generation)?
         || current.name_of(source.first) != source.name()

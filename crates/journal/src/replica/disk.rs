@@ -9,6 +9,8 @@ use catga_host::Host;
 use tokio::sync::Notify;
 
 use super::compactor_status::CompactorStatus;
+use super::index_repair::IndexRepair;
+use super::leftover_callers::LeftoverCallers;
 use super::state::ReplicaState;
 use super::{DiskOptions, ReplicaOptions};
 use crate::storage::archive::Archive;
@@ -17,6 +19,7 @@ use crate::storage::checkpoint::{
 };
 use crate::storage::heads::Heads;
 use crate::storage::history::History;
+use crate::storage::index::Index;
 use crate::storage::segment::SegmentError;
 use crate::storage::summaries::Summaries;
 use crate::{ArchivedSegments, CheckpointStatus, Delivered, LogIndex, Watermark};
@@ -51,6 +54,8 @@ pub(super) struct ReplicaDisk {
     /// Set to stop the background work.
     pub(super) is_closing: AtomicBool,
     pub(super) compactor: CompactorStatus,
+    pub(super) leftover_callers: LeftoverCallers,
+    pub(super) index_repair: IndexRepair,
     pub(super) summaries: Summaries,
     pub(super) archived: Option<ArchivedSegments>,
 }
@@ -132,6 +137,8 @@ pub(super) async fn open(
         maintenance: tokio::sync::RwLock::default(),
         is_closing: AtomicBool::new(false),
         compactor: CompactorStatus::default(),
+        leftover_callers: LeftoverCallers::default(),
+        index_repair: IndexRepair::default(),
         archived: options.archive.as_ref().map(|dir| ArchivedSegments::new(host.files(), dir)),
         summaries: Summaries::open(disk_options.files.clone(), &disk_options.dir, incarnation),
     };
@@ -257,6 +264,13 @@ impl ReplicaDisk {
             newest.archive.update_lengths(&archive.segments());
         }
         self.repaired.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// Notes that the newest checkpoint now lists the tables of `index`.
+    pub(super) fn index_rebuilt(&self, index: &Index) {
+        if let Some(newest) = &mut *self.lock_newest() {
+            newest.tables = index.fingerprints();
+        }
     }
 
     pub(super) fn newest(&self) -> Option<Manifest> {

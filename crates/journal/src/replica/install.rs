@@ -29,6 +29,7 @@ pub(super) async fn install(
         return Ok(());
     }
     let manifest = read(shared, snapshot)?;
+    let _no_rebuild = disk.index_repair.exclusive.lock().await;
     let _pieces = disk.staging.exclusive().await;
     let _guard = disk.write_lock.lock().await;
     let current = shared.read(|state| state.durable.clone())?;
@@ -65,6 +66,8 @@ pub(super) async fn install(
     };
     let state = ReplicaState::from_checkpoint(shared.incarnation, manifest.index, restored, taken);
     shared.replace(state)?;
+    // The task that verifies the index waits for doubts about the former one.
+    current.index.doubts().notify_one();
     disk.snapshot_installed(own);
     disk.staging.clear();
     tracing::info!(

@@ -14,7 +14,10 @@ use tokio::sync::oneshot;
 use super::batcher::QueuedEffect;
 use super::disk::ReplicaDisk;
 use super::state::ReplicaState;
-use super::{Replica, backup, commands, compaction_plan, faults, forgotten, reads, stream_pages};
+use super::{
+    Replica, backup, commands, compaction_plan, faults, forgotten, index_repair, reads,
+    stream_pages,
+};
 use crate::{
     Backup, BackupError, Backups, CheckpointStatus, Compaction, Counted, EngineVersions, FillLevel,
     Filter, Guarantees, Journal, Leadership, Log, LogIndex, Page, Pending, RecordPage, RecordWatch,
@@ -200,19 +203,27 @@ impl<L: Log> Journal for Replica<L> {
         self.log.unavailable()
     }
 
+    fn behind(&self) -> Option<String> {
+        self.log.behind()
+    }
+
     fn degraded(&self) -> Option<String> {
         match self.shared.failure.get() {
             Some(fault) => Some(format!("the journal has stopped: {fault}")),
-            None => self.log.degraded().or_else(|| {
-                let disk = self.shared.disk.as_ref()?;
-                let Some(fault) = disk.checkpoint_fault() else {
-                    return Some(format!(
-                        "cannot compact the history: {}",
-                        disk.compactor.fault()?
-                    ));
-                };
-                Some(format!("no checkpoint can be written, so the log cannot be trimmed: {fault}"))
-            }),
+            None => {
+                self.log.degraded().or_else(|| index_repair::degraded(&self.shared)).or_else(|| {
+                    let disk = self.shared.disk.as_ref()?;
+                    let Some(fault) = disk.checkpoint_fault() else {
+                        return Some(format!(
+                            "cannot compact the history: {}",
+                            disk.compactor.fault()?
+                        ));
+                    };
+                    Some(format!(
+                        "no checkpoint can be written, so the log cannot be trimmed: {fault}"
+                    ))
+                })
+            }
         }
     }
 

@@ -1,4 +1,4 @@
-//! Background work on the history of a replica on disk: compaction and summaries.
+//! Background work on the history of a replica on disk: compaction, summaries and the repair of the index.
 
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -6,10 +6,10 @@ use std::sync::{Arc, Mutex, PoisonError};
 use catga_host::{Host, Task};
 
 use super::shared::ReplicaShared;
-use super::{compactor, summarizer};
+use super::{compactor, index_repair, summarizer};
 use crate::Log;
 
-/// The compactor and summarizer tasks.
+/// The tasks of that work.
 #[derive(Debug)]
 pub(super) struct MaintenanceTasks(Mutex<Vec<Task>>, Arc<ReplicaShared>);
 
@@ -23,6 +23,7 @@ impl MaintenanceTasks {
         if shared.disk.is_some() {
             let compactor = compactor::run(Arc::downgrade(log), Arc::clone(shared));
             tasks.push(host.spawn("compactor", Box::pin(compactor)));
+            tasks.push(host.spawn("index-repair", Box::pin(index_repair::run(Arc::clone(shared)))));
             tasks.push(host.spawn("summarizer", Box::pin(summarizer::run(Arc::clone(shared)))));
         }
         Self(Mutex::new(tasks), Arc::clone(shared))

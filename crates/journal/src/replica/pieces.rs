@@ -5,7 +5,7 @@ use catga_host::BoxFuture;
 
 use super::disk::ReplicaDisk;
 use super::install;
-use super::shared::ReplicaShared;
+use super::shared::{ReplicaShared, durable_state};
 use crate::storage::checkpoint::{OutgoingPieces, storage_fault};
 use crate::{Incoming, LogSnapshot, Outgoing, SnapshotChunks};
 
@@ -37,7 +37,8 @@ impl SnapshotChunks for ReplicaChunks {
             Some(own) => own,
             None => install::read(&shared, snapshot)?,
         };
-        let opened = OutgoingPieces::open(checkpoints, &manifest).map_err(storage_fault)?;
+        let index = durable_state(&shared)?.index;
+        let opened = OutgoingPieces::open(checkpoints, &manifest, index).map_err(storage_fault)?;
         Ok(Box::new(opened))
     }
 

@@ -24,7 +24,13 @@ impl Repairable for ReplicaChunks {
     }
 
     fn scrub(&self, after: u64) -> Option<u64> {
-        durable_state(&*self.shared().ok()?).ok()?.archive.scrub(after)
+        let DurableState { archive, index } = durable_state(&*self.shared().ok()?).ok()?;
+        let scrubbed = archive.scrub(after);
+        if scrubbed.is_none() {
+            // A pass over the index follows each pass over the history.
+            index.doubts().notify_one();
+        }
+        scrubbed
     }
 
     fn damaged(&self) -> Vec<HistorySegment> {

@@ -9,6 +9,7 @@ mod local_pieces;
 mod manifest;
 mod outgoing;
 mod partial_piece;
+mod rebuild_gaps;
 mod replacement;
 mod staging;
 mod store;
@@ -26,9 +27,9 @@ use catga_core::{Fault, FaultCode, Offset, Position, RecordedEvent, StreamName};
 use catga_engine::{KeyHead, RecordHead, State, StreamHead};
 
 use crate::storage::archive::{Archive, BackwardReader};
-use crate::storage::heads::{Memtable, stream_head};
+use crate::storage::heads::{Memtable, forgotten_upto, stream_head};
 use crate::storage::history::pages::SCAN_MAX;
-use crate::storage::index::Index;
+use crate::storage::index::{Index, is_table_path};
 use crate::storage::record::Record;
 use crate::storage::segment::SegmentError;
 use crate::storage::stream_walk::{StreamWalk, WalkEnd, WalkFrom};
@@ -43,6 +44,7 @@ pub(crate) use self::format::Checkpoint;
 pub(crate) use self::install::InstalledPieces;
 pub(crate) use self::manifest::Manifest;
 pub(crate) use self::outgoing::OutgoingPieces;
+pub use self::rebuild_gaps::RebuildGap;
 pub(crate) use self::replacement::ReplacementSegment;
 pub(crate) use self::staging::Staging;
 pub(crate) use self::store::CheckpointStore;
@@ -246,12 +248,18 @@ impl DurableState {
         storage_fault(error)
     }
 
-    pub(crate) async fn rebuild_index(&self) -> Result<Index, SegmentError> {
+    /// Adds the heads of the records after the offset `after` to `index`. Stops early once `goes_on` is false.
+    pub(crate) async fn add_records(
+        &self,
+        mut index: Index,
+        after: Offset,
+        goes_on: &(dyn Fn() -> bool + Sync),
+    ) -> Result<Index, SegmentError> {
         /// The number of effects per table.
         const BATCH: u64 = 100_000;
-        let mut index = self.index.new_empty()?;
-        let mut memtable = Memtable::default();
-        for next in self.archive.records_after(Offset::ZERO) {
+        let forgotten_upto = forgotten_upto(&index)?;
+        let mut memtable = Memtable::above(forgotten_upto);
+        for next in self.archive.records_after(after).take_while(|_| goes_on()) {
             let (offset, bytes) = next?;
             let record = Record::decode(bytes).ok_or_else(|| {
                 index.foreign("cannot decode a history record to rebuild the index")
@@ -304,6 +312,8 @@ pub(crate) fn storage_fault(error: SegmentError) -> Fault {
     let code = match &error {
         error if error.is_full() => FaultCode::StorageFull,
         error if error.is_temporary() => FaultCode::Overloaded,
+        // The index is rebuilt, so a retry succeeds.
+        error if error.is_loss() && is_table_path(error.path()) => FaultCode::HistoryDamaged,
         SegmentError::Io { .. } => FaultCode::Internal,
         _ => FaultCode::Unreadable,
     };

@@ -15,12 +15,12 @@ use catga_engine::{
     Entry, IdempotencyKey, KeyHead, MemoryState, RecordHead, RememberedKeys, State, StreamHead,
 };
 
-use self::format::{forgotten_upto, tag_last};
+use self::format::tag_last;
 use self::key_expiry::KeyExpiry;
 use crate::storage::index::Index;
 use crate::storage::segment::SegmentError;
 
-pub(crate) use self::format::{is_expired_key, key_head, record_head, stream_head};
+pub(crate) use self::format::{forgotten_upto, is_expired_key, key_head, record_head, stream_head};
 pub(crate) use self::marks::MarkLookups;
 pub(crate) use self::memtable::Memtable;
 
@@ -87,7 +87,7 @@ impl Heads {
     pub(crate) fn on_disk(index: Index) -> Self {
         // The greatest offset is always correct: readers then look up the marks of all streams.
         let forgotten_upto = forgotten_upto(&index).unwrap_or(Offset(u64::MAX));
-        let memtable = Memtable { forgotten_upto, ..Memtable::default() };
+        let memtable = Memtable::above(forgotten_upto);
         Self { memtable, older: Some(OlderLayers { frozen: Vec::new(), index }), ..Self::default() }
     }
 

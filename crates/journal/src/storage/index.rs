@@ -16,6 +16,7 @@ mod footer;
 mod merge;
 mod older;
 mod range;
+mod scrub;
 mod table;
 pub(crate) mod table_check;
 mod table_dir;
@@ -30,15 +31,18 @@ mod tests;
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use catga_host::Files;
+use tokio::sync::Notify;
 
 use self::table::Table;
 use self::table_dir::TableDir;
 use crate::storage::segment::SegmentError;
 
-pub(crate) use self::table_dir::table_path;
+pub(crate) use self::scrub::IndexScrub;
+pub(crate) use self::table_dir::{is_table_path, table_path};
 
 /// The number of a table, which names its file. Newer tables have greater numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -133,12 +137,11 @@ impl Index {
     /// Looks up `key`.
     ///
     /// # Errors
-    /// When a table is corrupt or cannot be read. A corrupt table is renamed, so that the next
-    /// start rebuilds the index.
+    /// When a table is corrupt or cannot be read. A corrupt table is [reported](Self::report).
     pub(crate) fn get(&self, key: &[u8]) -> Result<Option<Bytes>, SegmentError> {
         let hash = bloom_filter::hash(key);
         for table in &*self.tables {
-            if let Some(value) = table.get(key, hash).map_err(|e| self.dir.quarantine(e))? {
+            if let Some(value) = table.get(key, hash).inspect_err(|e| _ = self.report(e))? {
                 return Ok(value);
             }
         }
@@ -149,8 +152,8 @@ impl Index {
     /// return.
     ///
     /// # Errors
-    /// On an I/O error, such as a full disk, or when a table to be merged is corrupt. This index is
-    /// then unchanged, as after a cancellation, and may be changed again.
+    /// On an I/O error, such as a full disk. This index is then unchanged, as after a cancellation, and may be
+    /// changed again.
     pub(crate) async fn with_changes(&self, changes: Vec<KeyChange>) -> Result<Self, SegmentError> {
         self.with_changes_expiring(changes, &|_, _| false).await
     }
@@ -161,8 +164,7 @@ impl Index {
         changes: Vec<KeyChange>,
         is_expired: IsExpired<'_>,
     ) -> Result<Self, SegmentError> {
-        let tables = compaction::add(&self.dir, &self.tables, changes, is_expired).await;
-        let tables = tables.map_err(|error| self.dir.quarantine(error))?;
+        let tables = compaction::add(&self.dir, &self.tables, changes, is_expired).await?;
         Ok(Self { dir: Arc::clone(&self.dir), tables: Arc::new(tables) })
     }
 
@@ -182,9 +184,28 @@ impl Index {
     }
 
     /// An empty index in the same directory.
-    pub(crate) fn new_empty(&self) -> Result<Self, SegmentError> {
-        let TableDir { files, path, options, .. } = &*self.dir;
-        Self::with_options(Arc::clone(files), path.clone(), *options)
+    pub(crate) fn new_empty(&self) -> Self {
+        Self { dir: Arc::new(self.dir.for_another_index()), tables: Arc::default() }
+    }
+
+    /// Keeps the names of lost tables from being used again, since a checkpoint still lists them.
+    pub(crate) fn reserve(&self, names: &[TableName]) {
+        names.iter().for_each(|name| self.dir.reserve(*name));
+    }
+
+    /// Marks the index as corrupt, and returns true, if `error` is a loss in one of its tables.
+    pub(crate) fn report(&self, error: &SegmentError) -> bool {
+        self.dir.report(&self.tables, error)
+    }
+
+    /// True if the index must be rebuilt. Its intact blocks can still be read.
+    pub(crate) fn is_corrupt(&self) -> bool {
+        self.tables.iter().any(|table| table.is_corrupt.load(Ordering::Relaxed))
+    }
+
+    /// Wakes the task that verifies and rebuilds the index; notified when a table is reported.
+    pub(crate) fn doubts(&self) -> Arc<Notify> {
+        Arc::clone(&self.dir.doubts)
     }
 
     /// Removes all tables but those in `keep` and the output of a running merge.

@@ -4,14 +4,14 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{Condition, FaultCode, Offset, RecordedEvent};
+use catga_core::{Condition, FaultCode, Offset, RecordedEvent, Timestamp};
 use catga_engine::{Effect, IdempotencyKey, Verdict};
 use catga_host::Host;
 use catga_testkit::VirtualHost;
 use catga_testkit::disk::{Call, CrashStates, Fault};
 
 use super::model::{DAY_MS, Model, Scripted, machine, on_disk, open, remove_all};
-use crate::conformance::effects::open_session;
+use crate::conformance::effects::{event, open_session};
 use crate::conformance::read_all;
 use crate::{
     ArchivedSegments, Backups, DiskOptions, Journal, LogSnapshot, PieceOffset, ReplicaOptions,
@@ -129,7 +129,7 @@ fn old_answers_go_unless_their_keys_are_remembered() {
             let key = Some(IdempotencyKey { scope: "s".to_owned(), key: name.to_owned() });
             let mut effect = Effect { key, key_retention_ms: days * DAY_MS, ..model.effect() };
             let age_ms = if is_old { 31 * DAY_MS } else { 29 * DAY_MS };
-            effect.at = catga_core::Timestamp::from_millis(host.wall_ms() - age_ms);
+            effect.at = Timestamp::from_millis(host.wall_ms() - age_ms);
             offsets.push(model.commit(effect).await);
         }
         model.append(100).await;
@@ -142,6 +142,35 @@ fn old_answers_go_unless_their_keys_are_remembered() {
             codes.push(model.journal.outcome(offset).await.err().map(|fault| fault.code()));
         }
         assert_eq!(codes, [Some(FaultCode::Expired), None, None]);
+    });
+}
+
+#[test]
+fn callers_of_forgotten_events_go_with_their_answers() {
+    const CALLER: &str = "a caller whose event is forgotten";
+    catga_testkit::run(1, async |host: Arc<VirtualHost>| {
+        let mut model = Model::new(open(&host, on_disk(&host)).await, 1).await;
+        for days_ago in [20, 19, 0] {
+            let mut effect = model.effect();
+            effect.events.push(event("s/0", days_ago));
+            effect.metadata.principal = Some(format!("{CALLER} {days_ago:02}").into());
+            effect.at = Timestamp::from_millis(host.wall_ms() - days_ago * DAY_MS);
+            model.commit(effect).await;
+        }
+        model.append(100).await;
+        model.forget_all().await;
+        model.checkpoint().await;
+        compact(&host, &mut model).await;
+        let has = |days_ago: u64| history_has(&host, format!("{CALLER} {days_ago:02}").as_bytes());
+        // One rewrite removes the callers of a week.
+        for (days, expected) in [(12, [true; 3]), (6, [false, false, true]), (13, [false; 3])] {
+            host.advance(Duration::from_millis(days * DAY_MS)).await;
+            model.pass(days * DAY_MS);
+            compact(&host, &mut model).await;
+            assert_eq!([20, 19, 0].map(has), expected, "{days} days later");
+        }
+        assert_eq!(model.request_compactions().await, 0);
+        model.check(&*model.journal).await;
     });
 }
 

@@ -11,7 +11,7 @@ use super::partial_piece::PieceCheck;
 use super::storage_fault;
 use super::store::{CheckpointStore, SegmentPin};
 use crate::storage::archive::{SealedSegment, SegmentName, TailState};
-use crate::storage::index::table_path;
+use crate::storage::index::{Index, table_path};
 use crate::storage::segment::SegmentError;
 use crate::{LogSnapshot, Outgoing, PieceOffset};
 
@@ -29,6 +29,8 @@ pub(crate) struct OutgoingPieces {
     open_files: Vec<Option<PieceFile>>,
     /// The open sealed segment, and its piece number.
     sealed: Option<(u32, PieceFile)>,
+    /// Gets the reports of corrupt tables.
+    index: Option<Index>,
     _pin: SegmentPin,
 }
 
@@ -45,17 +47,24 @@ impl OutgoingPieces {
     /// A transfer without pieces, for the state before the first entry.
     pub(crate) fn none(checkpoints: CheckpointStore, snapshot: LogSnapshot) -> Self {
         let (pieces, open_files, _pin) = (Vec::new(), Vec::new(), SegmentPin::default());
-        Self { checkpoints, snapshot, pieces, open_files, sealed: None, _pin }
+        Self { checkpoints, snapshot, pieces, open_files, sealed: None, index: None, _pin }
     }
 
-    /// Opens the pieces of `manifest`, a checkpoint of this replica.
+    /// Opens the pieces of `manifest`, a checkpoint of the replica that has `index`.
     ///
     /// # Errors
     /// When one of them was removed, or cannot be opened.
     pub(crate) fn open(
         checkpoints: CheckpointStore,
         manifest: &Manifest,
+        index: Index,
     ) -> Result<Self, SegmentError> {
+        let opened = Self::open_files(checkpoints, manifest);
+        let opened = opened.inspect_err(|error| _ = index.report(error))?;
+        Ok(Self { index: Some(index), ..opened })
+    }
+
+    fn open_files(checkpoints: CheckpointStore, manifest: &Manifest) -> Result<Self, SegmentError> {
         let (_pin, pieces) = (checkpoints.pin_segments(), manifest.pieces());
         let mut open_files = Vec::new();
         for piece in &pieces {
@@ -80,7 +89,21 @@ impl OutgoingPieces {
             open_files.push(opened);
         }
         let snapshot = LogSnapshot { upto: Some(manifest.index), data: manifest.encode() };
-        Ok(Self { checkpoints, snapshot, pieces, open_files, sealed: None, _pin })
+        Ok(Self { checkpoints, snapshot, pieces, open_files, sealed: None, index: None, _pin })
+    }
+
+    /// Starts the repair of `piece`, if `error` is a loss.
+    fn report(&self, piece: &Piece, error: &SegmentError) {
+        match (piece, &self.index, self.checkpoints.options().corrupt_segments) {
+            _ if !error.is_loss() => {}
+            (Piece::Table(_), Some(index), _) => _ = index.report(error),
+            (
+                Piece::Sealed(SealedSegment { first, .. }) | Piece::Tail(TailState { first, .. }),
+                _,
+                Some(corrupt_segments),
+            ) => corrupt_segments.report(*first, error),
+            _ => {}
+        }
     }
 
     fn opened(&mut self, number: u32, piece: &Piece) -> Result<PieceFile, SegmentError> {
@@ -143,26 +166,22 @@ impl Outgoing for OutgoingPieces {
         let rest = usize::try_from(piece.length() - offset).unwrap_or(usize::MAX);
         let mut buffer = BytesMut::zeroed(bytes.min(rest));
         let read = file.read_at(&mut buffer, start + offset);
-        read.map_err(|error| storage_fault(SegmentError::io(&path, error)))?;
+        let read = read.map_err(|error| SegmentError::io(&path, error));
+        read.inspect_err(|error| self.report(&piece, error)).map_err(storage_fault)?;
         Ok(buffer.freeze())
     }
 
     fn doubt(&mut self, number: u32) {
         let Some(piece) = self.pieces.get(number as usize).copied() else { return };
-        let (Piece::Sealed(SealedSegment { first, .. }) | Piece::Tail(TailState { first, .. })) =
-            piece
-        else {
+        if matches!(piece, Piece::Engine(_)) {
             return;
-        };
+        }
         let checked = self.opened(number, &piece).and_then(|PieceFile { file, path, .. }| {
             let all = (piece.length(), piece.length());
             PieceCheck::new(&piece, &LocalPieces::default()).advance(&file, &path, all)
         });
-        if let (Err(error), Some(corrupt_segments)) =
-            (checked, self.checkpoints.options().corrupt_segments)
-            && error.is_loss()
-        {
-            corrupt_segments.report(first, &error);
+        if let Err(error) = checked {
+            self.report(&piece, &error);
         }
     }
 }

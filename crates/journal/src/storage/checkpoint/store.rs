@@ -3,6 +3,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use bytes::Bytes;
+use catga_core::Offset;
 use catga_host::{Files, Open};
 
 use super::DurableState;
@@ -30,16 +31,35 @@ pub(crate) struct CheckpointStore {
     /// contains them. Locked while tables are removed.
     pinned: Arc<Mutex<Vec<TableFingerprint>>>,
     /// Shared by the [`SegmentPin`]s that exist.
-    segment_pin: Arc<Mutex<Weak<()>>>,
+    segment_pin: SharedPin,
+    /// Held while an index is rebuilt, whose tables no checkpoint lists yet.
+    table_pin: SharedPin,
 }
 
 /// Keeps the former generations of compacted segments from being removed, for a reader of an older checkpoint.
-pub(super) type SegmentPin = Arc<()>;
+pub(crate) type SegmentPin = Arc<()>;
+
+/// Keeps files from being removed while one of its holders exists.
+#[derive(Clone, Debug, Default)]
+struct SharedPin(Arc<Mutex<Weak<()>>>);
+
+impl SharedPin {
+    fn hold(&self) -> Arc<()> {
+        let mut shared = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let pin = shared.upgrade().unwrap_or_default();
+        *shared = Arc::downgrade(&pin);
+        pin
+    }
+
+    fn is_held(&self) -> bool {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).strong_count() > 0
+    }
+}
 
 impl CheckpointStore {
     pub(crate) fn new(files: Arc<dyn Files>, dir: PathBuf) -> Self {
-        let (pinned, segment_pin) = (Arc::default(), Arc::default());
-        Self { files, dir, options: ArchiveOptions::default(), pinned, segment_pin }
+        let (pinned, segment_pin, table_pin) = Default::default();
+        Self { files, dir, options: ArchiveOptions::default(), pinned, segment_pin, table_pin }
     }
 
     pub(crate) fn with_segment_bytes(self, bytes: u64) -> Self {
@@ -139,18 +159,23 @@ impl CheckpointStore {
         let (files, dir) = (Arc::clone(&self.files), self.index_dir());
         let index = match Index::open(files, dir.clone(), &checkpoint.tables) {
             Ok(index) => index,
-            Err(error) if matches!(error, SegmentError::Io { .. }) && !error.is_not_found() => {
+            Err(error) if matches!(error, SegmentError::Io { .. }) && !error.is_loss() => {
                 return Err(error);
             }
             Err(error) => {
                 tracing::warn!(%error, "rebuilding the index from the history");
                 let index = Index::empty(Arc::clone(&self.files), dir)?;
+                index.reserve(&checkpoint.tables);
                 // Failed attempts must not accumulate files.
                 if let Some(tables) = self.kept_tables() {
+                    index.reserve(&tables);
                     let removed = index.remove_others(&tables);
                     removed.map_err(|error| SegmentError::io(&self.index_dir(), error))?;
                 }
-                DurableState { archive: archive.clone(), index }.rebuild_index().await?
+                let mut rebuilt = DurableState { archive, index: index.clone() };
+                rebuilt.index = rebuilt.add_records(index, Offset::ZERO, &|| true).await?;
+                self.replace_tables(&rebuilt).await?;
+                return Ok((checkpoint, rebuilt));
             }
         };
         Ok((checkpoint, DurableState { archive, index }))
@@ -206,6 +231,14 @@ impl CheckpointStore {
         Ok(manifest)
     }
 
+    /// Makes the checkpoint at the offset of `rebuilt` list the tables of its index.
+    pub(crate) async fn replace_tables(&self, rebuilt: &DurableState) -> Result<(), SegmentError> {
+        let path = self.path(rebuilt.offset().0);
+        let (offset, checkpoint) = self.read_alone(&path)?;
+        let payload = Checkpoint { tables: rebuilt.index.tables(), ..checkpoint }.encode();
+        write_whole(&*self.files, &path, FileKind::Checkpoint, offset, &payload).await
+    }
+
     /// Removes old checkpoints, and all files that neither `durable` nor a remaining checkpoint
     /// references.
     pub(crate) fn remove_others(&self, durable: &DurableState) {
@@ -226,7 +259,9 @@ impl CheckpointStore {
         tables.extend(durable.index.tables());
         let pinned = self.lock_pinned();
         tables.extend(pinned.iter().map(|table| table.name));
-        durable.index.remove_others(&tables)?;
+        if !self.table_pin.is_held() {
+            durable.index.remove_others(&tables)?;
+        }
         drop(pinned);
         self.remove_former_generations(&durable.archive)
     }
@@ -234,7 +269,7 @@ impl CheckpointStore {
     /// Removes the generations of segments that neither `archive` nor a checkpoint has, unless they are pinned.
     fn remove_former_generations(&self, archive: &Archive) -> io::Result<()> {
         let mut former = archive.other_generations()?;
-        if former.is_empty() || self.lock_segment_pin().strong_count() > 0 {
+        if former.is_empty() || self.segment_pin.is_held() {
             return Ok(());
         }
         for path in self.newest_first()? {
@@ -248,15 +283,13 @@ impl CheckpointStore {
         former.into_iter().try_for_each(|name| archive.remove_generation(name))
     }
 
-    pub(super) fn pin_segments(&self) -> SegmentPin {
-        let mut shared = self.lock_segment_pin();
-        let pin = shared.upgrade().unwrap_or_default();
-        *shared = Arc::downgrade(&pin);
-        pin
+    pub(crate) fn pin_segments(&self) -> SegmentPin {
+        self.segment_pin.hold()
     }
 
-    fn lock_segment_pin(&self) -> MutexGuard<'_, Weak<()>> {
-        self.segment_pin.lock().unwrap_or_else(PoisonError::into_inner)
+    /// Keeps all tables until the result is dropped.
+    pub(crate) fn pin_all_tables(&self) -> Arc<()> {
+        self.table_pin.hold()
     }
 
     /// Adds `tables` to the pinned tables, and unpins all that are not `wanted` or no longer exist. Returns the pinned

@@ -80,7 +80,7 @@ pub(super) fn encode_record(head: &RecordHead) -> Bytes {
     value.freeze()
 }
 
-pub(super) fn forgotten_upto(index: &Index) -> Result<Offset, SegmentError> {
+pub(crate) fn forgotten_upto(index: &Index) -> Result<Offset, SegmentError> {
     let Some(mut value) = index.get(FORGOTTEN_UPTO)? else { return Ok(Offset::ZERO) };
     value.try_get_u64_le().map(Offset).map_err(|_| index.foreign("invalid offset of the marks"))
 }

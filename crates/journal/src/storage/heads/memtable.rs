@@ -30,10 +30,14 @@ impl Memtable {
         Self { state, record_keys, forgotten_upto }
     }
 
+    /// An empty memtable above layers whose greatest mark is at `forgotten_upto`.
+    pub(crate) fn above(forgotten_upto: Offset) -> Self {
+        Self { forgotten_upto, ..Self::default() }
+    }
+
     /// Replaces this memtable by an empty one with the same `forgotten_upto`, and returns the old one.
     pub(crate) fn take(&mut self) -> Self {
-        let next = Self { forgotten_upto: self.forgotten_upto, ..Self::default() };
-        std::mem::replace(self, next)
+        std::mem::replace(self, Self::above(self.forgotten_upto))
     }
 
     /// Looks up a record: not in this memtable, deleted, or its head.

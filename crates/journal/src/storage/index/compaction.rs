@@ -42,6 +42,8 @@ pub(super) async fn add(
             // The change itself is durable: more tables only make reads slower.
             tracing::warn!(%error, "compaction of the index failed; retrying later");
         }
+        // The change is kept, and the index is rebuilt.
+        Err(error) if dir.report(&tables, &error) => {}
         merged => merged?,
     }
     let synced = dir.files.sync_dir(&dir.path).await;

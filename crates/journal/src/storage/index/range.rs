@@ -26,7 +26,7 @@ impl Index {
         limit: usize,
     ) -> Result<Vec<TableRange>, SegmentError> {
         let ranges = self.tables.iter().map(|table| table.range(prefix, from, limit));
-        ranges.collect::<Result<_, _>>().map_err(|error| self.dir.quarantine(error))
+        ranges.collect::<Result<_, _>>().inspect_err(|error| _ = self.report(error))
     }
 }
 

@@ -1,3 +1,5 @@
+use std::sync::atomic::AtomicBool;
+
 use bytes::{Buf, Bytes};
 
 use super::bloom_filter::BloomFilter;
@@ -27,6 +29,8 @@ pub(super) struct Table {
     pub(super) bytes: u64,
     pub(super) footer: Footer,
     pub(super) filter: BloomFilter,
+    /// Set once a part of the file was found corrupt or missing.
+    pub(super) is_corrupt: AtomicBool,
 }
 
 impl Table {
@@ -37,7 +41,7 @@ impl Table {
         footer: Footer,
         filter: BloomFilter,
     ) -> Self {
-        Self { name, reader, bytes, footer, filter }
+        Self { name, reader, bytes, footer, filter, is_corrupt: AtomicBool::new(false) }
     }
 
     /// Opens the table called `name`.
@@ -70,7 +74,7 @@ impl Table {
         let footer = footer.filter(|footer| footer.blocks_end <= footer_at);
         let footer = footer.ok_or_else(|| reader.corrupt(footer_at, "invalid footer"))?;
         let filter = filter(&reader, &footer, footer_at)?;
-        Ok(Self { name, reader, bytes, footer, filter })
+        Ok(Self::new(name, reader, bytes, footer, filter))
     }
 
     pub(super) fn name(&self) -> TableName {

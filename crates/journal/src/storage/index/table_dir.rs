@@ -4,8 +4,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use catga_host::Files;
+use tokio::sync::Notify;
 
 use super::merge::Merge;
+use super::table::Table;
 use super::{Options, TableName};
 use crate::storage::segment::SegmentError;
 
@@ -18,6 +20,11 @@ pub(crate) fn table_path(dir: &Path, name: TableName) -> PathBuf {
     dir.join(format!("{:016x}{EXTENSION}", name.0))
 }
 
+/// True if `path` names a table.
+pub(crate) fn is_table_path(path: &Path) -> bool {
+    path.file_name().and_then(|name| number(name.to_str()?)).is_some()
+}
+
 /// The directory of the tables, shared by all versions of an index.
 #[derive(Debug)]
 pub(super) struct TableDir {
@@ -26,7 +33,9 @@ pub(super) struct TableDir {
     pub(super) options: Options,
     /// The number of the next table. Greater than those of all files at the start, so that no table
     /// gets the name of one in a checkpoint.
-    next: AtomicU64,
+    next: Arc<AtomicU64>,
+    /// Notified when a table is corrupt, or should be verified.
+    pub(super) doubts: Arc<Notify>,
     /// The merge that continues with the next change. Locked only to take it or to put it back.
     paused: Mutex<PausedMerge>,
 }
@@ -50,8 +59,26 @@ impl TableDir {
             names => names.map_err(|error| SegmentError::io(&dir, error))?,
         };
         let last = names.iter().filter_map(|name| number(name)).max();
-        let next = AtomicU64::new(last.map_or(1, |last| last + 1));
-        Ok(Self { files, path: dir, options, next, paused: Mutex::default() })
+        let next = Arc::new(AtomicU64::new(last.map_or(1, |last| last + 1)));
+        let (doubts, paused) = (Arc::default(), Mutex::default());
+        Ok(Self { files, path: dir, options, next, doubts, paused })
+    }
+
+    /// The same directory for another index, which has merges of its own.
+    pub(super) fn for_another_index(&self) -> Self {
+        Self {
+            files: Arc::clone(&self.files),
+            path: self.path.clone(),
+            options: self.options,
+            next: Arc::clone(&self.next),
+            doubts: Arc::clone(&self.doubts),
+            paused: Mutex::default(),
+        }
+    }
+
+    /// Keeps `name` from being used for a new table.
+    pub(super) fn reserve(&self, name: TableName) {
+        self.next.fetch_max(name.0.saturating_add(1), Ordering::Relaxed);
     }
 
     pub(super) fn path(&self, name: TableName) -> PathBuf {
@@ -73,24 +100,25 @@ impl TableDir {
         paused.merge = merge;
     }
 
-    /// Renames a corrupt table, so that the next start rebuilds the index. Returns the error.
+    /// True if `error` is a loss in one of `tables`. That table is then marked as corrupt. It is also renamed, so that
+    /// a start rebuilds the index if this process has not.
     ///
     /// Open readers continue to use the file. The rename need not be durable: after a power failure
     /// the corruption is found again.
     #[cold]
-    pub(super) fn quarantine(&self, error: SegmentError) -> SegmentError {
-        if let SegmentError::Damaged { path, .. } = &error {
-            let mut aside = path.clone().into_os_string();
+    pub(super) fn report(&self, tables: &[Arc<Table>], error: &SegmentError) -> bool {
+        let path = error.path();
+        let table = tables.iter().find(|table| self.path(table.name()) == path);
+        let Some(table) = table.filter(|_| error.is_loss()) else { return false };
+        // Relaxed: the notification orders it for the task that rebuilds the index.
+        if !table.is_corrupt.swap(true, Ordering::Relaxed) {
+            let mut aside = path.to_owned().into_os_string();
             aside.push(CORRUPT_SUFFIX);
-            let renamed = self.files.rename(path, aside.as_ref());
-            let renamed = renamed.is_ok();
-            tracing::error!(
-                %error,
-                renamed,
-                "the index is corrupt; restart the node to rebuild it"
-            );
+            let renamed = self.files.rename(path, aside.as_ref()).is_ok();
+            tracing::error!(%error, renamed, "the index is corrupt; rebuilding it from the history");
+            self.doubts.notify_one();
         }
-        error
+        true
     }
 
     pub(super) fn remove_others(&self, keep: &[TableName]) -> io::Result<()> {

@@ -6,8 +6,10 @@ use bytes::Bytes;
 use catga_host::{Disk, Files, Open};
 use tempfile::TempDir;
 
+use super::bloom_filter::BloomFilter;
+use super::table::Table;
 use super::verify::verify;
-use super::{Index, Options};
+use super::{Index, Options, tiers};
 use crate::conformance::Random;
 use crate::storage::segment::SegmentError;
 use crate::tests::full_disk::FullDisk;
@@ -192,7 +194,7 @@ async fn deletions_do_not_pile_up_above_a_large_table() {
 async fn indexes_in_one_directory_use_distinct_names() {
     let fixture = Fixture::new();
     let index = with(&fixture.empty(), &Model::from([(key(1), Some(key(2)))])).await;
-    for other in [fixture.empty(), index.new_empty().expect("emptied")] {
+    for other in [fixture.empty(), index.new_empty()] {
         assert_eq!(other.get(&key(1)).expect("readable"), None);
         let other = with(&other, &Model::from([(key(1), Some(key(3)))])).await;
         assert_eq!(other.get(&key(1)).expect("readable"), Some(key(3)));
@@ -232,7 +234,7 @@ async fn corrupt_table_is_reported_and_renamed() {
     assert!(errors.len() > 100 && errors.iter().all(|error| error.contains(&expected)));
     let error = fixture.reopen(&index).expect_err("it lost its name");
     assert!(error.is_not_found() && error.to_string().contains(&path.display().to_string()));
-    let next_name = index.new_empty().expect("emptied");
+    let next_name = index.new_empty();
     next_name.remove_others(&[]).expect("removed");
     assert_eq!(fixture.names(), [""; 0]);
 }
@@ -262,4 +264,26 @@ async fn index_is_unchanged_after_a_full_disk() {
     check(&index, &model, 1000);
     check(&fixture.reopen(&index).expect("opened"), &model, 1000);
     assert_eq!(fixture.errors(&index), [""; 0]);
+}
+
+#[tokio::test]
+async fn tier_that_exceeds_the_size_of_a_table_is_merged_in_parts() {
+    let fixture = Fixture::new();
+    let index = with(&fixture.empty(), &Model::from([(key(1), Some(key(1)))])).await;
+    let real = &index.tables[0];
+    let next_group = |gib: &[u64]| {
+        let table = |gib: &u64| {
+            let (reader, footer) = (real.reader.clone(), real.footer.clone());
+            let filter = BloomFilter::with_capacity(0);
+            Arc::new(Table::new(real.name(), reader, gib << 30, footer, filter))
+        };
+        let tables: Vec<_> = gib.iter().map(table).collect();
+        tiers::next_group(&tables, Options::default().tier_bytes, None)
+    };
+    assert_eq!(next_group(&[1, 1, 1, 1, 5]), Some(0..4));
+    assert_eq!(next_group(&[5, 5, 5]), None);
+    assert_eq!(next_group(&[5, 5, 5, 5]), Some(0..3));
+    assert_eq!(next_group(&[3; 7]), Some(0..5));
+    assert_eq!(next_group(&[14, 4, 4, 15]), Some(1..3));
+    assert_eq!(next_group(&[9, 9, 9, 9]), None);
 }

@@ -4,6 +4,9 @@
 //! highest tier among itself and all newer tables, so the tables of a tier are adjacent in age. Four tables of a tier
 //! are merged into one, mostly of the next tier. So a fully compacted index has at most three tables per tier, and
 //! each change is rewritten about once per tier.
+//!
+//! If the tables of a tier do not fit into one, as many adjacent ones as fit are merged. So beyond the size limit, the
+//! number of tables grows by at most one for each half of that limit.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -35,8 +38,11 @@ pub(super) fn next_group(
             continue;
         }
         let group = start..end;
-        if group.len() as u64 >= FACTOR && is_free(&group, busy) && fits(&tables[group.clone()]) {
-            return Some(group);
+        if group.len() as u64 >= FACTOR
+            && is_free(&group, busy)
+            && let Some(part) = fitting_part(tables, group)
+        {
+            return Some(part);
         }
         start = end;
         highest = own.unwrap_or(highest);
@@ -51,6 +57,14 @@ pub(super) fn bytes(tables: &[Arc<Table>]) -> u64 {
 
 fn is_free(group: &Range<usize>, busy: Option<&Range<usize>>) -> bool {
     busy.is_none_or(|busy| group.end <= busy.start || busy.end <= group.start)
+}
+
+/// The newest run of at least two tables of `group` that fit into one, as long as possible.
+fn fitting_part(tables: &[Arc<Table>], group: Range<usize>) -> Option<Range<usize>> {
+    group.clone().find_map(|start| {
+        let runs = (start + 2..=group.end).map(|end| start..end);
+        runs.take_while(|run| fits(&tables[run.clone()])).last()
+    })
 }
 
 fn fits(tables: &[Arc<Table>]) -> bool {

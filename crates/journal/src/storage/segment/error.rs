@@ -62,6 +62,17 @@ impl SegmentError {
         Self::Io { path: path.to_owned(), source }
     }
 
+    /// The file.
+    pub(crate) fn path(&self) -> &std::path::Path {
+        match self {
+            Self::Io { path, .. }
+            | Self::Damaged { path, .. }
+            | Self::Format { path, .. }
+            | Self::Vanished { path }
+            | Self::Foreign { path, .. } => path,
+        }
+    }
+
     /// True if the file does not exist.
     pub fn is_not_found(&self) -> bool {
         matches!(self, Self::Io { source, .. } if source.kind() == io::ErrorKind::NotFound)

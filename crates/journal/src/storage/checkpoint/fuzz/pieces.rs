@@ -52,7 +52,8 @@ fn received_pieces_equal_the_offered_ones() {
     let incarnation = checkpoint.incarnation;
     let manifest = Manifest::of(incarnation, checkpoint.index, &checkpoint.engine, &durable);
     assert!(manifest.pieces().len() > 3, "{manifest:?}");
-    let mut sends = OutgoingPieces::open(sender, &manifest).expect("the pieces are there");
+    let mut sends =
+        OutgoingPieces::open(sender, &manifest, durable.index).expect("the pieces are there");
     let offered: Vec<Vec<u8>> = (0..)
         .zip(manifest.pieces())
         .map(|(piece, known)| {
