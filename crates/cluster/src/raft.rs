@@ -4,6 +4,7 @@ pub(crate) mod apply;
 pub(crate) mod batch;
 pub(crate) mod config;
 pub(crate) mod early_election;
+pub(crate) mod election;
 pub(crate) mod entry;
 pub(crate) mod errors;
 pub(crate) mod leader_retry;

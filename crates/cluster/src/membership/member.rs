@@ -17,10 +17,12 @@ use crate::membership::bootstrap::{Bootstrap, agree_on_membership};
 use crate::membership::join::{JoinClient, JoinHandler, JoinedRole};
 use crate::membership::monitor::MembershipMonitor;
 use crate::storage::open::{open_journal, run_on_thread};
+use crate::storage::repair::SegmentFetcher;
 #[cfg(feature = "tls")]
 use crate::transport::Credentials;
 use crate::{
-    Address, DataDir, InitialMembership, Options, Peer, PeerTransport, RaftLog, Secret, Serve,
+    Address, DataDir, InitialMembership, Options, Peer, PeerTransport, RaftLog, Recipient, Secret,
+    Serve,
 };
 
 /// A node that its peers can reach; its journal is not open yet.
@@ -153,8 +155,12 @@ impl Member {
             let (host, dir, data) = (Arc::clone(host), dir.clone(), options.data.clone());
             let (cluster, transport) = (initial.cluster.clone(), self.transport.clone());
             let incarnation = initial.incarnation;
+            let others = self.known_addresses(&initial).into_iter().filter(|it| it != own);
+            let others: Vec<_> = others.map(|address| Recipient { address, id: None }).collect();
             let open = async move {
                 let (own_host, peers) = (Arc::clone(&host), Arc::new(transport.clone()));
+                let fetcher = SegmentFetcher::new(peers.clone(), &raft);
+                fetcher.fill_gaps(&*host, (dir.files(), &dir.journal()), &others).await;
                 let cluster = Some((&*cluster, transport));
                 let opened =
                     open_journal(&host, &dir, data, incarnation, cluster, |store, applier| {
@@ -177,6 +183,12 @@ impl Member {
             return Err(fault);
         }
         Ok(replica)
+    }
+
+    /// The configured addresses, and those of the first members.
+    fn known_addresses(&self, initial: &InitialMembership) -> BTreeSet<Address> {
+        let first = initial.members.values().map(|member| Address::from(&*member.address));
+        self.options.members.iter().cloned().chain(first).collect()
     }
 
     /// Joins the cluster with the opened log, and starts the membership monitor.
@@ -212,9 +224,7 @@ impl Member {
             log.initialize_if_new(initial.nodes()).await?;
         }
         let configured: BTreeSet<Address> = options.members.iter().cloned().collect();
-        let initial_addresses =
-            initial.members.values().map(|member| Address::from(&*member.address));
-        let others = configured.iter().cloned().chain(initial_addresses).collect();
+        let others = self.known_addresses(initial);
         // A node with a log knows the other members from it.
         let linked = if has_log { BTreeSet::new() } else { configured };
         let (host, transport) = (Arc::clone(&self.host), self.transport.clone());

@@ -1,7 +1,7 @@
 use std::collections::BTreeSet;
 
 use catga_core::NodeName;
-use catga_journal::{EngineVersions, MemberState, MemberStatus};
+use catga_journal::{EngineVersions, Log, MemberState, MemberStatus};
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::Fatal;
 
@@ -11,11 +11,10 @@ use crate::{Address, LinkState, NodeId, RaftLog, Recipient, TypeConfig};
 impl RaftLog {
     /// The members as this node sees them, itself included, sorted by name.
     pub fn members(&self) -> Vec<MemberStatus> {
+        let leader = self.leadership().leader;
         let metrics = self.raft().metrics();
         let metrics = metrics.borrow_watched();
         let members = metrics.membership_config.membership();
-        // Without a quorum, no leader is confirmed.
-        let has_quorum = !self.quorum.is_lost();
         // Only the leader knows the replication progress.
         let lags = |id: NodeId| metrics.replication.is_some() && lag(&metrics, id).is_some();
         let mut all: Vec<MemberStatus> = members
@@ -31,7 +30,7 @@ impl RaftLog {
                     id if lags(id) => MemberState::Lagging,
                     _ => MemberState::Available,
                 };
-                let leads = metrics.current_leader == Some(*id) && has_quorum;
+                let leads = metrics.current_leader == Some(*id) && leader.is_some();
                 let status = MemberStatus::new(node.name.clone(), state, leads)
                     // A build that reports no engine version supports only the first version.
                     .with_engine_version(node.version.max(EngineVersions::FIRST))

@@ -10,17 +10,30 @@ use openraft::async_runtime::WatchReceiver;
 use openraft::metrics::{RaftMetrics, RaftServerMetrics};
 use openraft::{AsyncRuntime, ReadPolicy, ServerState};
 
-use crate::{LogId, Raft, Receiver, Rt, TypeConfig};
+use crate::{LogId, Raft, Receiver, Rt, TypeConfig, Vote};
 
 /// How long a quorum may take to confirm the leadership.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The leadership as openraft reports it. An elected node counts as a candidate until it has
 /// `applied` an entry of its own term: before that it may lack acknowledged entries.
+///
+/// The metrics stand still while a vote is saved, which takes long on a slow or full disk. So a `newest` vote that is
+/// ahead of them ends the leadership that they show.
 pub(crate) fn leadership(
     metrics: &RaftServerMetrics<TypeConfig>,
     applied: Option<LogId>,
+    newest: Option<Vote>,
 ) -> Leadership {
+    if let Some(Vote { leader_id, .. }) = newest.filter(|it| it.leader_id > metrics.vote.leader_id)
+    {
+        let role = match metrics.state {
+            ServerState::Learner | ServerState::Shutdown => Role::Learner,
+            _ if leader_id.node_id == metrics.id => Role::Candidate,
+            _ => Role::Follower,
+        };
+        return Leadership { term: leader_id.term, role, leader: None };
+    }
     let name = |id| -> Option<NodeName> {
         let node = metrics.membership_config.get_node(&id)?;
         Some(node.name.clone())

@@ -18,6 +18,7 @@ use openraft::{ConfigError, ServerState};
 use tokio::sync::{Semaphore, oneshot, watch};
 
 use crate::raft::config::raft_config;
+use crate::raft::election::Election;
 use crate::raft::quorum::QuorumMonitor;
 use crate::raft::read_index::ReadIndexer;
 use crate::raft::serve::RaftRequestHandler;
@@ -36,6 +37,7 @@ pub struct RaftLog {
     pub(crate) raft: Raft,
     reads: ReadIndexer,
     pub(crate) quorum: QuorumMonitor,
+    election: Election,
     serve: RaftRequestHandler,
     pub(crate) peers: Arc<dyn Peers>,
     tasks: Tasks,
@@ -126,12 +128,13 @@ impl RaftLog {
             None => host.spawn_thread("raft", Box::pin(run)),
         });
         let started = open.await.map_err(|_| OpenError::Thread)?;
-        let RunningRaft { raft, reads, quorum, serve, full_peers } =
+        let RunningRaft { raft, reads, quorum, election, serve, full_peers } =
             started.map_err(OpenError::Stored)?;
         let log = Self {
             raft,
             reads,
             quorum,
+            election,
             rejected: serve.rejected(),
             serve,
             peers,

@@ -1,6 +1,8 @@
 //! openraft's network: sends its requests to the peers through [`Peers`].
 
+mod append_timeout;
 mod pipeline;
+mod votes;
 
 use std::future::ready;
 use std::sync::Arc;
@@ -22,9 +24,12 @@ use openraft::raft::{
 };
 use openraft::{AsyncRuntime, OptionalSend};
 
+use self::append_timeout::AppendTimeout;
 pub(crate) use self::pipeline::OwnLog;
 use self::pipeline::StreamAnswer;
+use crate::raft::election::Election;
 use crate::raft::lost_entries::FollowerAck;
+use crate::raft::runtime::exempt_from_timeout;
 use crate::snapshots::{SnapshotSendError, SnapshotTransfer};
 use crate::storage::full_peers::PeersWithoutSpace;
 use crate::transport::wire::{self, AppendOutcome, WireError};
@@ -39,6 +44,7 @@ pub(crate) struct PeerNetwork {
     pub(crate) append_timeout: Duration,
     pub(crate) full_peers: PeersWithoutSpace,
     pub(crate) own_log: OwnLog,
+    pub(crate) election: Election,
 }
 
 impl PeerNetwork {
@@ -50,9 +56,10 @@ impl PeerNetwork {
             append_topic,
             peers: Arc::clone(&self.peers),
             snapshot_transfer: Arc::clone(&self.snapshot_transfer),
-            append_timeout: self.append_timeout,
+            append_timeout: AppendTimeout::new(self.append_timeout),
             full_peers: self.full_peers.clone(),
             own_log: self.own_log.clone(),
+            election: self.election.clone(),
             acknowledged: FollowerAck::default(),
         }
     }
@@ -80,9 +87,10 @@ pub(crate) struct PeerClient {
     append_topic: Topic,
     peers: Arc<dyn Peers>,
     snapshot_transfer: Arc<dyn SnapshotTransfer>,
-    append_timeout: Duration,
+    append_timeout: AppendTimeout,
     full_peers: PeersWithoutSpace,
     own_log: OwnLog,
+    election: Election,
     acknowledged: FollowerAck,
 }
 
@@ -167,7 +175,7 @@ impl PeerClient {
         match self.append_topic {
             // openraft gives up on a heartbeat after this time.
             Topic::Raft => option.hard_ttl(),
-            _ => option.hard_ttl().max(self.append_timeout),
+            _ => option.hard_ttl().max(self.append_timeout.get()),
         }
     }
 }
@@ -259,8 +267,7 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        let (pieces, within) = (vec![wire::encode_vote(&request)], option.hard_ttl());
-        self.call(RPCTypes::Vote, Topic::Raft, pieces, within, wire::decode_vote_response).await
+        exempt_from_timeout(self.request_vote(request, option.hard_ttl())).await
     }
 
     /// openraft's default implementation grants every pre-vote.
@@ -269,6 +276,10 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
+        if self.election.is_campaigning() {
+            // A pre-vote that is not granted, with a vote that changes nothing.
+            return Ok(VoteResponse::new(Vote::new(0, self.me), None, false));
+        }
         let (pieces, within) = (vec![wire::encode_pre_vote(&request)], option.hard_ttl());
         self.call(RPCTypes::Vote, Topic::Raft, pieces, within, wire::decode_vote_response).await
     }

@@ -15,7 +15,8 @@ pub struct Options {
     pub election_timeout: Duration,
     /// How often a leader sends heartbeats.
     pub heartbeat_interval: Duration,
-    /// How long an append may wait before it is in doubt, and a read index before it fails.
+    /// How long an append may wait before it is in doubt, and a read index before it fails. Both wait longer for
+    /// slow disks.
     pub answer_timeout: Duration,
     /// How long a snapshot transfer may make no progress.
     pub snapshot_timeout: Duration,

@@ -1,16 +1,22 @@
-//! Whether a majority of the voters confirms the leader that this node knows.
+//! Whether a majority of the voters confirms the leader that this node knows, and whether this node keeps up.
 
 mod checks;
+mod commits;
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use catga_journal::{Leadership, Role};
-use openraft::AsyncRuntime;
 use openraft::async_runtime::{Instant, Select2, Watch, WatchReceiver, WatchSender};
+use openraft::metrics::RaftDataMetrics;
+use openraft::{AsyncRuntime, LogIdOptionExt};
 
 use self::checks::QuorumChecks;
+use self::commits::{LAG_MAX, RecentCommits};
+use crate::raft::election::Election;
 use crate::raft::read_index::ReadIndexer;
-use crate::{FifoWatch, Raft, Receiver, Rt, Sender};
+use crate::{FifoWatch, Raft, Receiver, Rt, Sender, TypeConfig};
 
 /// The quorum counts as lost after this many election timeouts without a confirmation. An election
 /// takes two or three, and a few more after split votes.
@@ -19,6 +25,9 @@ const GRACE_IN_TIMEOUTS: u32 = 10;
 /// The minimum grace period: on a busy machine elections outlast their timeouts, and commands that
 /// wait for the election still succeed.
 const GRACE_MIN: Duration = Duration::from_secs(5);
+
+/// How many grace periods an election may take while votes are being cast.
+const ELECTION_IN_GRACES: u32 = 6;
 
 /// The number of checks per grace period.
 const CHECKS: u32 = 10;
@@ -33,15 +42,36 @@ type Now = <Rt as AsyncRuntime>::Instant;
 #[derive(Clone, Debug)]
 pub(crate) struct QuorumMonitor {
     is_lost: Receiver<bool>,
+    /// The number of entries that the cluster had committed [`LAG_MAX`] ago.
+    overdue: Arc<AtomicU64>,
+    progress: Receiver<RaftDataMetrics<TypeConfig>>,
 }
 
 impl QuorumMonitor {
     /// Starts the checks in a task of the node.
-    pub(crate) fn start(raft: Raft, reads: ReadIndexer, election_timeout: Duration) -> Self {
+    pub(crate) fn start(
+        raft: Raft,
+        reads: ReadIndexer,
+        election: Election,
+        election_timeout: Duration,
+    ) -> Self {
         let (sender, is_lost) = FifoWatch::channel(false);
         let grace = (election_timeout * GRACE_IN_TIMEOUTS).max(GRACE_MIN);
-        drop(Rt::spawn(run_checks(raft, reads, grace, sender)));
-        Self { is_lost }
+        let (overdue, progress) = (Arc::default(), raft.data_metrics());
+        drop(Rt::spawn(run_checks(raft, reads, election, grace, sender, Arc::clone(&overdue))));
+        Self { is_lost, overdue, progress }
+    }
+
+    /// See [`Log::behind`](catga_journal::Log::behind).
+    pub(crate) fn behind(&self) -> Option<String> {
+        let applied = self.progress.borrow_watched().last_applied.next_index();
+        // Relaxed: no other memory depends on it.
+        (applied < self.overdue.load(Ordering::Relaxed)).then(|| {
+            format!(
+                "this node is behind: it has not applied entries that the cluster committed more than {LAG_MAX:?} \
+                 ago, so its reads are stale. Check its disk and its load"
+            )
+        })
     }
 
     /// True if there has been no quorum for longer than an election takes.
@@ -67,7 +97,14 @@ impl QuorumMonitor {
     }
 }
 
-async fn run_checks(raft: Raft, reads: ReadIndexer, grace: Duration, sender: Sender<bool>) {
+async fn run_checks(
+    raft: Raft,
+    reads: ReadIndexer,
+    votes: Election,
+    grace: Duration,
+    sender: Sender<bool>,
+    overdue: Arc<AtomicU64>,
+) {
     let every = grace / CHECKS;
     let mut leaders = raft.server_metrics();
     let (started, mut checks) = (Now::now(), QuorumChecks::default());
@@ -84,7 +121,7 @@ async fn run_checks(raft: Raft, reads: ReadIndexer, grace: Duration, sender: Sen
             tracing::info!("a quorum confirms the leader again");
         }
     };
-    let mut elected = None;
+    let (mut elected, mut commits) = (None, RecentCommits::default());
     loop {
         let election = {
             let metrics = leaders.borrow_and_update();
@@ -98,13 +135,22 @@ async fn run_checks(raft: Raft, reads: ReadIndexer, grace: Duration, sender: Sen
             elected = election;
         }
         // Longer than the interval, since the leader may be slow.
-        let answer = Rt::select2(reads.is_confirmed(), Rt::sleep_until(start + every * 2)).await;
-        if matches!(answer, Select2::First(true)) {
+        let answer =
+            Rt::select2(reads.confirmed_commit(), Rt::sleep_until(start + every * 2)).await;
+        if let Select2::First(Some(index)) = answer {
             checks.confirmed(started.elapsed());
+            commits.confirmed(started.elapsed(), index);
         } else {
             checks.failed();
         }
-        let is_lost = checks.is_lost(started.elapsed(), grace);
+        if let Some(index) = commits.take_overdue(started.elapsed()) {
+            overdue.store(index + 1, Ordering::Relaxed);
+        }
+        // An election on slow disks takes longer than the grace period, and commands wait for it.
+        let was_lost = *sender.borrow_watched();
+        let is_electing = !was_lost && votes.idle_time().is_some_and(|idle| idle < grace);
+        let patience = if is_electing { grace * ELECTION_IN_GRACES } else { grace };
+        let is_lost = checks.is_lost(started.elapsed(), patience);
         publish(is_lost);
         let next = Rt::sleep_until(start + every);
         if is_lost || checks.awaits_first_quorum() {

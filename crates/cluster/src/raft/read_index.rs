@@ -14,10 +14,11 @@ use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{mpsc, oneshot};
 
 use crate::raft::batch::log_index;
+use crate::raft::election::SYNC_WAIT_MAX;
 use crate::raft::errors;
 use crate::raft::leader_retry::{READ_INTERVAL, remote_leader, retry_with_lease};
 use crate::transport::wire;
-use crate::{LogId, Options, Peers, Raft, Rt, Topic, TypeConfig, Vote};
+use crate::{LogId, Options, Peers, Raft, Rt, StorageContext, Topic, TypeConfig, Vote};
 
 type Now = <Rt as AsyncRuntime>::Instant;
 
@@ -31,6 +32,7 @@ pub(crate) struct ReadIndexer {
     lease: Duration,
     answer_timeout: Duration,
     waiting: mpsc::Sender<Waiter>,
+    storage: Arc<dyn StorageContext>,
 }
 
 /// A read index, and the leader that confirmed it.
@@ -41,10 +43,15 @@ pub(crate) struct ReadIndex {
 
 impl ReadIndexer {
     /// Starts the task that asks the leader.
-    pub(crate) fn start(raft: Raft, options: &Options, peers: Arc<dyn Peers>) -> Self {
+    pub(crate) fn start(
+        raft: Raft,
+        options: &Options,
+        peers: Arc<dyn Peers>,
+        storage: Arc<dyn StorageContext>,
+    ) -> Self {
         let (waiting, queue) = mpsc::channel(options.pending_max.max(1));
         let (lease, answer_timeout) = (options.lease(), options.answer_timeout);
-        let reads = Self { raft, lease, answer_timeout, waiting };
+        let reads = Self { raft, lease, answer_timeout, waiting, storage };
         let queries = LeaderQueries { raft: reads.raft.clone(), timeout: answer_timeout, peers };
         drop(Rt::spawn(queries.run(queue)));
         reads
@@ -79,14 +86,15 @@ impl ReadIndexer {
         }
     }
 
-    /// True if a quorum confirms the leader that this node knows, which may be itself.
-    pub(crate) async fn is_confirmed(&self) -> bool {
+    /// The commit index, if a quorum confirms the leader that this node knows, which may be itself.
+    pub(crate) async fn confirmed_commit(&self) -> Option<u64> {
         let leads = own_vote(&self.raft.server_metrics().borrow_watched()).is_some();
         if leads {
             // The lease is enough, since no read depends on the result.
-            self.raft.get_read_linearizer(ReadPolicy::LeaseRead).await.is_ok()
+            let read = self.raft.get_read_linearizer(ReadPolicy::LeaseRead).await.ok()?;
+            Some(read.read_log_id().log_id().index)
         } else {
-            self.ask().await.is_ok()
+            Some(self.ask().await.ok()?.index)
         }
     }
 
@@ -135,7 +143,16 @@ impl ReadIndexer {
     async fn applied(&self, index: LogId, deadline: Now) -> Result<LogIndex, Fault> {
         let mut applied = self.raft.watch_apply_progress();
         let covers = move |last: &Option<LogId>| last.index() >= Some(index.index);
-        match Rt::select2(applied.wait_until(covers), Rt::sleep_until(deadline)).await {
+        let overdue = async {
+            Rt::sleep_until(deadline).await;
+            // A slow disk gets its entries late. A retry would get a later index, and be late again.
+            while self.storage.sync_time() >= self.answer_timeout / 8
+                && Now::now() < deadline + SYNC_WAIT_MAX
+            {
+                Rt::sleep(READ_INTERVAL).await;
+            }
+        };
+        match Rt::select2(applied.wait_until(covers), overdue).await {
             Select2::First(Ok(_)) => Ok(log_index(&index)),
             Select2::First(Err(_)) => Err(errors::no_read_index("the log has stopped")),
             Select2::Second(()) => {

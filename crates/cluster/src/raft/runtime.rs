@@ -1,3 +1,5 @@
+mod timeout;
+
 use std::io;
 use std::time::Duration;
 
@@ -5,6 +7,8 @@ use openraft_rt::deterministic_rng::DeterministicRng;
 use openraft_rt::{AsyncRuntime, OptionalSend};
 use openraft_rt_tokio::TokioRuntime;
 
+use self::timeout::Timeout;
+pub(crate) use self::timeout::exempt_from_timeout;
 use crate::{FifoWatch, Tasks};
 
 type Inner = DeterministicRng<TokioRuntime>;
@@ -31,7 +35,8 @@ impl AsyncRuntime for Rt {
     type Sleep = <Inner as AsyncRuntime>::Sleep;
     type Instant = <Inner as AsyncRuntime>::Instant;
     type TimeoutError = <Inner as AsyncRuntime>::TimeoutError;
-    type Timeout<R, T: Future<Output = R> + OptionalSend> = <Inner as AsyncRuntime>::Timeout<R, T>;
+    type Timeout<R, T: Future<Output = R> + OptionalSend> =
+        Timeout<<Inner as AsyncRuntime>::Timeout<R, T>>;
     type ThreadLocalRng = <Inner as AsyncRuntime>::ThreadLocalRng;
     type Mpsc = <Inner as AsyncRuntime>::Mpsc;
     type Watch = FifoWatch;
@@ -63,14 +68,14 @@ impl AsyncRuntime for Rt {
         duration: Duration,
         future: F,
     ) -> Self::Timeout<R, F> {
-        Inner::timeout(duration, future)
+        Timeout::new(Inner::timeout(duration, future))
     }
 
     fn timeout_at<R, F: Future<Output = R> + OptionalSend>(
         deadline: Self::Instant,
         future: F,
     ) -> Self::Timeout<R, F> {
-        Inner::timeout_at(deadline, future)
+        Timeout::new(Inner::timeout_at(deadline, future))
     }
 
     fn is_panic(join_error: &Self::JoinError) -> bool {

@@ -9,12 +9,14 @@ use catga_core::Fault;
 use catga_host::BoxFuture;
 use catga_journal::failpoints::Failpoint;
 use openraft::AsyncRuntime;
-use openraft::async_runtime::WatchReceiver;
+use openraft::async_runtime::{Select2, WatchReceiver};
 use openraft::errors::{Fatal, RaftError};
+use openraft::raft::{AppendEntriesResponse, VoteResponse};
 use tokio::sync::{mpsc, watch};
 use tokio::task::unconstrained;
 
 use crate::raft::early_election::{self, LeaderLostReport};
+use crate::raft::election::{Election, SYNC_WAIT_MAX};
 use crate::raft::lost_entries;
 use crate::raft::read_index::ReadIndexer;
 use crate::snapshots::{SnapshotInstaller, SnapshotTransfer};
@@ -35,6 +37,9 @@ pub(crate) struct RaftRequestContext {
     pub(crate) storage: Arc<dyn StorageContext>,
     pub(crate) repair: Option<Arc<HistoryRepair>>,
     pub(crate) reads: ReadIndexer,
+    pub(crate) election: Election,
+    /// How long the answer to a heartbeat waits for the sync of earlier entries.
+    pub(crate) heartbeat_sync_wait: Duration,
     /// Reports of lost leaders, for the early election of this node.
     pub(crate) leader_reports: mpsc::Sender<LeaderLostReport>,
     /// How long to delay the answer that the disk is full: the leader sends the entries again at
@@ -66,7 +71,7 @@ impl Serve for RaftRequestHandler {
             let kind = MessageKind::of(&request).map_err(wire_error)?;
             match (topic, kind) {
                 (Topic::Append | Topic::Raft, MessageKind::Append) => {
-                    context.append(from, request).await
+                    context.append(from, topic, request).await
                 }
                 (Topic::Raft, MessageKind::Vote | MessageKind::PreVote) => {
                     context.vote(from, kind, request).await
@@ -111,7 +116,7 @@ fn begin(
 
 impl RaftRequestContext {
     /// Must not wait before it has passed the request to Raft; see [`begin`].
-    async fn append(&self, from: NodeId, request: Bytes) -> Result<Bytes, String> {
+    async fn append(&self, from: NodeId, topic: Topic, request: Bytes) -> Result<Bytes, String> {
         let mut request = wire::decode_append(request).map_err(wire_error)?;
         check_sender(from, &request.vote)?;
         if let Err(fault) = lost_entries::check_leader(&self.raft, &request) {
@@ -124,12 +129,38 @@ impl RaftRequestContext {
         if is_full {
             request.entries.clear();
         }
-        let answer = self.raft.append_entries(request).await.map_err(stopped)?;
+        let (vote, is_heartbeat) =
+            (request.vote, topic == Topic::Raft && request.entries.is_empty());
+        let answer = self.raft.append_entries(request);
+        let answer = match is_heartbeat {
+            false => answer.await,
+            true => match Rt::select2(answer, self.follows_while_syncing(vote)).await {
+                Select2::First(answer) => answer,
+                Select2::Second(()) => Ok(AppendEntriesResponse::Success),
+            },
+        };
+        let answer = answer.map_err(stopped)?;
         if is_full && answer.is_success() {
             Rt::sleep(self.full_disk_delay).await;
             return Ok(wire::encode_append_response(&AppendOutcome::DiskFull));
         }
         Ok(wire::encode_append_response(&AppendOutcome::Processed(answer)))
+    }
+
+    /// Resolves if this node follows the leader of `vote`, and a slow sync delays openraft's answer to its heartbeat.
+    ///
+    /// openraft answers once all accepted entries are durable. On a slow and busy disk that is always too late: the
+    /// leader would lose its lease, and could confirm no read. A heartbeat names only entries that this node has
+    /// acknowledged before, so its answer needs no sync. A node whose disk hangs stays silent, so that a leader
+    /// notices if it has no quorum that can store entries.
+    async fn follows_while_syncing(&self, vote: Vote) {
+        Rt::sleep(self.heartbeat_sync_wait).await;
+        let is_working = self.storage.busy_time() < SYNC_WAIT_MAX / 2;
+        // Raft handles this after the heartbeat.
+        let follows = self.raft.with_raft_state(move |state| *state.vote_ref() == vote);
+        if !(is_working && follows.await.unwrap_or(false)) {
+            std::future::pending().await
+        }
     }
 
     async fn vote(&self, from: NodeId, kind: MessageKind, request: Bytes) -> Result<Bytes, String> {
@@ -138,10 +169,17 @@ impl RaftRequestContext {
         let request = read(request).map_err(wire_error)?;
         check_sender(from, &request.vote)?;
         let answer = match pre {
-            true => self.raft.pre_vote(request).await,
-            false => self.raft.vote(request).await,
+            // With a vote that changes nothing.
+            true if self.election.is_campaigning() => {
+                VoteResponse::new(Vote::new(0, from), None, false)
+            }
+            true => self.raft.pre_vote(request).await.map_err(stopped)?,
+            false => self.raft.vote(request).await.map_err(stopped)?,
         };
-        Ok(wire::encode_vote_response(&answer.map_err(stopped)?))
+        if !pre && answer.vote_granted {
+            self.election.granted();
+        }
+        Ok(wire::encode_vote_response(&answer))
     }
 
     async fn transfer(&self, from: NodeId, request: Bytes) -> Result<Bytes, String> {

@@ -7,6 +7,7 @@ use openraft::{AsyncRuntime, Config};
 use tokio::sync::mpsc;
 
 use crate::raft::early_election;
+use crate::raft::election::{Election, ObservedVotes};
 use crate::raft::network::{OwnLog, PeerNetwork};
 use crate::raft::quorum::QuorumMonitor;
 use crate::raft::read_index::ReadIndexer;
@@ -21,12 +22,16 @@ pub(crate) struct RunningRaft {
     pub(crate) raft: Raft,
     pub(crate) reads: ReadIndexer,
     pub(crate) quorum: QuorumMonitor,
+    pub(crate) election: Election,
     pub(crate) serve: RaftRequestHandler,
     pub(crate) full_peers: PeersWithoutSpace,
 }
 
 /// The minimum lifetime of a follower's report of a full disk. The report is repeated once a second.
 const FULL_PEER_TTL_MIN: Duration = Duration::from_secs(3);
+
+/// How long the answer to a heartbeat waits for earlier entries at most. A fast disk has synced them by then.
+const HEARTBEAT_SYNC_WAIT_MAX: Duration = Duration::from_millis(5);
 
 /// Starts Raft and the tasks beside it on the current thread.
 pub(crate) async fn start<S: RaftLogStorage<TypeConfig>>(
@@ -41,7 +46,7 @@ pub(crate) async fn start<S: RaftLogStorage<TypeConfig>>(
     let me = options.id;
     // Longer than the interval at which a follower with a full disk rejects appends.
     let full_peers = PeersWithoutSpace::new((2 * options.election_timeout).max(FULL_PEER_TTL_MIN));
-    let own_log = OwnLog::default();
+    let (own_log, election) = (OwnLog::default(), Election::new(me));
     let network = PeerNetwork {
         me,
         peers: Arc::clone(&peers),
@@ -49,11 +54,19 @@ pub(crate) async fn start<S: RaftLogStorage<TypeConfig>>(
         append_timeout: options.election_timeout,
         full_peers: full_peers.clone(),
         own_log: own_log.clone(),
+        election: election.clone(),
     };
+    let log = ObservedVotes { log, election: election.clone() };
     let raft = Raft::new(me, config, network, log, machine).await?;
     own_log.watch(&raft);
-    let reads = ReadIndexer::start(raft.clone(), &options, Arc::clone(&peers));
-    let quorum = QuorumMonitor::start(raft.clone(), reads.clone(), options.election_timeout);
+    let reads =
+        ReadIndexer::start(raft.clone(), &options, Arc::clone(&peers), Arc::clone(&storage));
+    let quorum = QuorumMonitor::start(
+        raft.clone(),
+        reads.clone(),
+        election.clone(),
+        options.election_timeout,
+    );
     let (leader_reports, reports) = mpsc::channel(early_election::REPORTS_MAX);
     let (watched, timeout) = (raft.clone(), options.election_timeout);
     drop(Rt::spawn(early_election::watch(watched, me, Arc::clone(&peers), reports, timeout)));
@@ -68,11 +81,13 @@ pub(crate) async fn start<S: RaftLogStorage<TypeConfig>>(
         storage,
         repair,
         reads: reads.clone(),
+        election: election.clone(),
         leader_reports,
         rejected: tokio::sync::watch::Sender::default(),
+        heartbeat_sync_wait: (options.heartbeat_interval / 4).min(HEARTBEAT_SYNC_WAIT_MAX),
         full_disk_delay: options.election_timeout / 2,
     });
-    Ok(RunningRaft { raft, reads, quorum, serve, full_peers })
+    Ok(RunningRaft { raft, reads, quorum, election, serve, full_peers })
 }
 
 /// Aborts the tasks and the snapshot transfers of a node when dropped.

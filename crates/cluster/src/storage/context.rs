@@ -78,6 +78,11 @@ pub trait StorageContext: Send + Sync + 'static {
 const STALL: Duration = Duration::from_secs(2);
 
 impl dyn StorageContext {
+    /// How long the last write took, or the running one if that is longer.
+    pub(crate) fn sync_time(&self) -> Duration {
+        self.last_sync_time().max(self.busy_time())
+    }
+
     /// Why the storage is degraded, for operators; none if it is healthy.
     pub(crate) fn degraded(&self) -> Option<String> {
         if let Some((_, why)) = self.blocked() {
@@ -86,7 +91,7 @@ impl dyn StorageContext {
         (self.busy_time() >= STALL).then(|| {
             format!(
                 "the disk is stalled: a write or sync of the log has not returned within {STALL:?}. This node \
-                 applies no entries until it does"
+                 stores no entries until it does"
             )
         })
     }

@@ -1,17 +1,19 @@
 //! Repairs corrupt history segments with copies from other nodes.
 
+mod fetch;
+
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_core::{Fault, FaultCode};
 use catga_host::{BoxFuture, Host, Task, timeout};
-use catga_journal::{HistoryPart, HistorySegment, PieceOffset, Repairable};
+use catga_journal::Repairable;
 use openraft::async_runtime::WatchReceiver;
 use tokio::sync::oneshot;
 
+pub(crate) use self::fetch::SegmentFetcher;
 use crate::transport::wire::{self, HistoryRequest};
-use crate::{Options, Peers, Raft, Recipient, Topic};
+use crate::{Options, Peers, Raft, Recipient};
 
 /// How long to wait before retrying a segment that no peer could supply.
 const RETRY_AFTER: Duration = Duration::from_millis(500);
@@ -20,9 +22,7 @@ const RETRY_AFTER: Duration = Duration::from_millis(500);
 pub(crate) struct HistoryRepair {
     host: Arc<dyn Host>,
     history: Arc<dyn Repairable>,
-    part_bytes: usize,
-    timeout: Duration,
-    scrub_interval: Duration,
+    options: Options,
     /// Set by `start`.
     raft: OnceLock<Raft>,
     /// The repair task; it stops when this is dropped.
@@ -38,9 +38,7 @@ impl HistoryRepair {
         Arc::new(Self {
             host: Arc::clone(host),
             history,
-            part_bytes: options.snapshot_part_bytes.max(1),
-            timeout: options.snapshot_timeout,
-            scrub_interval: options.scrub_interval,
+            options: options.clone(),
             raft: OnceLock::new(),
             task: Mutex::default(),
         })
@@ -54,10 +52,8 @@ impl HistoryRepair {
             host: Arc::clone(&self.host),
             history: Arc::clone(&self.history),
             raft: raft.clone(),
-            peers,
-            part_bytes: u32::try_from(self.part_bytes).unwrap_or(u32::MAX),
-            timeout: self.timeout,
-            scrub_interval: self.scrub_interval,
+            fetcher: SegmentFetcher::new(peers, &self.options),
+            scrub_interval: self.options.scrub_interval,
         };
         // On a thread of its own, since it waits for the disk.
         let task = self.host.spawn_behind("history-repair", Box::pin(run.run()));
@@ -72,7 +68,8 @@ impl HistoryRepair {
     /// Answers a request for a part of the history.
     pub(crate) fn serve(&self, request: Bytes) -> BoxFuture<'static, Result<Bytes, String>> {
         let (answer, answered) = oneshot::channel();
-        let (history, part_bytes) = (Arc::clone(&self.history), self.part_bytes);
+        let (history, part_bytes) =
+            (Arc::clone(&self.history), self.options.snapshot_part_bytes.max(1));
         let raft = self.raft.get().cloned();
         let read = async move {
             let found = wire::decode_history_request(request).map_err(|error| error.to_string());
@@ -107,9 +104,7 @@ struct RepairTask {
     host: Arc<dyn Host>,
     history: Arc<dyn Repairable>,
     raft: Raft,
-    peers: Arc<dyn Peers>,
-    part_bytes: u32,
-    timeout: Duration,
+    fetcher: SegmentFetcher,
     scrub_interval: Duration,
 }
 
@@ -130,61 +125,14 @@ impl RepairTask {
     async fn repair_all(&self) {
         loop {
             for segment in self.history.damaged() {
-                self.repair(&segment).await;
+                let begin = |length| self.history.repair(&segment, length);
+                self.fetcher.fetch(&self.others(), &segment, &begin).await;
             }
             if self.history.damaged().is_empty() {
                 return;
             }
             self.host.sleep(RETRY_AFTER).await;
         }
-    }
-
-    /// Requests the segment from one node after the other, until it is complete.
-    async fn repair(&self, segment: &HistorySegment) {
-        for peer in self.others() {
-            match self.repair_from(&peer, segment).await {
-                Ok(true) => return,
-                Ok(false) => {
-                    tracing::debug!(peer = %peer.address, ?segment, "the peer lacks the segment")
-                }
-                Err(fault) => {
-                    let (peer, first) = (&peer.address, segment.first);
-                    tracing::warn!(%peer, first, %fault, "cannot repair the history from this peer");
-                }
-            }
-        }
-    }
-
-    /// True if the segment is repaired; false if `peer` does not have all of it.
-    async fn repair_from(&self, peer: &Recipient, segment: &HistorySegment) -> Result<bool, Fault> {
-        let Some(HistoryPart { length, bytes }) = self.ask(peer, segment, 0).await? else {
-            return Ok(false);
-        };
-        let mut incoming = self.history.repair(segment, length)?;
-        incoming.take(PieceOffset::default(), &bytes).await?;
-        while let Some(at) = incoming.wanted() {
-            let part = self.ask(peer, segment, at.offset).await?;
-            // The peer may have installed a snapshot meanwhile.
-            let Some(part) = part.filter(|part| part.length == length) else { return Ok(false) };
-            if part.bytes.is_empty() {
-                return Err(corrupt("the peer sent an empty part".to_owned()));
-            }
-            incoming.take(at, &part.bytes).await?;
-        }
-        Ok(true)
-    }
-
-    async fn ask(
-        &self,
-        peer: &Recipient,
-        segment: &HistorySegment,
-        offset: u64,
-    ) -> Result<Option<HistoryPart>, Fault> {
-        let ask = HistoryRequest { segment: *segment, offset, bytes: self.part_bytes };
-        let request = vec![wire::encode_history_request(&ask)];
-        let answer = self.peers.call(peer, Topic::Snapshot, request, self.timeout).await;
-        let answer = answer.map_err(|error| corrupt(error.to_string()))?;
-        wire::decode_history_response(answer).map_err(|error| corrupt(error.to_string()))
     }
 
     /// The other members, starting with the leader, which has the longest history.
@@ -200,9 +148,4 @@ impl RepairTask {
         others.sort_by_key(|other| other.id != leader);
         others
     }
-}
-
-#[cold]
-fn corrupt(why: String) -> Fault {
-    Fault::new(FaultCode::HistoryDamaged, why)
 }

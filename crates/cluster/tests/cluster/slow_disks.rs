@@ -7,8 +7,8 @@ use catga_journal::conformance::LogHarness;
 use crate::support::{Cluster, Tally, ms, simulate};
 
 #[test]
-fn leader_is_replaced_while_syncs_are_shorter_than_the_election_timeout() {
-    for (seed, sync_ms) in (1..).zip([100, 150, 150, 200, 200, 250, 300, 400]) {
+fn leader_is_replaced_while_syncs_are_slow() {
+    for (seed, sync_ms) in (1..).zip([100, 150, 200, 250, 400, 700, 1200, 2000]) {
         simulate(seed, async {
             let (mut cluster, recorder) = Cluster::started(3, seed).await;
             let mut tally = Tally::default();
@@ -26,14 +26,16 @@ fn leader_is_replaced_while_syncs_are_shorter_than_the_election_timeout() {
 }
 
 #[test]
-fn node_without_quorum_names_syncs_that_are_too_slow_for_a_vote() {
+fn node_without_quorum_names_its_hanging_disk() {
     simulate(1, async {
         let (mut cluster, _) = Cluster::started(3, 1).await;
         let old = cluster.leader().expect("it has one");
-        (0..3).for_each(|node| cluster.set_sync_time(node, ms(700)));
+        (0..3).for_each(|node| cluster.set_sync_time(node, ms(20_000)));
         cluster.crash(old).await;
-        let survivor = cluster.at((old + 1) % 3);
-        let advises = || survivor.unavailable().is_some_and(|why| why.contains("election_timeout"));
+        let survivors = [1, 2].map(|after| cluster.at((old + after) % 3));
+        let survivor = &survivors[0];
+        let names_disk = |why: String| why.contains("check that disk");
+        let advises = || survivors.iter().any(|it| it.unavailable().is_some_and(names_disk));
         cluster.wait_for("advice", advises).await;
         (0..3).for_each(|node| cluster.set_sync_time(node, ms(1)));
         cluster.wait_for("quorum", || survivor.unavailable().is_none()).await;

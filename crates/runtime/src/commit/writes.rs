@@ -16,8 +16,9 @@ use crate::sends::Cause;
 /// The first engine version that guarantees support for the agenda.
 const HAS_AGENDA: u32 = 4;
 
-/// How long a command waits for that version. A new cluster activates it within a second.
-pub(super) const ACTIVATION_WAIT: Duration = Duration::from_secs(3);
+/// How long a command waits for that version. A new cluster proposes it within a second, and slow disks may
+/// need 4 s to commit it.
+pub(super) const ACTIVATION_WAIT: Duration = Duration::from_secs(6);
 
 /// The events, records and conditions of an effect.
 #[derive(Clone, Debug, Default)]

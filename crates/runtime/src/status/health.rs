@@ -59,7 +59,8 @@ impl Node {
         let superseded = superseded.map(|fault| Finding::new("node-superseded", fault.message()));
         let outdated = committer.releases.outdated();
         let outdated = outdated.map(|fault| Finding::new("release-outdated", fault.message()));
-        [state, superseded, outdated].into_iter().flatten()
+        let behind = journal.behind().map(|why| Finding::new("node-behind", why));
+        [state, behind, superseded, outdated].into_iter().flatten()
     }
 
     fn degradations(&self) -> Vec<Finding> {

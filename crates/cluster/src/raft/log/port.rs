@@ -5,28 +5,44 @@ use catga_core::Fault;
 use catga_journal::{
     AppendError, AppendRejection, Guarantees, Leadership, Log, LogIndex, Role, Survives,
 };
-use openraft::async_runtime::{Instant, Select3, WatchReceiver};
+use openraft::async_runtime::{Instant, Select2, Select3, WatchReceiver};
 use openraft::{AsyncRuntime, ServerState};
 
 use super::RaftLog;
 use crate::raft::batch::log_index;
+use crate::raft::election::SYNC_WAIT_MAX;
 use crate::raft::errors::{self, AttemptError};
 use crate::raft::leader_retry::retry_with_lease;
 use crate::raft::leadership::{LeadershipLoss, leadership};
 use crate::{Entry, Rt};
 
+type Now = <Rt as AsyncRuntime>::Instant;
+
 impl RaftLog {
+    /// Waits until `deadline`, and then for as long as a quorum answers heartbeats: its disks are slow, and the entry
+    /// would only be appended again.
+    async fn overdue(&self, deadline: Now) {
+        Rt::sleep_until(deadline).await;
+        let has_quorum = || {
+            let acknowledged = self.raft.data_metrics().borrow_watched().last_quorum_acked;
+            acknowledged.is_some_and(|at| at.elapsed() < self.options.lease())
+        };
+        while has_quorum() && !self.lacks_quorum_space() && Now::now() < deadline + SYNC_WAIT_MAX {
+            Rt::sleep(self.options.heartbeat_interval).await;
+        }
+    }
+
     /// One attempt to append an entry, until it is acknowledged or in doubt.
     async fn propose(
         &self,
         entry: Bytes,
-        deadline: <Rt as AsyncRuntime>::Instant,
+        deadline: Now,
     ) -> Result<LogIndex, AttemptError<AppendError>> {
         // Started before the write, so that an immediate loss of leadership is noticed too.
         let loss = LeadershipLoss::watch(&self.raft);
         let write = self.raft.client_write(Entry(entry));
         let in_doubt = |why: &str| Err(AttemptError::Final(AppendError::InDoubt(why.to_owned())));
-        match Rt::select3(write, loss.wait(), Rt::sleep_until(deadline)).await {
+        match Rt::select3(write, loss.wait(), self.overdue(deadline)).await {
             Select3::First(Ok(written)) => Ok(log_index(&written.log_id)),
             Select3::First(Err(error)) => Err(errors::append_error(error, self.term())),
             Select3::Second(()) => {
@@ -55,7 +71,7 @@ impl Log for RaftLog {
         let Ok(_permit) = self.permits.try_acquire() else {
             return Err(AppendError::Refused(AppendRejection::Overloaded));
         };
-        let deadline = <Rt as AsyncRuntime>::Instant::now() + self.options.answer_timeout;
+        let deadline = Now::now() + self.options.answer_timeout;
         // Only attempts that were rejected before the append are repeated.
         retry_with_lease(self.options.lease(), || self.propose(entry.clone(), deadline)).await
     }
@@ -68,7 +84,7 @@ impl Log for RaftLog {
         // Read last: the applied index only grows.
         let server = self.raft.server_metrics().borrow_watched().clone();
         let applied = self.raft.data_metrics().borrow_watched().last_applied;
-        self.quorum.confirmed(leadership(&server, applied))
+        self.quorum.confirmed(leadership(&server, applied, self.election.vote()))
     }
 
     fn synced_at(&self, index: LogIndex) -> Option<std::time::Duration> {
@@ -80,12 +96,12 @@ impl Log for RaftLog {
     }
 
     fn term(&self) -> u64 {
-        self.raft.server_metrics().borrow_watched().vote.leader_id.term
+        self.raft.server_metrics().borrow_watched().vote.leader_id.term.max(self.election.term())
     }
 
     async fn leadership_changed(&self, known: &Leadership) {
         let (mut server, mut data) = (self.raft.server_metrics(), self.raft.data_metrics());
-        let mut quorum = self.quorum.changes();
+        let (mut quorum, mut votes) = (self.quorum.changes(), self.election.changes());
         while self.leadership() == *known {
             // An elected node counts as leader once it has applied an entry of its own term, which
             // only the data metrics show.
@@ -96,7 +112,12 @@ impl Log for RaftLog {
                     false => std::future::pending().await,
                 }
             };
-            let stopped = match Rt::select3(server.changed(), quorum.changed(), applied).await {
+            let own_view = async {
+                let (Select2::First(changed) | Select2::Second(changed)) =
+                    Rt::select2(quorum.changed(), votes.changed()).await;
+                changed
+            };
+            let stopped = match Rt::select3(server.changed(), own_view, applied).await {
                 Select3::First(changed) | Select3::Second(changed) | Select3::Third(changed) => {
                     changed.is_err()
                 }
@@ -121,18 +142,16 @@ impl Log for RaftLog {
 
     fn unavailable(&self) -> Option<String> {
         self.quorum.is_lost().then(|| {
-            let (sync, timeout) = (self.disk_space.storage.last_sync_time(), self.options.election_timeout);
             let mut why = self.no_quorum_message();
-            // openraft waits one election timeout for the answer to a vote, which the voter syncs first.
-            if sync >= timeout / 2 {
-                why += &format!(
-                    "; the last sync of its log took {} ms, and a vote must be synced within {timeout:?}: check the \
-                     disks, or raise `cluster.election_timeout`",
-                    sync.as_millis()
-                );
+            if self.disk_space.storage.sync_time() >= SYNC_WAIT_MAX / 2 {
+                why += "; its own disk takes too long to store a vote or an entry: check that disk";
             }
             why
         })
+    }
+
+    fn behind(&self) -> Option<String> {
+        self.quorum.behind()
     }
 
     fn degraded(&self) -> Option<String> {

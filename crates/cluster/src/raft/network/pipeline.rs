@@ -6,16 +6,16 @@ use std::sync::{Arc, OnceLock};
 
 use catga_journal::failpoints::Failpoint;
 use futures_util::stream::{BoxStream, FuturesOrdered, Stream, StreamExt, unfold};
-use openraft::EntryPayload;
-use openraft::async_runtime::WatchReceiver;
+use openraft::async_runtime::{Instant, WatchReceiver};
 use openraft::errors::RPCError;
 use openraft::metrics::RaftDataMetrics;
 use openraft::network::RPCOption;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, StreamAppendResult};
+use openraft::{AsyncRuntime, EntryPayload};
 
 use super::{PeerClient, PendingOutcome, SentAppend};
 use crate::transport::wire::AppendOutcome;
-use crate::{LogId, Raft, Receiver, TypeConfig};
+use crate::{LogId, Raft, Receiver, Rt, TypeConfig};
 
 /// The most appends in flight to one follower.
 const APPENDS_MAX: usize = 8;
@@ -23,6 +23,8 @@ const APPENDS_MAX: usize = 8;
 /// No further append is sent while this many bytes of entries are in flight. Its timeout would run
 /// while it waits for a slow link, and forwarded commands would queue behind it.
 const BYTES_MAX: usize = 256 << 10;
+
+type Now = <Rt as AsyncRuntime>::Instant;
 
 pub(super) type StreamAnswer = Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>;
 
@@ -84,6 +86,7 @@ struct Pipeline<'a, S> {
 
 struct InFlight {
     sent: SentAppend,
+    at: Now,
     bytes: usize,
     /// True if it was sent before the previous append was answered.
     is_pipelined: bool,
@@ -139,7 +142,12 @@ impl<S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Pipeline<'_, S>
             _ => 0,
         });
         let (sent, is_pipelined) = (SentAppend::of(request), !self.in_flight.is_empty());
-        self.in_flight.push_back(InFlight { sent, bytes: bytes.sum(), is_pipelined });
+        self.in_flight.push_back(InFlight {
+            sent,
+            at: Now::now(),
+            bytes: bytes.sum(),
+            is_pipelined,
+        });
         // A pipelined append waits for two syncs at the follower: the running sync and its own.
         let timeout = self.client.append_timeout(&self.option) * if is_pipelined { 2 } else { 1 };
         self.outcomes.push_back(self.client.send_append(request, timeout));
@@ -150,7 +158,12 @@ impl<S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Pipeline<'_, S>
         &mut self,
         outcome: Result<AppendOutcome, RPCError<TypeConfig>>,
     ) -> Option<StreamAnswer> {
-        let InFlight { sent, is_pipelined, .. } = self.in_flight.pop_front()?;
+        let InFlight { sent, at, is_pipelined, .. } = self.in_flight.pop_front()?;
+        match &outcome {
+            Err(RPCError::Timeout(_)) => self.client.append_timeout.expired(),
+            Ok(_) if sent.has_entries() => self.client.append_timeout.answered(at.elapsed()),
+            _ => {}
+        }
         // A follower of an older release may handle appends out of order. The resulting conflict
         // would be reported as lost entries. A real conflict recurs in the next stream.
         let is_conflict = matches!(&outcome, Ok(AppendOutcome::Processed(it)) if it.is_conflict());
