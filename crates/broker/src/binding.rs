@@ -3,7 +3,7 @@ mod fuzz;
 
 use percent_encoding::{AsciiSet, CONTROLS, percent_decode_str, utf8_percent_encode};
 
-use crate::BrokerMessage;
+use crate::{BrokerMessage, text_of};
 
 /// The characters that are percent-encoded in text headers, as in the HTTP binding of CloudEvents.
 const ESCAPED: &AsciiSet = &CONTROLS.add(b' ').add(b'"').add(b'%');
@@ -58,7 +58,7 @@ impl Binding {
         for (name, value) in headers {
             if let Some(attribute) = self.attribute(&name) {
                 let value = match self.is_escaped {
-                    true => percent_decode_str(&value).decode_utf8_lossy().into_owned(),
+                    true => text_of(&Vec::from_iter(percent_decode_str(&value))),
                     false => value,
                 };
                 message.attributes.insert(attribute, value);
@@ -82,6 +82,34 @@ impl Binding {
             let (start, name) = header.split_at_checked(prefix.len())?;
             start.eq_ignore_ascii_case(prefix).then(|| name.to_ascii_lowercase())
         })
+    }
+}
+
+impl BrokerMessage {
+    /// The message with the attributes that its headers have under the prefix of any binding; none if there are none.
+    ///
+    /// SDKs disagree on the prefix: that of Python writes `ce-` for RabbitMQ. The headers stay, and so does an
+    /// attribute that the message already has.
+    pub fn with_attributes_of_other_bindings(&self) -> Option<Self> {
+        let mut changed = None;
+        for (header, value) in &self.headers {
+            let bindings = [Binding::KAFKA, Binding::NATS, Binding::AMQP];
+            let name = bindings.iter().find_map(|binding| binding.attribute(header));
+            let Some(name) = name.filter(|name| !self.attributes.contains_key(name)) else {
+                continue;
+            };
+            let message = changed.get_or_insert_with(|| self.clone());
+            match name.as_str() {
+                "id" if !value.trim().is_empty() => message.id = Some(value.clone()),
+                "subject" if self.key.is_none() => message.key = Some(value.clone()),
+                DATA_CONTENT_TYPE if self.content_type.is_none() => {
+                    message.content_type = Some(value.clone())
+                }
+                _ => {}
+            }
+            message.attributes.insert(name, value.clone());
+        }
+        changed
     }
 }
 

@@ -11,7 +11,10 @@ use catga_host::{Host, timeout};
 use futures_util::StreamExt;
 use futures_util::stream::select_all;
 
-use crate::{BrokerMessage, Destination, Entry, PublishError, Queue, Source, Topic};
+use crate::{
+    Bookmark, BrokerMessage, Destination, Entry, PublishError, Queue, Reading, Source, Topic,
+    Unavailable,
+};
 
 /// How long a call may take.
 const CALL_TIMEOUT: Duration = Duration::from_secs(60);
@@ -183,12 +186,36 @@ async fn check_topic(subject: &Subject<'_>, topic: &dyn Topic, count: usize) -> 
         assert!(at_end.is_ok(), "topic 3: a read at the end waits");
         let beyond = subject.within("topic 4", topic.read(partition, last.offset + 2)).await;
         assert!(beyond.is_err(), "topic 4: a read beyond the end fails");
+        check_bookmarks(subject, topic, partition, entries).await;
     }
     let late = message(0, ROUNDS);
     subject.publish(vec![late.clone()]).await;
     let (_, entry) = subject.within("topic 3", reads.next()).await.expect("topic 3");
     assert_eq!(entry.message.id, late.id, "topic 3: a read waits for more");
     read.into_values().flatten().map(|entry| entry.message).collect()
+}
+
+/// `entries` are the first of `partition`, at least two.
+async fn check_bookmarks(
+    subject: &Subject<'_>,
+    topic: &dyn Topic,
+    partition: &str,
+    entries: &[Entry],
+) {
+    let next = async |from| -> Result<(u64, Bookmark), Unavailable> {
+        let mut readings = subject.within("topic 6", topic.resume(partition, from)).await?;
+        loop {
+            let reading = subject.within("topic 6", readings.next()).await;
+            if let Reading::Entry(entry, after) = reading.expect("topic 6: it goes on")? {
+                return Ok((entry.offset, after));
+            }
+        }
+    };
+    let (_, first) = next(Bookmark::default()).await.expect("topic 6");
+    let (offset, second) = next(first).await.expect("topic 6: its own bookmark is accepted");
+    assert_eq!(offset, entries[1].offset, "topic 6: it goes on after the bookmark");
+    let error = next(Bookmark { proof: second.proof, ..first }).await.err();
+    assert!(error.is_some_and(|it| it.divergence().is_some()), "topic 6: another proof fails");
 }
 
 impl fmt::Debug for Subject<'_> {

@@ -4,23 +4,47 @@ use std::fmt;
 ///
 /// A bridge reconnects until the broker is available. The text is shown to operators, and never has a password.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{0}")]
-pub struct Unavailable(String);
+#[error("{reason}")]
+pub struct Unavailable {
+    reason: String,
+    divergence: Option<Divergence>,
+}
+
+/// The offsets at which an inbox can go on in a partition that is not the one that it has read. An operator chooses.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Divergence {
+    /// The first offset that may be unread: zero, unless the broker knows better.
+    pub unread_from: u64,
+    /// The recorded offset, or the end of a shorter partition.
+    pub resume_at: u64,
+}
 
 impl Unavailable {
     /// An error that says what failed, why, and what to do.
     #[cold]
     pub fn new(reason: impl fmt::Display) -> Self {
-        Self(reason.to_string())
+        Self { reason: reason.to_string(), divergence: None }
     }
 
     /// The error for a read at the offset `from`, which is beyond the partition's next offset `end`.
     #[cold]
     pub fn beyond_end(partition: impl fmt::Display, from: u64, end: u64) -> Self {
-        Self(format!(
-            "{partition} ends at offset {end}, but was read up to offset {from}: it was created again or has lost \
-             messages; give the inbox a new name to read it from its start"
-        ))
+        Self::diverged(partition, from, end, 0)
+    }
+
+    /// The error for a partition that lacks the message that was read before the offset `from`, or has another one
+    /// there. `end` is its next offset, and `unread_from` the first one that may be unread.
+    #[cold]
+    pub fn diverged(partition: impl fmt::Display, from: u64, end: u64, unread_from: u64) -> Self {
+        let reason = format!(
+            "{partition} is not the one that was read up to offset {from}: it was created again or has lost messages"
+        );
+        Self { reason, divergence: Some(Divergence { unread_from, resume_at: from.min(end) }) }
+    }
+
+    /// The choices of an operator, if the partition is not the one that was read before.
+    pub fn divergence(&self) -> Option<Divergence> {
+        self.divergence
     }
 }
 

@@ -8,8 +8,10 @@
 mod error;
 mod message;
 mod structured;
+mod text;
 
 mod destination;
+mod reading;
 mod source;
 
 mod binding;
@@ -20,9 +22,11 @@ pub mod conformance;
 
 pub use binding::Binding;
 pub use destination::{Destination, Publisher};
-pub use error::{PublishError, Unavailable};
+pub use error::{Divergence, PublishError, Unavailable};
 pub use memory::{MemoryBroker, MemoryQueue, MemoryTopic};
 pub use message::BrokerMessage;
 #[allow(deprecated, reason = "the former name")]
 pub use message::Message;
+pub use reading::{Bookmark, Reading, Readings, entries_of};
 pub use source::{Deliveries, Delivery, Entries, Entry, Queue, Source, Topic};
+pub use text::{bytes_of, text_of};

@@ -6,6 +6,8 @@ use serde::de::DeserializeOwned;
 
 /// A message to or from a broker.
 ///
+/// A received key, id or header that is not UTF-8 is escaped by [`text_of`](crate::text_of).
+///
 /// ```
 /// let mut message = catga_broker::BrokerMessage::default();
 /// message.attributes.insert("type".into(), "stock.counted".into());

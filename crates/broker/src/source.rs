@@ -4,7 +4,8 @@ use std::sync::Arc;
 use catga_host::BoxFuture;
 use futures_util::stream::BoxStream;
 
-use crate::{BrokerMessage, Unavailable};
+use crate::reading::compared;
+use crate::{Bookmark, BrokerMessage, Readings, Unavailable};
 
 /// Where an inbox takes its messages from.
 #[derive(Clone)]
@@ -25,6 +26,7 @@ pub enum Source {
 /// 4. *Outages.* The deliveries of a broken connection go on by themselves or end, with or without an error. The
 ///    caller then consumes again.
 /// 5. *Bounds.* A consumer holds a bounded number of messages that are not acknowledged.
+/// 6. *Silence.* A consumer that gets nothing while messages wait fails, if the broker can tell.
 pub trait Queue: fmt::Display + Send + Sync + 'static {
     /// Checks the options when the node starts, without connecting.
     ///
@@ -59,6 +61,7 @@ pub struct Delivery {
 /// 4. *Lost offsets.* A read from an offset beyond the end of the partition fails, since the partition is not the
 ///    one that was read before.
 /// 5. *Outages.* A read on a broken connection ends, with or without an error. It never skips a message.
+/// 6. *Bookmarks.* A read that resumes at a bookmark of other messages fails.
 pub trait Topic: fmt::Display + Send + Sync + 'static {
     /// Checks the options when the node starts, without connecting.
     ///
@@ -77,6 +80,27 @@ pub trait Topic: fmt::Display + Send + Sync + 'static {
         partition: &'a str,
         from: u64,
     ) -> BoxFuture<'a, Result<Entries, Unavailable>>;
+
+    /// Makes one attempt to go on where an inbox has stopped. It fails with [`Unavailable::diverged`], at once or
+    /// before the first entry, if the partition is not the one that the bookmark belongs to.
+    ///
+    /// By default it reads the message before the bookmark again, and compares its id, key and body. An adapter can
+    /// also report its backlog and removed messages.
+    fn resume<'a>(
+        &'a self,
+        partition: &'a str,
+        from: Bookmark,
+    ) -> BoxFuture<'a, Result<Readings, Unavailable>> {
+        Box::pin(async move {
+            let mut entries = self.read(partition, from.offset).await?;
+            // The first read has shown that the partition is long enough.
+            if let Some(previous) = from.offset.checked_sub(1) {
+                drop(entries);
+                entries = self.read(partition, previous).await?;
+            }
+            Ok(compared(entries, partition.to_owned(), from))
+        })
+    }
 }
 
 /// The messages of a partition of a [`Topic`].

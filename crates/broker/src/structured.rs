@@ -1,7 +1,10 @@
 //! The structured mode of CloudEvents, in which the attributes are in the body.
 
+use std::collections::BTreeMap;
+
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use serde_json::value::RawValue;
 use serde_json::{Map, Value};
 
 use crate::BrokerMessage;
@@ -17,6 +20,17 @@ impl BrokerMessage {
         if media_type(self.content_type.as_deref()) != "application/cloudevents+json" {
             return None;
         }
+        self.event_in_body()
+    }
+
+    /// As [`to_binary_mode`](Self::to_binary_mode), for an event that is sent without its content type.
+    pub fn to_binary_mode_by_body(&self) -> Option<Self> {
+        const MARK: &[u8] = b"\"specversion\"";
+        self.body.windows(MARK.len()).find(|window| *window == MARK)?;
+        self.event_in_body().filter(|event| event.attribute("specversion").is_some())
+    }
+
+    fn event_in_body(&self) -> Option<Self> {
         let mut fields: Map<String, Value> = self.json().ok()?;
         let (data, encoded) = (fields.remove("data"), fields.remove("data_base64"));
         let mut message = self.clone();
@@ -36,7 +50,12 @@ impl BrokerMessage {
         message.body = match (data, encoded) {
             (_, Some(Value::String(encoded))) => STANDARD.decode(encoded).ok()?.into(),
             (Some(Value::String(text)), _) if !is_json => text.into(),
-            (data, _) => data.map(|data| data.to_string()).unwrap_or_default().into(),
+            (None, _) => Vec::new().into(),
+            // The text itself, since a `Value` rounds long numbers.
+            (Some(_), _) => {
+                let fields: BTreeMap<String, Box<RawValue>> = self.json().ok()?;
+                fields.get("data")?.get().to_owned().into()
+            }
         };
         Some(message)
     }
@@ -64,5 +83,6 @@ mod tests {
         assert_eq!(body(r#""data": "x", "datacontenttype": "text/csv""#), Some("x".into()));
         assert_eq!(body(r#""data_base64": "eA==""#), Some("x".into()));
         assert_eq!(body(r#""data_base64": "?""#), None);
+        assert_eq!(body(r#""data": 100000000000000000001"#), Some("100000000000000000001".into()));
     }
 }

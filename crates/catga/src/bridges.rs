@@ -7,6 +7,7 @@
 pub use catga_broker::Message;
 pub use catga_broker::{
     BrokerMessage, Destination, MemoryBroker, MemoryQueue, MemoryTopic, Queue, Source, Topic,
+    bytes_of,
 };
 #[cfg(feature = "kafka")]
 pub use catga_kafka::{Kafka, KafkaTopic};

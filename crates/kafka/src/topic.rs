@@ -2,7 +2,9 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
-use catga_broker::{Destination, Entries, Publisher, Source, Topic, Unavailable};
+use catga_broker::{
+    Bookmark, Destination, Entries, Publisher, Readings, Source, Topic, Unavailable, entries_of,
+};
 use catga_host::BoxFuture;
 use rskafka::client::Client;
 use rskafka::client::partition::{PartitionClient, UnknownTopicHandling};
@@ -88,13 +90,22 @@ impl Topic for KafkaTopic {
         partition: &'a str,
         from: u64,
     ) -> BoxFuture<'a, Result<Entries, Unavailable>> {
+        let from = Bookmark { offset: from, proof: 0 };
+        Box::pin(async move { self.resume(partition, from).await.map(entries_of) })
+    }
+
+    fn resume<'a>(
+        &'a self,
+        partition: &'a str,
+        from: Bookmark,
+    ) -> BoxFuture<'a, Result<Readings, Unavailable>> {
         Box::pin(async move {
             let number = partition.rsplit_once(':').and_then(|(_, number)| number.parse().ok());
             let number =
                 number.ok_or_else(|| Unavailable::new(format!("no partition {partition}")))?;
             let client = self.partition(&self.cluster.connect().await?, number).await?;
             let first = self.first_offsets.get(&number).copied().unwrap_or_default();
-            PartitionReader::open(client, from.max(first)).await
+            PartitionReader::open(client, from, first).await
         })
     }
 }

@@ -1,5 +1,7 @@
 mod consumer;
 mod pull;
+mod reader;
+mod stored;
 mod stream;
 mod subject;
 

@@ -1,4 +1,8 @@
+use catga_broker::text_of;
+use catga_fuzz::Choices;
+
 use crate::RabbitMq;
+use crate::frames::Frames;
 use crate::publisher::size_limit;
 
 #[test]
@@ -9,5 +13,32 @@ fn texts_are_parsed_and_no_password_is_shown() {
         let shown = format!("{server} {:?}", server.check("orders"));
         assert!(text.contains("hunter2") || !shown.contains("hunter2"), "{shown}");
         let _ = (RabbitMq::new(&text).check(&text), size_limit(&text));
+    });
+}
+
+/// The frame of a content header with a header `name` and a correlation id.
+fn content_header(name: &[u8], correlation: &[u8]) -> Vec<u8> {
+    let short = |bytes: &[u8]| [&[bytes.len() as u8], bytes].concat();
+    let long = |bytes: &[u8]| [&(bytes.len() as u32).to_be_bytes(), bytes].concat();
+    let table = long(&[short(name), b"S".to_vec(), long(b"\xff")].concat());
+    let payload = [&[0, 60][..], &[0; 10], &[0x24, 0], &table, &short(correlation)].concat();
+    [&[2, 0, 1][..], &long(&payload), &[0xce]].concat()
+}
+
+#[test]
+fn short_strings_of_frames_become_text() {
+    catga_fuzz::target!(5_000, 256, |input: &[u8]| {
+        let mut choices = Choices::new(input);
+        let (name, correlation) = (choices.bytes(40).to_vec(), choices.bytes(40).to_vec());
+        let mut sent = content_header(&name, &correlation);
+        let mut frames = Frames::default();
+        sent.chunks(1 + name.len()).for_each(|chunk| frames.push(chunk));
+        let expected = content_header(text_of(&name).as_bytes(), text_of(&correlation).as_bytes());
+        assert_eq!(frames.repaired, expected);
+
+        choices.change(&mut sent);
+        let mut frames = Frames::default();
+        frames.push(&sent);
+        assert!(frames.repaired.len() <= 5 * sent.len());
     });
 }

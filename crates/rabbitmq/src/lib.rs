@@ -3,11 +3,14 @@
 //! [`RabbitMq`] has the options. Its [`RabbitExchange`] and [`RabbitQueue`] implement the ports of `catga-broker`.
 //! Programs use them through the feature `rabbitmq` of the crate `catga`.
 
+mod consumer;
 mod exchange;
+mod frames;
 mod options;
 mod properties;
 mod publisher;
 mod queue;
+mod socket;
 
 #[cfg(test)]
 mod fuzz;

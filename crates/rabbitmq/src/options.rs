@@ -1,14 +1,15 @@
 use std::fmt;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use catga_broker::Unavailable;
 use catga_host::read_text;
 use lapin::tcp::{OwnedIdentity, OwnedTLSConfig};
 use lapin::types::ShortString;
 use lapin::uri::{AMQPScheme, AMQPUri};
-use lapin::{Channel, Connection, ConnectionProperties, DefaultConnectionBuilder};
+use lapin::{Channel, Connection};
 
-use crate::{RabbitExchange, RabbitQueue};
+use crate::{RabbitExchange, RabbitQueue, socket};
 
 /// The heartbeat interval in seconds. A connection counts as broken after two missed heartbeats.
 const HEARTBEAT: u16 = 10;
@@ -34,7 +35,7 @@ pub struct RabbitMq {
 /// A channel, and the connection that closes when this is dropped.
 pub(crate) struct Link {
     pub(crate) channel: Channel,
-    _connection: Connection,
+    pub(crate) connection: Connection,
 }
 
 impl RabbitMq {
@@ -78,7 +79,11 @@ impl RabbitMq {
 
     /// For an inbox, or for an outbox with one receiver: a queue.
     pub fn queue(&self, name: &str) -> RabbitQueue {
-        RabbitQueue { server: self.clone(), name: name.trim().to_owned() }
+        RabbitQueue {
+            server: self.clone(),
+            name: name.trim().to_owned(),
+            was_stream: Arc::default(),
+        }
     }
 
     /// Checks the options, and the name of an exchange or a queue.
@@ -94,13 +99,9 @@ impl RabbitMq {
     pub(crate) async fn connect(&self, name: &str) -> Result<(Link, ShortString), Unavailable> {
         let name = ShortString::try_new(name).map_err(Unavailable::new)?;
         let (url, tls) = self.settings().map_err(Unavailable::new)?;
-        let properties = ConnectionProperties::default().with_connection_name("catga".into());
-        let builder = DefaultConnectionBuilder::new().map_err(Unavailable::new)?;
-        let builder = builder.with_uri(url).with_tls_config(tls);
-        let connection = builder.with_properties(properties).connect().await;
-        let connection = connection.map_err(Unavailable::new)?;
+        let connection = socket::connect(url, tls).await.map_err(Unavailable::new)?;
         let channel = connection.create_channel().await.map_err(Unavailable::new)?;
-        Ok((Link { channel, _connection: connection }, name))
+        Ok((Link { channel, connection }, name))
     }
 
     fn settings(&self) -> Result<(AMQPUri, OwnedTLSConfig), String> {

@@ -1,6 +1,6 @@
 //! Maps messages to the properties of AMQP and back.
 
-use catga_broker::{Binding, BrokerMessage};
+use catga_broker::{Binding, BrokerMessage, text_of};
 use lapin::BasicProperties;
 use lapin::types::{AMQPValue, FieldTable, ShortString};
 
@@ -48,7 +48,7 @@ pub(crate) fn properties(message: &BrokerMessage) -> Result<BasicProperties, Str
     Ok(properties)
 }
 
-/// The properties `type` and `correlation-id` become headers. Headers that are tables or arrays are left out.
+/// The properties `type` and `correlation-id` become headers. A header without a value is left out.
 pub(crate) fn received(properties: &BasicProperties, route: &str, body: Vec<u8>) -> BrokerMessage {
     let headers = properties.headers().iter().flat_map(FieldTable::inner);
     let headers = headers.filter_map(|(name, value)| Some((name.to_string(), text(value)?)));
@@ -66,8 +66,8 @@ pub(crate) fn received(properties: &BasicProperties, route: &str, body: Vec<u8>)
 
 fn text(value: &AMQPValue) -> Option<String> {
     Some(match value {
-        AMQPValue::LongString(text) => String::from_utf8_lossy(text.as_bytes()).into_owned(),
-        AMQPValue::ByteArray(bytes) => String::from_utf8_lossy(bytes.as_slice()).into_owned(),
+        AMQPValue::LongString(text) => text_of(text.as_bytes()),
+        AMQPValue::ByteArray(bytes) => text_of(bytes.as_slice()),
         AMQPValue::ShortString(text) => text.to_string(),
         AMQPValue::Boolean(value) => value.to_string(),
         AMQPValue::ShortShortInt(number) => number.to_string(),
@@ -80,6 +80,15 @@ fn text(value: &AMQPValue) -> Option<String> {
         AMQPValue::Float(number) => number.to_string(),
         AMQPValue::Double(number) => number.to_string(),
         AMQPValue::Timestamp(seconds) => seconds.to_string(),
-        _ => return None,
+        AMQPValue::DecimalValue(number) => format!("{}e-{}", number.value, number.scale),
+        AMQPValue::FieldArray(values) => {
+            format!("[{}]", Vec::from_iter(values.as_slice().iter().filter_map(text)).join(", "))
+        }
+        AMQPValue::FieldTable(table) => {
+            let fields = table.inner().iter();
+            let fields = fields.filter_map(|(name, it)| Some(format!("{name}: {}", text(it)?)));
+            format!("{{{}}}", Vec::from_iter(fields).join(", "))
+        }
+        AMQPValue::Void => return None,
     })
 }

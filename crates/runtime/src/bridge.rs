@@ -7,11 +7,13 @@ mod event_set;
 mod outbox;
 mod outbox_target;
 
-mod body_hash;
+mod connection;
 mod execution;
 mod failed_message;
+mod identity;
 mod inbox;
 mod intake;
+mod partition;
 mod queue_intake;
 mod topic_intake;
 

@@ -34,6 +34,7 @@ mod fuzz;
 pub use self::cursor_store::CursorStore;
 pub use self::dead_letters::DeadLetter;
 pub(crate) use self::durable_offset::streams_with_dead_letters;
+pub(crate) use self::inbox::is_settled;
 pub use self::ownerless::OwnerlessSubscriber;
 pub(crate) use self::ownerless::recorded_subscribers;
 pub(crate) use self::records::is_of_subscriber;
@@ -274,8 +275,7 @@ impl Subscriptions {
 
     pub(crate) fn warnings(&self) -> Vec<Finding> {
         let warnings = self.all.iter().flat_map(|subscription| subscription.lock().warnings());
-        let outages = self.all.iter().filter_map(|it| it.target.monitor()?.warning());
-        warnings.chain(outages).chain(self.cursors.warnings()).collect()
+        warnings.chain(self.cursors.warnings()).collect()
     }
 
     pub(crate) fn resume(&self, name: &str) -> bool {

@@ -95,11 +95,7 @@ fn nothing_is_acknowledged_while_the_journal_is_unavailable() {
         queue.push(message("1", &book("a", 1)));
         host.sleep(Duration::from_secs(3600)).await;
         assert_eq!(queue.messages().len(), 1);
-        assert!(
-            is_degraded_by(&nodes[0], "bridge `in` cannot take messages"),
-            "{:?}",
-            nodes[0].health()
-        );
+        assert!(is_degraded_by(&nodes[0], "inbox `in` cannot continue"), "{:?}", nodes[0].health());
         cluster.heal();
         wait_until(&nodes[0], "it is acknowledged", async || queue.messages().is_empty()).await;
         assert_eq!(numbers(&nodes[0]).await, [1]);

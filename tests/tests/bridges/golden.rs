@@ -60,7 +60,7 @@ async fn write(path: &Path) {
     fs::write(path.join("ids.txt"), ids.join("\n") + "\n").expect("written");
 }
 
-fn copy(from: &Path, to: &Path) {
+pub(crate) fn copy(from: &Path, to: &Path) {
     fs::create_dir_all(to).expect("a directory");
     for entry in fs::read_dir(from).expect("a directory").map(|entry| entry.expect("an entry")) {
         match entry.path().is_dir() {

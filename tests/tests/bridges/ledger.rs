@@ -7,14 +7,15 @@ use std::time::Duration;
 use catga::bridges::BrokerMessage;
 use catga::host::Host;
 use catga::prelude::*;
-use catga::{Builder, DeadLetter, ReadLevel, SubscriberStatus};
+use catga::{Builder, DeadLetter, FaultCode, ReadLevel, SubscriberStatus};
 
 /// The name of the outbox of each test.
 pub(crate) const OUT: &str = "out";
 /// The name of the inbox of each test.
 pub(crate) const IN: &str = "in";
 
-/// The handler rejects the number zero, and fails for the note `fail` until it is repaired.
+/// The handler rejects the number zero, and fails for the note `fail` until it is repaired. It never
+/// finishes `hang`, and has a retryable fault for `busy`.
 #[derive(Command, Clone, Serialize, Deserialize)]
 #[command(name = "ledger.book", error = Zero)]
 pub(crate) struct Book {
@@ -77,6 +78,11 @@ impl Ledger {
     async fn book(&self, cmd: Book, tx: &mut Tx) -> Answer<(), Zero> {
         if cmd.number == 0 {
             return Err(Zero::Zero.into());
+        }
+        match cmd.note.as_str() {
+            "hang" => std::future::pending().await,
+            "busy" => return Err(Fault::new(FaultCode::Overloaded, "the account is busy").into()),
+            _ => {}
         }
         if cmd.note == "fail" && !self.is_repaired.load(Ordering::Relaxed) {
             return Err(Fault::internal("the handler has a bug").into());

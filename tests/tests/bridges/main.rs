@@ -2,13 +2,16 @@
 
 mod failover;
 mod golden;
+mod identity;
 mod inbox;
 mod ledger;
 mod outbox;
 mod real_logs;
+mod stops;
 
 mod certificates;
 mod kafka;
 mod nats;
+mod nats_faults;
 mod rabbitmq;
 mod relay;

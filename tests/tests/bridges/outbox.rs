@@ -74,7 +74,7 @@ fn an_outage_makes_no_dead_letters_and_shows_in_health_and_lag() {
         let during = status(&node, OUT);
         assert!(matches!(during.state, SubscriberState::Retrying { .. }), "{during:?}");
         assert!(during.behind >= 8 && during.dead_letters == 0, "{during:?}");
-        assert!(is_degraded_by(&node, "bridge `out` cannot publish to topic events in memory"));
+        assert!(is_degraded_by(&node, "outbox `out` cannot continue: topic events in memory"));
         assert!(
             node.metrics_text()
                 .contains(&format!("subscriber_behind{{name=\"out\"}} {}", during.behind))

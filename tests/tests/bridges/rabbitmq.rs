@@ -1,8 +1,9 @@
-use catga::bridges::{Destination, Inbox, RabbitMq};
+use catga::bridges::{Destination, Inbox, Queue, RabbitMq};
 use catga::host::TokioHost;
 use catga_broker::PublishError;
 use catga_broker::conformance::{Subject, suite};
 use catga_servers::Port;
+use futures_util::StreamExt;
 use lapin::options::{ExchangeDeclareOptions, QueueDeclareOptions};
 use lapin::types::{AMQPValue, FieldTable};
 use lapin::{BasicProperties, Channel, Connection, ExchangeKind};
@@ -64,6 +65,16 @@ async fn check_messages_of_other_producers(rabbit: &RabbitMq, channel: &Channel)
     node.shutdown().await;
 }
 
+async fn check_stream_is_refused(rabbit: &RabbitMq) {
+    let stream = rabbit.queue("stream");
+    let mut deliveries = stream.consume().await.expect("a consumer");
+    let mut publisher = stream.connect().await.expect("connected");
+    assert_eq!(publisher.publish(&[message("1", &book("a", 1))]).await, [Ok(())]);
+    let error = deliveries.next().await.expect("an error").expect_err("no message");
+    assert!(error.to_string().contains("it is a stream"), "{error}");
+    assert!(stream.consume().await.is_err(), "it is refused at once from now on");
+}
+
 /// All checks are one test, since the server takes seconds to start.
 #[tokio::test(flavor = "multi_thread")]
 async fn queues_conform_and_each_message_counts_once_although_the_server_is_killed() {
@@ -83,6 +94,7 @@ async fn queues_conform_and_each_message_counts_once_although_the_server_is_kill
         ("routed", "quorum", "bound"),
         ("plain", "classic", "none"),
         ("relay", "quorum", "ledger.*"),
+        ("stream", "stream", "none"),
     ] {
         declare(&channel, name, queue_type, routing_key).await;
     }
@@ -94,6 +106,7 @@ async fn queues_conform_and_each_message_counts_once_although_the_server_is_kill
     .await;
     check_returned_messages(&rabbit).await;
     check_messages_of_other_producers(&rabbit, &channel).await;
+    check_stream_is_refused(&rabbit).await;
 
     let untrusting = RabbitMq::new(format!("amqps://127.0.0.1:{port}/"))
         .user(catga_servers::RabbitMq::USER, catga_servers::RabbitMq::PASSWORD)

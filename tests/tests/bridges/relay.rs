@@ -49,7 +49,8 @@ impl Relay {
     pub(crate) async fn during_outage(&self) {
         self.book(PHASES[0] + 1, PHASES[1]).await;
         for node in self.nodes() {
-            wait_until(node, "the outage shows", async || is_degraded_by(node, "bridge `")).await;
+            wait_until(node, "the outage shows", async || is_degraded_by(node, "cannot continue"))
+                .await;
             assert!(!is_degraded_by(node, "secret"), "{:?}", node.health());
         }
     }
@@ -69,8 +70,10 @@ impl Relay {
             assert!(letters[0].error.contains("cannot read it as `ledger.book`"), "{letters:?}");
             let counted = wait_until_counted(node, booked.len()).await;
             assert_eq!(by_account(&counted, *is_ordered), by_account(&booked, *is_ordered));
-            wait_until(node, "the outage is over", async || !is_degraded_by(node, "bridge `"))
-                .await;
+            wait_until(node, "the outage is over", async || {
+                !is_degraded_by(node, "cannot continue")
+            })
+            .await;
         }
         for node in self.nodes() {
             assert!(node.shutdown().await);
@@ -99,7 +102,7 @@ pub(crate) async fn expect_outage(destination: impl Destination, expected: &str)
     let node = ledger().publish(Outbox::new(OUT, destination).event::<Booked>());
     let node = node.start().await.expect("it starts");
     node.send(book("a", 1)).await.expect("booked");
-    wait_until(&node, "the outage shows", async || is_degraded_by(&node, "bridge `out`")).await;
+    wait_until(&node, "the outage shows", async || is_degraded_by(&node, "outbox `out`")).await;
     let health = node.health().degraded.concat();
     assert!(health.contains(expected) && !health.contains("secret"), "{health}");
     assert_eq!(status(&node, OUT).dead_letters, 0);

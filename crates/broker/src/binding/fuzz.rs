@@ -1,7 +1,19 @@
 use catga_fuzz::Choices;
 
 use super::Binding;
-use crate::BrokerMessage;
+use crate::{BrokerMessage, bytes_of, text_of};
+
+#[test]
+fn bytes_that_are_no_text_round_trip() {
+    catga_fuzz::target!(5_000, 64, |input: &[u8]| {
+        let text = text_of(input);
+        match str::from_utf8(input) {
+            Ok(valid) => assert_eq!(text, valid),
+            Err(_) => assert_eq!(bytes_of(&text), input),
+        }
+        bytes_of(&String::from_utf8_lossy(input));
+    });
+}
 
 #[test]
 fn headers_round_trip() {

@@ -2,13 +2,12 @@ use std::fmt;
 use std::sync::Arc;
 
 use async_nats::jetstream::consumer::{AckPolicy, PullConsumer};
-use catga_broker::{Deliveries, Delivery, Queue, Source, Unavailable};
+use catga_broker::{Deliveries, Queue, Source, Unavailable};
 use catga_host::BoxFuture;
-use futures_util::StreamExt;
-use futures_util::stream::try_unfold;
 
 use super::JetStream;
-use super::pull::{PullMessages, PulledMessage, received};
+use super::pull::QueueReader;
+use super::stored::StoredMessages;
 
 /// A durable pull consumer that an inbox uses as a queue, from [`JetStream::consumer`].
 #[derive(Clone, Debug)]
@@ -41,32 +40,10 @@ impl Queue for JetStreamConsumer {
                     "it could lose messages: set its `ack_policy` to `explicit` and its `max_deliver` to -1",
                 ));
             }
-            Ok(try_unfold(PullMessages::start(connection, consumer).await?, next_delivery).boxed())
+            let stored = StoredMessages::new(context, &self.stream);
+            QueueReader::open(connection, consumer, &stored).await
         })
     }
-}
-
-async fn next_delivery(
-    mut pull: PullMessages,
-) -> Result<Option<(Delivery, PullMessages)>, Unavailable> {
-    let delivered = loop {
-        if let PulledMessage::Message(message) = pull.next().await? {
-            break message;
-        }
-    };
-    let mut message = received(&delivered);
-    if message.id.is_none() {
-        // The id includes the time, since a recreated stream repeats its sequence numbers.
-        let info = delivered.info().map_err(Unavailable::new)?;
-        let stored_at = info.published.unix_timestamp_nanos();
-        message.id = Some(format!("{}-{}-{stored_at}", info.stream, info.stream_sequence));
-    }
-    let connection = pull.connection.clone();
-    let acknowledge = Box::pin(async move {
-        let _stays_open = connection;
-        delivered.double_ack().await.map_err(Unavailable::new)
-    });
-    Ok(Some((Delivery { message, acknowledge }, pull)))
 }
 
 impl From<JetStreamConsumer> for Source {

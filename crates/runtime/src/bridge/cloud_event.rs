@@ -62,6 +62,11 @@ pub(super) fn type_of(message: &BrokerMessage) -> Option<&str> {
     name.map(str::trim).filter(|name| !name.is_empty())
 }
 
+/// True if an outbox has published the message, so that its id is derived from its event.
+pub(super) fn is_from_outbox(message: &BrokerMessage) -> bool {
+    message.attribute("streamversion").and(message.attribute("causationid")).is_some()
+}
+
 /// The trace and the correlation of a received message.
 pub(super) fn context_of(message: &BrokerMessage) -> Context {
     let traces = [message.header("traceparent"), message.attribute("traceparent")];

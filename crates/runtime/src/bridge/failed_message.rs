@@ -17,10 +17,22 @@ const BYTES_MAX: usize = 4 << 20;
 /// A message that an inbox could not run. The owner of the inbox makes each such event a dead letter.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct FailedMessage {
-    /// None if it was too large to keep.
+    /// None if it was too large to keep, or if this is about a partition.
     pub(crate) message: Option<BrokerMessage>,
     pub(crate) attempts: u32,
     pub(crate) error: String,
+    pub(crate) partition: Option<PartitionNotice>,
+}
+
+/// Messages of a partition were removed before they were read, or the partition is another one.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct PartitionNotice {
+    pub(super) name: String,
+    /// The offset from which a retry reads; none if the partition is not halted.
+    pub(super) retry_from: Option<u64>,
+    /// How often the partition was halted.
+    pub(super) halts: u32,
 }
 
 /// The payload is JSON, so that operators can read the message in the history.
@@ -29,6 +41,8 @@ struct Payload {
     message: Option<StoredMessage>,
     attempts: u32,
     error: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    partition: Option<PartitionNotice>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -52,9 +66,13 @@ enum Body {
 
 impl FailedMessage {
     pub(super) fn into_event(self, stream: StreamName) -> NewEvent {
-        let Self { message, attempts, error } = self;
-        let mut payload =
-            Payload { message: message.map(Into::into), attempts, error: shortened(&error) };
+        let Self { message, attempts, error, partition } = self;
+        let mut payload = Payload {
+            message: message.map(Into::into),
+            attempts,
+            error: shortened(&error),
+            partition,
+        };
         let encode = |payload: &Payload| serde_json::to_vec(payload).expect("all keys are text");
         let mut bytes = encode(&payload);
         if bytes.len() > BYTES_MAX {
@@ -75,9 +93,9 @@ impl FailedMessage {
         if schema > SCHEMA {
             return Err(format!("it has version {schema}, and this node supports {SCHEMA}"));
         }
-        let Payload { message, attempts, error } =
+        let Payload { message, attempts, error, partition } =
             serde_json::from_slice(payload).map_err(|error| error.to_string())?;
-        Ok(Self { message: message.map(Into::into), attempts, error })
+        Ok(Self { message: message.map(Into::into), attempts, error, partition })
     }
 }
 

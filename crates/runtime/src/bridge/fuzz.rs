@@ -4,6 +4,7 @@ use catga_fuzz::Choices;
 
 use super::FailedMessage;
 use super::cloud_event::context_of;
+use super::failed_message::PartitionNotice;
 
 #[test]
 fn failed_messages_round_trip_or_are_rejected() {
@@ -20,7 +21,13 @@ fn failed_messages_round_trip_or_are_rejected() {
         assert!(context_of(&message).correlation.is_none_or(|text| text.len() <= 256));
 
         let (attempts, error) = (choices.number() as u32, choices.text(40));
-        let failed = FailedMessage { message: Some(message), attempts, error };
+        let retry_from = choices.flip().then(|| choices.number());
+        let partition = choices.flip().then(|| PartitionNotice {
+            name: choices.text(9),
+            retry_from,
+            halts: attempts,
+        });
+        let failed = FailedMessage { message: Some(message), attempts, error, partition };
         let event = failed.clone().into_event(StreamName::new("catga.inbox", "a"));
         assert_eq!(FailedMessage::decode(event.schema, &event.payload), Ok(failed));
         assert!(FailedMessage::decode(event.schema + 1, &event.payload).is_err());

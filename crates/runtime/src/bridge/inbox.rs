@@ -13,7 +13,7 @@ use crate::commit::check_key_retention;
 use crate::{StartFault, Wiring};
 
 /// The reserved category of the offsets of inboxes, and of the streams of their failed messages.
-pub(super) const CATEGORY: &str = "catga.inbox";
+const CATEGORY: &str = "catga.inbox";
 
 /// Turns the messages of a queue or a topic into commands, each of which takes effect once.
 ///
@@ -151,12 +151,16 @@ impl Inbox {
                 "it is a structured CloudEvent, but not a single valid one in JSON".to_owned()
             );
         }
-        let name = type_of(message);
+        // Otherwise the envelope of an event of any type could be decoded as the only command.
+        let event = type_of(message).is_none().then(|| message.to_binary_mode_by_body()).flatten();
+        let typed = event.as_ref().unwrap_or(message);
+        let name = type_of(typed);
         for CommandMapping { command, is_by_type, map, .. } in &self.mappings {
             let has_type = name.map_or(self.mappings.len() == 1, |name| name == *command);
             if *is_by_type && !has_type {
                 continue;
             }
+            let message = if *is_by_type { typed } else { message };
             let mapped = catch_unwind(AssertUnwindSafe(|| map(message))).unwrap_or_else(|panic| {
                 Err(format!("panicked: {}", panic_message(&*panic)).into())
             });
@@ -185,6 +189,11 @@ impl Inbox {
     /// The stream of its failed messages.
     pub(crate) fn stream(&self) -> StreamName {
         StreamName::new(CATEGORY, self.name)
+    }
+
+    /// The record of its bookmark in `partition`.
+    pub(super) fn partition_key(&self, partition: &str) -> StreamName {
+        StreamName::new(CATEGORY, &(self.name, partition))
     }
 }
 

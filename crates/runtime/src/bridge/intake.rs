@@ -1,28 +1,24 @@
+use std::borrow::Cow;
+use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_broker::{BrokerMessage, Source, Unavailable};
-use catga_core::{Fault, FaultCode, FaultKind, MessageId, Offset, StreamName};
-use catga_engine::{IdempotencyKey, Lookup};
-use catga_host::{Backoff, Host, timeout};
+use catga_broker::{BrokerMessage, Source};
+use catga_core::{FaultCode, FaultKind, Offset, StreamName};
+use catga_host::Host;
 use catga_journal::Watermark;
-use futures_util::StreamExt;
-use futures_util::stream::BoxStream;
 use tokio::sync::SetOnce;
 
-use super::body_hash::body_hash;
+use super::connection::Interruption;
+use super::identity::{MessageKey, Seen};
+use super::monitor::Lane;
+use super::partition::moved;
 use super::{BridgeMonitor, FailedMessage, Inbox, MessageEffect};
 use crate::agenda::Agenda;
 use crate::agenda::catalog::JoinedError;
-use crate::agenda::stored::derived_key;
-use crate::commit::{PayloadHashes, Writes};
+use crate::commit::Writes;
 use crate::race::unless;
-
-/// The waits between the attempts at a command that fails, as for a subscriber.
-const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(30));
-
-/// How long a new connection without messages must stay open to end an outage.
-const QUIET_PERIOD: Duration = Duration::from_secs(2);
+use crate::supervisor::{BACKOFF, Interrupted, Work, WorkKind};
 
 /// How often a full dead letter queue is checked for room.
 const PAUSE_INTERVAL: Duration = Duration::from_millis(200);
@@ -45,19 +41,14 @@ pub(crate) struct Intake<'a> {
     pub(crate) is_paused: &'a (dyn Fn() -> bool + Sync),
 }
 
-/// Why reading from a queue or a partition stopped.
-pub(super) enum Interruption {
-    Stopped,
-    /// The source is reopened after a backoff.
-    Failed(String),
-}
-
 /// Where a message comes from.
 pub(super) struct MessageOrigin<'a> {
-    /// Empty for a queue.
-    pub(super) partition: &'a str,
+    /// The work of the queue or the partition.
+    pub(super) work: &'a Work,
     /// Names the message in errors, and is the same in each delivery.
     pub(super) name: String,
+    /// How often its partition has begun again. It keeps the ids of the sends of two messages with one offset apart.
+    pub(super) halts: u32,
     /// The record of the partition, and the offset of its last write.
     pub(super) fence: Option<(&'a StreamName, Option<Offset>)>,
     /// Committed with the effect of the message.
@@ -72,35 +63,53 @@ pub(super) enum MessageOutcome {
     Ignored,
 }
 
+/// Why an attempt has recorded nothing.
+enum AttemptError {
+    /// Every message may fail now.
+    Outage(String),
+    Failed(String),
+    /// Another attempt would fail in the same way.
+    Permanent(String),
+}
+
 impl InboxTarget {
     pub(crate) fn new(inbox: Inbox) -> Self {
-        let monitor =
-            BridgeMonitor::new(inbox.name, format!("take messages from {}", inbox.source));
-        Self { inbox, agenda: SetOnce::new(), monitor }
+        Self { inbox, agenda: SetOnce::new(), monitor: BridgeMonitor::default() }
     }
 }
 
 impl Intake<'_> {
     pub(crate) async fn run(&self) {
+        // A queue would count a message that waits here as delivered.
+        if self.agenda.committer.supervisor.is_held() {
+            return;
+        }
         match &self.target.inbox.source {
             Source::Queue(queue) => self.take_queue(&**queue).await,
             Source::Topic(topic) => self.take_topic(&**topic).await,
         }
     }
 
-    /// Runs the command of `message`, or records the message as failed. Waits while the journal accepts neither.
+    /// Runs the command of `received`, or records the message as failed. Waits while the journal accepts neither.
     pub(super) async fn take(
         &self,
-        message: &BrokerMessage,
+        received: &BrokerMessage,
         origin: MessageOrigin<'_>,
     ) -> Result<MessageOutcome, Interruption> {
-        let (inbox, committer) = (&self.target.inbox, &self.agenda.committer);
-        let binary = message.to_binary_mode();
-        let message = binary.as_ref().unwrap_or(message);
-        let Some(mut command) = inbox.command_of(message).transpose() else {
-            return Ok(MessageOutcome::Ignored);
+        let (inbox, committer, work) = (&self.target.inbox, &self.agenda.committer, origin.work);
+        let (journal, limits) = (&*committer.journal, &committer.limits);
+        let binary = received.to_binary_mode().map_or(Cow::Borrowed(received), Cow::Owned);
+        let completed = binary.with_attributes_of_other_bindings();
+        let message = completed.as_ref().unwrap_or(&binary);
+        let item = |stage: &'static str| (stage, &origin.name, &message.body[..]);
+        let mapped = match work.begin(item("map")) {
+            Ok(_attempt) => inbox.command_of(message),
+            Err(crashed) => Err(crashed.to_string()),
         };
-        let mut key = self.key_of(message);
+        let Some(mut command) = mapped.transpose() else { return Ok(MessageOutcome::Ignored) };
+        let scope = || inbox.stream().to_string();
+        let name = command.as_ref().ok().map(|command| &*command.name);
+        let mut key = inbox.deduplicates.then(|| MessageKey::of(scope(), message, name)).flatten();
         if inbox.deduplicates && key.is_none() && !inbox.allows_missing_ids {
             command = command.and(Err(NO_ID.to_owned()));
         }
@@ -109,74 +118,85 @@ impl Intake<'_> {
             context.trace = context.trace.map(|trace| tracer.admit(trace));
         }
         let context = &context;
-        let unique = key.as_ref().map_or(&origin.name, |(key, _)| &key.key);
         let unique = match (&key, origin.fence) {
+            (Some(key), _) => format!("inbox/{}/{}", inbox.name, key.as_str()),
+            (None, Some(_)) => match origin.halts {
+                0 => format!("inbox/{}/{}", inbox.name, origin.name),
+                halts => format!("inbox/{}/{}/{halts}", inbox.name, origin.name),
+            },
             (None, None) => format!("inbox/{}/{:x}", inbox.name, self.host().random()),
-            _ => format!("inbox/{}/{unique}", inbox.name),
         };
-        let mut attempts = 0;
+        let (mut attempts, mut outage_since) = (0, None);
         loop {
             while (self.is_paused)() {
                 self.sleep(PAUSE_INTERVAL).await?;
             }
-            if let Some((key, hashes)) = &mut key {
-                match committer.journal.lookup(MessageId::default(), Some(key), hashes.exact) {
-                    Lookup::Known { .. } => return Ok(MessageOutcome::Duplicate),
-                    Lookup::PayloadMismatch => {
-                        // Derive a separate key, so that redeliveries produce only one dead letter.
-                        key.key = derived_key(&format!("{}/{:x}", key.key, hashes.exact));
-                        command = Err("an earlier message had its id and another body".to_owned());
+            if let Some(key) = &mut key {
+                if MessageKey::is_recorded_earlier(journal, scope(), &binary) {
+                    return Ok(MessageOutcome::Duplicate);
+                }
+                match key.look_up(journal) {
+                    Seen::Before => return Ok(MessageOutcome::Duplicate),
+                    Seen::WithOtherContent => {
+                        command = Err(OTHER_CONTENT.to_owned());
                         continue;
                     }
-                    _ if !committer.journal.keys().have_room(committer.limits.keys) => {
-                        self.wait_after(origin.partition, NO_KEYS.to_owned()).await?;
+                    Seen::Never if !journal.keys().have_room(limits.keys) => {
+                        self.wait_after(work, &NO_KEYS).await?;
                         continue;
                     }
-                    Lookup::New | Lookup::Expired => {}
+                    Seen::Never => {}
                 }
             }
-            let (agenda, key, writes) = (self.agenda, key.clone(), origin.writes.clone());
-            let mut execution = MessageEffect { agenda, context, origin: &unique, key, writes };
+            let (key, writes) = (key.as_ref().map(MessageKey::for_effect), origin.writes.clone());
+            let mut effect =
+                MessageEffect { agenda: self.agenda, context, origin: &unique, key, writes };
             let executed = match &command {
-                Ok(command) => execution.run(command).await,
+                Ok(command) => {
+                    let run =
+                        work.attempt(item("run"), limits.attempt_timeout, effect.run(command));
+                    run.await.map_err(AttemptError::from).and_then(|ran| Ok(ran?))
+                }
                 Err(error) => {
-                    let (message, error) = (message.clone(), format!("{}: {error}", origin.name));
-                    let failed =
-                        FailedMessage { message: Some(message), attempts: attempts.max(1), error };
-                    execution.writes.events.push(failed.into_event(inbox.stream()));
-                    execution.commit(None).await.map_err(JoinedError::Fault)
+                    let (message, error) =
+                        (Some(message.clone()), format!("{}: {error}", origin.name));
+                    let failed = FailedMessage {
+                        message,
+                        attempts: attempts.max(1),
+                        error,
+                        partition: None,
+                    };
+                    effect.writes.events.push(failed.into_event(inbox.stream()));
+                    effect
+                        .commit(None)
+                        .await
+                        .map_err(|fault| AttemptError::Outage(fault.to_string()))
                 }
             };
-            let error = match executed {
+            let now = self.host().now();
+            match executed {
                 Ok(offset) => return Ok(MessageOutcome::Recorded(offset)),
-                Err(error) => error,
-            };
-            if command.is_err() || is_outage(&error) {
-                self.wait_after(origin.partition, error.to_string()).await?;
-            } else {
-                attempts += 1;
-                if attempts >= committer.limits.delivery_attempts || is_permanent(&error) {
-                    command = Err(error.to_string());
-                } else {
-                    let (bridge, name) = (inbox.name, &origin.name);
-                    tracing::warn!(bridge, attempts, %error, "the command of {name} failed");
-                    self.sleep(BACKOFF.delay(attempts - 1, self.host().random())).await?;
+                Err(AttemptError::Outage(error)) => {
+                    self.wait_after(work, &error).await?;
+                    // The handler may have a retryable fault for this message alone.
+                    let lasted = now.saturating_sub(*outage_since.get_or_insert(now));
+                    if lasted >= limits.retry_period {
+                        command = command.and(Err(error));
+                    }
+                }
+                Err(AttemptError::Failed(error)) if attempts + 1 < limits.delivery_attempts => {
+                    let (bridge, name, wait) =
+                        (inbox.name, &origin.name, BACKOFF.delay(attempts, self.host().random()));
+                    attempts += 1;
+                    tracing::warn!(bridge, attempts, error, "the command of {name} failed");
+                    self.sleep(wait).await?;
+                }
+                Err(AttemptError::Failed(error) | AttemptError::Permanent(error)) => {
+                    (attempts, command) = (attempts + 1, Err(error));
                 }
             }
             self.check_fence(&origin).await?;
         }
-    }
-
-    /// The idempotency key of `message`. Source and id together identify a CloudEvent. The scope cannot collide with a
-    /// caller's, which always contains a line break.
-    fn key_of(&self, message: &BrokerMessage) -> Option<(IdempotencyKey, PayloadHashes)> {
-        let inbox = &self.target.inbox;
-        let id = message.id.as_ref().filter(|_| inbox.deduplicates)?;
-        let source = message.attribute("source").unwrap_or_default();
-        let key = derived_key(&format!("{}/{source}/{id}", source.len()));
-        let exact = body_hash(&message.body);
-        let hashes = PayloadHashes { exact, digest: exact.max(1) };
-        Some((IdempotencyKey { scope: inbox.stream().to_string(), key }, hashes))
     }
 
     /// Fails if another owner, or an attempt whose outcome was unknown, has moved the offset.
@@ -185,46 +205,25 @@ impl Intake<'_> {
         let record = self.agenda.committer.journal.record(key).await?;
         match record.map(|record| record.offset) == written {
             true => Ok(()),
-            false => Err(Interruption::moved()),
+            false => Err(moved().into()),
         }
     }
 
-    /// Waits for the next message of a queue or a partition.
-    pub(super) async fn next<T>(
-        &self,
-        partition: &str,
-        messages: &mut BoxStream<'static, Result<T, Unavailable>>,
-    ) -> Result<T, Interruption> {
-        let monitor = &self.target.monitor;
-        let next = async {
-            if monitor.has_outage(partition) {
-                match timeout(self.host(), QUIET_PERIOD, messages.next()).await {
-                    Ok(next) => return next,
-                    Err(_) => monitor.recovered(partition),
-                }
-            }
-            messages.next().await
-        };
-        let closed = || Err(Unavailable::new("the broker has closed the connection"));
-        Ok(self.while_owned(next).await?.unwrap_or_else(closed)?)
+    /// The work of a partition, or else of the queue or the whole topic.
+    pub(super) fn lane(&self, partition: Option<&str>) -> Lane {
+        let inbox = self.target.inbox.name;
+        let name = partition.map_or_else(|| inbox.to_owned(), |it| format!("{inbox}/{it}"));
+        self.target.monitor.lane(&self.agenda.committer.supervisor, WorkKind::Inbox, &name)
     }
 
-    /// Runs `read` again after each failure, until this node no longer owns the inbox.
-    pub(super) async fn keep_reading<F>(&self, partition: &str, read: impl Fn() -> F)
-    where
-        F: Future<Output = Result<std::convert::Infallible, Interruption>>,
-    {
-        while let Err(Interruption::Failed(error)) = read().await
-            && self.wait_after(partition, error).await.is_ok()
-        {}
-    }
-
+    /// Reports an outage, and waits for its backoff.
     pub(super) async fn wait_after(
         &self,
-        partition: &str,
-        error: String,
+        work: &Work,
+        error: &(dyn fmt::Display + Sync),
     ) -> Result<(), Interruption> {
-        self.sleep(self.target.monitor.failed(self.host(), partition, error)).await
+        let wait = work.failed(&format_args!("{}: {error}", self.target.inbox.source));
+        self.sleep(wait).await
     }
 
     pub(super) async fn sleep(&self, duration: Duration) -> Result<(), Interruption> {
@@ -249,35 +248,29 @@ const NO_ID: &str = "it has no id, so it could take effect twice; let its produc
 const NO_KEYS: &str = "all idempotency keys are in use; the inbox waits until some expire, or until \
                        `limits.keys` is raised on every node";
 
-/// True if every message would fail now. A handler that misses its deadline is not an outage.
-fn is_outage(error: &JoinedError) -> bool {
-    let JoinedError::Fault(fault) = error else { return false };
-    match fault.code() {
-        FaultCode::DeadlineBeforeStart => false,
-        code => code == FaultCode::Expired || fault.is_retryable(),
+const OTHER_CONTENT: &str = "an earlier message had its id and another body, type or key";
+
+impl From<JoinedError> for AttemptError {
+    fn from(error: JoinedError) -> Self {
+        let text = error.to_string();
+        let JoinedError::Fault(fault) = error else { return Self::Failed(text) };
+        match (fault.code(), fault.kind()) {
+            // A handler that misses its deadline is not an outage.
+            (FaultCode::DeadlineBeforeStart, _) => Self::Failed(text),
+            (code, _) if code == FaultCode::Expired || fault.is_retryable() => Self::Outage(text),
+            (_, FaultKind::Invalid | FaultKind::Denied | FaultKind::TooLarge) => {
+                Self::Permanent(text)
+            }
+            _ => Self::Failed(text),
+        }
     }
 }
 
-/// True if another attempt would fail in the same way.
-fn is_permanent(error: &JoinedError) -> bool {
-    let JoinedError::Fault(fault) = error else { return false };
-    matches!(fault.kind(), FaultKind::Invalid | FaultKind::Denied | FaultKind::TooLarge)
-}
-
-impl Interruption {
-    pub(super) fn moved() -> Self {
-        Self::Failed("another effect has moved the offset; reading from there".to_owned())
-    }
-}
-
-impl From<Unavailable> for Interruption {
-    fn from(error: Unavailable) -> Self {
-        Self::Failed(error.to_string())
-    }
-}
-
-impl From<Fault> for Interruption {
-    fn from(fault: Fault) -> Self {
-        Self::Failed(fault.to_string())
+impl From<Interrupted> for AttemptError {
+    fn from(why: Interrupted) -> Self {
+        match why {
+            Interrupted::Crashed(_) => Self::Permanent(why.to_string()),
+            _ => Self::Failed(why.to_string()),
+        }
     }
 }

@@ -1,10 +1,14 @@
+use std::sync::Arc;
+use std::time::Duration;
+
 use catga_broker::{BrokerMessage, PublishError, Publisher, Unavailable};
-use catga_core::{CatchPanic, Fault, RecordedEvent};
-use catga_host::{Host, timeout};
+use catga_core::{Fault, RecordedEvent};
+use catga_host::Host;
 
 use super::cloud_event::envelope;
 use super::{BridgeMonitor, CALL_TIMEOUT, Outbox, with_call_timeout};
 use crate::People;
+use crate::supervisor::{Interrupted, Supervisor, Work, WorkKind};
 
 /// An outbox of a running node.
 #[derive(Debug)]
@@ -26,14 +30,22 @@ pub(crate) enum Unpublishable {
 
 impl OutboxTarget {
     pub(crate) fn new(outbox: Outbox, people: People) -> Self {
-        let monitor = BridgeMonitor::new(outbox.name, format!("publish to {}", outbox.destination));
-        Self { outbox, people, monitor }
+        Self { outbox, people, monitor: BridgeMonitor::default() }
+    }
+
+    pub(crate) fn work(&self, supervisor: &Arc<Supervisor>) -> Work {
+        self.monitor.lane(supervisor, WorkKind::Outbox, self.outbox.name).work
+    }
+
+    /// Reports an outage, and returns the wait before the next try.
+    pub(crate) fn failed(&self, work: &Work, error: &str) -> Duration {
+        work.failed(&format_args!("{}: {error}", self.outbox.destination))
     }
 
     /// The message of `event`; none if no mapping matches its name and schema.
     pub(crate) async fn message(
         &self,
-        host: &dyn Host,
+        work: &Work,
         event: &RecordedEvent,
     ) -> Result<Option<BrokerMessage>, Unpublishable> {
         let Outbox { mappings, app, .. } = &self.outbox;
@@ -43,7 +55,7 @@ impl OutboxTarget {
         let message = envelope(app, mapping.name, event);
         let id = message.id.clone();
         let failed = |why| Unpublishable::Failed(format!("cannot map the event: {why}"));
-        let mapped = CatchPanic::new(async {
+        let mapped = work.attempt(&id, CALL_TIMEOUT, async {
             let mapped = (mapping.map)(event, message, &self.people);
             let mapped = mapped.map_err(|error| Unpublishable::Unreadable(error.to_string()))?;
             mapped.await.map_err(|error| match error.downcast_ref::<Fault>() {
@@ -51,9 +63,11 @@ impl OutboxTarget {
                 _ => failed(error.to_string()),
             })
         });
-        let mapped = timeout(host, CALL_TIMEOUT, mapped).await;
-        let mapped = mapped.map_err(|_| failed(format!("it took more than {CALL_TIMEOUT:?}")))?;
-        let mut message = mapped.map_err(|panic| failed(format!("it panicked: {panic}")))??;
+        let mut message = mapped.await.map_err(|why| match why {
+            Interrupted::TimedOut(limit) => failed(format!("it took more than {limit:?}")),
+            Interrupted::Panicked(panic) => failed(format!("it panicked: {panic}")),
+            Interrupted::Crashed(_) => failed(why.to_string()),
+        })??;
         message.id = id;
         Ok(Some(message))
     }

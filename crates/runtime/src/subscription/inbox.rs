@@ -4,15 +4,15 @@
 
 use std::sync::Arc;
 
-use catga_core::{Offset, RecordedEvent};
-use catga_journal::Watermark;
+use catga_core::{Fault, NO_CONTEXT, Offset, RecordedEvent};
+use catga_journal::{Journal, Watermark};
 use futures_util::future::join;
 
 use super::SIGNALLED;
 use super::cursor::EventPosition;
 use super::outcome::{DeliveryOutcome, StopReason};
 use super::ownership_epoch::OwnershipEpoch;
-use super::progress::SubscriberProgress;
+use super::progress::{SubscriberProgress, read_progress};
 use crate::SubscriberState;
 use crate::bridge::{FailedMessage, InboxTarget, Intake, MessageEffect};
 use crate::commit::Writes;
@@ -70,33 +70,57 @@ impl OwnershipEpoch<'_> {
     ) -> Result<DeliveryOutcome, StopReason> {
         let failed =
             |error| Ok(DeliveryOutcome::Failed { attempts: tried.saturating_add(1), error });
+        let (inbox, committer, meta) = (&target.inbox, self.committer, &event.meta);
+        let mut writes = Writes { records: next.writes(&self.keys), ..Writes::default() };
+        writes.require(self.keys.cursor.clone(), self.fence);
         let message = match FailedMessage::of(event) {
-            Ok(FailedMessage { message: Some(message), .. }) => message,
+            // An earlier release has kept it without these attributes.
+            Ok(FailedMessage { message: Some(it), .. }) => {
+                it.with_attributes_of_other_bindings().unwrap_or(it)
+            }
+            Ok(FailedMessage { partition: Some(notice), .. }) => {
+                writes.append(notice.retry_writes(inbox, meta.position.offset));
+                let committed = committer.commit_writes(writes, &NO_CONTEXT).await;
+                let Some(offset) = committed.map_err(StopReason::Failed)? else {
+                    return failed(
+                        "the inbox has read on in the partition; discard this".to_owned(),
+                    );
+                };
+                self.adopt(offset, next.clone());
+                return Ok(DeliveryOutcome::Delivered);
+            }
             Ok(FailedMessage { error, .. }) => {
                 return failed(format!("the message was too large to keep; discard it: {error}"));
             }
             Err(error) => return Ok(DeliveryOutcome::Unreadable(error)),
         };
-        let command = match target.inbox.command_of(&message) {
-            Ok(Some(command)) => command,
-            Ok(None) => {
-                self.advance(next.clone());
-                return Ok(DeliveryOutcome::Delivered);
-            }
-            Err(error) => return failed(error),
-        };
         let agenda: &Arc<_> = self.unless_stopped(target.agenda.wait()).await?;
-        let mut writes = Writes { records: next.writes(&self.keys), ..Writes::default() };
-        writes.require(self.keys.cursor.clone(), self.fence);
-        let (meta, context) = (&event.meta, &target.inbox.context_of(&message));
+        let context = &inbox.context_of(&message);
         let origin = &format!("{}/{}/{}", meta.stream, meta.version, meta.at);
+        let run = async {
+            let Some(command) = inbox.command_of(&message)? else { return Ok(None) };
+            let effect = MessageEffect { agenda, context, origin, key: None, writes };
+            effect.run(&command).await.map(Some).map_err(|error| error.to_string())
+        };
+        let attempt = self.work.attempt(origin, committer.limits.attempt_timeout, Box::pin(run));
         // If the outcome is unknown, either this effect or the next one of the epoch conflicts.
-        match (MessageEffect { agenda, context, origin, key: None, writes }).run(&command).await {
-            Ok(offset) => {
-                self.adopt(offset, next.clone());
-                Ok(DeliveryOutcome::Delivered)
-            }
-            Err(error) => failed(error.to_string()),
+        match self.unless_stopped(attempt).await?.unwrap_or_else(|why| Err(why.to_string())) {
+            Ok(Some(offset)) => self.adopt(offset, next.clone()),
+            Ok(None) => self.advance(next.clone()),
+            Err(error) => return failed(error),
         }
+        Ok(DeliveryOutcome::Delivered)
     }
+}
+
+/// True once the dead letter of the failed message at `offset` is retried or discarded.
+pub(crate) async fn is_settled(
+    journal: &dyn Journal,
+    inbox: &str,
+    offset: Offset,
+) -> Result<bool, Fault> {
+    let position = EventPosition { offset, index: 0 };
+    Ok(read_progress(journal, inbox).await?.is_some_and(|(_, progress)| {
+        progress.cursor.is_past(position) && progress.queue().get(position).is_none()
+    }))
 }

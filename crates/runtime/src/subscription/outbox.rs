@@ -39,7 +39,7 @@ impl OwnershipEpoch<'_> {
         }
         let is_connected = self.connect(outbox).await?;
         if is_connected {
-            outbox.monitor.recovered("");
+            outbox.work(&self.committer.supervisor).recovered();
         }
         Ok(is_connected)
     }
@@ -179,7 +179,7 @@ impl OwnershipEpoch<'_> {
             }
         }
         let Some(error) = outage else {
-            outbox.monitor.recovered("");
+            outbox.work(&self.committer.supervisor).advanced();
             return Ok(());
         };
         self.publisher = None;
@@ -191,8 +191,9 @@ impl OwnershipEpoch<'_> {
         outbox: &OutboxTarget,
         event: &RecordedEvent,
     ) -> Result<PublishState, StopReason> {
+        let work = outbox.work(&self.committer.supervisor);
         loop {
-            match outbox.message(&*self.committer.host, event).await {
+            match self.unless_stopped(outbox.message(&work, event)).await? {
                 Ok(Some(message)) => return Ok(PublishState::Unconfirmed(Box::new(message))),
                 Ok(None) => return Ok(PublishState::Confirmed),
                 Err(Unpublishable::Failed(error)) => return Ok(PublishState::Failed(error)),
@@ -214,7 +215,7 @@ impl OwnershipEpoch<'_> {
     }
 
     async fn wait_after(&self, outbox: &OutboxTarget, error: String) -> Result<(), StopReason> {
-        let host = &*self.committer.host;
-        self.unless_stopped(host.sleep(outbox.monitor.failed(host, "", error))).await
+        let wait = outbox.failed(&outbox.work(&self.committer.supervisor), &error);
+        self.unless_stopped(self.committer.host.sleep(wait)).await
     }
 }

@@ -1,0 +1,109 @@
+//! Connects the client to a socket whose received bytes pass through [`Frames`].
+
+use std::io::{self, Read, Write};
+use std::net::SocketAddr;
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+use std::time::{Duration, Instant};
+
+use async_rs::traits::Reactor;
+use async_rs::util::RuntimeParts;
+use async_rs::{Runtime, Tokio};
+use futures_io::{AsyncRead, AsyncWrite};
+use futures_util::Stream;
+use lapin::tcp::{AMQPUriTcpExt, OwnedTLSConfig};
+use lapin::uri::AMQPUri;
+use lapin::{AsyncTcpStream, Connection, ConnectionProperties};
+use tokio::time::timeout;
+
+use crate::frames::Frames;
+
+struct Socket {
+    /// Includes TLS.
+    inner: AsyncTcpStream<<Tokio as Reactor>::TcpStream>,
+    frames: Frames,
+}
+
+/// Tokio with another type of socket: the client takes that type from its reactor.
+#[derive(Clone, Debug)]
+struct SocketReactor(Tokio);
+
+pub(crate) async fn connect(url: AMQPUri, tls: OwnedTLSConfig) -> lapin::Result<Connection> {
+    let tokio = Tokio::current();
+    let runtime = Runtime::new(RuntimeParts::new(tokio.clone(), SocketReactor(tokio.clone())));
+    let tokio = Runtime::new(tokio);
+    let open = async move |url: AMQPUri, _| -> lapin::Result<_> {
+        let limit = url.query.connection_timeout().unwrap_or(Duration::MAX);
+        let inner = timeout(limit, url.connect_with_config_async(tls.as_ref(), &tokio)).await;
+        let inner = inner.map_err(io::Error::from)??;
+        Ok(AsyncTcpStream::Plain(Socket { inner, frames: Frames::default() }))
+    };
+    let properties = ConnectionProperties::default().with_connection_name("catga".into());
+    Connection::connector(url, runtime, open, properties).await
+}
+
+impl AsyncRead for Socket {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buffer: &mut [u8],
+    ) -> Poll<io::Result<usize>> {
+        while self.frames.repaired.is_empty() {
+            match ready!(Pin::new(&mut self.inner).poll_read(cx, buffer))? {
+                0 => break,
+                count => self.frames.push(&buffer[..count]),
+            }
+        }
+        Poll::Ready(self.frames.repaired.read(buffer))
+    }
+}
+
+impl AsyncWrite for Socket {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.inner).poll_write(cx, bytes)
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.inner).poll_flush(cx)
+    }
+
+    fn poll_close(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.inner).poll_close(cx)
+    }
+}
+
+impl Reactor for SocketReactor {
+    type TcpStream = Socket;
+    type Sleep = <Tokio as Reactor>::Sleep;
+
+    /// The client never calls this. It cannot be passed on, since one of its bounds is private.
+    fn register<H: Read + Write + Send + 'static>(
+        &self,
+        _: H,
+    ) -> io::Result<impl AsyncRead + AsyncWrite + Send + Unpin + 'static> {
+        Err::<Socket, _>(io::ErrorKind::Unsupported.into())
+    }
+
+    fn sleep(&self, duration: Duration) -> Self::Sleep {
+        self.0.sleep(duration)
+    }
+
+    fn interval(&self, duration: Duration) -> impl Stream<Item = Instant> + Send + 'static {
+        self.0.interval(duration)
+    }
+
+    fn tcp_connect_addr(
+        &self,
+        address: SocketAddr,
+    ) -> impl Future<Output = io::Result<Socket>> + Send + 'static {
+        let connected = self.0.tcp_connect_addr(address);
+        async {
+            let inner = AsyncTcpStream::Plain(connected.await?);
+            Ok(Socket { inner, frames: Frames::default() })
+        }
+    }
+}
