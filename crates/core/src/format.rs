@@ -1,6 +1,7 @@
 mod digest;
 pub(crate) mod encoded;
 pub(crate) mod read_back;
+pub(crate) mod skipped_fields;
 mod value_hash;
 
 use std::fmt;

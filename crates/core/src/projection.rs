@@ -6,6 +6,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::format::read_back::write_readable;
+use crate::format::skipped_fields::struct_with_skipped_field;
 use crate::{
     Answer, DecodeError, EncodeError, EventVisitor, Fault, FaultCode, FoldError, Format, Offset,
     Position, RecordedEvent, ViewSet,
@@ -35,6 +36,11 @@ pub trait Projection: Default + Send + Sync + 'static {
     const VERSION: u32;
     /// The names of the events that it folds.
     const EVENTS: &'static [&'static str];
+    /// A hash of the source of the folds, by which a node notices a change without a new version. Zero if unknown.
+    const FOLDS_HASH: u64 = 0;
+    /// False if it is complete without forgotten events, since the last event of a stream replaces the earlier ones.
+    /// Otherwise a node reports it as incomplete once it has missed such an event.
+    const NEEDS_FORGOTTEN: bool = true;
 
     /// Folds `event` into the read model.
     ///
@@ -69,6 +75,13 @@ pub trait Projection: Default + Send + Sync + 'static {
         let _ = bytes;
         Ok(None)
     }
+
+    /// Names a struct of the state in `bytes` that has a field which [`save`](Self::save) omits. A node then folds all
+    /// events instead of using the checkpoint.
+    fn unsaved_struct(bytes: &[u8]) -> Option<&'static str> {
+        let _ = bytes;
+        None
+    }
 }
 
 /// A state that can be written to a checkpoint: any owned type that derives serde's two traits.
@@ -93,6 +106,12 @@ pub trait Checkpointed: Sized {
     /// # Errors
     /// When the bytes cannot be decoded.
     fn restore_as<F: Format>(bytes: &[u8]) -> Result<Self, DecodeError>;
+
+    /// Names a struct of the state in `bytes` that has a field with `#[serde(skip)]`.
+    fn unsaved_struct_as<F: Format>(bytes: &[u8]) -> Option<&'static str> {
+        let _ = bytes;
+        None
+    }
 }
 
 // So that the compiler shows the note of `Checkpointed` and not the missing serde trait.
@@ -108,6 +127,10 @@ impl<T: Serialize + DeserializeOwned> Checkpointed for T {
 
     fn restore_as<F: Format>(bytes: &[u8]) -> Result<Self, DecodeError> {
         F::decode(bytes)
+    }
+
+    fn unsaved_struct_as<F: Format>(bytes: &[u8]) -> Option<&'static str> {
+        struct_with_skipped_field::<F, Self>(bytes)
     }
 }
 
@@ -283,17 +306,18 @@ pub struct Quarantined {
     pub projection: &'static str,
     /// The position of the event whose fold failed.
     pub position: Position,
-    /// The error or the message of the panic.
+    /// The error or the message of the panic, for operators: it may quote the data of any caller.
     pub reason: String,
 }
 
 impl Quarantined {
+    /// The fault of a read, which omits the reason, since any caller may get it.
     fn fault(&self) -> Fault {
         Fault::new(
             FaultCode::ProjectionQuarantined,
             format!(
-                "projection `{}` stopped at position {}: {}; correct the fold and restart the node",
-                self.projection, self.position, self.reason
+                "projection `{}` stopped at position {}; the health of the node has the reason",
+                self.projection, self.position
             ),
         )
     }

@@ -22,7 +22,9 @@ pub use self::store::{
     Cancelled, TableBackend, TableError, TableFuture, TablePlace, TableQuery, TableStore,
 };
 pub use self::value::{SqlValue, ToSqlValue};
-use crate::{EventVisitor, Fault, FaultCode, FoldError, Quarantined, RecordedEvent, ViewSet};
+use crate::{
+    CallSite, EventVisitor, Fault, FaultCode, FoldError, Quarantined, RecordedEvent, ViewSet,
+};
 
 /// A read model in SQL, which need not fit into memory: a fold of the events of all streams into rows.
 ///
@@ -48,11 +50,18 @@ pub trait TableProjection: 'static {
     const SCHEMA: &'static str;
     /// The names of the events that it folds.
     const EVENTS: &'static [&'static str];
+    /// A hash of the source of the folds, by which a node notices a change without a new version. Zero if unknown.
+    const FOLDS_HASH: u64 = 0;
+    /// False if it is complete without forgotten events, since the last event of a stream replaces the earlier ones.
+    /// Otherwise a node reports it as incomplete once it has missed such an event.
+    const NEEDS_FORGOTTEN: bool = true;
+    /// The statements of the folds, as far as they are known. A node prepares them at its start.
+    const STATEMENTS: &'static [&'static str] = &[];
 
     /// Returns the statements of `event`.
     ///
     /// # Errors
-    /// When the event cannot be decoded. The table then stops at its position.
+    /// When the event cannot be decoded. Its effect then becomes a dead letter of the table.
     fn fold(event: &RecordedEvent) -> Result<Rows, FoldError>;
 
     /// Passes each type of event that it folds to `visitor`. Tools use this to check that a history can be read.
@@ -100,6 +109,11 @@ pub trait ReadTable: fmt::Debug + Send + Sync + 'static {
 
     /// Why the table has stopped, if it has.
     fn stopped(&self) -> Option<&Quarantined>;
+
+    /// True if the rows lack effects that the table could not store.
+    fn has_dead_letters(&self) -> bool {
+        false
+    }
 }
 
 impl<T: TableProjection> Table<T> {
@@ -116,7 +130,7 @@ impl<T: TableProjection> Table<T> {
     }
 
     /// The same table, which can be read after it has [stopped](Self::stopped) too. Its rows then lack the event
-    /// that stopped it, and all later ones.
+    /// that stopped it, and all later ones. A handler with a `Tx` can also read it while it has dead letters.
     ///
     /// Use it for queries where stale rows are better than none. A transaction that reads such rows and calls
     /// `Tx::require` fails, since no condition covers the missing events.
@@ -144,7 +158,8 @@ impl<T: TableProjection> Table<T> {
     ///
     /// # Errors
     /// When the query is invalid, a row cannot be read as an `R`, the result is too large, or the node is too busy.
-    /// When the table has [stopped](Self::stopped), unless it is read [even then](Self::even_if_stopped).
+    /// When the table has [stopped](Self::stopped), or has dead letters and the handler has a `Tx`, unless it is
+    /// read [even then](Self::even_if_stopped).
     ///
     /// # Cancel safety
     /// Dropping the future ends the query.
@@ -174,19 +189,35 @@ impl<T: TableProjection> Table<T> {
         rows.map(|rows| rows.into_iter().next()).map_err(|error| self.unreadable(sql, &error))
     }
 
-    /// Why the table no longer follows the journal, if a statement or a fold has failed. The rows of the events
-    /// before it can be read with [`even_if_stopped`](Self::even_if_stopped).
+    /// Why the table no longer follows the journal, as after too many dead letters. The rows of the events
+    /// before that can be read with [`even_if_stopped`](Self::even_if_stopped).
     pub fn stopped(&self) -> Option<&Quarantined> {
         self.reader.stopped()
     }
 
     async fn query(&self, query: TableQuery) -> Result<RowSet, Fault> {
         match self.stopped() {
-            Some(why) if !self.is_read_stopped => return Err(has_stopped(why)),
+            Some(why) if !self.is_read_stopped => {
+                return Err(unusable(
+                    T::NAME,
+                    format_args!("stopped at position {}", why.position),
+                ));
+            }
             Some(_) => ViewSet::STOPPED.note_read(),
             None => self.noted_as.note_read(),
         }
-        self.reader.query(query).await
+        let rows = self.reader.query(query).await?;
+        // A decision on rows that lack an effect may record a duplicate.
+        if self.reader.has_dead_letters() {
+            if CallSite::current() == CallSite::Transaction && !self.is_read_stopped {
+                return Err(unusable(
+                    T::NAME,
+                    format_args!("has dead letters, so commands cannot rely on it"),
+                ));
+            }
+            ViewSet::STOPPED.note_read();
+        }
+        Ok(rows)
     }
 
     #[cold]
@@ -207,14 +238,9 @@ impl<T: TableProjection> fmt::Debug for Table<T> {
     }
 }
 
+/// Omits the reason, since any caller may get the fault.
 #[cold]
-fn has_stopped(why: &Quarantined) -> Fault {
-    Fault::new(
-        FaultCode::ProjectionQuarantined,
-        format!(
-            "table `{}` stopped at position {}: {}; correct its fold, raise its version and restart the node, or \
-             read its old rows with `even_if_stopped`",
-            why.projection, why.position, why.reason
-        ),
-    )
+fn unusable(table: &str, state: fmt::Arguments<'_>) -> Fault {
+    let message = format!("table `{table}` {state}; the health of the node has the reason");
+    Fault::new(FaultCode::ProjectionQuarantined, message)
 }

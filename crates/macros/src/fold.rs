@@ -2,6 +2,7 @@
 
 pub(crate) mod aggregate;
 pub(crate) mod projection;
+mod source;
 pub(crate) mod table;
 
 use proc_macro2::{Ident, TokenStream};

@@ -65,7 +65,7 @@ pub(crate) fn is_disconnected(error: &Error) -> bool {
 
 /// Classifies errors by their codes (<https://www.postgresql.org/docs/current/errcodes-appendix.html>).
 ///
-/// A statement error stops a table permanently, so every error that an operator can correct counts as a server error.
+/// A statement error makes a dead letter, so every error that an operator can correct counts as a server error.
 fn cause(error: &Error) -> Cause {
     let Some(code) = error.code().map(SqlState::code) else {
         return if value_error(error).is_some() { Cause::Statement } else { Cause::Server };

@@ -25,6 +25,10 @@ pub(crate) fn statement_error(error: &Error, index: usize, location: &Location) 
             | ReadOnly
             | SystemIoFailure,
         ) => TableError::Unavailable(format!("{}: {reason}", location.name())),
+        Some(ErrorCode::OperationInterrupted) => TableError::Statement {
+            index,
+            reason: "the statement timed out (`limits.attempt_timeout`)".to_owned(),
+        },
         _ => TableError::Statement { index, reason },
     }
 }

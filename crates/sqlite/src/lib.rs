@@ -9,6 +9,7 @@ mod files;
 mod location;
 mod log_limit;
 mod query;
+mod statement_timer;
 mod store;
 mod values;
 

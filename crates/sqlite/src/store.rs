@@ -3,6 +3,7 @@ use std::fs::OpenOptions;
 use std::future::ready;
 use std::io::ErrorKind;
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use catga_core::{
     Cancelled, Offset, RowSet, Statement, TableError, TableFuture, TablePlace, TableQuery,
@@ -14,6 +15,7 @@ use crate::error::{reason, statement_error, store_error};
 use crate::location::Location;
 use crate::log_limit::LogLimit;
 use crate::query;
+use crate::statement_timer::StatementTimer;
 use crate::values::bind;
 
 /// One table in its own database. Its row in `catga_progress` has the position, and a hash of the schema.
@@ -24,11 +26,13 @@ pub(crate) struct SqliteStore {
     readers: Mutex<Vec<Connection>>,
     writer: Mutex<Connection>,
     log_limit: LogLimit,
+    statement_timeout: Duration,
 }
 
 const CREATE_PROGRESS: &str = "create table if not exists catga_progress (
     name text primary key, position integer not null, schema text not null, created_ms integer not null
-) without rowid, strict";
+) without rowid, strict;
+create table if not exists catga_notes (name text primary key, value blob not null) strict";
 
 impl SqliteStore {
     /// Opens the database at `location`, and creates the table if it does not exist.
@@ -60,7 +64,8 @@ impl SqliteStore {
         create.commit().map_err(failed)?;
         let (readers, writer) = (Mutex::default(), Mutex::new(writer));
         let log_limit = LogLimit::new(&location);
-        Ok(Self { name: place.name, location, readers, writer, log_limit })
+        let TablePlace { name, statement_timeout, .. } = *place;
+        Ok(Self { name, location, readers, writer, log_limit, statement_timeout })
     }
 
     /// When the table was created, in milliseconds since the Unix epoch.
@@ -94,27 +99,38 @@ impl SqliteStore {
     }
 
     fn run_all(&self, statements: &[Statement]) -> Result<(), TableError> {
-        let writer = lock(&self.writer);
+        let mut writer = lock(&self.writer);
+        let timer = StatementTimer::start(&mut writer, self.statement_timeout);
+        let timer = timer.map_err(|error| store_error(&error, &self.location))?;
         for (index, statement) in statements.iter().enumerate() {
+            timer.begin(index);
             let run = || -> Result<()> {
-                let mut prepared = writer.prepare_cached(statement.sql)?;
+                let mut prepared = timer.connection.prepare_cached(statement.sql)?;
                 bind(&mut prepared, &statement.values)?;
                 // A statement may return rows, which are not read.
                 let mut rows = prepared.raw_query();
                 while rows.next()?.is_some() {}
                 Ok(())
             };
-            run().map_err(|error| {
+            if let Err(error) = run() {
+                drop(timer);
                 roll_back(&writer);
-                statement_error(&error, index, &self.location)
-            })?;
+                return Err(statement_error(&error, index, &self.location));
+            }
         }
         Ok(())
     }
 
-    fn commit_all(&self) -> Result<(), TableError> {
+    fn commit_all(&self, notes: &[(&str, Vec<u8>)]) -> Result<(), TableError> {
         let writer = lock(&self.writer);
-        let commit = || writer.prepare_cached("commit")?.execute([]);
+        let commit = || {
+            for (name, value) in notes {
+                writer
+                    .prepare_cached("replace into catga_notes values (?1, ?2)")?
+                    .execute((name, value))?;
+            }
+            writer.prepare_cached("commit")?.execute([])
+        };
         commit().map(drop).map_err(|error| {
             roll_back(&writer);
             store_error(&error, &self.location)
@@ -162,7 +178,29 @@ impl TableStore for SqliteStore {
     }
 
     fn commit(&self) -> TableFuture<'_, Result<(), TableError>> {
-        Box::pin(ready(self.commit_all()))
+        self.commit_with(&[])
+    }
+
+    fn keeps_notes(&self) -> bool {
+        true
+    }
+
+    fn commit_with<'a>(
+        &'a self,
+        notes: &'a [(&'static str, Vec<u8>)],
+    ) -> TableFuture<'a, Result<(), TableError>> {
+        Box::pin(ready(self.commit_all(notes)))
+    }
+
+    fn note(&self, name: &'static str) -> TableFuture<'_, Result<Option<Vec<u8>>, TableError>> {
+        let select = "select value from catga_notes where name = ?1";
+        let value = lock(&self.writer).query_row(select, [name], |row| row.get(0)).optional();
+        Box::pin(ready(value.map_err(|error| store_error(&error, &self.location))))
+    }
+
+    fn prepare(&self, sql: &'static str) -> TableFuture<'_, Result<(), TableError>> {
+        let prepared = lock(&self.writer).prepare_cached(sql).map(drop);
+        Box::pin(ready(prepared.map_err(|error| store_error(&error, &self.location))))
     }
 
     fn sync(&self) -> TableFuture<'_, Result<(), TableError>> {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, UNIX_EPOCH};
 
-use catga_core::conformance::{TableHarness, table_suite};
+use catga_core::conformance::{TableHarness, statement_suite, table_suite};
 use catga_core::{
     Cancelled, Offset, RowSet, Rows, SqlValue, TableBackend, TableError, TableFuture, TablePlace,
     TableQuery, TableStore, Timestamp, ToSqlValue, rows,
@@ -60,6 +60,11 @@ fn a_table_in_a_file_and_one_in_memory_keep_the_contract() {
     let dir = Some(dir.path().to_owned());
     done(Box::pin(table_suite(&TableHarness { backend: &Sqlite, dir, is_shared: true })));
     done(Box::pin(table_suite(&TableHarness { backend: &Sqlite, dir: None, is_shared: false })));
+    done(Box::pin(statement_suite(&TableHarness {
+        backend: &Sqlite,
+        dir: None,
+        is_shared: false,
+    })));
 }
 
 #[test]

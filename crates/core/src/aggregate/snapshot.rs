@@ -23,7 +23,15 @@ impl SnapshotCodec {
         Self {
             type_name: type_name::<A>,
             encode: |state| match state.downcast_ref::<A>() {
-                Some(state) => state.save_as::<F>(),
+                Some(state) => {
+                    let bytes = state.save_as::<F>()?;
+                    match A::unsaved_struct_as::<F>(&bytes) {
+                        None => Ok(bytes),
+                        Some(name) => Err(EncodeError::new(format_args!(
+                            "`{name}` has a field that serde skips, which a snapshot would lack"
+                        ))),
+                    }
+                }
                 None => Err(EncodeError::new("the state has another type")),
             },
             decode: |bytes| Ok(Arc::new(A::restore_as::<F>(bytes)?)),

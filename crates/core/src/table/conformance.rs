@@ -4,6 +4,7 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::thread;
+use std::time::Duration;
 
 use uuid::Uuid;
 
@@ -35,6 +36,7 @@ pub async fn table_suite(harness: &TableHarness<'_>) {
     table_4_a_constraint_may_fail_at_the_commit(harness).await;
     table_5_a_query_writes_nothing_and_has_limits(harness).await;
     table_5_a_cancelled_query_ends(harness).await;
+    table_7_notes_are_part_of_the_transaction(harness).await;
     a_placeholder_means_the_value_with_its_number(harness).await;
     each_value_is_read_as_it_was_written(harness).await;
     if harness.is_shared {
@@ -42,6 +44,48 @@ pub async fn table_suite(harness: &TableHarness<'_>) {
         table_5_a_query_does_not_wait_for_a_transaction(harness).await;
         another_schema_needs_another_version(harness).await;
     }
+}
+
+/// Checks what a store may leave to the defaults of the port: it prepares statements, and limits their time.
+///
+/// # Panics
+/// When the database does not.
+pub async fn statement_suite(harness: &TableHarness<'_>) {
+    let mut place = TablePlace::new("statements", 1, 0xabc, SCHEMA);
+    (place.dir, place.statement_timeout) = (harness.dir.clone(), Duration::from_millis(500));
+    let store = harness.backend.open(place).await.expect("opened");
+    store.prepare("delete from sales where sku = $1").await.expect("valid");
+    let unknown = store.prepare("update sales set day = $1").await;
+    assert!(matches!(unknown, Err(TableError::Statement { .. })), "{unknown:?}");
+    let endless = rows!(
+        "insert into sales with recursive n(i) as (select 1 union all select i % 7 + 1 from n) \
+         select 'all', count(*) from n"
+    );
+    let ended = write(&*store, 0, 1, &sold("tea").and(endless)).await;
+    assert!(matches!(ended, Err(TableError::Statement { index: 1, .. })), "{ended:?}");
+    write(&*store, 0, 1, &sold("tea")).await.expect("the next transaction is not affected");
+}
+
+async fn table_7_notes_are_part_of_the_transaction(harness: &TableHarness<'_>) {
+    let schema = "create table a (id integer primary key); \
+                  create table b (a integer references a deferrable initially deferred);";
+    let store = harness.open_version("rule-7", 1, schema).await.expect("opened");
+    if !store.keeps_notes() {
+        return;
+    }
+    assert_eq!(store.note("one").await, Ok(None));
+    for at in 0..2 {
+        store.begin(Offset(at), Offset(at + 1)).await.expect("begun");
+        store
+            .commit_with(&[("one", vec![0, at as u8]), ("other", vec![7])])
+            .await
+            .expect("written");
+    }
+    store.begin(Offset(2), Offset(3)).await.expect("begun");
+    store.run(rows!("insert into b values ($1)", 1).statements()).await.expect("run");
+    store.commit_with(&[("one", vec![9])]).await.expect_err("the constraint fails");
+    assert_eq!(store.note("one").await, Ok(Some(vec![0, 1])));
+    assert_eq!(store.note("other").await, Ok(Some(vec![7])));
 }
 
 async fn table_1_rows_and_position_are_one_transaction(harness: &TableHarness<'_>) {

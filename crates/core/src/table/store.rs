@@ -5,6 +5,7 @@ use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Poll, Waker};
+use std::time::Duration;
 
 use super::sql::{check_query, schema_hash};
 use crate::{Offset, RowSet, SqlValue, Statement};
@@ -38,6 +39,8 @@ pub trait TableBackend: fmt::Debug + Send + Sync + 'static {
 ///    Queries may run at once, beside a transaction. They write nothing.
 /// 6. *Several writers.* Nodes may share a database. The position then moves without this store. It goes back only
 ///    if the database has lost its newest transactions.
+/// 7. *Notes.* A store that [keeps notes](Self::keeps_notes) stores them in the transaction, like rows. They say which
+///    journal and which folds the rows came from, and which effects the rows lack.
 pub trait TableStore: fmt::Debug + Send + Sync + 'static {
     /// The offset up to which events are folded, as of the last commit.
     ///
@@ -63,6 +66,42 @@ pub trait TableStore: fmt::Debug + Send + Sync + 'static {
     /// When the commit fails. Nothing is stored then, unless the connection was lost during the call: check
     /// [`position`](Self::position) later.
     fn commit(&self) -> TableFuture<'_, Result<(), TableError>>;
+
+    /// True if the store implements [`commit_with`](Self::commit_with) and [`note`](Self::note). Otherwise its table has
+    /// no dead letters: a failed statement stops it.
+    fn keeps_notes(&self) -> bool {
+        false
+    }
+
+    /// Commits the transaction together with `notes`, each of which replaces the note of its name.
+    ///
+    /// # Errors
+    /// As for [`commit`](Self::commit).
+    fn commit_with<'a>(
+        &'a self,
+        notes: &'a [(&'static str, Vec<u8>)],
+    ) -> TableFuture<'a, Result<(), TableError>> {
+        let _ = notes;
+        self.commit()
+    }
+
+    /// Reads the note `name`, as of the last commit.
+    ///
+    /// # Errors
+    /// When it cannot be read.
+    fn note(&self, name: &'static str) -> TableFuture<'_, Result<Option<Vec<u8>>, TableError>> {
+        let _ = name;
+        Box::pin(std::future::ready(Ok(None)))
+    }
+
+    /// Checks the statement `sql` against the schema without running it, outside of a transaction.
+    ///
+    /// # Errors
+    /// [`Statement`](TableError::Statement) if it can never run.
+    fn prepare(&self, sql: &'static str) -> TableFuture<'_, Result<(), TableError>> {
+        let _ = sql;
+        Box::pin(std::future::ready(Ok(())))
+    }
 
     /// Makes all committed transactions survive a power failure. It may run beside a transaction. A node calls it
     /// before their events are forgotten.
@@ -106,12 +145,22 @@ pub struct TablePlace {
     pub dir: Option<PathBuf>,
     /// The wall-clock time in milliseconds since the Unix epoch.
     pub now_ms: u64,
+    /// The time after which a statement of a fold fails with [`Statement`](TableError::Statement).
+    pub statement_timeout: Duration,
 }
 
 impl TablePlace {
     /// The place of a table in memory.
     pub fn new(name: &'static str, version: u32, incarnation: u64, schema: &'static str) -> Self {
-        Self { name, version, incarnation, schema, dir: None, now_ms: 0 }
+        Self {
+            name,
+            version,
+            incarnation,
+            schema,
+            dir: None,
+            now_ms: 0,
+            statement_timeout: Duration::MAX,
+        }
     }
 
     /// A hash of the schema. Comments, blanks and line ends do not change it.

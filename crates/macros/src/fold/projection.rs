@@ -5,6 +5,7 @@ use quote::{quote, quote_spanned};
 use syn::spanned::Spanned;
 use syn::{LitBool, LitInt, LitStr, Type};
 
+use crate::fold::source::folds_hash;
 use crate::fold::{FoldKind, FoldMethod, assertion, steps, visits};
 use crate::syntax::block;
 use crate::syntax::errors::Errors;
@@ -21,12 +22,16 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> TokenStream {
     let mut errors = Errors::default();
     let mut name: Option<LitStr> = None;
     let mut number: Option<LitInt> = None;
-    let mut has_checkpoints = true;
-    let mut attribute = Options::new(FOLD.attribute, &["name", "version", "checkpoint"]);
+    let (mut has_checkpoints, mut needs_forgotten) = (true, true);
+    let mut attribute =
+        Options::new(FOLD.attribute, &["name", "version", "checkpoint", "needs_forgotten"]);
     attribute.read(options, &mut errors, |option, input| {
         match option.to_string().as_str() {
             "name" => name = Some(stored_name(option, input, "name = \"orders\"")?),
             "version" => number = Some(version(option, input)?),
+            "needs_forgotten" => {
+                needs_forgotten = value::<LitBool>(option, input, "needs_forgotten = false")?.value;
+            }
             _ => {
                 let enabled: LitBool = value(option, input, "checkpoint = false")?;
                 has_checkpoints = enabled.value;
@@ -71,6 +76,7 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> TokenStream {
     });
     let visits = visits(&root, &steps);
     let assertion = assertion(&root, &steps);
+    let hash = folds_hash(&block);
     let checkpoint = has_checkpoints.then(|| checkpoint(&root, state));
     quote! {
         #block
@@ -79,6 +85,8 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> TokenStream {
         impl #root::Projection for #state {
             const NAME: &'static str = #name;
             const VERSION: u32 = #number;
+            const FOLDS_HASH: u64 = #hash;
+            const NEEDS_FORGOTTEN: bool = #needs_forgotten;
             const EVENTS: &'static [&'static str] = {
                 const NAMES: &[&[&str]] = &[#(#names),*];
                 &#root::__private::join_names::<{ #root::__private::count_names(NAMES) }>(NAMES)
@@ -97,7 +105,7 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> TokenStream {
     }
 }
 
-/// Generates `Projection::save` and `restore`. Both use the span of the state's type, so that a missing serde trait is
+/// Generates the methods for checkpoints. All use the span of the state's type, so that a missing serde trait is
 /// reported there, and only once.
 fn checkpoint(root: &TokenStream, state: &Type) -> TokenStream {
     quote! {
@@ -115,6 +123,9 @@ fn checkpoint(root: &TokenStream, state: &Type) -> TokenStream {
         ) -> ::core::result::Result<::core::option::Option<Self>, #root::DecodeError> {
             let state = <#state as #root::Checkpointed>::restore_as::<#root::MessagePack>(bytes)?;
             ::core::result::Result::Ok(::core::option::Option::Some(state))
+        }
+        fn unsaved_struct(bytes: &[u8]) -> ::core::option::Option<&'static str> {
+            <#state as #root::Checkpointed>::unsaved_struct_as::<#root::MessagePack>(bytes)
         }
     }
 }
@@ -136,6 +147,7 @@ mod tests {
                 }
             },
         );
+        let hash = folds_hash(&syn::parse_quote!(impl Book { fn one() {} fn other() {} }));
         let expected = quote! {
             impl Book {
                 fn created(&mut self, event: &OrderCreated, meta: &EventMeta) {}
@@ -151,6 +163,8 @@ mod tests {
             impl ::catga::Projection for Book {
                 const NAME: &'static str = "orders";
                 const VERSION: u32 = 2;
+                const FOLDS_HASH: u64 = #hash;
+                const NEEDS_FORGOTTEN: bool = true;
                 const EVENTS: &'static [&'static str] = {
                     const NAMES: &[&[&str]] = &[
                         <OrderCreated as ::catga::Event>::NAMES,
@@ -196,6 +210,9 @@ mod tests {
                     let state =
                         <Book as ::catga::Checkpointed>::restore_as::<::catga::MessagePack>(bytes)?;
                     ::core::result::Result::Ok(::core::option::Option::Some(state))
+                }
+                fn unsaved_struct(bytes: &[u8]) -> ::core::option::Option<&'static str> {
+                    <Book as ::catga::Checkpointed>::unsaved_struct_as::<::catga::MessagePack>(bytes)
                 }
             }
         };

@@ -4,8 +4,9 @@ use proc_macro2::{Ident, TokenStream};
 use quote::{quote, quote_spanned};
 use syn::parse::ParseStream;
 use syn::spanned::Spanned;
-use syn::{LitInt, LitStr};
+use syn::{LitBool, LitInt, LitStr};
 
+use crate::fold::source::{folds_hash, statements};
 use crate::fold::{FoldKind, FoldMethod, assertion, steps, visits};
 use crate::syntax::block;
 use crate::syntax::errors::Errors;
@@ -24,11 +25,16 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> TokenStream {
     let mut errors = Errors::default();
     let (mut name, mut number): (Option<LitStr>, Option<LitInt>) = (None, None);
     let mut schema: Option<LitStr> = None;
-    let mut attribute = Options::new(FOLD.attribute, &["name", "version", "schema"]);
+    let mut needs_forgotten = true;
+    let mut attribute =
+        Options::new(FOLD.attribute, &["name", "version", "schema", "needs_forgotten"]);
     attribute.read(options, &mut errors, |option, input| {
         match option.to_string().as_str() {
             "name" => name = Some(table_name(option, input)?),
             "version" => number = Some(version(option, input)?),
+            "needs_forgotten" => {
+                needs_forgotten = value::<LitBool>(option, input, "needs_forgotten = false")?.value;
+            }
             _ => schema = Some(value(option, input, "schema = \"sales.sql\"")?),
         }
         Ok(())
@@ -72,6 +78,7 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> TokenStream {
             }
         }
     });
+    let (hash, statements) = (folds_hash(&block), statements(&block));
     let (assertion, visits) = (assertion(&root, &steps), visits(&root, &steps));
     quote! {
         #block
@@ -80,6 +87,9 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> TokenStream {
         impl #root::TableProjection for #projection {
             const NAME: &'static str = #name;
             const VERSION: u32 = #number;
+            const FOLDS_HASH: u64 = #hash;
+            const NEEDS_FORGOTTEN: bool = #needs_forgotten;
+            const STATEMENTS: &'static [&'static str] = &[#(#statements),*];
             const SCHEMA: &'static str = #schema;
             const EVENTS: &'static [&'static str] = {
                 const NAMES: &[&[&str]] = &[#(#names),*];
@@ -139,6 +149,8 @@ mod tests {
                 }
             },
         );
+        let bodies = syn::parse_quote!(impl Sales { fn one() { rows!() } fn other() { rows!() } });
+        let hash = folds_hash(&bodies);
         let expected = quote! {
             impl Sales {
                 fn placed(event: &Placed, meta: &EventMeta) -> Rows { rows!() }
@@ -154,6 +166,9 @@ mod tests {
             impl ::catga::TableProjection for Sales {
                 const NAME: &'static str = "sales";
                 const VERSION: u32 = 2;
+                const FOLDS_HASH: u64 = #hash;
+                const NEEDS_FORGOTTEN: bool = true;
+                const STATEMENTS: &'static [&'static str] = &[];
                 const SCHEMA: &'static str = ::core::include_str!("sales.sql");
                 const EVENTS: &'static [&'static str] = {
                     const NAMES: &[&[&str]] = &[

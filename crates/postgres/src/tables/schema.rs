@@ -19,3 +19,8 @@ pub(crate) const MOVE_POSITION: &str =
 
 /// Marks the schema as still in use.
 pub(crate) const TOUCH: &str = "update catga_progress set used_at = now()";
+
+pub(crate) const SELECT_NOTE: &str = "select value from catga_notes where name = $1";
+
+pub(crate) const WRITE_NOTE: &str = "insert into catga_notes values ($1, $2) \
+                                     on conflict (name) do update set value = excluded.value";

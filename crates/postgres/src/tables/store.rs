@@ -2,7 +2,7 @@ use std::fmt;
 use std::pin::pin;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use catga_core::{
     Cancelled, Offset, RowSet, Statement, TableError, TableFuture, TablePlace, TableQuery,
@@ -11,6 +11,7 @@ use catga_core::{
 use futures_util::future::{Either, select};
 use tokio::sync::Mutex;
 use tokio_postgres::Error;
+use tokio_postgres::error::SqlState;
 
 use crate::error::{is_disconnected, statement_error, store_error};
 use crate::location::Location;
@@ -18,7 +19,8 @@ use crate::session::Session;
 use crate::tables::query;
 use crate::tables::readers::Readers;
 use crate::tables::schema::{
-    SELECT_FINAL_POSITION, SELECT_POSITION, TOUCH, open, remove_former, schema_name, search_path,
+    SELECT_FINAL_POSITION, SELECT_NOTE, SELECT_POSITION, TOUCH, open, remove_former, schema_name,
+    search_path,
 };
 use crate::tables::writer::{self, TransactionError};
 
@@ -42,6 +44,8 @@ pub(crate) struct PostgresTableStore {
     /// The highest position that this node has seen. A query must not return older rows, as after a failover to a
     /// server that lacks the newest transactions.
     seen: AtomicU64,
+    statement_timeout: Duration,
+    begin_sql: String,
 }
 
 /// The connection that writes.
@@ -60,7 +64,9 @@ impl PostgresTableStore {
     ) -> Result<Arc<Self>, TableError> {
         let schema = schema_name(place);
         let (writer, seen) = (Mutex::default(), AtomicU64::default());
-        let store = Arc::new(Self { schema, readers, writer, seen });
+        let statement_timeout = place.statement_timeout;
+        let begin_sql = writer::begin_sql(statement_timeout);
+        let store = Arc::new(Self { schema, readers, writer, seen, statement_timeout, begin_sql });
         let mut writer = store.writer.lock().await;
         let session = store.session(&mut writer).await?;
         open(session, place, store.location()).await?;
@@ -155,7 +161,7 @@ impl PostgresTableStore {
             if is_open {
                 session.client.batch_execute("rollback").await?;
             }
-            writer::begin(session, from, to).await
+            writer::begin(session, &self.begin_sql, from, to).await
         };
         match begun.await {
             Ok(true) => {
@@ -173,11 +179,21 @@ impl PostgresTableStore {
         let Some(session) = writer.session.as_mut().filter(|_| is_open) else {
             return Err(self.no_transaction());
         };
+        let began = Instant::now();
         let Err(failure) = writer::run(session, statements).await else { return Ok(()) };
         match failure {
             TransactionError::Driver(index, error) => {
-                let convert =
-                    |session: &_| statement_error(session, &error, index, self.location());
+                // An operator's cancellation has the same code.
+                let has_timed_out = error.code() == Some(&SqlState::QUERY_CANCELED)
+                    && began.elapsed() >= self.statement_timeout;
+                let convert = |session: &_| match has_timed_out {
+                    true => {
+                        let reason =
+                            "the statement timed out (`limits.attempt_timeout`)".to_owned();
+                        TableError::Statement { index, reason }
+                    }
+                    false => statement_error(session, &error, index, self.location()),
+                };
                 Err(self.fail(&mut writer, &error, convert).await)
             }
             TransactionError::Values(index) => {
@@ -189,14 +205,21 @@ impl PostgresTableStore {
         }
     }
 
-    async fn commit_all(&self) -> Result<(), TableError> {
+    async fn commit_all(&self, notes: &[(&str, Vec<u8>)]) -> Result<(), TableError> {
         let mut writer = self.writer.lock().await;
-        let (Some((from, to)), Some(session)) = (writer.transaction.take(), &writer.session) else {
+        let (Some((from, to)), Some(session)) = (writer.transaction.take(), &mut writer.session)
+        else {
             return Err(self.no_transaction());
         };
-        let Err(error) = session.client.batch_execute("commit").await else {
-            self.has_seen(to);
-            return Ok(());
+        let error = match writer::commit(session, notes).await {
+            Ok(Ok(())) => {
+                self.has_seen(to);
+                return Ok(());
+            }
+            Err(error) if !is_disconnected(&error) => {
+                return Err(self.fail_own(&mut writer, &error).await);
+            }
+            Ok(Err(error)) | Err(error) => error,
         };
         let failed = statement_error(session, &error, 0, self.location());
         if !is_disconnected(&error) {
@@ -211,6 +234,26 @@ impl PostgresTableStore {
             Ok(position) if position != from => Err(TableError::Fenced),
             _ => Err(failed),
         }
+    }
+
+    async fn read_note(&self, name: &str) -> Result<Option<Vec<u8>>, TableError> {
+        let mut writer = self.writer.lock().await;
+        let session = self.session(&mut writer).await?;
+        let read = async {
+            let select = session.prepare(SELECT_NOTE).await?;
+            session.client.query_opt(&select, &[&name]).await?.map(|row| row.try_get(0)).transpose()
+        };
+        match read.await {
+            Ok(value) => Ok(value),
+            Err(error) => Err(self.fail_own(&mut writer, &error).await),
+        }
+    }
+
+    async fn prepare_one(&self, sql: &str) -> Result<(), TableError> {
+        let mut writer = self.writer.lock().await;
+        let session = self.session(&mut writer).await?;
+        let prepared = session.prepare(sql).await;
+        prepared.map(drop).map_err(|error| statement_error(session, &error, 0, self.location()))
     }
 
     fn no_transaction(&self) -> TableError {
@@ -259,7 +302,26 @@ impl TableStore for PostgresTableStore {
     }
 
     fn commit(&self) -> TableFuture<'_, Result<(), TableError>> {
-        Box::pin(self.commit_all())
+        self.commit_with(&[])
+    }
+
+    fn keeps_notes(&self) -> bool {
+        true
+    }
+
+    fn commit_with<'a>(
+        &'a self,
+        notes: &'a [(&'static str, Vec<u8>)],
+    ) -> TableFuture<'a, Result<(), TableError>> {
+        Box::pin(self.commit_all(notes))
+    }
+
+    fn note(&self, name: &'static str) -> TableFuture<'_, Result<Option<Vec<u8>>, TableError>> {
+        Box::pin(self.read_note(name))
+    }
+
+    fn prepare(&self, sql: &'static str) -> TableFuture<'_, Result<(), TableError>> {
+        Box::pin(self.prepare_one(sql))
     }
 
     fn query<'a>(

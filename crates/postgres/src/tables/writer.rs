@@ -1,10 +1,12 @@
 use std::collections::VecDeque;
+use std::time::Duration;
 
 use catga_core::{Offset, Statement};
 use tokio_postgres::Error;
+use tokio_postgres::types::ToSql;
 
 use crate::session::{SentRequest, Session};
-use crate::tables::schema::MOVE_POSITION;
+use crate::tables::schema::{MOVE_POSITION, WRITE_NOTE};
 use crate::tables::values::Param;
 
 /// The most pipelined statements in flight.
@@ -18,14 +20,28 @@ pub(crate) enum TransactionError {
     Values(usize),
 }
 
-/// Begins a transaction that moves the position. Returns false if the position is not `from`.
-pub(crate) async fn begin(session: &mut Session, from: Offset, to: Offset) -> Result<bool, Error> {
+/// The SQL that begins a transaction whose statements fail after `timeout`. A wait for a lock ends earlier and with
+/// another error, since the statement is not at fault.
+pub(crate) fn begin_sql(timeout: Duration) -> String {
+    let ms = timeout.as_millis().clamp(2, i32::MAX as u128);
+    format!(
+        "begin isolation level read committed; set local statement_timeout = {ms}; set local lock_timeout = {}",
+        ms / 2
+    )
+}
+
+/// Begins a transaction with `sql`, and moves the position. Returns false if the position is not `from`.
+pub(crate) async fn begin(
+    session: &mut Session,
+    sql: &str,
+    from: Offset,
+    to: Offset,
+) -> Result<bool, Error> {
     let move_position = session.prepare(MOVE_POSITION).await?;
     let client = &session.client;
-    let begin =
-        SentRequest::new(client.batch_execute("begin isolation level read committed")).await;
+    let begin = SentRequest::new(client.batch_execute(sql)).await;
     let (from, to) = (from.0 as i64, to.0 as i64);
-    let params: [&(dyn tokio_postgres::types::ToSql + Sync); 2] = [&from, &to];
+    let params: [&(dyn ToSql + Sync); 2] = [&from, &to];
     let moved = SentRequest::new(client.execute(&move_position, &params)).await;
     begin.answer().await?;
     let moved = moved.answer().await? == 1;
@@ -33,6 +49,26 @@ pub(crate) async fn begin(session: &mut Session, from: Offset, to: Offset) -> Re
         client.batch_execute("rollback").await?;
     }
     Ok(moved)
+}
+
+/// Writes `notes` and commits, in one round trip. The outer error is that of a note, and the inner one that of the
+/// commit.
+pub(crate) async fn commit(
+    session: &mut Session,
+    notes: &[(&str, Vec<u8>)],
+) -> Result<Result<(), Error>, Error> {
+    let write = &session.prepare(WRITE_NOTE).await?;
+    let (client, mut sent) = (&session.client, Vec::new());
+    for (name, value) in notes {
+        sent.push(
+            SentRequest::new(async move { client.execute(write, &[name, value]).await }).await,
+        );
+    }
+    let commit = SentRequest::new(client.batch_execute("commit")).await;
+    for note in sent {
+        note.answer().await?;
+    }
+    Ok(commit.answer().await)
 }
 
 /// Runs `statements` in order, pipelined.

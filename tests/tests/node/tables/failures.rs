@@ -35,7 +35,7 @@ async fn a_failed_statement_stops_only_its_table() {
     for rejected in rejected {
         let fault = rejected.fault().expect("a fault");
         assert_eq!(fault.code(), FaultCode::ProjectionQuarantined);
-        assert!(fault.message().contains("correct its fold, raise its version"), "{fault}");
+        assert!(!fault.message().contains("CHECK"), "callers get no SQL: {fault}");
     }
     let seen = node.ask(GetOldSales {}).after(node.position());
     assert_eq!(seen.await, Ok(vec![sale("tea", 1, 1)]), "to those who ask for it");

@@ -14,7 +14,7 @@ use super::view_fold::ViewFold;
 const BATCH: usize = 10_000;
 
 const TABLES: &str = "select name from sqlite_master where type = 'table' \
-                      and name <> 'catga_progress' and substr(name, 1, 7) <> 'sqlite_'";
+                      and name not in ('catga_progress', 'catga_notes') and substr(name, 1, 7) <> 'sqlite_'";
 
 /// Selects the primary key columns of a `WITHOUT ROWID` table. Returns no rows for other tables.
 const KEY: &str = "select name from pragma_table_info($1) \

@@ -18,6 +18,9 @@ const CREATE_PROGRESS: &str = "
         used_at timestamptz not null default now()
     ) with (fillfactor = 10)";
 
+const CREATE_NOTES: &str =
+    "create table catga_notes (name text primary key, value bytea not null) with (fillfactor = 10)";
+
 /// Sets the `search_path` of a connection: first the table's own schema, and then those of the database, in which
 /// extensions have their functions.
 pub(crate) fn search_path(schema: &str) -> String {
@@ -44,11 +47,26 @@ pub(crate) async fn open(
     place: &TablePlace,
     location: &Location,
 ) -> Result<(), TableError> {
-    let opened = create(session, place, location).await;
+    let opened = async {
+        create(session, place, location).await?;
+        let schema = schema_name(place);
+        let added = add_notes(session, &schema).await;
+        added.map_err(|error| store_error(session, &error, &schema, location))
+    };
+    let opened = opened.await;
     let end = if opened.is_ok() { "commit" } else { "rollback" };
     let ended = session.client.batch_execute(end).await;
     opened?;
     ended.map_err(|error| statement_error(session, &error, 0, location))
+}
+
+/// Creates the table of the notes, which the schemas of earlier releases lack.
+async fn add_notes(session: &Session, schema: &str) -> Result<(), Error> {
+    let (client, notes) = (&session.client, format!("{}.catga_notes", quoted(schema, '"')));
+    if client.query_one("select to_regclass($1) is null", &[&notes]).await?.try_get(0)? {
+        client.batch_execute(CREATE_NOTES).await?;
+    }
+    Ok(())
 }
 
 async fn create(

@@ -1,0 +1,259 @@
+//! Finds fields with `#[serde(skip)]`, which a stored state lacks.
+//!
+//! Serde does not show such a field, but the struct is larger than the fields that it decodes. The compiler orders
+//! fields so that a struct has padding only at its end. A small field that fits into that padding is not found.
+
+use std::any::type_name;
+use std::cell::Cell;
+use std::fmt;
+use std::marker::PhantomData;
+
+use serde::de::{
+    DeserializeOwned, DeserializeSeed, EnumAccess, Error, MapAccess, SeqAccess, VariantAccess,
+    Visitor,
+};
+use serde::{Deserialize, Deserializer};
+
+use crate::Format;
+
+/// Names a struct within the `T` in `bytes` that has a skipped field.
+pub(crate) fn struct_with_skipped_field<F: Format, T: DeserializeOwned>(
+    bytes: &[u8],
+) -> Option<&'static str> {
+    F::decode::<Probe<T>>(bytes).ok()?.0
+}
+
+type Found = Cell<Option<&'static str>>;
+
+struct Probe<T>(Option<&'static str>, PhantomData<T>);
+
+impl<'de, T: Deserialize<'de>> Deserialize<'de> for Probe<T> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let found = Found::default();
+        T::deserialize(Watched(deserializer, &found))?;
+        Ok(Self(found.get(), PhantomData))
+    }
+}
+
+/// A deserializer, a seed or the access to an enum, whose nested values are watched too.
+struct Watched<'a, T>(T, &'a Found);
+
+struct WatchedVisitor<'a, V> {
+    visitor: V,
+    found: &'a Found,
+    /// The name and the number of fields, if the value is a struct.
+    shape: Option<(&'static str, usize)>,
+}
+
+/// The access to a sequence or a map, which adds up the values that it decodes.
+struct Values<'a, A> {
+    access: A,
+    found: &'a Found,
+    count: usize,
+    bytes: usize,
+}
+
+impl<'a, V> WatchedVisitor<'a, V> {
+    fn new(visitor: V, found: &'a Found) -> Self {
+        Self { visitor, found, shape: None }
+    }
+
+    fn of_struct(visitor: V, found: &'a Found, name: &'static str, fields: usize) -> Self {
+        // A visitor that the program wrote may compute the other fields.
+        let is_derived = type_name::<V>().contains("__Visitor");
+        Self { visitor, found, shape: is_derived.then_some((name, fields)) }
+    }
+}
+
+impl<'a, A> Values<'a, A> {
+    fn new(access: A, found: &'a Found) -> Self {
+        Self { access, found, count: 0, bytes: 0 }
+    }
+
+    fn add<T>(&mut self) {
+        self.count += 1;
+        self.bytes = self.bytes.saturating_add(size_of::<T>());
+    }
+
+    fn compare_with<T>(&self, shape: Option<(&'static str, usize)>) {
+        if let Some((name, fields)) = shape
+            && fields == self.count
+            && self.bytes.next_multiple_of(align_of::<T>()) < size_of::<T>()
+        {
+            self.found.set(Some(name));
+        }
+    }
+}
+
+macro_rules! forward_deserialize {
+    ($($method:ident($($argument:ident: $type:ty),*))*) => {$(
+        fn $method<V: Visitor<'de>>(self, $($argument: $type,)* visitor: V) -> Result<V::Value, D::Error> {
+            self.0.$method($($argument,)* WatchedVisitor::new(visitor, self.1))
+        }
+    )*};
+}
+
+/// For values that contain no others.
+macro_rules! forward_plain {
+    ($($method:ident)*) => {$(
+        fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
+            self.0.$method(visitor)
+        }
+    )*};
+}
+
+impl<'de, D: Deserializer<'de>> Deserializer<'de> for Watched<'_, D> {
+    type Error = D::Error;
+
+    forward_plain! {
+        deserialize_any deserialize_bool deserialize_i8 deserialize_i16 deserialize_i32 deserialize_i64
+        deserialize_i128 deserialize_u8 deserialize_u16 deserialize_u32 deserialize_u64 deserialize_u128
+        deserialize_f32 deserialize_f64 deserialize_char deserialize_str deserialize_string deserialize_bytes
+        deserialize_byte_buf deserialize_unit deserialize_identifier deserialize_ignored_any
+    }
+
+    forward_deserialize! {
+        deserialize_option() deserialize_seq() deserialize_map() deserialize_tuple(len: usize)
+        deserialize_unit_struct(name: &'static str) deserialize_newtype_struct(name: &'static str)
+        deserialize_enum(name: &'static str, variants: &'static [&'static str])
+    }
+
+    fn deserialize_tuple_struct<V: Visitor<'de>>(
+        self,
+        name: &'static str,
+        len: usize,
+        visitor: V,
+    ) -> Result<V::Value, D::Error> {
+        let visitor = WatchedVisitor::of_struct(visitor, self.1, name, len);
+        self.0.deserialize_tuple_struct(name, len, visitor)
+    }
+
+    fn deserialize_struct<V: Visitor<'de>>(
+        self,
+        name: &'static str,
+        fields: &'static [&'static str],
+        visitor: V,
+    ) -> Result<V::Value, D::Error> {
+        let visitor = WatchedVisitor::of_struct(visitor, self.1, name, fields.len());
+        self.0.deserialize_struct(name, fields, visitor)
+    }
+
+    fn is_human_readable(&self) -> bool {
+        self.0.is_human_readable()
+    }
+}
+
+macro_rules! forward_visit {
+    ($($method:ident($($value:ident: $type:ty)?))*) => {$(
+        fn $method<E: Error>(self $(, $value: $type)?) -> Result<V::Value, E> {
+            self.visitor.$method($($value)?)
+        }
+    )*};
+}
+
+impl<'de, V: Visitor<'de>> Visitor<'de> for WatchedVisitor<'_, V> {
+    type Value = V::Value;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.visitor.expecting(f)
+    }
+
+    // A format may show a sequence as bytes, and a variant as its name or its number.
+    forward_visit! {
+        visit_none() visit_unit() visit_u64(value: u64) visit_str(value: &str) visit_bytes(value: &[u8])
+    }
+
+    fn visit_some<D: Deserializer<'de>>(self, inner: D) -> Result<V::Value, D::Error> {
+        self.visitor.visit_some(Watched(inner, self.found))
+    }
+
+    fn visit_newtype_struct<D: Deserializer<'de>>(self, inner: D) -> Result<V::Value, D::Error> {
+        self.visitor.visit_newtype_struct(Watched(inner, self.found))
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, access: A) -> Result<V::Value, A::Error> {
+        let mut values = Values::new(access, self.found);
+        self.visitor.visit_seq(&mut values).inspect(|_| values.compare_with::<V::Value>(self.shape))
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, access: A) -> Result<V::Value, A::Error> {
+        let mut values = Values::new(access, self.found);
+        self.visitor.visit_map(&mut values).inspect(|_| values.compare_with::<V::Value>(self.shape))
+    }
+
+    fn visit_enum<A: EnumAccess<'de>>(self, access: A) -> Result<V::Value, A::Error> {
+        self.visitor.visit_enum(Watched(access, self.found))
+    }
+}
+
+impl<'de, S: DeserializeSeed<'de>> DeserializeSeed<'de> for Watched<'_, S> {
+    type Value = S::Value;
+
+    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<S::Value, D::Error> {
+        self.0.deserialize(Watched(deserializer, self.1))
+    }
+}
+
+impl<'de, A: SeqAccess<'de>> SeqAccess<'de> for Values<'_, A> {
+    type Error = A::Error;
+
+    fn next_element_seed<S: DeserializeSeed<'de>>(
+        &mut self,
+        seed: S,
+    ) -> Result<Option<S::Value>, A::Error> {
+        let value = self.access.next_element_seed(Watched(seed, self.found))?;
+        Ok(value.inspect(|_| self.add::<S::Value>()))
+    }
+}
+
+impl<'de, A: MapAccess<'de>> MapAccess<'de> for Values<'_, A> {
+    type Error = A::Error;
+
+    fn next_key_seed<S: DeserializeSeed<'de>>(
+        &mut self,
+        seed: S,
+    ) -> Result<Option<S::Value>, A::Error> {
+        self.access.next_key_seed(seed)
+    }
+
+    fn next_value_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value, A::Error> {
+        self.add::<S::Value>();
+        self.access.next_value_seed(Watched(seed, self.found))
+    }
+}
+
+impl<'a, 'de, A: EnumAccess<'de>> EnumAccess<'de> for Watched<'a, A> {
+    type Error = A::Error;
+    type Variant = Watched<'a, A::Variant>;
+
+    fn variant_seed<S: DeserializeSeed<'de>>(
+        self,
+        seed: S,
+    ) -> Result<(S::Value, Self::Variant), A::Error> {
+        self.0.variant_seed(seed).map(|(name, variant)| (name, Watched(variant, self.1)))
+    }
+}
+
+impl<'de, A: VariantAccess<'de>> VariantAccess<'de> for Watched<'_, A> {
+    type Error = A::Error;
+
+    fn unit_variant(self) -> Result<(), A::Error> {
+        self.0.unit_variant()
+    }
+
+    fn newtype_variant_seed<S: DeserializeSeed<'de>>(self, seed: S) -> Result<S::Value, A::Error> {
+        self.0.newtype_variant_seed(Watched(seed, self.1))
+    }
+
+    fn tuple_variant<V: Visitor<'de>>(self, len: usize, visitor: V) -> Result<V::Value, A::Error> {
+        self.0.tuple_variant(len, WatchedVisitor::new(visitor, self.1))
+    }
+
+    fn struct_variant<V: Visitor<'de>>(
+        self,
+        fields: &'static [&'static str],
+        visitor: V,
+    ) -> Result<V::Value, A::Error> {
+        self.0.struct_variant(fields, WatchedVisitor::new(visitor, self.1))
+    }
+}

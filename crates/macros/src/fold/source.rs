@@ -1,0 +1,132 @@
+//! What a node learns from the source of folds: whether it has changed, and which statements it has.
+
+use proc_macro2::{Delimiter, TokenStream, TokenTree};
+use quote::{ToTokens, quote};
+use syn::{ImplItem, ImplItemFn, ItemImpl, LitStr};
+
+use crate::syntax::block::cfgs;
+
+/// Hashes the bodies of the methods. Comments, layout, and the names and the order of the methods do not count.
+///
+/// The hash is stored, so it must not depend on how a compiler prints tokens.
+pub(crate) fn folds_hash(block: &ItemImpl) -> u64 {
+    const FNV_BASIS: u64 = 0xcbf2_9ce4_8422_2325;
+    let hashes = methods(block).map(|method| extend(FNV_BASIS, method.block.to_token_stream()));
+    hashes.fold(0, u64::wrapping_add)
+}
+
+fn extend(hash: u64, tokens: TokenStream) -> u64 {
+    const FNV_PRIME: u64 = 0x100_0000_01b3;
+    let text = |hash: u64, text: &str| {
+        text.bytes()
+            .chain([0])
+            .fold(hash, |hash, byte| (hash ^ u64::from(byte)).wrapping_mul(FNV_PRIME))
+    };
+    tokens.into_iter().fold(hash, |hash, token| match token {
+        TokenTree::Group(group) if group.delimiter() == Delimiter::None => {
+            extend(hash, group.stream())
+        }
+        TokenTree::Group(group) => text(extend(text(hash, "("), group.stream()), ")"),
+        // A formatter adds and removes commas.
+        TokenTree::Punct(punct) if punct.as_char() == ',' => hash,
+        token => text(hash, &token.to_string()),
+    })
+}
+
+/// The string literals that the methods pass to `rows!` as statements, each with the `cfg`s of its method.
+pub(crate) fn statements(block: &ItemImpl) -> Vec<TokenStream> {
+    let mut all = Vec::new();
+    for method in methods(block) {
+        let (mut found, cfgs) = (Vec::new(), cfgs(method));
+        // A body with a `cfg` may have statements for another database.
+        if collect(method.block.to_token_stream(), &mut found).is_some() {
+            all.extend(found.iter().map(|sql| quote!(#(#cfgs)* #sql)));
+        }
+    }
+    all
+}
+
+/// Returns none if the tokens have a `cfg`.
+fn collect(tokens: TokenStream, found: &mut Vec<LitStr>) -> Option<()> {
+    let tokens: Vec<_> = tokens.into_iter().collect();
+    let is =
+        |token: &TokenTree, sign| matches!(token, TokenTree::Punct(it) if it.as_char() == sign);
+    for (at, token) in tokens.iter().enumerate() {
+        match (&tokens[..at], token) {
+            (_, TokenTree::Ident(word)) if word == "cfg" => return None,
+            ([.., TokenTree::Ident(name), bang], TokenTree::Group(group))
+                if name == "rows" && is(bang, '!') =>
+            {
+                let arguments: Vec<_> = group.stream().into_iter().collect();
+                let statements = arguments.split(|token| is(token, ';'));
+                let texts = statements.filter_map(|it| it.split(|token| is(token, ',')).next());
+                found.extend(
+                    texts.filter_map(|sql| syn::parse2(sql.iter().cloned().collect()).ok()),
+                );
+            }
+            (_, TokenTree::Group(group)) => collect(group.stream(), found)?,
+            _ => {}
+        }
+    }
+    Some(())
+}
+
+fn methods(block: &ItemImpl) -> impl Iterator<Item = &ImplItemFn> {
+    block.items.iter().filter_map(|item| match item {
+        ImplItem::Fn(method) => Some(method),
+        _ => None,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use syn::parse_quote;
+
+    use super::*;
+
+    #[test]
+    fn only_the_bodies_of_folds_change_their_hash() {
+        let hash = |methods: TokenStream| folds_hash(&parse_quote!(impl Book { #methods }));
+        let first = hash(quote!(
+            fn a() {
+                f(1, 2)
+            }
+            fn b() {
+                3
+            }
+        ));
+        assert_eq!(
+            first,
+            hash(quote!(
+                fn c() {
+                    3
+                }
+                #[doc = "A."]
+                fn a() {
+                    f(1, 2)
+                }
+            ))
+        );
+        assert_ne!(
+            first,
+            hash(quote!(
+                fn a() {
+                    f(12)
+                }
+                fn b() {
+                    3
+                }
+            ))
+        );
+    }
+
+    #[test]
+    fn statements_are_found_in_branches_and_lists() {
+        let block = parse_quote!(impl Sales {
+            fn a() { if x { catga::rows!("one", "a value"; "two") } else { rows!(NAMED).and(rows!()) } }
+            fn b() { if cfg!(test) { rows!("three") } else { rows!("four") } }
+        });
+        let found: Vec<_> = statements(&block).iter().map(ToString::to_string).collect();
+        assert_eq!(found, [r#""one""#, r#""two""#]);
+    }
+}
