@@ -16,6 +16,7 @@ mod matching;
 mod misses;
 mod past_schemas;
 mod pauses;
+mod provenance;
 mod random_functions;
 mod releases;
 mod rules;

@@ -21,7 +21,7 @@ async fn cold_load(app: &mut TestApp) -> (u64, u64) {
     (coins, FOLDED.get())
 }
 
-async fn replace(app: &TestApp, path: &Path, content: &[u8]) {
+pub(crate) async fn replace(app: &TestApp, path: &Path, content: &[u8]) {
     let (files, dir) = (app.host.files(), path.parent().expect("a directory"));
     app.pass(SECOND).await;
     files.create_dir(dir).await.expect("created");

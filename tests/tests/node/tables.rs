@@ -1,5 +1,6 @@
 //! Tables: projections into SQLite, of whole nodes.
 
+mod dead_letters;
 mod failures;
 
 use std::collections::BTreeMap;
@@ -12,7 +13,6 @@ use std::time::Duration;
 use catga::prelude::*;
 use catga::{Builder, FaultCode, StartFault, TableProjection};
 use catga_core::{TableBackend, TableError, TableFuture, TablePlace, TableStore};
-use catga_host::Host;
 use catga_sqlite::Sqlite;
 use catga_tests::wait_until;
 
@@ -179,6 +179,9 @@ macro_rules! shop {
 }
 
 shop!(Sales);
+
+// After the macro, which it uses.
+mod origin;
 
 fn builder() -> Builder {
     Catga::builder().service(|n| Shop::<Sales> { sales: n.table(), in_memory: n.projection() })

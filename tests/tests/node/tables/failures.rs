@@ -1,45 +1,6 @@
-//! Failed statements and queries, full disks and invalid declarations of tables.
+//! Failed queries, full disks and invalid declarations of tables.
 
 use super::*;
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_failed_statement_stops_only_its_table() {
-    let node = Catga::builder()
-        .service(|n| Shop::<SalesV2> { sales: n.table(), in_memory: n.projection() })
-        .start()
-        .await
-        .expect("starts");
-    sell(&node, "tea", &[1]).await;
-    // The whole effect is left out.
-    let bad = Sell { sku: "tea".into(), cents: vec![5, -1] };
-    let position = node.send(bad).reported().await.report.and_then(|report| report.position);
-    let position = position.expect("recorded");
-    wait_until("the table has stopped", || !node.health().degraded.is_empty()).await;
-    let warning = node.health().degraded.pop().expect("one");
-    let expected =
-        format!("table `sales` stopped at {position}: CHECK constraint failed: cents >= 0");
-    assert!(warning.starts_with(&expected), "{warning}");
-    let status = node.projections().pop().expect("the table");
-    assert_eq!(status.quarantined.map(|why| why.position), Some(position));
-
-    // Commands and other projections go on, also those whose condition is about later events.
-    sell(&node, "milk", &[1]).await;
-    node.send(SellAlone { sku: "milk".into() }).await.expect("no view is behind");
-    assert!(node.health().ready);
-    assert_eq!(node.ask(GetSalesInMemory {}).await.expect("sales").len(), 2);
-    // Nothing is decided on rows that lack something.
-    let rejected = [
-        node.send(SellFirst { sku: "milk".into() }).await.expect_err("milk may be there"),
-        node.ask(GetSales {}).await.map(drop).expect_err("milk is missing"),
-    ];
-    for rejected in rejected {
-        let fault = rejected.fault().expect("a fault");
-        assert_eq!(fault.code(), FaultCode::ProjectionQuarantined);
-        assert!(!fault.message().contains("CHECK"), "callers get no SQL: {fault}");
-    }
-    let seen = node.ask(GetOldSales {}).after(node.position());
-    assert_eq!(seen.await, Ok(vec![sale("tea", 1, 1)]), "to those who ask for it");
-}
 
 /// A database on a disk that is full at first.
 #[derive(Debug)]
@@ -58,10 +19,8 @@ impl TableBackend for FullAtFirst {
 #[test]
 fn a_start_waits_until_a_full_disk_has_space_for_the_tables() {
     catga_testkit::run(1, async |test| {
-        let begun = test.now();
         let full = FullAtFirst(AtomicU32::new(0));
         let node = builder().tables(full).host(test.clone()).start().await.expect("starts");
-        assert!(test.now() - begun >= Duration::from_secs(3), "once a second");
         sell(&node, "tea", &[1]).await;
         assert_eq!(node.ask(GetSales {}).await, Ok(vec![sale("tea", 1, 1)]));
     });

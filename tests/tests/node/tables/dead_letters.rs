@@ -1,0 +1,168 @@
+//! Effects that a table cannot store.
+
+use super::*;
+
+type V2 = Shop<SalesV2>;
+
+async fn start_v2(dir: &Path, dead_letters: usize) -> Node {
+    let mut limits = catga::Limits::default();
+    limits.dead_letters = dead_letters;
+    let builder = Catga::builder().service(|n| V2 { sales: n.table(), in_memory: n.projection() });
+    builder.limits(limits).data_dir(dir).start().await.expect("starts")
+}
+
+/// The stream, the index, the attempts and the parked effects of each dead letter.
+async fn letters(node: &Node) -> Vec<(String, u32, u32, usize)> {
+    let letters = node.dead_letters("sales").await.expect("listed");
+    letters.iter().map(|it| (it.stream.to_string(), it.index, it.attempts, it.parked)).collect()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_failed_effect_holds_back_only_its_streams_until_it_is_discarded() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let node = start_v2(dir.path(), 9).await;
+    for (sku, cents) in [("tea", &[1][..]), ("tea", &[5, -1]), ("tea", &[7]), ("milk", &[2])] {
+        sell(&node, sku, cents).await;
+    }
+    node.shutdown().await;
+    let node = start_v2(dir.path(), 9).await;
+    assert_eq!(node.ask(GetSales {}).await, Ok(vec![sale("milk", 1, 2), sale("tea", 1, 1)]));
+    assert_eq!(letters(&node).await, [("till/tea".to_owned(), 1, 1, 1)]);
+    let finding = node.health().findings.pop().expect("a finding");
+    assert_eq!(finding.code, "table-dead-letters");
+    assert!(finding.message.contains("CHECK constraint failed: cents >= 0"), "{finding}");
+    let refused =
+        node.send(SellFirst { sku: "rice".into() }).await.expect_err("rice may be missing");
+    assert_eq!(refused.fault().map(Fault::code), Some(FaultCode::ProjectionQuarantined));
+
+    let position = node.dead_letters("sales").await.expect("listed")[0].position;
+    node.retry_dead_letter("sales", position, 1).await.expect("requested");
+    assert_eq!(letters(&node).await, [("till/tea".to_owned(), 1, 2, 1)]);
+    node.discard_dead_letter("sales", position, 1).await.expect("requested");
+    node.send(SellFirst { sku: "rice".into() }).await.expect("the rows are complete");
+    let all = vec![sale("milk", 1, 2), sale("rice", 1, 1), sale("tea", 1, 7)];
+    assert_eq!((node.ask(GetSales {}).await, node.health().degraded), (Ok(all.clone()), vec![]));
+    node.shutdown().await;
+
+    std::fs::remove_dir_all(dir.path().join("tables")).expect("removed");
+    let node = start_v2(dir.path(), 9).await;
+    assert_eq!((node.ask(GetSales {}).await, letters(&node).await), (Ok(all), vec![]), "a rebuild");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_retry_stores_the_effect_and_then_those_behind_it() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let node = start(dir.path()).await;
+    let file = std::fs::read_dir(dir.path().join("tables")).expect("a directory");
+    let file = file.map(|it| it.expect("listed").path()).min().expect("the database");
+    let database = rusqlite::Connection::open(file).expect("a database");
+    database.execute_batch("create unique index prices on sales (cents)").expect("created");
+    for (sku, cents) in [("milk", 1), ("tea", 1), ("tea", 2)] {
+        sell(&node, sku, &[cents]).await;
+    }
+    let letter = node.dead_letters("sales").await.expect("listed").remove(0);
+    database.execute_batch("drop index prices").expect("dropped");
+    node.retry_dead_letter("sales", letter.position, letter.index).await.expect("requested");
+    assert_eq!(letters(&node).await, []);
+    assert_eq!(node.ask(GetSales {}).await, node.ask(GetSalesInMemory {}).await);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn too_many_dead_letters_stop_a_table_until_the_limit_is_raised() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let node = start_v2(dir.path(), 1).await;
+    for (sku, cents) in [("tea", 1), ("milk", -1), ("rice", -1), ("salt", 1)] {
+        sell(&node, sku, &[cents]).await;
+    }
+    let fault = node.ask(GetSales {}).await.expect_err("it has stopped").to_string();
+    assert!(fault.contains("stopped") && !fault.contains("insert"), "callers get no SQL: {fault}");
+    assert!(node.health().degraded.iter().any(|it| it.contains("`limits.dead_letters`")));
+    assert_eq!(node.ask(GetOldSales {}).await, Ok(vec![sale("tea", 1, 1)]));
+    node.send(SellAlone { sku: "salt".into() }).await.expect("no view is behind");
+    node.shutdown().await;
+    let node = start_v2(dir.path(), 2).await;
+    assert_eq!(node.ask(GetSales {}).await, Ok(vec![sale("salt", 1, 1), sale("tea", 1, 1)]));
+}
+
+/// Its fold of one article ends the process. On a simulated machine, it copies the notes of the supervisor instead.
+struct Fatal;
+
+thread_local! {
+    static AT_FATAL_FOLD: std::cell::RefCell<Option<Box<dyn Fn()>>> = const { std::cell::RefCell::new(None) };
+}
+
+fn fold_fatally(event: &Sold) {
+    if event.sku == "fatal" {
+        AT_FATAL_FOLD.with_borrow(|hook| hook.iter().for_each(|hook| hook()));
+    }
+}
+
+#[table(name = "fatal", schema = "tables/sales.sql")]
+impl Fatal {
+    fn sold(event: &Sold) -> Rows {
+        fold_fatally(event);
+        rows!("insert into sales values ($1, 1, 1)", event.sku)
+    }
+}
+
+#[derive(Default)]
+struct FatalView;
+
+#[projection(name = "fatal-view", checkpoint = false)]
+impl FatalView {
+    fn sold(&mut self, event: &Sold) {
+        fold_fatally(event);
+    }
+}
+
+struct Reports;
+
+#[derive(Query, Serialize, Deserialize)]
+#[query(name = "reports.ping", reply = ())]
+struct Ping {}
+
+#[service]
+impl Reports {
+    async fn ping(&self, _query: Ping) -> Answer<()> {
+        Ok(())
+    }
+}
+
+/// Restarts a node as if each fatal fold had ended its process, and returns the findings of the start that survives.
+fn findings_after_crashes(wire: fn(&mut catga::Wiring)) -> Vec<&'static str> {
+    use catga_host::{Host, Open};
+    catga_testkit::run(1, async |host| {
+        let (path, notes) =
+            (Path::new("/data/attempts"), std::rc::Rc::new(std::cell::RefCell::new(None)));
+        let (machine, copy) = (host.clone(), notes.clone());
+        AT_FATAL_FOLD
+            .set(Some(Box::new(move || drop(copy.replace(machine.disk().contents(path).ok())))));
+        for start in 0..10 {
+            let builder = builder().host(host.clone()).data_dir("/data").service(move |n| {
+                wire(n);
+                Reports
+            });
+            let node = builder.start().await.expect("starts");
+            if start == 0 {
+                sell(&node, "fatal", &[1]).await;
+            }
+            host.sleep(Duration::from_secs(1)).await;
+            let Some(at_crash) = notes.take() else {
+                return node.health().findings.iter().map(|finding| finding.code).collect();
+            };
+            host.crash().await;
+            let file = host.files().open(path, Open::Write).expect("it is there");
+            file.write_at(&at_crash, 0).expect("written");
+        }
+        vec!["it crashes at each start"]
+    })
+}
+
+#[test]
+fn a_fold_that_ends_the_process_at_each_start_is_given_up() {
+    assert_eq!(findings_after_crashes(|n| drop(n.table::<Fatal>())), ["table-dead-letters"]);
+    assert_eq!(
+        findings_after_crashes(|n| drop(n.projection::<FatalView>())),
+        ["projection-stopped"]
+    );
+}

@@ -1,0 +1,88 @@
+//! Rows that came from another journal or from other folds, and statements that can never run.
+
+use super::*;
+
+fn copy(from: &Path, to: &Path) {
+    std::fs::create_dir_all(to).expect("created");
+    for entry in std::fs::read_dir(from).expect("a directory") {
+        let (path, name) = entry.map(|it| (it.path(), it.file_name())).expect("listed");
+        match path.is_dir() {
+            true => copy(&path, &to.join(name)),
+            false => _ = std::fs::copy(&path, to.join(name)).expect("copied"),
+        }
+    }
+}
+
+async fn sell_and_stop(dir: &Path, skus: &[&str]) {
+    let node = start(dir).await;
+    for sku in skus {
+        sell(&node, sku, &[1]).await;
+    }
+    node.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn rows_of_effects_that_the_journal_has_lost_stop_their_table() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let [former, current] = ["former", "current"].map(|name| dir.path().join(name));
+    sell_and_stop(&former, &["tea"]).await;
+    copy(&former, &current);
+    sell_and_stop(&former, &["lost"]).await;
+    sell_and_stop(&current, &["milk", "rice"]).await;
+    copy(&former.join("tables"), &current.join("tables"));
+    let node = start(&current).await;
+    let warning = node.health().degraded.pop().expect("a finding");
+    assert!(warning.contains("effects that the journal does not have"), "{warning}");
+    node.ask(GetSales {}).await.expect_err("milk is missing");
+}
+
+/// `Sales` before it folded withdrawals.
+struct Earlier;
+
+#[table(name = "sales", version = 1, schema = "tables/sales.sql")]
+impl Earlier {
+    fn sold(event: &Sold) -> Rows {
+        rows!("insert into sales values ($1, 1, $2)", event.sku, event.cents)
+    }
+}
+
+shop!(Earlier);
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_new_fold_needs_a_new_version_only_if_the_table_has_passed_its_events() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let earlier = async || {
+        let builder = Catga::builder()
+            .service(|n| Shop::<Earlier> { sales: n.table(), in_memory: n.projection() });
+        builder.data_dir(dir.path()).start().await.expect("starts")
+    };
+    let node = earlier().await;
+    sell(&node, "tea", &[1]).await;
+    node.shutdown().await;
+    sell_and_stop(dir.path(), &["milk"]).await;
+    let node = earlier().await;
+    node.send(Withdraw { sku: "tea".into() }).await.expect("withdrawn");
+    sell(&node, "rice", &[1]).await;
+    node.shutdown().await;
+    let refused = builder().data_dir(dir.path()).start().await.expect_err("tea is still there");
+    assert!(refused.to_string().contains("its fold of `till.withdrawn`"), "{refused}");
+}
+
+struct Misspelt;
+
+#[table(name = "sales", schema = "tables/sales.sql")]
+impl Misspelt {
+    fn withdrawn(event: &Withdrawn) -> Rows {
+        rows!("update sales set peices = 0 where sku = $1", event.sku)
+    }
+}
+
+shop!(Misspelt);
+
+#[tokio::test]
+async fn a_statement_that_can_never_run_is_refused_at_the_start() {
+    let builder = Catga::builder()
+        .service(|n| Shop::<Misspelt> { sales: n.table(), in_memory: n.projection() });
+    let refused = builder.start().await.expect_err("no such column").to_string();
+    assert!(refused.contains("no such column: peices"), "{refused}");
+}
