@@ -36,6 +36,7 @@ mod bridge;
 mod events;
 mod people;
 mod projector;
+mod provenance;
 mod retention;
 mod subscription;
 mod tables;

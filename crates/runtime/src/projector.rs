@@ -1,7 +1,9 @@
 mod checkpoint_schedule;
 mod checkpointer;
 mod durable_offset;
+mod erased;
 mod forced_pace;
+mod restoring;
 
 use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -9,17 +11,18 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use catga_core::{
-    DecodeError, EncodeError, Fault, FaultCode, Offset, Position, Projection, Quarantined,
-    RecordedEvent, ViewCell, panic_message,
+    Fault, FaultCode, Offset, Position, Projection, Quarantined, RecordedEvent, ViewCell,
+    panic_message,
 };
 use catga_host::{Host, Task, timeout};
-use catga_journal::{Filter, Journal, Watermark};
+use catga_journal::{Journal, Watermark};
 
 use self::checkpointer::Checkpointer;
-use crate::Finding;
-use crate::releases::Releases;
-use crate::retention::Misses;
-use crate::{ProjectionStatus, ViewStore};
+use self::erased::ErasedProjection;
+use crate::commit::Committer;
+use crate::provenance::Provenance;
+use crate::supervisor::{Work, WorkKind};
+use crate::{Finding, ProjectionStatus, ViewStore};
 
 /// The most events of one read from the journal.
 const PAGE: usize = 512;
@@ -48,86 +51,15 @@ pub(crate) struct Projector {
     cell: Arc<dyn ErasedProjection>,
     /// Everything up to here is folded. Closed when the projection is quarantined.
     pub(crate) folded: Arc<Watermark>,
+    provenance: Arc<Provenance>,
     /// Set before it runs, if the node stores checkpoints.
     checkpointer: Arc<OnceLock<Arc<Checkpointer>>>,
 }
 
-/// A [`ViewCell`] without the type of its projection.
-trait ErasedProjection: Send + Sync {
-    fn name(&self) -> &'static str;
-    fn version(&self) -> u32;
-    fn filter(&self) -> Filter;
-    fn fold(&self, events: &[RecordedEvent], upto: Offset) -> Result<(), (Position, String)>;
-    fn quarantine(&self, why: Quarantined);
-    fn quarantined(&self) -> Option<&Quarantined>;
-    fn offset(&self) -> Offset;
-    fn save(&self) -> Result<Option<(Offset, Vec<u8>)>, EncodeError>;
-    fn restore(&self, offset: Offset, bytes: &[u8]) -> Result<bool, DecodeError>;
-    /// A new cell without events.
-    fn empty(&self) -> Box<dyn ErasedProjection>;
-    /// A new cell with the state in `bytes`; none if the projection has no checkpoints.
-    fn restored(
-        &self,
-        offset: Offset,
-        bytes: &[u8],
-    ) -> Result<Option<Box<dyn ErasedProjection>>, DecodeError>;
-}
-
-impl<P: Projection> ErasedProjection for ViewCell<P> {
-    fn name(&self) -> &'static str {
-        P::NAME
-    }
-
-    fn version(&self) -> u32 {
-        P::VERSION
-    }
-
-    fn filter(&self) -> Filter {
-        Filter::Names(P::EVENTS)
-    }
-
-    fn fold(&self, events: &[RecordedEvent], upto: Offset) -> Result<(), (Position, String)> {
-        ViewCell::fold(self, events, upto)
-            .map_err(|(position, error)| (position, error.to_string()))
-    }
-
-    fn quarantine(&self, why: Quarantined) {
-        ViewCell::quarantine(self, why);
-    }
-
-    fn quarantined(&self) -> Option<&Quarantined> {
-        ViewCell::quarantined(self)
-    }
-
-    fn offset(&self) -> Offset {
-        ViewCell::offset(self)
-    }
-
-    fn save(&self) -> Result<Option<(Offset, Vec<u8>)>, EncodeError> {
-        ViewCell::save(self)
-    }
-
-    fn restore(&self, offset: Offset, bytes: &[u8]) -> Result<bool, DecodeError> {
-        ViewCell::restore(self, offset, bytes)
-    }
-
-    fn empty(&self) -> Box<dyn ErasedProjection> {
-        Box::new(Self::new(P::default()))
-    }
-
-    fn restored(
-        &self,
-        offset: Offset,
-        bytes: &[u8],
-    ) -> Result<Option<Box<dyn ErasedProjection>>, DecodeError> {
-        let restored = Self::restored(offset, bytes)?;
-        Ok(restored.map(|cell| Box::new(cell) as Box<dyn ErasedProjection>))
-    }
-}
-
 impl Projector {
     pub(crate) fn new<P: Projection>(cell: Arc<ViewCell<P>>) -> Self {
-        Self { cell, folded: Arc::default(), checkpointer: Arc::default() }
+        let provenance = Arc::new(Provenance::of_projection::<P>());
+        Self { cell, folded: Arc::default(), provenance, checkpointer: Arc::default() }
     }
 
     pub(crate) fn name(&self) -> &'static str {
@@ -136,45 +68,51 @@ impl Projector {
 
     /// Restores the last checkpoint from `store`, which also gets the new ones. Called before
     /// [`run`](Self::run). Blocks.
-    fn resume(&self, store: ViewStore, incarnation: u64) {
-        let checkpointer = self.checkpointer.get_or_init(|| {
-            Arc::new(Checkpointer::open(Arc::clone(&self.cell), store, incarnation))
-        });
+    async fn resume(&self, store: ViewStore, journal: Arc<dyn Journal>) {
+        let (cell, provenance) = (Arc::clone(&self.cell), Arc::clone(&self.provenance));
+        let opened = Arc::new(Checkpointer::open(cell, store, provenance, journal).await);
+        let checkpointer = self.checkpointer.get_or_init(|| opened);
         if let Some(offset) = checkpointer.checkpointed() {
             self.folded.advance(offset);
         }
     }
 
     /// Folds all events until the projection is quarantined or the journal closes.
-    pub(crate) async fn run(
-        self,
-        host: Arc<dyn Host>,
-        journal: Arc<dyn Journal>,
-        releases: Arc<Releases>,
-        misses: Misses,
-    ) {
+    pub(crate) async fn run(self, committer: Arc<Committer>) {
+        let Committer { host, journal, releases, .. } = &*committer;
+        let work = committer.supervisor.work(WorkKind::Projection, self.name());
         let filter = self.cell.filter();
-        let mut check = misses.check_of("projection", self.name());
+        let wants = |event: &RecordedEvent| filter.wants(&event.name);
+        let mut check = committer.misses.check_of("projection", self.name());
+        let mut has_failed = false;
         loop {
-            // A restored projection may be ahead of the journal, and waits until that has caught up.
             let folded = self.folded.get();
-            if !self.wait_for(folded.next(), &host, &journal).await {
+            if !self.wait_for(folded.next(), host, journal).await {
                 return;
             }
-            match releases.page(&*journal, folded, &filter, PAGE).await {
+            let read = async {
+                let page = releases.page(&**journal, folded, &filter, PAGE).await?;
+                self.provenance.check_page(&**journal, (folded, page.upto), &wants).await?;
+                Ok::<_, Fault>(page)
+            };
+            match read.await {
                 Ok(page) => {
-                    check.page(&*journal, (folded, page.upto), &filter).await;
+                    if std::mem::take(&mut has_failed) {
+                        work.advanced();
+                    }
+                    check.page(&**journal, (folded, page.upto), &filter).await;
                     if let Some(checkpointer) = self.checkpointer.get() {
                         checkpointer.folded(&page.events, page.upto.0 - folded.0);
                     }
                     for (events, upto) in chunks(&page.events, page.upto) {
-                        if !self.fold(events, upto) {
+                        if !self.fold(events, upto, &work) {
                             return;
                         }
                     }
                 }
                 Err(fault) if is_retried_read(&fault) => {
-                    host.sleep(HISTORY_RETRY_WAIT).await;
+                    has_failed = true;
+                    host.sleep(work.failed(&fault)).await;
                 }
                 Err(fault) => {
                     let position = Position {
@@ -204,14 +142,23 @@ impl Projector {
                 {
                     return is_open;
                 }
-                checkpointer.save(host, journal).await;
+                checkpointer.save(host).await;
             }
         }
         journal.applied().reach(offset).await
     }
 
     /// Folds one chunk. Returns false if that failed and the projection is quarantined.
-    fn fold(&self, events: &[RecordedEvent], upto: Offset) -> bool {
+    fn fold(&self, events: &[RecordedEvent], upto: Offset, work: &Work) -> bool {
+        let first = events.first().map(|event| event.meta.position);
+        // While the attempt runs, the supervisor reports a fold that hangs.
+        let _attempt = match first.map(|first| work.begin(first.offset.0)).transpose() {
+            Ok(attempt) => attempt,
+            Err(crashed) => {
+                self.quarantine(first.unwrap_or_default(), format!("in its fold, {crashed}"));
+                return false;
+            }
+        };
         // Unwind safe, since a quarantined view is never read again.
         let folded = catch_unwind(AssertUnwindSafe(|| self.cell.fold(events, upto)));
         match folded {
@@ -222,8 +169,7 @@ impl Projector {
             Ok(Err((position, reason))) => self.quarantine(position, reason),
             Err(panic) => {
                 let reason = format!("its fold panicked: {}", panic_message(&*panic));
-                let position = events.first().map_or_else(Position::default, |e| e.meta.position);
-                self.quarantine(position, reason);
+                self.quarantine(first.unwrap_or_default(), reason);
             }
         }
         false
@@ -259,12 +205,12 @@ pub(crate) async fn resume(
     projectors: &[Projector],
     host: &Arc<dyn Host>,
     store: &ViewStore,
-    incarnation: u64,
+    journal: &Arc<dyn Journal>,
 ) {
     let mut tasks = Vec::new();
     for projector in projectors {
-        let (projector, store) = (projector.clone(), store.clone());
-        let task = async move { projector.resume(store, incarnation) };
+        let (projector, store, journal) = (projector.clone(), store.clone(), journal.clone());
+        let task = async move { projector.resume(store, journal).await };
         tasks.push(host.spawn_thread("resume", Box::pin(task)));
     }
     let names: Vec<_> = projectors.iter().map(Projector::name).collect();
@@ -330,14 +276,15 @@ impl Projections {
     }
 
     pub(crate) fn warnings(&self) -> impl Iterator<Item = Finding> {
-        self.0.iter().filter_map(|projector| match projector.cell.quarantined() {
+        let failing = self.0.iter().filter_map(|projector| match projector.cell.quarantined() {
             Some(why) => {
                 let (name, position) = (why.projection, why.position);
-                let message = format!("projection `{name}` stopped at {position}: {}", why.reason);
+                let message = format!("projection `{name}` stopped at {position}: {}; correct the fold and restart the node", why.reason);
                 Some(Finding::new("projection-stopped", message).with("projection", name))
             }
             None => projector.checkpointer.get().and_then(|checkpointer| checkpointer.warning()),
-        })
+        });
+        failing.chain(self.0.iter().flat_map(|projector| projector.provenance.findings()))
     }
 }
 

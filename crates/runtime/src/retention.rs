@@ -22,6 +22,7 @@ use catga_core::{Fault, Offset};
 
 pub(crate) use self::misses::{MissCheck, Misses};
 use self::progress::REPORTS;
+pub(crate) use self::progress::withdraw_report;
 pub(crate) use self::queue::RetentionQueue;
 use self::queue::{QUEUES, RetentionQueues};
 pub(crate) use self::read_upto::read_upto;

@@ -13,8 +13,9 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 
-use catga_core::{AggregateState, SnapshotCodec, StreamName, panic_message, payload_hash};
+use catga_core::{AggregateState, Offset, SnapshotCodec, StreamName, panic_message, payload_hash};
 use catga_host::{Host, Task};
+use catga_journal::Journal;
 use catga_journal::segment::{FileKind, write_whole};
 use quick_cache::UnitWeighter;
 use quick_cache::sync::{Cache, DefaultLifecycle};
@@ -22,6 +23,7 @@ use tokio::sync::Semaphore;
 
 use self::file::SnapshotFile;
 use crate::named_files::NamedFiles;
+use crate::provenance::stamp;
 
 /// The number of events between two snapshots of a stream.
 const INTERVAL: u64 = 1000;
@@ -41,7 +43,7 @@ pub(crate) struct Snapshots {
     host: Arc<dyn Host>,
     /// The hash of the executable. No snapshot is used until it is known.
     build: OnceLock<Option<u64>>,
-    incarnation: u64,
+    journal: Arc<dyn Journal>,
     /// For each stream, the version of the last snapshot that was read or offered; zero if none was usable.
     versions: Cache<StreamName, u64, UnitWeighter, BuildHasherDefault<DefaultHasher>>,
     /// Limits writes to one at a time. A skipped snapshot is offered again by a later load.
@@ -49,11 +51,11 @@ pub(crate) struct Snapshots {
 }
 
 impl Snapshots {
-    pub(crate) fn new(files: NamedFiles, host: Arc<dyn Host>, incarnation: u64) -> Self {
+    pub(crate) fn new(files: NamedFiles, host: Arc<dyn Host>, journal: Arc<dyn Journal>) -> Self {
         let (hasher, lifecycle) = (BuildHasherDefault::default(), DefaultLifecycle::default());
         let versions = Cache::with(FILES as usize, REMEMBERED, UnitWeighter, hasher, lifecycle);
         let (build, writer) = (OnceLock::new(), Arc::new(Semaphore::new(1)));
-        Self { files, host, build, incarnation, versions, writer }
+        Self { files, host, build, journal, versions, writer }
     }
 
     /// Hashes the executable on a thread if there are snapshots to read. The first write does it otherwise.
@@ -74,7 +76,7 @@ impl Snapshots {
     }
 
     /// Reads the snapshot of a stream whose last version is `last`; none unless it is usable. Blocks.
-    pub(crate) fn read(
+    pub(crate) async fn read(
         &self,
         stream: &StreamName,
         last: u64,
@@ -83,7 +85,7 @@ impl Snapshots {
         if last < INTERVAL {
             return None;
         }
-        let state = self.usable(stream, last, codec).unwrap_or_else(|why| {
+        let state = self.usable(stream, last, codec).await.unwrap_or_else(|why| {
             tracing::debug!(%stream, why, "folding all events: the snapshot is not used");
             None
         });
@@ -91,7 +93,7 @@ impl Snapshots {
         state
     }
 
-    fn usable(
+    async fn usable(
         &self,
         stream: &StreamName,
         last: u64,
@@ -103,12 +105,15 @@ impl Snapshots {
             return Ok(None);
         };
         if (file.build, file.incarnation, &*file.type_name)
-            != (build, self.incarnation, codec.type_name())
+            != (build, self.journal.incarnation(), codec.type_name())
         {
             return Err("it belongs to another build, journal or aggregate".to_owned());
         }
         if version > last {
             return Err(format!("it has version {version}, and the stream has {last}"));
+        }
+        if stamp(&*self.journal, Offset(file.offset)).await != Some(file.stamp) {
+            return Err("the journal has lost effects that it has".to_owned());
         }
         let state = catch_panic(|| codec.decode(&file.state))?;
         Ok(Some(AggregateState { state, version, bytes: file.state.len(), undecided: None }))
@@ -152,9 +157,15 @@ impl Snapshots {
                 encoded.len()
             ));
         }
+        let since = self.journal.stream_after(stream, state.version - 1).await;
+        let since = since.map_err(|fault| fault.to_string())?;
+        let offset =
+            since.events.first().ok_or("its last event is not applied")?.meta.position.offset;
         let file = SnapshotFile {
+            offset: offset.0,
+            stamp: stamp(&*self.journal, offset).await.ok_or("its last effect cannot be read")?,
             build: self.hash_build().ok_or("the executable cannot be read")?,
-            incarnation: self.incarnation,
+            incarnation: self.journal.incarnation(),
             stream: stream.to_string(),
             type_name: codec.type_name().to_owned(),
             state: encoded.into(),

@@ -292,7 +292,7 @@ impl Subscriptions {
         self.cluster_wide().map(|subscription| subscription.name)
     }
 
-    fn has_cluster_wide(&self, name: &str) -> bool {
+    pub(crate) fn has_cluster_wide(&self, name: &str) -> bool {
         self.cluster_wide().any(|subscription| subscription.name == name)
     }
 

@@ -5,13 +5,20 @@
 //! simulated disk. A restarted simulated node therefore folds all events again to restore its rows.
 
 mod batch;
+mod dead_letters;
+mod folder;
+#[cfg(test)]
+mod fuzz;
+mod notes;
 mod opening;
 mod projector;
 mod queries;
+mod requests;
+mod transaction;
 
 use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use catga_core::{
@@ -21,13 +28,16 @@ use catga_core::{
 use catga_host::{Host, timeout};
 use catga_journal::{Filter, Journal, Watermark};
 
+use self::dead_letters::DeadLetters;
 use self::queries::Queries;
-use crate::Finding;
-use crate::ProjectionStatus;
+use crate::mutex::lock;
+use crate::provenance::Provenance;
 use crate::retention::read_upto;
+use crate::{Finding, ProjectionStatus};
 
 pub(crate) use self::opening::open;
 pub(crate) use self::projector::TableProjector;
+pub(crate) use self::requests::TableRequests;
 
 /// How often a starting node logs the progress of its tables.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
@@ -46,6 +56,7 @@ pub(crate) struct TableDefinition {
     version: u32,
     schema: &'static str,
     events: &'static [&'static str],
+    statements: &'static [&'static str],
     fold: fn(&RecordedEvent) -> Result<Rows, FoldError>,
 }
 
@@ -58,34 +69,40 @@ pub(crate) struct TableState {
     /// that change no rows.
     stored: AtomicU64,
     stopped: OnceLock<Quarantined>,
-    /// Why the last transaction failed, while it is retried.
-    failing: Mutex<Option<String>>,
+    provenance: Provenance,
+    /// As of `folded`.
+    dead_letters: Mutex<Arc<DeadLetters>>,
     /// Set once the database is open.
     queries: OnceLock<Queries>,
 }
 
-impl TableDefinition {
+impl TableState {
     pub(crate) fn of<T: TableProjection>() -> Self {
-        Self {
+        let definition = TableDefinition {
             name: T::NAME,
             version: T::VERSION,
             schema: T::SCHEMA,
             events: T::EVENTS,
+            statements: T::STATEMENTS,
             fold: T::fold,
-        }
-    }
-}
-
-impl TableState {
-    pub(crate) fn new(definition: TableDefinition) -> Self {
+        };
         Self {
             definition,
             folded: Arc::default(),
             stored: AtomicU64::new(0),
             stopped: OnceLock::new(),
-            failing: Mutex::default(),
+            provenance: Provenance::of_table::<T>(),
+            dead_letters: Mutex::default(),
             queries: OnceLock::new(),
         }
+    }
+
+    fn dead_letters(&self) -> Arc<DeadLetters> {
+        lock(&self.dead_letters).clone()
+    }
+
+    fn set_dead_letters(&self, dead_letters: DeadLetters) {
+        *lock(&self.dead_letters) = Arc::new(dead_letters);
     }
 
     fn stored(&self) -> Offset {
@@ -102,7 +119,7 @@ impl TableState {
         // The stored position lags while events have no rows, and moves back if the database loses transactions.
         let folded = self.folded.get();
         let has_no_rows = |event: &RecordedEvent| {
-            event.meta.position.offset <= folded && batch::has_no_rows(&self.definition, event)
+            event.meta.position.offset <= folded && folder::has_no_rows(&self.definition, event)
         };
         let upto = read_upto(journal, (self.stored(), needed), &Filter::Names(events), has_no_rows)
             .await?;
@@ -116,19 +133,12 @@ impl TableState {
             );
             return Ok(Offset::ZERO);
         }
-        Ok(upto)
+        // A retry reads the events again.
+        Ok(self.dead_letters().complete_upto().map_or(upto, |complete| upto.min(complete)))
     }
 
     fn set_stored(&self, offset: Offset) {
         self.stored.store(offset.0, Ordering::Release);
-    }
-
-    /// Returns true if the reason has changed.
-    fn set_failing(&self, reason: Option<String>) -> bool {
-        let mut failing = self.failing.lock().unwrap_or_else(PoisonError::into_inner);
-        let is_new = *failing != reason;
-        *failing = reason;
-        is_new
     }
 
     /// Stops the table. Its rows stay as they are.
@@ -140,16 +150,14 @@ impl TableState {
         self.folded.close();
     }
 
-    fn warning(&self) -> Option<Finding> {
+    fn findings(&self) -> impl Iterator<Item = Finding> {
         let name = self.definition.name;
-        if let Some(why) = self.stopped.get() {
+        let stopped = self.stopped.get().map(|why| {
             let message = format!("table `{name}` stopped at {}: {}", why.position, why.reason);
-            return Some(Finding::new("table-stopped", message).with("table", name));
-        }
-        let failing = self.failing.lock().unwrap_or_else(PoisonError::into_inner);
-        let reason = failing.as_ref()?;
-        let message = format!("table `{name}` cannot be written, and is retried: {reason}");
-        Some(Finding::new("work-failing", message).with("name", name))
+            Finding::new("table-stopped", message).with("table", name)
+        });
+        let dead_letters = self.dead_letters().finding(name);
+        stopped.into_iter().chain(dead_letters).chain(self.provenance.findings())
     }
 }
 
@@ -171,6 +179,10 @@ impl ReadTable for TableState {
 
     fn stopped(&self) -> Option<&Quarantined> {
         self.stopped.get()
+    }
+
+    fn has_dead_letters(&self) -> bool {
+        lock(&self.dead_letters).complete_upto().is_some()
     }
 }
 
@@ -217,7 +229,7 @@ impl Tables {
     }
 
     pub(crate) fn warnings(&self) -> impl Iterator<Item = Finding> {
-        self.0.iter().filter_map(|table| table.warning())
+        self.0.iter().flat_map(|table| table.findings())
     }
 }
 

@@ -8,18 +8,21 @@ use bytes::{Buf, BufMut, Bytes, TryGetError};
 use catga_core::Offset;
 use catga_host::Files;
 use catga_journal::segment::{FileKind, PAYLOAD_MAX, read_whole, write_whole};
+use prost::Message;
 
 use crate::named_files::{NamedFiles, ReadError, WriteError, check_layout};
+use crate::provenance::Proof;
 
 /// The layout of a checkpoint within its file.
 const LAYOUT: u32 = 1;
 
-/// Stores the checkpoints of a node's projections in a directory, one file for each projection.
+/// Stores the checkpoints of a node's projections in a directory, one file for each projection, and one with
+/// the proof of its origin.
 ///
 /// A clean shutdown writes a last checkpoint, so that the next start folds no event again. After a crash,
 /// a start folds at most the largest of: 10,000 effects or events, as many bytes of events as the
 /// checkpoint has, and the events of the last 10 s; after writes failed on a full disk, all since the last
-/// checkpoint. A checkpoint that is unreadable, or of another version or incarnation, is not used: all
+/// checkpoint. A checkpoint that is unreadable, or of another version or journal, is not used: all
 /// events are folded again. A state of more than 256 MiB has no checkpoint.
 #[derive(Clone, Debug)]
 pub struct ViewStore(NamedFiles);
@@ -62,6 +65,29 @@ impl ViewStore {
         let path = self.path(key.projection);
         write_whole(&*self.0.files, &path, FileKind::View, offset.0, &content).await?;
         Ok(())
+    }
+
+    /// Reads the proof of the checkpoint; none if a release without proofs has written that. Blocks.
+    pub(crate) fn read_proof(&self, key: &CheckpointKey) -> Result<Option<Proof>, String> {
+        let found = read_whole(&*self.0.files, &self.proof_path(key), FileKind::View);
+        let Some((_, content)) = found.map_err(|error| error.to_string())? else { return Ok(None) };
+        let proof = Proof::decode(content).map_err(|error| error.to_string())?;
+        Ok(Some(proof).filter(|it| (it.version, it.incarnation) == (key.version, key.incarnation)))
+    }
+
+    /// Replaces the proof, after its checkpoint: an older proof causes a needless rebuild at worst. It has a file of
+    /// its own, so that earlier releases can read the checkpoint. Blocks.
+    pub(crate) async fn write_proof(
+        &self,
+        key: &CheckpointKey,
+        proof: &Proof,
+    ) -> Result<(), WriteError> {
+        let (path, content) = (self.proof_path(key), proof.encode_to_vec());
+        Ok(write_whole(&*self.0.files, &path, FileKind::View, proof.offset, &content).await?)
+    }
+
+    fn proof_path(&self, key: &CheckpointKey) -> PathBuf {
+        self.path(key.projection).with_extension("view-proof")
     }
 
     /// Lists the checkpoints of all but these projections. Blocks.

@@ -123,7 +123,7 @@ fn a_cluster_forgets_nothing_that_a_stopped_member_has_not_read() {
     });
 }
 
-/// Stops at the second deposit into the first purse.
+/// Fails at the second deposit into the first purse.
 struct FirstDeposits;
 
 impl catga::TableProjection for FirstDeposits {
@@ -138,7 +138,7 @@ impl catga::TableProjection for FirstDeposits {
 }
 
 #[test]
-fn a_table_holds_the_streams_that_end_after_it_has_stopped() {
+fn a_table_holds_the_streams_that_end_after_its_first_dead_letter() {
     run(1, async |host| {
         let with_table = |builder: catga::Builder| {
             with_ledger(builder).service(|n| {

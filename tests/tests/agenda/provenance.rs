@@ -182,11 +182,11 @@ fn changed_folds_rebuild_a_projection_unless_that_would_lose_forgotten_events() 
     run(1, async |host| {
         release::<Once>(&host, &[Create, Fill(3)], |it| it.0).await;
         assert_eq!(release::<Twice>(&host, &[], |it| it.0).await, (6, vec![]));
-        assert_eq!(release::<Once>(&host, &[End], |it| it.0).await, (3, vec![]));
-        assert_eq!(release::<Twice>(&host, &[], |it| it.0).await, (3, vec!["view-unproven"]));
+        assert_eq!(release::<Once>(&host, &[Fill(1), End], |it| it.0).await, (3, vec![]));
+        assert_eq!(release::<Twice>(&host, &[], |it| it.0).await, (4, vec!["view-unproven"]));
         assert_eq!(
             release::<WithLosses>(&host, &[], |it| it.0).await,
-            (3, vec!["view-incomplete"])
+            (4, vec!["view-incomplete"])
         );
         assert_eq!(release::<Open>(&host, &[], |it| it.0.len() as u64).await, (0, vec![]));
     });

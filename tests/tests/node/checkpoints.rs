@@ -33,7 +33,7 @@ struct Record(u64);
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 struct Count {
     all: u64,
-    #[serde(skip)]
+    #[serde(skip_serializing, default)]
     here: u64,
 }
 
@@ -162,7 +162,7 @@ fn temporary() -> tempfile::TempDir {
 async fn projection_resumes_from_its_checkpoint() {
     let dir = temporary();
     let journal = three_visits::<First>(dir.path()).await;
-    assert_eq!(files(dir.path()), ["visits.view"]);
+    assert!(files(dir.path()).contains(&"visits.view".to_owned()));
     let (node, view) = start::<First>(&journal, dir.path()).await;
     assert_eq!(view.read(|visits| visits.0), Ok(Count { all: 3, here: 0 }));
     let checkpointed = status(&node).checkpointed.expect("resumed");
@@ -215,20 +215,19 @@ async fn checkpoint_of_another_incarnation_is_ignored() {
 }
 
 #[tokio::test]
-async fn view_ahead_of_its_journal_waits_for_it() {
+async fn checkpoint_of_a_release_without_proofs_is_adopted_unless_it_is_ahead() {
     let dir = temporary();
     let journal = three_visits::<First>(dir.path()).await;
-    // As after a power cut: folded events are still committed, but not applied yet.
+    let proof = dir.path().join("visits.view-proof");
+    std::fs::remove_file(&proof).expect("removed");
+    let (node, view) = start::<First>(&journal, dir.path()).await;
+    assert_eq!(view.read(|visits| visits.0), Ok(Count { all: 3, here: 0 }));
+    node.shutdown().await;
+    std::fs::remove_file(&proof).expect("it was written again");
     let behind = PersistentJournal::of(Some(journal.incarnation())).await;
     let (node, view) = start::<First>(&behind, dir.path()).await;
-    let resumed = status(&node).position;
-    assert!(resumed > node.position());
-    assert_eq!(resumed.offset, journal.applied().get());
-    record(&node, 3).await;
-    assert_eq!(node.position(), resumed, "it is all back");
-    assert_eq!(view.read(|visits| visits.0), Ok(Count { all: 3, here: 0 }));
     record(&node, 1).await;
-    assert_eq!(view.read(|visits| visits.0), Ok(Count { all: 4, here: 1 }));
+    assert_eq!(view.read(|visits| visits.0), Ok(Count { all: 1, here: 1 }));
 }
 
 #[tokio::test]

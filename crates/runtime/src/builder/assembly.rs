@@ -228,14 +228,10 @@ impl Assembly {
             tasks.push(host.spawn("engine-upgrade", Box::pin(upgrade.run())));
         }
         for projector in self.wiring.projectors.clone() {
-            let (releases, misses) = (committer.releases.clone(), committer.misses.clone());
-            let run = projector.run(host.clone(), journal.clone(), releases, misses);
-            tasks.push(host.spawn("projection", Box::pin(run)));
+            tasks.push(host.spawn("projection", Box::pin(projector.run(committer.clone()))));
         }
         for projector in self.table_projectors {
-            let (releases, misses) = (committer.releases.clone(), committer.misses.clone());
-            let run = projector.run(host.clone(), journal.clone(), releases, misses);
-            tasks.push(host.spawn_thread("table", Box::pin(run)));
+            tasks.push(host.spawn_thread("table", Box::pin(projector.run(committer.clone()))));
         }
         tasks.extend(self.subscriptions.start(&committer, now));
         tracing::info!(node = %name, log = journal.guarantees().log, "started");

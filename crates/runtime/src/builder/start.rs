@@ -14,7 +14,7 @@ use crate::commit::Committer;
 use crate::mutex::lock;
 use crate::people::{check_root_keys, erase_again};
 use crate::projector::resume;
-use crate::retention::{Readers, Retention};
+use crate::retention::{Readers, Retention, withdraw_report};
 use crate::saga::{rehearse, rehearse_at_start};
 use crate::snapshots::Snapshots;
 use crate::status::health::keep_checking;
@@ -170,11 +170,21 @@ fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> 
             journal.shutdown().await;
             return Err(balancing::without_peers(command));
         }
+        let supervisor =
+            Supervisor::start(host.clone(), data_dir.as_deref(), limits.stall_wait, is_held);
         if let Some(backend) = &assembly.wiring.table_backend
             && !assembly.wiring.tables.is_empty()
         {
             let place = (data_dir.as_deref(), journal.incarnation());
-            match open_tables(&assembly.wiring.tables, backend, &host, &limits, place).await {
+            match open_tables(
+                &assembly.wiring.tables,
+                backend,
+                (&host, &supervisor),
+                &limits,
+                place,
+            )
+            .await
+            {
                 Ok(projectors) => assembly.table_projectors = projectors,
                 Err(faults) => {
                     journal.shutdown().await;
@@ -182,8 +192,6 @@ fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> 
                 }
             }
         }
-        let supervisor =
-            Supervisor::start(host.clone(), data_dir.as_deref(), limits.stall_wait, is_held);
         let deadlines = Deadlines::new(host.clone());
         let deadlines_task = host.spawn("deadlines", Box::pin(deadlines.clone().watch()));
         let opened = Committer::open(
@@ -216,13 +224,21 @@ fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> 
             return Err(journal_fault(fault));
         }
         let last_reading = LastReading::read(&*journal).await;
+        for projector in &mut assembly.table_projectors {
+            if let Err(fault) = projector.resume(&*journal).await {
+                deadlines_task.abort();
+                journal.shutdown().await;
+                return Err(StartError::new(vec![fault]));
+            }
+        }
+        Box::pin(withdraw_report(&committer)).await;
         let mut hashing = None;
         if let Some(views) = views {
             let projectors = &assembly.wiring.projectors;
-            resume(projectors, &host, &views, journal.incarnation()).await;
+            resume(projectors, &host, &views, &journal).await;
             if host.build_id().is_some() {
-                let (files, incarnation) = (views.snapshot_files(), journal.incarnation());
-                let snapshots = Arc::new(Snapshots::new(files, host.clone(), incarnation));
+                let files = views.snapshot_files();
+                let snapshots = Arc::new(Snapshots::new(files, host.clone(), journal.clone()));
                 hashing = snapshots.prepare();
                 let _ = committer.snapshots.set(snapshots);
             }

@@ -14,7 +14,7 @@ use crate::node::NodeInner;
 use crate::outside::Dependencies;
 use crate::projector::Projector;
 use crate::releases::EventSchemas;
-use crate::tables::{TableDefinition, TableState};
+use crate::tables::TableState;
 use crate::views::{ViewReach, Views};
 use crate::{Client, NodeHandle, People, StartFault};
 
@@ -99,7 +99,7 @@ impl Wiring {
                     });
                 }
                 T::visit_events(&mut self.schemas);
-                let table = Arc::new(TableState::new(TableDefinition::of::<T>()));
+                let table = Arc::new(TableState::of::<T>());
                 self.tables.push(table.clone());
                 self.cells.insert::<TableOf<T>, _>(table.clone());
                 table

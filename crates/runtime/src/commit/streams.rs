@@ -106,7 +106,7 @@ impl Committer {
         if newest.boundary() == Some(Boundary::End) {
             return Err(Fault::stream_ended(stream));
         }
-        let Some(state) = snapshots.read(stream, newest.meta.version, codec) else {
+        let Some(state) = snapshots.read(stream, newest.meta.version, codec).await else {
             return Ok(None);
         };
         self.aggregates.insert(stream, state.clone());

@@ -11,9 +11,10 @@ use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard, oneshot};
 
 use super::checkpoint_schedule::CheckpointSchedule;
 use super::forced_pace::ForcedPace;
+use super::restoring::restore;
 use super::{ErasedProjection, PAGE};
 use crate::Finding;
-use crate::named_files::ReadError;
+use crate::provenance::Provenance;
 use crate::view_store::{CheckpointKey, ViewStore};
 
 /// A state of this size takes some milliseconds to encode. Folding, and all commands that wait for the
@@ -21,16 +22,12 @@ use crate::view_store::{CheckpointKey, ViewStore};
 const LARGE: u64 = 1 << 20;
 
 /// Writes the checkpoints of one projection.
-///
-/// At the next start a checkpoint may be ahead of the journal, which replays its log from its own checkpoint and may
-/// have lost entries in a power failure. That is safe, since only committed effects are folded, and those come back:
-/// from the log of a single voter, which syncs before it applies, or from the majority of a cluster. The projection
-/// waits until the journal has caught up. Where effects may not come back, the journal has a new incarnation, and the
-/// checkpoint is not used.
 pub(super) struct Checkpointer {
     cell: Arc<dyn ErasedProjection>,
     store: ViewStore,
     key: CheckpointKey,
+    provenance: Arc<Provenance>,
+    journal: Arc<dyn Journal>,
     /// Held while a checkpoint is written, so that an older one never replaces a newer one.
     write_lock: Arc<AsyncMutex<()>>,
     /// The offset of the last checkpoint on disk; zero if there is none.
@@ -47,17 +44,22 @@ pub(super) struct Checkpointer {
 
 impl Checkpointer {
     /// Restores the last checkpoint of the projection, if it is usable. Blocks.
-    pub(super) fn open(
+    pub(super) async fn open(
         cell: Arc<dyn ErasedProjection>,
         store: ViewStore,
-        incarnation: u64,
+        provenance: Arc<Provenance>,
+        journal: Arc<dyn Journal>,
     ) -> Self {
+        let incarnation = journal.incarnation();
         let key = CheckpointKey { projection: cell.name(), version: cell.version(), incarnation };
-        let (offset, len) = restore(&*cell, &store, &key).unwrap_or_default();
+        let (offset, len) =
+            restore(&*cell, (&store, &key), &provenance, &*journal).await.unwrap_or_default();
         Self {
             cell,
             store,
             key,
+            provenance,
+            journal,
             write_lock: Arc::default(),
             checkpointed: AtomicU64::new(offset.0),
             schedule: Mutex::new(CheckpointSchedule::new(len)),
@@ -103,7 +105,7 @@ impl Checkpointer {
     /// A small state is encoded before this returns, since a fold that waits for the lock would block a runtime thread
     /// and all readers. A [large](LARGE) state is not locked: its last checkpoint is restored into a copy, which folds
     /// the events since. That takes longer and doubles the memory use.
-    pub(super) async fn save(self: &Arc<Self>, host: &Arc<dyn Host>, journal: &Arc<dyn Journal>) {
+    pub(super) async fn save(self: &Arc<Self>, host: &Arc<dyn Host>) {
         let len = {
             let mut schedule = self.schedule();
             let len = schedule.estimated_len();
@@ -113,7 +115,7 @@ impl Checkpointer {
         // The last checkpoint may still be being written.
         let Ok(lock) = Arc::clone(&self.write_lock).try_lock_owned() else { return };
         if len >= LARGE {
-            let task = Arc::clone(self).save_copy(lock, Arc::clone(journal));
+            let task = Arc::clone(self).save_copy(lock);
             drop(host.spawn_behind("checkpoint", Box::pin(task)));
             return;
         }
@@ -131,13 +133,13 @@ impl Checkpointer {
 
     /// Writes a checkpoint from a copy of the last one, while the projection goes on folding. Does nothing during the
     /// [pause](ForcedPace) after the last call.
-    pub(super) async fn force(self: &Arc<Self>, host: &Arc<dyn Host>, journal: &Arc<dyn Journal>) {
+    pub(super) async fn force(self: &Arc<Self>, host: &Arc<dyn Host>) {
         if !self.forced().allows(host.now()) {
             return;
         }
         let lock = Arc::clone(&self.write_lock).lock_owned().await;
         let began = host.now();
-        let task = Arc::clone(self).save_copy(lock, Arc::clone(journal));
+        let task = Arc::clone(self).save_copy(lock);
         host.spawn_behind("checkpoint", Box::pin(task)).await;
         let bytes = (!self.failing.load(Ordering::Relaxed)).then(|| self.schedule().saved_len());
         self.forced().attempted(began, host.now(), bytes);
@@ -173,7 +175,7 @@ impl Checkpointer {
     }
 
     /// Folds the events since the last checkpoint into a copy of it and writes that. Blocks.
-    async fn save_copy(self: Arc<Self>, lock: OwnedMutexGuard<()>, journal: Arc<dyn Journal>) {
+    async fn save_copy(self: Arc<Self>, lock: OwnedMutexGuard<()>) {
         let upto = self.cell.offset();
         let copy = match self.checkpointed() {
             Some(_) => restored_copy(&*self.cell, &self.store, &self.key),
@@ -186,7 +188,7 @@ impl Checkpointer {
             }
             Ok(None) => Ok(None),
             Ok(Some(copy)) => {
-                fold(&*copy, upto, &*journal).await.and_then(|()| self.encode(&*copy))
+                fold(&*copy, upto, &*self.journal).await.and_then(|()| self.encode(&*copy))
             }
         };
         self.write(state).await;
@@ -213,7 +215,12 @@ impl Checkpointer {
             Err(error) => return self.log_failure(&error),
         };
         self.schedule().saved(state.len() as u64);
-        match self.store.write(&self.key, offset, &state).await {
+        let written = async {
+            self.store.write(&self.key, offset, &state).await?;
+            let proof = self.provenance.proof(&*self.journal, offset).await;
+            self.store.write_proof(&self.key, &proof).await
+        };
+        match written.await {
             Ok(()) => {
                 self.checkpointed.store(offset.0, Ordering::Release);
                 let projection = self.key.projection;
@@ -287,44 +294,6 @@ async fn fold(
         }
     }
     Ok(())
-}
-
-/// Restores the last checkpoint into `cell` and returns its offset and size. If it is not usable, logs why
-/// and returns none.
-fn restore(
-    cell: &dyn ErasedProjection,
-    store: &ViewStore,
-    key: &CheckpointKey,
-) -> Option<(Offset, u64)> {
-    let projection = key.projection;
-    let (offset, state) = match store.read(key) {
-        Ok(found) => found?,
-        Err(error @ (ReadError::OtherVersion(_) | ReadError::OtherIncarnation(_))) => {
-            let version = key.version;
-            tracing::info!(projection, version, %error, "folding all events: the checkpoint is not used");
-            return None;
-        }
-        Err(error) => {
-            tracing::warn!(projection, %error, "folding all events: cannot read the checkpoint");
-            return None;
-        }
-    };
-    // Unwind safe, since `restore` changes the cell last.
-    match catch_unwind(AssertUnwindSafe(|| cell.restore(offset, &state))) {
-        Ok(Ok(true)) => {
-            tracing::info!(projection, %offset, "restored from its checkpoint");
-            return Some((offset, state.len() as u64));
-        }
-        Ok(Ok(false)) => tracing::debug!(projection, "the projection no longer has checkpoints"),
-        Ok(Err(error)) => {
-            tracing::warn!(projection, %error, "folding all events: cannot decode the checkpoint");
-        }
-        Err(panic) => {
-            let panic = panic_message(&*panic);
-            tracing::warn!(projection, panic, "folding all events: `restore` panicked");
-        }
-    }
-    None
 }
 
 impl fmt::Debug for Checkpointer {

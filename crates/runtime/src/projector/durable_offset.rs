@@ -26,7 +26,7 @@ impl Projector {
         if stored >= needed || self.folded.get() <= stored || self.cell.quarantined().is_some() {
             return Ok(stored);
         }
-        checkpointer.force(host, journal).await;
+        checkpointer.force(host).await;
         upto(checkpointer.checkpointed().unwrap_or_default()).await
     }
 }

@@ -30,6 +30,8 @@ const WARN_AFTER: Duration = Duration::from_hours(7 * 24);
 struct Holds {
     forgets_events: bool,
     members: Vec<(String, ReaderProgress)>,
+    /// The conditions that no report has changed. A member that restarts withdraws its report.
+    reports_unchanged: Writes,
     /// The streams with a dead letter or a parked event, each with one of its subscribers.
     dead_letters: BTreeMap<StreamName, String>,
 }
@@ -61,7 +63,7 @@ impl Retention {
             let Some(why) = why else {
                 batch.add(&*committer.journal, entry).await?;
                 if batch.writes.records.len() >= BATCH || batch.bytes >= BATCH_BYTES {
-                    std::mem::take(&mut batch).commit(committer).await?;
+                    std::mem::take(&mut batch).commit(committer, &holds).await?;
                 }
                 continue;
             };
@@ -72,7 +74,7 @@ impl Retention {
             }
         }
         holds.remove_former_reports(&*committer.journal, &mut batch.writes).await?;
-        batch.commit(committer).await?;
+        batch.commit(committer, &holds).await?;
         self.agenda.warnings().retention = example.map(|example| {
             format!(
                 "streams that should have been forgotten a week ago: {overdue}, such as {example}"
@@ -86,8 +88,11 @@ impl Holds {
     async fn read(committer: &Committer, own: &ReaderProgress) -> Result<Self, Fault> {
         let mut members = vec![(committer.node.to_string(), own.clone())];
         let others = committer.peers.as_ref().map(|peers| peers.members()).unwrap_or_default();
+        let mut reports_unchanged = Writes::default();
         for member in others.iter().filter(|member| member.name != committer.node) {
-            let progress = ReaderProgress::reported_by(committer, member.name.as_str()).await?;
+            let (offset, progress) =
+                ReaderProgress::reported_by(committer, member.name.as_str()).await?;
+            reports_unchanged.require(report_key(member.name.as_str()), offset);
             members.push((member.name.to_string(), progress));
         }
         // Read after the cursors: the effect that moves a cursor past a failed event also records its dead letter.
@@ -99,7 +104,12 @@ impl Holds {
             let streams = streams_with_dead_letters(&*committer.journal, subscriber).await?;
             dead_letters.extend(streams.into_iter().map(|stream| (stream, subscriber.clone())));
         }
-        Ok(Self { forgets_events: committer.forgets_events(), members, dead_letters })
+        Ok(Self {
+            forgets_events: committer.forgets_events(),
+            members,
+            reports_unchanged,
+            dead_letters,
+        })
     }
 
     /// Why `entry` must wait; none if it need not.
@@ -157,9 +167,10 @@ impl Batch {
     }
 
     /// Commits the marks. After a conflict, the entries stay for the next round.
-    async fn commit(self, committer: &Committer) -> Result<(), Fault> {
+    async fn commit(self, committer: &Committer, holds: &Holds) -> Result<(), Fault> {
         let Self { mut writes, marks, .. } = self;
         let streams = marks.len();
+        writes.append(holds.reports_unchanged.clone());
         for (stream, kept) in marks {
             let key = KeptFrom::key(&stream);
             let head = committer.journal.record(&key).await?;

@@ -1,6 +1,6 @@
 //! The progress of each member's readers.
 
-use catga_core::{Fault, StreamName};
+use catga_core::{Fault, Offset, StreamName};
 use prost::Message;
 
 use super::Demand;
@@ -31,16 +31,38 @@ pub(super) fn report_key(node: &str) -> StreamName {
     StreamName::from_stored([REPORTS, node].concat())
 }
 
+/// Removes the report of this node's former process, before any reader of this one begins: a reader may start again from
+/// the first event, and must get all earlier events of a stream or none.
+pub(crate) async fn withdraw_report(committer: &Committer) {
+    let key = report_key(committer.node.as_str());
+    let withdraw = async {
+        if committer.peers.is_none() || committer.journal.record(&key).await?.is_none() {
+            return Ok(());
+        }
+        let mut writes = Writes::default();
+        writes.delete(key.clone());
+        committer.request_writes(writes).await
+    };
+    // Such as while the journal is full. A view that then misses an event is a finding.
+    if let Err(fault) = withdraw.await {
+        tracing::warn!(%fault, "cannot withdraw this node's report of what it has read");
+    }
+}
+
 impl ReaderProgress {
-    /// The last report of `node`, or zero progress if it has not reported.
-    pub(super) async fn reported_by(committer: &Committer, node: &str) -> Result<Self, Fault> {
-        Ok(read(&*committer.journal, &report_key(node)).await?.unwrap_or_default().1)
+    /// The last report of `node` with the offset of its record, or zero progress if it has not reported.
+    pub(super) async fn reported_by(
+        committer: &Committer,
+        node: &str,
+    ) -> Result<(Option<Offset>, Self), Fault> {
+        let (offset, report) = read(&*committer.journal, &report_key(node)).await?.unzip();
+        Ok((offset, report.unwrap_or_default()))
     }
 
     /// Records this node's report, unless its last report is equal and already covers `demand`.
     pub(super) async fn report(&self, committer: &Committer, demand: Demand) -> Result<(), Fault> {
         let node = committer.node.as_str();
-        let last = Self::reported_by(committer, node).await?;
+        let (_, last) = Self::reported_by(committer, node).await?;
         if !committer.forgets_events()
             || (last.at_ms >= demand.due_ms && last == Self { at_ms: last.at_ms, ..self.clone() })
         {

@@ -19,6 +19,11 @@ pub(super) struct SnapshotFile {
     pub(super) type_name: String,
     #[prost(bytes = "bytes", tag = "5")]
     pub(super) state: Bytes,
+    /// The offset of the last event in the state, and the journal's stamp there.
+    #[prost(uint64, tag = "6")]
+    pub(super) offset: u64,
+    #[prost(fixed64, tag = "7")]
+    pub(super) stamp: u64,
 }
 
 impl SnapshotFile {

@@ -10,8 +10,15 @@ fn a_damaged_snapshot_of_an_aggregate_is_not_used() {
     let dir = tempfile::tempdir().expect("a directory");
     let path = dir.path().join("000.snapshot");
     let (stream, type_name) = ("account/1".to_owned(), "Account".to_owned());
-    let file =
-        SnapshotFile { build: 3, incarnation: 7, stream, type_name, state: "a state".into() };
+    let file = SnapshotFile {
+        build: 3,
+        incarnation: 7,
+        stream,
+        type_name,
+        state: "a state".into(),
+        offset: 9,
+        stamp: 5,
+    };
     let runtime = tokio::runtime::Builder::new_current_thread().build().expect("a runtime");
     runtime
         .block_on(write_whole(&Disk, &path, FileKind::View, 1000, &file.content()))

@@ -38,6 +38,8 @@ pub(super) struct CursorKey {
 pub(super) struct CursorFile {
     key: CursorKey,
     slots: SlotFile,
+    /// The journal's stamp at the cursor that the file had when it was opened; none in files of earlier releases.
+    pub(super) stamp: Option<u64>,
 }
 
 impl CursorStore {
@@ -53,8 +55,8 @@ impl CursorStore {
     ) -> Result<Option<(CursorFile, Cursor)>, ReadError> {
         let opened = SlotFile::open(&*self.0.files, &self.path(key), FileKind::Cursor).await?;
         let Some((slots, record)) = opened else { return Ok(None) };
-        let cursor = decode(record, key)?;
-        Ok(Some((CursorFile { key, slots }, cursor)))
+        let (cursor, stamp) = decode(record, key)?;
+        Ok(Some((CursorFile { key, slots, stamp }, cursor)))
     }
 
     /// Creates or replaces the file of `key`. The cursor is durable when this returns. Blocks.
@@ -62,11 +64,12 @@ impl CursorStore {
         &self,
         key: CursorKey,
         cursor: Cursor,
+        stamp: Option<u64>,
     ) -> Result<CursorFile, WriteError> {
         self.0.create_dir().await?;
-        let (path, record) = (self.path(key), encode(cursor, key));
+        let (path, record) = (self.path(key), encode(cursor, stamp, key));
         let slots = SlotFile::create(&*self.0.files, &path, FileKind::Cursor, &record);
-        Ok(CursorFile { key, slots: slots.await? })
+        Ok(CursorFile { key, slots: slots.await?, stamp })
     }
 
     /// The files of subscribers other than `names`, by the name of their subscriber. Blocks.
@@ -84,7 +87,7 @@ impl CursorStore {
         incarnation: u64,
     ) -> Result<Option<Cursor>, ReadError> {
         let record = SlotFile::read(&*self.0.files, path, FileKind::Cursor)?;
-        record.map(|record| decode_of(record, subscriber, incarnation)).transpose()
+        record.map(|record| Ok(decode_of(record, subscriber, incarnation)?.0)).transpose()
     }
 
     /// Deletes the file at `path`, if it exists. Blocks.
@@ -102,8 +105,8 @@ impl CursorStore {
 
 impl CursorFile {
     /// Writes `cursor`, which then survives a crash of the process. Blocks.
-    pub(super) fn write(&mut self, cursor: Cursor) -> Result<(), WriteError> {
-        Ok(self.slots.write(&encode(cursor, self.key))?)
+    pub(super) fn write(&mut self, cursor: Cursor, stamp: Option<u64>) -> Result<(), WriteError> {
+        Ok(self.slots.write(&encode(cursor, stamp, self.key))?)
     }
 
     /// Makes the last written cursor durable. Blocks.
@@ -113,23 +116,28 @@ impl CursorFile {
 }
 
 /// Encodes, in little-endian: the layout (u32), the processed events in the next effect (u32), the hash of the name
-/// (u64), the incarnation (u64) and the offset (u64).
-fn encode(cursor: Cursor, key: CursorKey) -> Vec<u8> {
-    let mut record = Vec::with_capacity(32);
+/// (u64), the incarnation (u64), the offset (u64) and, if it is known, the journal's stamp there (u64).
+fn encode(cursor: Cursor, stamp: Option<u64>, key: CursorKey) -> Vec<u8> {
+    let mut record = Vec::with_capacity(40);
     record.put_u32_le(LAYOUT);
     record.put_u32_le(cursor.done);
     record.put_u64_le(payload_hash(key.subscriber.as_bytes()));
     record.put_u64_le(key.incarnation);
     record.put_u64_le(cursor.upto.0);
+    record.extend(stamp.into_iter().flat_map(u64::to_le_bytes));
     record
 }
 
-/// Returns the cursor, if it belongs to `key`.
-fn decode(record: Bytes, key: CursorKey) -> Result<Cursor, ReadError> {
+/// Returns the cursor and its stamp, if it belongs to `key`.
+fn decode(record: Bytes, key: CursorKey) -> Result<(Cursor, Option<u64>), ReadError> {
     decode_of(record, key.subscriber, key.incarnation)
 }
 
-fn decode_of(mut record: Bytes, subscriber: &str, expected: u64) -> Result<Cursor, ReadError> {
+fn decode_of(
+    mut record: Bytes,
+    subscriber: &str,
+    expected: u64,
+) -> Result<(Cursor, Option<u64>), ReadError> {
     check_layout(&mut record, LAYOUT)?;
     let done = record.try_get_u32_le()?;
     if record.try_get_u64_le()? != payload_hash(subscriber.as_bytes()) {
@@ -140,7 +148,7 @@ fn decode_of(mut record: Bytes, subscriber: &str, expected: u64) -> Result<Curso
         return Err(ReadError::OtherIncarnation(incarnation));
     }
     let upto = Offset(record.try_get_u64_le()?);
-    Ok(Cursor { upto, done })
+    Ok((Cursor { upto, done }, record.try_get_u64_le().ok()))
 }
 
 /// The name of the subscriber whose cursor is in `file`. The name of a file has only the start of a very long name.
@@ -168,7 +176,7 @@ mod tests {
         let store = CursorStore::new(Arc::new(Disk), dir.path().join("made"));
         assert!(store.open(MAIL).await.expect("readable").is_none());
         let cursor = Cursor { upto: Offset(9), done: 2 };
-        store.create(MAIL, cursor).await.expect("created");
+        store.create(MAIL, cursor, None).await.expect("created");
         let (_, found) = store.open(MAIL).await.expect("readable").expect("there");
         assert_eq!(found, cursor);
         let restored = store.open(CursorKey { incarnation: 8, ..MAIL }).await;

@@ -6,8 +6,10 @@ use super::records::RecordKeys;
 use super::requests::DeadLetterRequest;
 use crate::Node;
 use crate::node::{check_incarnation, shutting_down};
+use crate::tables::TableRequests;
 
-/// An event that a subscriber with `each = "cluster"` failed to process in all attempts.
+/// An event that a subscriber with `each = "cluster"` failed to process in all attempts, or that a table could not
+/// store.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct DeadLetter {
@@ -39,13 +41,16 @@ impl DeadLetter {
     }
 }
 
-/// The dead letters of subscribers with `each = "cluster"`, on any node.
+/// The dead letters of subscribers with `each = "cluster"`, on any node. The name of a table works too.
 impl Node {
     /// Lists the dead letters of `subscriber` in the whole cluster, oldest first. No node needs to run it.
     ///
     /// # Errors
     /// When there is no such subscriber, or no leader confirms the head of the journal.
     pub async fn dead_letters(&self, subscriber: &str) -> Result<Vec<DeadLetter>, Fault> {
+        if let Some(table) = TableRequests::of(self, subscriber) {
+            return table.list().await;
+        }
         let inner = &self.0;
         inner.confirmed_head(inner.limits.deadline).await?;
         let keys = RecordKeys::of(subscriber);
@@ -120,6 +125,11 @@ impl Node {
         index: u32,
         request: DeadLetterRequest,
     ) -> Result<(), Fault> {
+        if let Some(table) = TableRequests::of(self, subscriber) {
+            return table
+                .record(position, index, matches!(request, DeadLetterRequest::Discard))
+                .await;
+        }
         if !self.is_running() {
             return Err(shutting_down());
         }

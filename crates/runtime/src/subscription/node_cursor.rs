@@ -9,6 +9,7 @@ use super::cursor::Cursor;
 use super::cursor_store::{CursorFile, CursorKey, CursorStore};
 use crate::Finding;
 use crate::named_files::ReadError;
+use crate::provenance::{has_history, stamp};
 
 /// The maximum number of effects without a matching event before the cursor is written. The next start rereads them.
 const SKIPPED_MAX: u64 = 65_536;
@@ -57,6 +58,11 @@ impl NodeCursor {
         let (subscriber, offset) = (key.subscriber, beginning.upto);
         let (mut error, mut state) = (None, FileState::default());
         let cursor = match store.open(key).await {
+            Ok(Some((file, cursor))) if !has_history(&*journal, cursor.upto, file.stamp).await => {
+                let why = "the journal has lost effects that were delivered, so the cursor would skip others";
+                error = Some(format!("{}: {why}", store.path(key).display()));
+                None
+            }
             Ok(Some((file, cursor))) => {
                 tracing::info!(subscriber, offset = %cursor.upto, "the subscriber continues after its cursor");
                 state = FileState { file: Some(file), written: Some(cursor), synced: Some(cursor) };
@@ -163,7 +169,10 @@ impl NodeCursor {
         }
         // Sync the journal even before an unsynced write of the cursor, which may reach the disk at any time.
         let saved = match self.journal.sync_applied().await {
-            Ok(()) => state.save(&self.store, self.key, cursor, syncs).await,
+            Ok(()) => {
+                let stamped = (cursor, stamp(&*self.journal, cursor.upto).await);
+                state.save(&self.store, self.key, stamped, syncs).await
+            }
             Err(fault) => Err(fault.to_string()),
         };
         let error = saved.as_ref().err().cloned();
@@ -191,16 +200,16 @@ impl FileState {
         &mut self,
         store: &CursorStore,
         key: CursorKey,
-        cursor: Cursor,
+        (cursor, stamp): (Cursor, Option<u64>),
         syncs: bool,
     ) -> Result<bool, String> {
         let Some(file) = &mut self.file else {
-            let file = store.create(key, cursor).await.map_err(|error| error.to_string())?;
+            let file = store.create(key, cursor, stamp).await.map_err(|error| error.to_string())?;
             *self = Self { file: Some(file), written: Some(cursor), synced: Some(cursor) };
             return Ok(true);
         };
         if self.written != Some(cursor) {
-            file.write(cursor).map_err(|error| error.to_string())?;
+            file.write(cursor, stamp).map_err(|error| error.to_string())?;
             self.written = Some(cursor);
         }
         if syncs {

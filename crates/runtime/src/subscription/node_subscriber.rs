@@ -44,8 +44,6 @@ impl Subscription {
         'pages: loop {
             cursor = stored.and_then(|stored| stored.take_inherited()).unwrap_or(cursor);
             self.set(|status| status.cursor = cursor.upto);
-            // After a loss of power the cursor of a follower may be ahead of its journal, until the leader has
-            // sent the missing entries.
             let more = unless(self.resumed.notified(), journal.applied().reach(cursor.upto.next()));
             let is_open = match journal.applied().get() > cursor.upto {
                 true => self.unless_draining(more).await?,
@@ -101,7 +99,7 @@ impl Subscription {
                     _ => "the events since this start of the node",
                 };
                 let why = format!(
-                    "its cursor is unreadable, so it is unknown which events it has processed; \
+                    "its cursor is unusable, so it is unknown which events it has processed; \
                      once resumed, it begins with {begins}: {error}"
                 );
                 self.unless_draining(self.pause(work, why)).await?;

@@ -1,4 +1,4 @@
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -25,6 +25,8 @@ pub(super) struct Queries {
     /// One permit for each thread that may be used.
     permits: Arc<Semaphore>,
     waiting: AtomicUsize,
+    /// The second in which a failed query was last logged.
+    logged_in: AtomicU64,
     shared: Arc<Mutex<Shared>>,
 }
 
@@ -68,6 +70,7 @@ impl Queries {
             time_max: limits.deadline,
             permits: Arc::new(Semaphore::new(THREADS)),
             waiting: AtomicUsize::new(0),
+            logged_in: AtomicU64::new(0),
             shared: Arc::new(Mutex::new(Shared { store: Some(store), idle: Vec::new() })),
         }
     }
@@ -105,21 +108,19 @@ impl Queries {
         let cancelled = CancelOnDrop(Cancelled::default());
         let result = timeout(&*self.host, self.time_max, self.run_on_thread(query, &cancelled.0));
         let Ok(result) = result.await else {
-            let message = format!(
-                "a query of table `{}` took longer than {:?} (`limits.deadline`); an index may help: `{sql}`",
-                self.table, self.time_max
+            let what = format!(
+                "took longer than {:?} (`limits.deadline`); an index may help",
+                self.time_max
             );
-            return Err(Fault::new(FaultCode::DeadlineBeforeStart, message));
+            return Err(self.fault(FaultCode::DeadlineBeforeStart, &what, &sql, ""));
         };
         result?.map_err(|error| match error {
             TableError::TooLarge(_) => {
-                let message = format!("a query of table `{}` failed: {error}; `{sql}`", self.table);
-                Fault::new(FaultCode::AnswerTooLarge, message)
+                self.fault(FaultCode::AnswerTooLarge, &format!("failed: {error}"), &sql, "")
             }
-            TableError::Unavailable(reason) => Fault::new(
-                FaultCode::Overloaded,
-                format!("table `{}` cannot be read now: {reason}; try again", self.table),
-            ),
+            TableError::Unavailable(reason) => {
+                self.fault(FaultCode::Overloaded, "cannot run now; try again", &sql, &reason)
+            }
             error => self.invalid(&sql, &error.to_string()),
         })
     }
@@ -190,6 +191,18 @@ impl Queries {
         };
         drop(self.host.spawn_thread("table query", Box::pin(serve)));
         sender
+    }
+
+    /// A fault whose message any caller may get. Only the log has the SQL and the error of the database.
+    #[cold]
+    fn fault(&self, code: FaultCode, what: &str, sql: &str, reason: &str) -> Fault {
+        let message = format!("a query of table `{}` {what}", self.table);
+        // In an outage each query fails.
+        let second = self.host.now().as_secs() + 1;
+        if self.logged_in.swap(second, Ordering::Relaxed) != second {
+            tracing::warn!(sql, reason, "{message}");
+        }
+        Fault::new(code, message)
     }
 
     #[cold]

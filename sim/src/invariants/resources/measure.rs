@@ -89,8 +89,8 @@ impl MeasuredNode<'_> {
         match kind {
             // The newest file, and an older file that may be in transfer to a peer.
             "checkpoint" | "snapshot" => 2,
-            // An interrupted write leaves a temporary file until the next one.
-            "view" => 2 * PROJECTIONS,
+            // A checkpoint, its proof, and the temporary file of an interrupted write.
+            "view" => 3 * PROJECTIONS,
             "cursor" => NODE_SUBSCRIBERS,
             "reserve" => RESERVED_PIECES,
             // The identity, the initial membership and the lock.

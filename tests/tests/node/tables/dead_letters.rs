@@ -97,7 +97,7 @@ fn fold_fatally(event: &Sold) {
     }
 }
 
-#[table(name = "fatal", schema = "tables/sales.sql")]
+#[table(name = "fatal", schema = "sales.sql")]
 impl Fatal {
     fn sold(event: &Sold) -> Rows {
         fold_fatally(event);

@@ -39,7 +39,7 @@ async fn rows_of_effects_that_the_journal_has_lost_stop_their_table() {
 /// `Sales` before it folded withdrawals.
 struct Earlier;
 
-#[table(name = "sales", version = 1, schema = "tables/sales.sql")]
+#[table(name = "sales", version = 1, schema = "sales.sql")]
 impl Earlier {
     fn sold(event: &Sold) -> Rows {
         rows!("insert into sales values ($1, 1, $2)", event.sku, event.cents)
@@ -70,7 +70,7 @@ async fn a_new_fold_needs_a_new_version_only_if_the_table_has_passed_its_events(
 
 struct Misspelt;
 
-#[table(name = "sales", schema = "tables/sales.sql")]
+#[table(name = "sales", schema = "sales.sql")]
 impl Misspelt {
     fn withdrawn(event: &Withdrawn) -> Rows {
         rows!("update sales set peices = 0 where sku = $1", event.sku)

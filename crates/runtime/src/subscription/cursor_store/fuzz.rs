@@ -27,8 +27,8 @@ fn a_damaged_cursor_is_not_used() {
     let store = CursorStore::new(Arc::new(Disk), dir.path());
     let written = [Cursor::at(Offset(3)), Cursor { upto: Offset(9), done: 2 }];
     let runtime = tokio::runtime::Builder::new_current_thread().build().expect("a runtime");
-    let mut file = runtime.block_on(store.create(MAIL, written[0])).expect("created");
-    file.write(written[1]).expect("written");
+    let mut file = runtime.block_on(store.create(MAIL, written[0], None)).expect("created");
+    file.write(written[1], Some(5)).expect("written");
     let path = store.path(MAIL);
     let good = std::fs::read(&path).expect("it is there");
     catga_fuzz::target!(400, 256, |input: &[u8]| {
@@ -45,7 +45,7 @@ fn a_damaged_cursor_is_not_used() {
             return;
         };
         match decode(record, key) {
-            Ok(cursor) if !has_checksums => assert!(key == MAIL && written.contains(&cursor)),
+            Ok((cursor, _)) if !has_checksums => assert!(key == MAIL && written.contains(&cursor)),
             Ok(_) => {}
             Err(why) => assert!(has_checksums || key != MAIL, "{why}"),
         }

@@ -1,0 +1,82 @@
+use catga_core::{
+    DecodeError, EncodeError, Offset, Position, Projection, Quarantined, RecordedEvent, ViewCell,
+};
+use catga_journal::Filter;
+
+/// A [`ViewCell`] without the type of its projection.
+pub(super) trait ErasedProjection: Send + Sync {
+    fn name(&self) -> &'static str;
+    fn version(&self) -> u32;
+    fn filter(&self) -> Filter;
+    fn fold(&self, events: &[RecordedEvent], upto: Offset) -> Result<(), (Position, String)>;
+    fn quarantine(&self, why: Quarantined);
+    fn quarantined(&self) -> Option<&Quarantined>;
+    fn offset(&self) -> Offset;
+    fn save(&self) -> Result<Option<(Offset, Vec<u8>)>, EncodeError>;
+    fn restore(&self, offset: Offset, bytes: &[u8]) -> Result<bool, DecodeError>;
+    fn unsaved_struct(&self, bytes: &[u8]) -> Option<&'static str>;
+    /// A new cell without events.
+    fn empty(&self) -> Box<dyn ErasedProjection>;
+    /// A new cell with the state in `bytes`; none if the projection has no checkpoints.
+    fn restored(
+        &self,
+        offset: Offset,
+        bytes: &[u8],
+    ) -> Result<Option<Box<dyn ErasedProjection>>, DecodeError>;
+}
+
+impl<P: Projection> ErasedProjection for ViewCell<P> {
+    fn name(&self) -> &'static str {
+        P::NAME
+    }
+
+    fn version(&self) -> u32 {
+        P::VERSION
+    }
+
+    fn filter(&self) -> Filter {
+        Filter::Names(P::EVENTS)
+    }
+
+    fn fold(&self, events: &[RecordedEvent], upto: Offset) -> Result<(), (Position, String)> {
+        ViewCell::fold(self, events, upto)
+            .map_err(|(position, error)| (position, error.to_string()))
+    }
+
+    fn quarantine(&self, why: Quarantined) {
+        ViewCell::quarantine(self, why);
+    }
+
+    fn quarantined(&self) -> Option<&Quarantined> {
+        ViewCell::quarantined(self)
+    }
+
+    fn offset(&self) -> Offset {
+        ViewCell::offset(self)
+    }
+
+    fn save(&self) -> Result<Option<(Offset, Vec<u8>)>, EncodeError> {
+        ViewCell::save(self)
+    }
+
+    fn restore(&self, offset: Offset, bytes: &[u8]) -> Result<bool, DecodeError> {
+        ViewCell::restore(self, offset, bytes)
+    }
+
+    fn unsaved_struct(&self, bytes: &[u8]) -> Option<&'static str> {
+        P::unsaved_struct(bytes)
+    }
+
+    fn empty(&self) -> Box<dyn ErasedProjection> {
+        Box::new(Self::new(P::default()))
+    }
+
+    fn restored(
+        &self,
+        offset: Offset,
+        bytes: &[u8],
+    ) -> Result<Option<Box<dyn ErasedProjection>>, DecodeError> {
+        let restored = Self::restored(offset, bytes)?;
+        Ok(restored.map(|cell| Box::new(cell) as Box<dyn ErasedProjection>))
+    }
+}
