@@ -9,6 +9,11 @@ struct Relay {
     repeats: u32,
 }
 
+/// A saga that sends a [`Relay`] after a minute.
+#[derive(Command, Serialize, Deserialize)]
+#[command(name = "relay.later")]
+struct RelayLater {}
+
 struct Starter;
 
 #[service]
@@ -19,6 +24,11 @@ impl Starter {
             tx.send(Relay { repeats }).after(MINUTE);
         }
         Ok(())
+    }
+
+    async fn relay_later(&self, _cmd: RelayLater, saga: &Saga) -> Answer<()> {
+        saga.sleep(MINUTE).await;
+        saga.send(Relay { repeats: 0 }).await
     }
 
     #[subscriber(name = "starter", each = "cluster", from = "start")]
@@ -63,6 +73,18 @@ fn a_saga_that_the_handler_of_a_send_begins_counts_from_that_send_unless_it_repe
         app.publish("in", "late").await;
         app.pass(SECOND).await;
         assert_eq!(app.notes().await, ["early", "late", "late"]);
+    });
+}
+
+#[test]
+fn a_saga_that_the_handler_of_a_step_begins_counts_from_the_saga_of_the_step() {
+    run(1, async |host| {
+        let function = function!(|saga, _, _| note_next(saga, "in").await);
+        let app = TestApp::start_with(&host, function, with_starter).await;
+        app.node().send(RelayLater {}).deadline(SECOND).await.expect_err("it sleeps");
+        app.publish("in", "early").await;
+        app.pass(2 * MINUTE).await;
+        assert_eq!(app.notes().await, ["early"]);
     });
 }
 
