@@ -272,6 +272,7 @@ impl Command {
             Self::Sagas { target, .. }
             | Self::Sends { target, .. }
             | Self::Schedules { target, .. }
+            | Self::Subscribers { target, .. }
             | Self::Resume { target } => target.output,
             Self::Dump { .. }
             | Self::LostEntries { .. }
