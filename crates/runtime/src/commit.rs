@@ -70,6 +70,7 @@ use self::stream_queues::StreamQueues;
 pub(crate) use self::writes::{JoinedJob, Writes, changed_meanwhile};
 use crate::balance::{Announcement, Balance, Reservations};
 use crate::forward::{ForwardContext, LeaderCall, RequestBatcher, catch_up, open_session};
+use crate::people::ErrorTexts;
 use crate::releases::{Release, Releases};
 use crate::retention::Misses;
 use crate::sends::SendCount;
@@ -114,6 +115,7 @@ pub(crate) struct Committer {
     clock_check: ClockCheck,
     /// None if the program has no root keys.
     person_cipher: Option<Arc<dyn PersonCipher>>,
+    pub(crate) error_texts: ErrorTexts,
     /// None without telemetry.
     pub(crate) tracer: Option<Arc<NodeTracer>>,
 }
@@ -128,7 +130,7 @@ impl Committer {
         (deadlines, supervisor): (Arc<Deadlines>, Arc<Supervisor>),
         limits: Limits,
         node: NodeName,
-        person_cipher: Option<Arc<dyn PersonCipher>>,
+        mut person_cipher: Option<Arc<dyn PersonCipher>>,
     ) -> Result<Arc<Self>, Fault> {
         let requests = peers.clone().map(|peers| RequestBatcher::new(Arc::clone(&host), peers));
         let context = requests.as_ref().map(|requests| ForwardContext {
@@ -180,6 +182,7 @@ impl Committer {
             snapshots: OnceLock::new(),
             sends: SendCount::default(),
             clock_check: ClockCheck::default(),
+            error_texts: ErrorTexts::watching(&mut person_cipher),
             person_cipher,
         });
         if let Some(upgrade) = SingleNodeUpgrade::of(&committer).filter(|_| is_new) {

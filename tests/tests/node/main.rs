@@ -7,6 +7,7 @@ mod command_versions;
 mod commands;
 mod defaults;
 mod durable;
+mod error_texts;
 mod former_names;
 mod guards;
 mod history;

@@ -37,7 +37,7 @@ where
             }
             call.joined = Some(joined);
             call.stopwatch = stopwatch.as_deref();
-            let mut message = None;
+            let (mut message, watch) = (None, committer.error_texts.watch());
             let execution =
                 dispatch.run_locally::<M>(&mut message, payload, context, &mut call, false);
             let (answer, offset) = match CurrentCall::of(context).scope(execution).await {
@@ -56,8 +56,10 @@ where
             if let Some(stopwatch) = &stopwatch {
                 stopwatch.finish(&answer, Some(call.id));
             }
+            let texts = &committer.error_texts;
             offset.ok_or_else(|| match answer {
-                Err(failure) => failure.map_rejection(|rejection| rejection.to_string()),
+                Err(Failure::Domain(rejection)) => Failure::Domain(texts.clean(watch, rejection)),
+                Err(Failure::Fault(fault)) => Failure::Fault(texts.clean_fault(watch, fault)),
                 Ok(_) => Failure::Domain(String::new()),
             })
         })

@@ -24,6 +24,7 @@ use crate::agenda::Agenda;
 use crate::agenda::catalog::AttemptResult;
 use crate::agenda::downtime::record_clocks;
 use crate::agenda::time::{Clock, Now, Time};
+use crate::people::ErrorWatch;
 use crate::supervisor::Interrupted;
 
 /// The size of pending events above which an effect is committed before the saga continues.
@@ -62,12 +63,15 @@ pub(super) struct Machine<'a> {
     pub(super) has_more: bool,
     /// The time for all decisions of one call of `advance`.
     pub(super) now: Now,
+    /// Began before all running attempts.
+    error_watch: ErrorWatch,
 }
 
 impl<'a> Machine<'a> {
     pub(super) fn new(agenda: &'a Agenda, saga: Instance) -> Self {
         let now = Now::of(&agenda.committer);
         Self {
+            error_watch: agenda.committer.error_texts.watch(),
             agenda,
             context: saga.history.began.context.to_context(),
             open: OpenSteps::of(&saga.history),
@@ -203,7 +207,8 @@ impl<'a> Machine<'a> {
         self.block(Blocker { step, is_by_code, is_by_crash, ..Blocker::by_code(why.to_string()) });
     }
 
-    fn block(&mut self, block: Blocker) {
+    fn block(&mut self, mut block: Blocker) {
+        block.reason = self.agenda.committer.error_texts.clean(self.error_watch, &block.reason);
         (self.function, self.saga.record.block) = (None, Some(block));
         self.attempts.clear();
         self.results.clear();

@@ -87,7 +87,9 @@ struct Handled {
 impl DueSend<'_> {
     /// Makes one attempt, and records its success or its failure.
     async fn run(mut self) -> Result<(), Fault> {
-        let attempted = self.attempt().await;
+        let texts = &self.agenda.committer.error_texts;
+        let watch = texts.watch();
+        let attempted = self.attempt().await.map_err(|error| texts.clean_attempt(watch, error));
         let (agenda, send, command) =
             (self.agenda, self.name, self.send.record.command.name.clone());
         let (committer, failures) = (&agenda.committer, &mut self.send.record.failures);

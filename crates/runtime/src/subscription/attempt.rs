@@ -23,8 +23,11 @@ impl Subscription {
         let started = tracer.map_or(Duration::ZERO, |tracer| tracer.host().now());
         let item = (event.meta.position.offset.0, event.meta.index);
         let time_limit = self.attempt_timeout.unwrap_or(committer.limits.attempt_timeout);
+        let watch = committer.error_texts.watch();
         let attempted = work.attempt(item, time_limit, delivery).await;
         let delivered = attempted.unwrap_or_else(|why| Err(self.interrupted(&why)));
+        let delivered = delivered
+            .map_err(|error| error.map_text(|text| committer.error_texts.clean(watch, text)));
         let Some(tracer) = tracer else { return delivered };
         let error = delivered.as_ref().err().map(|error| match error {
             DeliveryError::Failed(error)

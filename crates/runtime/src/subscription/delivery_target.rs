@@ -52,6 +52,19 @@ pub(super) enum DeliveryError {
     Unreadable(String),
 }
 
+impl DeliveryError {
+    pub(super) fn map_text(self, map: impl FnOnce(&str) -> String) -> Self {
+        match self {
+            Self::Failed(error) => Self::Failed(SubscriberError::new(map(error.reason()))),
+            Self::Permanent(error) => Self::Permanent(SubscriberError::new(map(error.reason()))),
+            Self::Postponed(error, wait) => {
+                Self::Postponed(SubscriberError::new(map(error.reason())), wait)
+            }
+            Self::Unreadable(error) => Self::Unreadable(map(&error)),
+        }
+    }
+}
+
 pub(super) struct LayeredSubscriber<H, L> {
     pub(super) subscriber: H,
     pub(super) layers: Arc<L>,

@@ -14,6 +14,7 @@ use super::outcome::{DeliveryOutcome, StopReason};
 use super::ownership_epoch::OwnershipEpoch;
 use super::progress::SubscriberProgress;
 use crate::bridge::{OutboxTarget, Unpublishable};
+use crate::people::ErrorWatch;
 
 /// The state of an event in the window.
 enum PublishState {
@@ -50,7 +51,7 @@ impl OwnershipEpoch<'_> {
         outbox: &OutboxTarget,
         events: &[RecordedEvent],
     ) -> Result<bool, StopReason> {
-        let mut window = Window::new();
+        let (mut window, watch) = (Window::new(), self.committer.error_texts.watch());
         for event in events {
             if self.progress.cursor.is_past(EventPosition::of(event)) {
                 continue;
@@ -62,10 +63,10 @@ impl OwnershipEpoch<'_> {
             let is_last = matches!(state, PublishState::Unreadable(_));
             window.push_back((event, state));
             if is_last {
-                return self.publish_window(outbox, window).await.map(|_| false);
+                return self.publish_window(outbox, window, watch).await.map(|_| false);
             }
         }
-        self.publish_window(outbox, window).await
+        self.publish_window(outbox, window, watch).await
     }
 
     /// Publishes a dead letter, or an event that has waited behind one, and adopts `next` as the progress.
@@ -76,6 +77,7 @@ impl OwnershipEpoch<'_> {
         tried: u32,
         next: &SubscriberProgress,
     ) -> Result<DeliveryOutcome, StopReason> {
+        let watch = self.committer.error_texts.watch();
         let mut window = Window::from([(event, self.prepare(outbox, event).await?)]);
         loop {
             match &window[0].1 {
@@ -87,7 +89,8 @@ impl OwnershipEpoch<'_> {
                     return Ok(DeliveryOutcome::Delivered);
                 }
                 PublishState::Failed(error) => {
-                    let (attempts, error) = (tried.saturating_add(1), error.clone());
+                    let (attempts, error) =
+                        (tried.saturating_add(1), self.committer.error_texts.clean(watch, error));
                     return Ok(DeliveryOutcome::Failed { attempts, error });
                 }
                 PublishState::Unreadable(error) => {
@@ -101,6 +104,7 @@ impl OwnershipEpoch<'_> {
         &mut self,
         outbox: &OutboxTarget,
         mut window: Window<'_>,
+        watch: ErrorWatch,
     ) -> Result<bool, StopReason> {
         while let Some((event, state)) = window.front() {
             if self.progress.queue().full_reason(self.dead_letter_limits()).is_some() {
@@ -112,7 +116,8 @@ impl OwnershipEpoch<'_> {
             match state {
                 PublishState::Confirmed => self.advance(next),
                 PublishState::Failed(error) if !is_blocked => {
-                    self.dead_letter(event, 1, error, next).await?
+                    let error = self.committer.error_texts.clean(watch, error);
+                    self.dead_letter(event, 1, &error, next).await?
                 }
                 PublishState::Unreadable(error) if !is_blocked => {
                     return self.pause_at(event, error.clone()).await.map(|_| false);

@@ -33,6 +33,9 @@ impl Machine<'_> {
     /// Starts the attempts that are due. Returns the first command whose handler takes a `Tx`, for the worker.
     pub(in crate::saga) fn start_attempts(&mut self) -> Option<(u32, StoredCommand)> {
         let (agenda, mut durable) = (self.agenda, None);
+        if self.attempts.is_empty() {
+            self.error_watch = agenda.committer.error_texts.watch();
+        }
         for step in self.runnable().collect::<Vec<_>>() {
             if let Some(function) = &mut self.function {
                 self.is_woken = true;
@@ -155,6 +158,14 @@ impl Machine<'_> {
 
     /// Records how an attempt has ended, unless the function has dropped its step.
     pub(in crate::saga) fn finish(&mut self, step: u32, attempted: AttemptResult) {
+        let (texts, watch) = (&self.agenda.committer.error_texts, self.error_watch);
+        let attempted = match attempted {
+            // Other faults are recorded already, or have been cleaned.
+            Ok(StepResult::Fault(fault)) if self.attempts.contains_key(&step) => {
+                Ok(StepResult::Fault(texts.clean_fault(watch, fault)))
+            }
+            attempted => attempted.map_err(|error| texts.clean_attempt(watch, error)),
+        };
         self.export_attempt(step, &attempted);
         if let Some(function) = &mut self.function {
             let Some(&(id, _)) = function.open.get(&step) else { return };

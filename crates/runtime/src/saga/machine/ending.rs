@@ -25,10 +25,11 @@ impl Machine<'_> {
     /// Records the answer of the function.
     pub(super) fn answer(&mut self, mut answer: StepResult) -> Result<(), Blocker> {
         if let StepResult::Fault(fault) = &mut answer {
+            let text = self.agenda.committer.error_texts.clean(self.error_watch, &*fault);
             // The original code could wrongly claim that nothing was executed, or that a retry helps.
             *fault = Fault::new(
                 FaultCode::SagaFailed,
-                format!("saga {} has failed: {}", self.saga.id, shortened(&fault.to_string())),
+                format!("saga {} has failed: {}", self.saga.id, shortened(&text)),
             );
         }
         let answer = self
