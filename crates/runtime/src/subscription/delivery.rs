@@ -221,10 +221,7 @@ impl OwnershipEpoch<'_> {
 
 /// The error of a transaction that cannot be recorded.
 fn unrecorded(fault: Fault) -> DeliveryError {
-    match fault.kind() {
-        FaultKind::Invalid | FaultKind::Mismatch | FaultKind::TooLarge => permanent(fault),
-        _ => failed(fault),
-    }
+    if fault.is_permanent() { permanent(fault) } else { failed(fault) }
 }
 
 fn permanent(why: impl std::fmt::Display) -> DeliveryError {
