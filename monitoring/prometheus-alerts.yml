@@ -70,6 +70,13 @@ groups:
           severity: warning
         annotations:
           summary: "The subscriber {{ $labels.name }} stays more than 10,000 effects behind."
+      - alert: CatgaWorkStalled
+        expr: catga_work_stalled == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The {{ $labels.kind }} {{ $labels.name }} has work and does not advance. /health of {{ $labels.instance }} has the cause."
       - alert: CatgaSubscriberPaused
         expr: catga_subscriber_paused == 1
         for: 1m

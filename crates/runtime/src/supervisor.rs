@@ -6,8 +6,6 @@
 //! crash loops, the findings of `/health` and the metrics. What an item that fails becomes, such as a dead letter, is
 //! decided by the work's owner.
 
-#![allow(dead_code, unused_imports, reason = "the kinds of work adopt it one by one")]
-
 mod attempt;
 mod hold;
 mod metrics;

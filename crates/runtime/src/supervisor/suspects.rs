@@ -13,6 +13,7 @@ mod fuzz;
 mod note;
 
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -77,7 +78,10 @@ impl Suspects {
         let path = data_dir.map(|dir| dir.join(FILE));
         let notes = path.as_ref().and_then(|path| match files.open(path, Open::Write) {
             Ok(file) => Notes::inherit(file).ok(),
-            Err(_) => files.open(path, Open::Create).ok().and(None),
+            Err(_) => {
+                let _ = files.open(path, Open::Create);
+                None
+            }
         });
         Self { files, path, notes: notes.map(Mutex::new), alone: tokio::sync::Mutex::new(()) }
     }
@@ -144,8 +148,8 @@ impl Notes {
         let mut notes = Self { file, inherited: BTreeMap::new(), free: Vec::new(), slots: 0 };
         let mut kept = Vec::new();
         for note in Note::decode_all(&bytes).filter(|note| note.starts < STARTS_MAX) {
-            if !notes.inherited.contains_key(&note.item) {
-                notes.inherited.insert(note.item, (notes.slots, note.crashes));
+            if let Entry::Vacant(entry) = notes.inherited.entry(note.item) {
+                entry.insert((notes.slots, note.crashes));
                 notes.slots += 1;
                 kept.extend(Note { starts: note.starts + 1, ..note }.encode());
             }
