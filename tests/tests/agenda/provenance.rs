@@ -280,14 +280,15 @@ fn nothing_is_forgotten_on_the_report_of_a_former_process_while_its_node_rebuild
         set_down(rebuilding, true);
         set_down(late, false);
         let meanwhile = async {
-            host.sleep(MINUTE).await;
+            // A round of the leader and its pause take two minutes.
+            host.sleep(2 * MINUTE).await;
             assert_eq!(versions(&nodes[leader], 1).await.len(), 4);
             assert_eq!(findings(&nodes[late]), [""; 0]);
             set_down(rebuilding, false);
         };
         let start = cluster.start(rebuilding, with_table(&databases[rebuilding]));
         let (rebuilt, ()) = join(start, meanwhile).await;
-        host.sleep(30 * SECOND).await;
+        host.sleep(2 * MINUTE).await;
         assert_eq!((versions(&nodes[leader], 1).await, findings(&rebuilt)), (vec![4], vec![]));
     });
 }
