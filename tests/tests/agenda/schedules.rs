@@ -133,3 +133,70 @@ fn a_time_in_a_gap_that_ends_on_the_next_day_runs_at_its_end() {
         assert_eq!(app.notes().await, ["03-29T01:00"]);
     });
 }
+
+#[test]
+fn occurrences_that_were_missed_before_an_edit_still_run() {
+    run(1, async |host| {
+        let mut app = TestApp::start_with(&host, NO_SAGA, |node| hourly(node, Missed::All)).await;
+        app.pass(30 * MINUTE).await;
+        app.power_cut().await;
+        app.pass(2 * HOUR).await;
+        app.configure = |node| {
+            let schedule =
+                Schedule::new("hourly", "45 * * * *", |at| note(&at.to_string()[11..16]));
+            node.schedule_with(schedule.missed(Missed::All))
+        };
+        app.restart().await;
+        app.pass(HOUR).await;
+        assert_eq!(app.notes().await, ["01:00", "02:00", "02:45"]);
+    });
+}
+
+#[test]
+fn an_occurrence_without_a_command_is_a_finding_and_gives_way_to_the_next() {
+    run(1, async |host| {
+        let app = TestApp::start_with(&host, NO_SAGA, |node| {
+            let schedule =
+                Schedule::new("hourly", "0 * * * *", |at| match &at.to_string()[11..13] {
+                    "01" => note(&"a".repeat(100)),
+                    hour => note(hour),
+                });
+            let mut limits = catga::Limits::default();
+            limits.command_bytes = 50;
+            node.schedule_with(schedule.missed(Missed::All)).limits(limits)
+        })
+        .await;
+        app.pass(61 * MINUTE).await;
+        app.assert_warns("`limits.command_bytes`").await;
+        app.pass(HOUR).await;
+        assert_eq!(app.notes().await, ["02"]);
+        assert_eq!(app.node().health().degraded, [""; 0]);
+    });
+}
+
+#[test]
+fn the_expressions_of_other_schedulers_mean_the_same() {
+    let expected = [
+        ("10/25 * * * *", ["01-01T00:10", "01-01T00:35", "01-01T01:10"]),
+        ("0 23-1 * * *", ["01-01T01:00", "01-01T23:00", "01-02T00:00"]),
+        ("0 21-2/2 * * *", ["01-01T01:00", "01-01T21:00", "01-01T23:00"]),
+        ("0 9 * * sat-MON", ["01-03T09:00", "01-04T09:00", "01-05T09:00"]),
+        ("0 0 9 ? * TUE/2", ["01-01T09:00", "01-03T09:00", "01-06T09:00"]),
+        ("0 0 2 DEC-FEB *", ["01-02T00:00", "02-02T00:00", "12-02T00:00"]),
+        ("0 0 L-2 * *", ["01-29T00:00", "02-26T00:00", "03-29T00:00"]),
+    ];
+    for (cron, times) in expected {
+        run(1, async move |host| {
+            let app = TestApp::start(&host, NO_SAGA).await;
+            let schedule = Schedule::new("dialect", cron, |at| note(&at.to_string()[5..16]));
+            let builder = app.builder().schedule_with(schedule.missed(Missed::All));
+            let node = builder.start().await.expect(cron);
+            app.pass(SECOND).await;
+            for _ in times {
+                host.set_wall(node.schedules().await.expect("listed")[0].next.expect("known"));
+                app.pass(MINUTE + SECOND).await;
+            }
+            assert_eq!(notes(&node).await, times, "{cron}");
+        });
+    }
+}
