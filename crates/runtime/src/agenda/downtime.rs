@@ -73,7 +73,10 @@ pub(crate) struct LastReading {
 
 /// Adds a reading of the clocks to an effect, unless it has one.
 pub(crate) fn record_clocks(now: Now, writes: &mut Writes) {
-    if !writes.records.iter().rev().any(|write| write.key.as_str() == READING) {
+    if let Some(index) = writes.records.iter().rposition(|write| write.key.as_str() == READING) {
+        // Moved to the end, so that the search for the next timer is short.
+        writes.records[index..].rotate_left(1);
+    } else {
         let reading = Reading { journal_ms: now.journal_ms, wall_ms: now.wall.as_millis() };
         writes.put(StreamName::from_stored(READING), encode(&reading));
     }
