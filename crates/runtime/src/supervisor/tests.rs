@@ -47,13 +47,11 @@ async fn due_work_is_a_finding_until_it_advances() {
 async fn an_outage_is_a_finding_from_its_second_failure() {
     let supervisor = start(None);
     let work = supervisor.work(WorkKind::Table, "sales");
-    let mut seen = Vec::new();
-    let operation = || {
-        seen.push(codes(&supervisor));
-        std::future::ready(if seen.len() < 3 { Err("refused") } else { Ok(()) })
-    };
-    work.retrying(operation).await;
-    assert_eq!(seen, [vec![], vec![], vec!["work-failing"]]);
+    work.failed(&"refused");
+    assert_eq!(codes(&supervisor), [""; 0]);
+    work.failed(&"refused");
+    assert_eq!(codes(&supervisor), ["work-failing"]);
+    work.recovered();
     assert_eq!(codes(&supervisor), [""; 0]);
 }
 

@@ -136,23 +136,6 @@ impl Work {
         lock(&self.0.progress).outage.clone()
     }
 
-    /// Repeats `operation` until it succeeds. Its failures are an outage.
-    pub(crate) async fn retrying<T, E: fmt::Display, F: Future<Output = Result<T, E>>>(
-        &self,
-        mut operation: impl FnMut() -> F,
-    ) -> T {
-        loop {
-            let wait = match operation().await {
-                Ok(done) => {
-                    self.recovered();
-                    return done;
-                }
-                Err(error) => self.failed(&error),
-            };
-            self.0.supervisor.host.sleep(wait).await;
-        }
-    }
-
     /// Runs code of the program for `item`, for at most `time_limit`. `item` must be the same after a restart.
     ///
     /// While jobs are held, the attempt of a job never begins.

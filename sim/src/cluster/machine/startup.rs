@@ -49,7 +49,8 @@ impl Machine {
             let mut process = lock(&process);
             let role = process.journal.as_ref().map(|journal| journal.leadership().role);
             if is_restart && role == Some(Role::Leader) {
-                lock(&led).extend(bank.map(|bank| bank.now_ms()));
+                let mut led = led.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
+                led.extend(bank.map(|bank| bank.now_ms()));
             }
             match started {
                 Ok(node) => process.node = Some(node),
