@@ -134,6 +134,14 @@ mod tests {
     }
 
     #[test]
+    fn the_weekdays_of_croner_keep_their_meaning() {
+        let january = |cron| occurrences(cron, "2027-01-01T00:00Z", "2027-02-01T00:00Z");
+        assert_eq!(january("0 9 1-4 * +1-5"), ["01-01T09:00", "01-04T09:00"]);
+        assert_eq!(january("0 9 * * 0-SUN"), ["01-29T09:00", "01-30T09:00", "01-31T09:00"]);
+        assert_eq!(january("0 9 * * mon-sun/2"), ["01-27T09:00", "01-29T09:00", "01-31T09:00"]);
+    }
+
+    #[test]
     fn blanks_and_the_case_of_the_zone_do_not_count() {
         let cron = Cron::parse(" 0\t3  * * mon europe/berlin\r\n").expect("valid");
         assert_eq!(cron.text, "0 3 * * mon Europe/Berlin");

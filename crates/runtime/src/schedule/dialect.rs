@@ -84,7 +84,8 @@ impl Field {
                 _ => Ok(format!("{first}-{max}{step}")),
             });
         };
-        if self.is_weekday() && last.parse() == Ok(SUNDAY) {
+        // croner ends such a range with the week, so that `0-SUN` is each day.
+        if self.is_weekday() && (last.parse() == Ok(SUNDAY) || last.eq_ignore_ascii_case("SUN")) {
             return None;
         }
         let (first, last) = (self.value(first)?, self.value(last)?);
@@ -101,7 +102,9 @@ impl Field {
     fn value(&self, text: &str) -> Option<u32> {
         let named =
             self.names.iter().zip(self.min..).find(|(name, _)| name.eq_ignore_ascii_case(text));
-        match named.map(|(_, value)| value).or_else(|| text.parse().ok())? {
+        // A `+` before the weekday is no sign: it tells croner that the day must match too.
+        let number = || text.parse().ok().filter(|_| !text.starts_with('+'));
+        match named.map(|(_, value)| value).or_else(number)? {
             SUNDAY if self.is_weekday() => Some(0),
             value => (self.min..=self.max).contains(&value).then_some(value),
         }
