@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep, timeout};
 /// The bytes of a fetch. A broker returns the first batch even if it is larger.
 const FETCH_BYTES: i32 = 1 << 20;
 
-/// The bytes of a fetch that returns only the first batch.
+/// The bytes of a fetch that returns only the first batch. Tansu returns nothing for it.
 const ONE_BATCH: i32 = 2;
 
 /// The number of empty fetches before the end of the partition at which the reader fails. The client hides the offsets
@@ -29,6 +29,9 @@ const EMPTY_WAIT: Duration = Duration::from_millis(50);
 
 /// The pause between two fetches in which a topic could be created and filled again without an error.
 const UNWATCHED_MAX: Duration = Duration::from_secs(2);
+
+/// The records of a fetch, and the high watermark.
+type Fetched = Result<(Vec<RecordAndOffset>, i64), Unavailable>;
 
 /// Reads one partition.
 pub(crate) struct PartitionReader {
@@ -98,11 +101,7 @@ impl PartitionReader {
             if let Some(adopted) = self.compare_previous().await? {
                 return Ok(Reading::Adopted(adopted));
             }
-            let (records, end) = match self.fetch(self.next, FETCH_BYTES).await? {
-                // One undecodable batch fails the whole fetch, so retry with only the first batch.
-                Err(_) => self.fetch(self.next, ONE_BATCH).await??,
-                Ok(fetched) => fetched,
-            };
+            let (records, end) = self.fetch(self.next).await??;
             (self.fetched, self.end) = (records.into_iter(), end);
             self.fetched_at = Some(Instant::now());
             if self.fetched.len() > 0 {
@@ -130,7 +129,7 @@ impl PartitionReader {
             return Ok(None);
         }
         let previous = self.next - 1;
-        let fetched = self.fetch(previous, ONE_BATCH).await?;
+        let fetched = self.fetch(previous).await?;
         self.fetched_at = Some(Instant::now());
         let records = if self.proof == 0 { fetched.unwrap_or_default().0 } else { fetched?.0 };
         let Some(found) = records.into_iter().find(|record| record.offset == previous) else {
@@ -147,13 +146,17 @@ impl PartitionReader {
         }
     }
 
-    /// Returns the records from `offset` on and the high watermark. `bytes` is the exclusive size limit. The outer
-    /// error says that the broker has not answered.
-    async fn fetch(
-        &self,
-        offset: i64,
-        bytes: i32,
-    ) -> Result<Result<(Vec<RecordAndOffset>, i64), Unavailable>, Unavailable> {
+    /// Fetches from `offset` on. The outer error says that the broker has not answered.
+    async fn fetch(&self, offset: i64) -> Result<Fetched, Unavailable> {
+        match self.fetch_up_to(offset, FETCH_BYTES).await? {
+            // One undecodable batch fails the whole fetch, so retry with only the first batch.
+            Err(_) => self.fetch_up_to(offset, ONE_BATCH).await,
+            fetched => Ok(fetched),
+        }
+    }
+
+    /// `bytes` is the exclusive size limit.
+    async fn fetch_up_to(&self, offset: i64, bytes: i32) -> Result<Fetched, Unavailable> {
         let fetch = self.client.fetch_records(offset, 1..bytes, FETCH_WAIT_MS);
         let fetched = timeout(FETCH_TIMEOUT, fetch).await.map_err(|_| self.failed("no answer"))?;
         Ok(fetched.map_err(|error| self.failed(error)))
