@@ -149,7 +149,7 @@ mod tests {
         let file = dir.path().join("file");
         std::fs::write(&file, "").expect("written");
         for missing in [dir.path().join("none"), file] {
-            let expected = format!("unreadable: no such directory: {}", missing.display());
+            let expected = format!("not-found: no such directory: {}", missing.display());
             assert_eq!(
                 verify(&missing).expect_err("the directory is missing").to_string(),
                 expected

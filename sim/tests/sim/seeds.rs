@@ -21,6 +21,20 @@ fn exercise(nodes: Nodes, seeds: impl IntoIterator<Item = u64>, ticks: u64) -> C
     total
 }
 
+/// Like [`exercise`], and then runs further seeds until each fault and feature was reached. A change of the node shifts
+/// all runs, so no fixed list would stay complete.
+fn cover(nodes: Nodes, seeds: impl IntoIterator<Item = u64>, ticks: u64) -> Coverage {
+    let mut total = exercise(nodes, seeds, ticks);
+    for seed in 101..=140 {
+        if total.missing().is_empty() {
+            break;
+        }
+        total += exercise(nodes, [seed], ticks);
+    }
+    assert_eq!(total.missing(), [""; 0]);
+    total
+}
+
 fn repeat(nodes: Nodes, seeds: impl IntoIterator<Item = u64>) {
     for seed in seeds {
         let plan = Plan { seed, nodes, ticks: 3_000, bug: None, lines: false };
@@ -32,17 +46,15 @@ fn repeat(nodes: Nodes, seeds: impl IntoIterator<Item = u64>) {
 
 #[test]
 fn single_node_neither_loses_nor_duplicates_acknowledged_orders() {
-    let total = exercise(Nodes::One, 1..=30, 3_000);
+    let total = cover(Nodes::One, 1..=30, 3_000);
     assert!(total.acknowledged > 1_500, "{total:?}");
-    assert_eq!(total.missing(), [""; 0]);
 }
 
 #[test]
 fn cluster_neither_loses_nor_duplicates_acknowledged_orders() {
     // The later seeds have the rare faults. `cargo xtask sim --seed N --json` tells what a seed covers.
-    let total = exercise(Nodes::Three, (1..=8).chain([14, 46, 87, 88, 100]), 6_000);
+    let total = cover(Nodes::Three, (1..=8).chain([14, 46, 87, 88, 100]), 6_000);
     assert!(total.acknowledged > 4_000, "{total:?}");
-    assert_eq!(total.missing(), [""; 0]);
 }
 
 #[test]
@@ -57,7 +69,7 @@ fn runs_of_a_cluster_are_deterministic() {
 
 #[test]
 fn sagas_stand_or_are_compensated_and_timers_fire_once() {
-    assert_eq!(exercise(Nodes::ThreeWithSagas, 1..=6, 3_000).missing(), [""; 0]);
+    cover(Nodes::ThreeWithSagas, 1..=6, 3_000);
 }
 
 #[test]

@@ -69,6 +69,7 @@ impl MeasuredNode<'_> {
             | "journal-watch" | "link deadlines" | "log-flush" | "history-repair"
             | "membership" | "raft" | "session" | "engine-upgrade" | "releases" | "agenda" => 1,
             "compaction" | "compactor" | "summarizer" | "retention" => 1,
+            "health" | "foreign-cursors" | "index-repair" => 1,
             // One cluster subscriber, and the per-node subscribers.
             "subscriber" => 1 + NODE_SUBSCRIBERS,
             "cursors" => 1,
@@ -93,8 +94,8 @@ impl MeasuredNode<'_> {
             "view" => 3 * PROJECTIONS,
             "cursor" => NODE_SUBSCRIBERS,
             "reserve" => RESERVED_PIECES,
-            // The identity, the initial membership and the lock.
-            "" => 3,
+            // The identity, the initial membership, the lock and the notes of attempts.
+            "" => 4,
             "log" => {
                 let Tuning { segment_bytes, checkpoint_bytes, log_kept_bytes, .. } = self.tuning;
                 // The retained log, plus the appends since the second newest checkpoint. Segments are at least half
