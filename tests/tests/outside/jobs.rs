@@ -68,7 +68,10 @@ fn an_outage_of_two_days_makes_no_dead_letter_and_pauses_nothing() {
                 }
                 app.host.advance(48 * HOUR + MINUTE).await;
                 assert_eq!(app.calls(), 5 + 48, "{job:?}: one probe an hour");
-                assert_eq!(app.node.health().degraded.len(), 1, "{job:?}: {:?}", app.node.health());
+                let mut codes: Vec<_> =
+                    app.node.health().findings.iter().map(|it| it.code).collect();
+                codes.retain(|code| *code != "work-stalled");
+                assert_eq!(codes, ["breaker-open"], "{job:?}");
                 app.set_error(None);
                 app.host.advance(HOUR).await;
                 assert_each_charged_once(app, job, 3);
