@@ -4,38 +4,48 @@ on:
   push:
     branches: [main]
   pull_request:
+  schedule:
+    - cron: "17 2 * * *"
 
 permissions:
   contents: read
 
 concurrency:
-  group: ci-${{ github.ref }}
+  group: ci-${{ github.event_name }}-${{ github.ref }}
   cancel-in-progress: true
 
 jobs:
   test:
-    name: test with ${{ matrix.runner }}
+    if: github.event_name != 'schedule'
+    name: ${{ matrix.steps }}
     runs-on: ubuntu-latest
-    timeout-minutes: 60
+    timeout-minutes: 40
     strategy:
       fail-fast: false
       matrix:
-        # `cargo test` is what a machine without nextest falls back to; both must work.
-        runner: [cargo-nextest, cargo-test]
+        steps:
+          - format,tidy,reliability,clippy,budget
+          - packages,documentation,doctests
+          - servers,tests
     steps:
       - uses: actions/checkout@v4
-      # `rust-version` in Cargo.toml is the oldest compiler that we promise; it is the one we test.
-      - name: toolchain
-        run: |
-          version=$(sed -n 's/^rust-version = "\(.*\)"$/\1/p' Cargo.toml)
-          rustup toolchain install "$version" --profile minimal --component clippy,rustfmt
-          rustup default "$version"
-      - uses: Swatinem/rust-cache@v2
-      - if: matrix.runner == 'cargo-nextest'
-        uses: taiki-e/install-action@v2
+      - uses: ./.github/actions/toolchain
+        with:
+          cache: ${{ strategy.job-index }}
+      - uses: taiki-e/install-action@v2
         with:
           tool: cargo-nextest
-      - run: .ci/run
+      - run: .ci/run --only ${{ matrix.steps }}
+
+  # Without nextest, so that the fallback to `cargo test` is tested too.
+  nightly:
+    if: github.event_name == 'schedule'
+    runs-on: ubuntu-latest
+    timeout-minutes: 240
+    steps:
+      - uses: actions/checkout@v4
+      - uses: ./.github/actions/toolchain
+      - run: .ci/run --long
 
   dependencies:
     runs-on: ubuntu-latest

@@ -22,7 +22,7 @@ pub use nats::{Nats, NatsCluster};
 pub use pgbouncer::PgBouncer;
 pub use port::Port;
 pub use postgres::Postgres;
-pub use program::{PGBOUNCER, POSTGRES, Program, REDIS};
+pub use program::{PGBOUNCER, POSTGRES, Program, REDIS, VALGRIND};
 pub use rabbitmq::RabbitMq;
 pub use redis::Redis;
 pub use tansu::Tansu;

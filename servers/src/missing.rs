@@ -1,6 +1,5 @@
 use anyhow::Result;
 
-use crate::install::install;
 use crate::program::ALL;
 use crate::{nats, rabbitmq, tansu};
 
@@ -12,11 +11,8 @@ use crate::{nats, rabbitmq, tansu};
 /// # Errors
 /// When a server cannot be installed. The error says what to do.
 pub fn install_missing() -> Result<()> {
-    let missing: Vec<_> = ALL.iter().filter(|program| program.directory().is_err()).collect();
-    for program in missing {
-        install(program)?;
-        // Verify the installation.
-        program.directory()?;
+    for program in ALL {
+        program.install_if_missing()?;
     }
     rabbitmq::install_if_missing()?;
     tansu::install_if_missing()?;

@@ -6,6 +6,7 @@ use std::process::{Command, Stdio};
 
 use anyhow::{Result, bail};
 
+use crate::install::install;
 use crate::user;
 
 /// A server, and where to find it.
@@ -55,6 +56,16 @@ pub const REDIS: Program = Program {
     conda: "redis-server",
 };
 
+/// No server: the tool that counts instructions and allocations.
+pub const VALGRIND: Program = Program {
+    name: "Valgrind",
+    programs: &["valgrind"],
+    variable: "VALGRIND_BIN",
+    directories: &[],
+    debian: "valgrind",
+    conda: "valgrind",
+};
+
 /// The servers that `Program::directory` can find. NATS, RabbitMQ and Tansu have their own lookup.
 pub(crate) const ALL: [Program; 3] = [POSTGRES, PGBOUNCER, REDIS];
 
@@ -87,6 +98,14 @@ impl Program {
                 self.programs[0]
             ),
         }
+    }
+
+    /// Returns the [directory](Self::directory), after installing the programs if they are missing.
+    ///
+    /// # Errors
+    /// When they cannot be installed. The error says what to do.
+    pub fn install_if_missing(&self) -> Result<PathBuf> {
+        self.directory().or_else(|_| install(self).and_then(|()| self.directory()))
     }
 
     /// Returns the real directory of the programs, if they are in `place` and can run. Resolves symlinks, because

@@ -5,13 +5,12 @@
 //! own faults.
 
 use std::ffi::{OsStr, OsString};
-use std::path::PathBuf;
-use std::process::{self, Command, Stdio};
+use std::process::{self, Command};
 
 use anyhow::{Context, Result, bail};
-use serde::Deserialize;
 
 use crate::step::{self, cargo};
+use crate::workspace::Workspace;
 
 /// Options of `cargo xtask chaos`.
 #[derive(Debug, clap::Args)]
@@ -34,7 +33,7 @@ pub(crate) fn run(args: &Args) -> Result<()> {
         return step::run(example.args(&args.rest));
     }
     step::run(cargo().args(["build", "--release"]).args(PACKAGES))?;
-    let mut command = Command::new(built("catga-chaos")?);
+    let mut command = Command::new(Workspace::load()?.target.join("release/catga-chaos"));
     let status = command.args(&args.rest).status().context("cannot start catga-chaos")?;
     match status.code() {
         Some(0) => Ok(()),
@@ -50,17 +49,3 @@ fn is_over(argument: &OsStr) -> bool {
 
 /// Built together, so that both have the same features.
 const PACKAGES: [&str; 4] = ["--package", "catga-chaos", "--package", "order-cluster"];
-
-/// Returns the path of a release program.
-fn built(name: &str) -> Result<PathBuf> {
-    #[derive(Deserialize)]
-    struct Metadata {
-        target_directory: PathBuf,
-    }
-    let mut command = cargo();
-    command.args(["metadata", "--no-deps", "--format-version", "1"]).stdin(Stdio::null());
-    let output = command.stderr(Stdio::inherit()).output().context("cannot start cargo")?;
-    let metadata: Metadata = serde_json::from_slice(&output.stdout)
-        .context("cannot read the answer of cargo metadata")?;
-    Ok(metadata.target_directory.join("release").join(name))
-}

@@ -5,6 +5,7 @@
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "prints to the terminal")]
 
 mod bench;
+mod budget;
 mod chaos;
 mod docs;
 mod fuzz;
@@ -32,6 +33,8 @@ enum Xtask {
     Tidy,
     /// Run a benchmark in release mode, print its table, and write target/bench/NAME.json
     Bench(bench::Args),
+    /// Count the instructions and allocations of the basic operations, and compare them with their budget
+    Budget(budget::Args),
     /// Simulate nodes with many seeds, under power cuts, crashes, partitions and disk faults
     Sim(sim::Args),
     /// Run processes of the order cluster under kills, partitions, full disks and power cuts
@@ -53,6 +56,7 @@ fn main() -> ExitCode {
         Xtask::Test(args) => test::run(&args),
         Xtask::Tidy => tidy::run(),
         Xtask::Bench(args) => bench::run(&args),
+        Xtask::Budget(args) => budget::run(&args),
         Xtask::Sim(args) => sim::run(&args),
         Xtask::Chaos(args) => chaos::run(&args),
         Xtask::Fuzz(args) => fuzz::run(&args),

@@ -2,7 +2,6 @@
 //! the repository as a Git dependency.
 
 use std::{
-    env,
     fmt::Write as _,
     fs,
     path::{Path, PathBuf},
@@ -33,7 +32,7 @@ pub(crate) enum Depth {
 pub(crate) fn step(depth: Depth) -> Step {
     Step::check("packages", move || {
         let workspace = Workspace::load()?;
-        let dir = workspace.root.join("target/readme");
+        let dir = workspace.target.join("readme");
         if dir.exists() {
             fs::remove_dir_all(&dir)?;
         }
@@ -48,13 +47,13 @@ pub(crate) fn step(depth: Depth) -> Step {
         }
         let dependency = format!("catga = {{ path = {:?} }}", path("catga"));
         write_program(&workspace.root, &dir.join("packaged"), &readme, &dependency, &patch)?;
-        compile(&workspace.root, &dir.join("packaged"), depth)?;
+        compile(&workspace.target, &dir.join("packaged"), depth)?;
         if depth == Depth::Check {
             return Ok(());
         }
         let dependency = format!("catga = {{ git = \"file://{}\" }}", workspace.root.display());
         write_program(&workspace.root, &dir.join("git"), &readme, &dependency, "")?;
-        compile(&workspace.root, &dir.join("git"), depth)
+        compile(&workspace.target, &dir.join("git"), depth)
     })
 }
 
@@ -63,11 +62,6 @@ const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// As in the workspace, so that cargo does not compile the same dependencies again.
 const PROFILE: &str = "[profile.dev.package.\"*\"]\ndebug = false\ndebug-assertions = false\n";
-
-/// The target directory of cargo.
-fn target(root: &Path) -> PathBuf {
-    env::var_os("CARGO_TARGET_DIR").map_or_else(|| root.join("target"), PathBuf::from)
-}
 
 /// Packages all crates and unpacks them into `dir`.
 fn unpack(workspace: &Workspace, dir: &Path) -> Result<PathBuf> {
@@ -79,7 +73,7 @@ fn unpack(workspace: &Workspace, dir: &Path) -> Result<PathBuf> {
         let file = format!("package/{}-{VERSION}.crate", member.name);
         let mut tar = Command::new("tar");
         // `-m` sets the current time. The files of a package have a fixed one, so cargo would miss their changes.
-        tar.arg("-xmzf").arg(target(&workspace.root).join(file)).arg("-C").arg(dir);
+        tar.arg("-xmzf").arg(workspace.target.join(file)).arg("-C").arg(dir);
         run(&mut tar)?;
     }
     Ok(dir.to_owned())
@@ -108,11 +102,11 @@ fn write_program(
     Ok(())
 }
 
-fn compile(root: &Path, dir: &Path, depth: Depth) -> Result<()> {
+fn compile(target: &Path, dir: &Path, depth: Depth) -> Result<()> {
     let mut compile = cargo();
     compile.arg(if depth == Depth::Check { "check" } else { "build" });
     compile.arg("--quiet").current_dir(dir).stdin(Stdio::null());
-    run(compile.env("CARGO_TARGET_DIR", target(root)))
+    run(compile.env("CARGO_TARGET_DIR", target))
 }
 
 /// The first code block that begins with `fence`.

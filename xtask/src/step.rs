@@ -22,6 +22,10 @@ impl Step {
         Self { name, work: Box::new(work) }
     }
 
+    pub(crate) fn name(&self) -> &'static str {
+        self.name
+    }
+
     /// Creates a step that runs a program.
     ///
     /// The program gets no input, so that it never waits for an answer. Its standard error is
@@ -42,13 +46,15 @@ impl fmt::Debug for Step {
 
 /// Runs the steps in order until one fails.
 ///
-/// Prints the name and the start time of each step, and nothing after the last one, so that the
-/// output ends with the test summary.
+/// Prints the name of each step before it, and its time after it.
 pub(crate) fn run_all(steps: impl IntoIterator<Item = Step>) -> Result<()> {
     let start = Instant::now();
     for step in steps {
-        println!("==> {} ({:.1}s)", step.name, start.elapsed().as_secs_f64());
+        println!("==> {}", step.name);
+        let began = Instant::now();
         (step.work)().with_context(|| format!("step `{}` failed", step.name))?;
+        let (took, total) = (began.elapsed().as_secs(), start.elapsed().as_secs());
+        println!("<== {} took {took} s; {total} s in all", step.name);
     }
     Ok(())
 }

@@ -1,31 +1,56 @@
 //! `cargo xtask test`: runs everything that must pass. It needs only a Rust toolchain.
 
+mod tier;
+
 use std::{env, num::NonZeroUsize, process::Command, thread::available_parallelism};
 
 use anyhow::Result;
 
+use self::tier::Tier;
 use crate::{
-    docs, package, prerequisites, reliability,
+    budget, docs, package, prerequisites, reliability,
     step::{Step, cargo, run_all},
     tidy,
+    workspace::Workspace,
 };
+
+/// The campaigns of `--long`, as commands of this program.
+const CAMPAIGNS: [(&str, &str); 6] = [
+    ("simulated node", "sim --nodes 1 --seeds 100"),
+    ("simulated clusters", "sim --seeds 200"),
+    ("simulated sagas", "sim --sagas --seeds 100"),
+    ("chaos", "chaos --minutes 5"),
+    ("chaos over NATS", "chaos --over nats --minutes 3"),
+    ("fuzzing", "fuzz --minutes 0.2"),
+];
 
 /// Options of `cargo xtask test`.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// Skip the package check, the documentation and the doc tests
-    #[arg(long)]
+    /// Only the format, the lints, and the tests without servers, processes or searches of seeds
+    #[arg(long, conflicts_with = "long")]
     quick: bool,
+    /// Also the searches for injected bugs, and campaigns with fresh seeds
+    #[arg(long)]
+    long: bool,
+    /// Only these steps, such as `clippy,tests`
+    #[arg(long, value_name = "STEP,…", value_delimiter = ',')]
+    only: Vec<String>,
 }
 
 pub(crate) fn run(args: &Args) -> Result<()> {
     prerequisites::check_components()?;
-    run_all(steps(args.quick, prerequisites::has_nextest()))
+    let tier = match (args.quick, args.long) {
+        (true, _) => Tier::Quick,
+        (_, true) => Tier::Long,
+        _ => Tier::Standard,
+    };
+    let tests = tests(tier, &Workspace::load()?.test_programs(), prerequisites::has_nextest());
+    run_all(chosen(steps(tier, tests)?, &args.only)?)
 }
 
-/// Returns the steps, the fastest first. The tests are last, so that the output ends with their
-/// summary.
-fn steps(quick: bool, nextest: bool) -> Vec<Step> {
+/// Returns the steps, the fastest first.
+fn steps(tier: Tier, tests: Command) -> Result<Vec<Step>> {
     let mut steps = vec![
         Step::program("format", arguments("fmt --all --check")),
         Step::check("tidy", tidy::run),
@@ -35,24 +60,48 @@ fn steps(quick: bool, nextest: bool) -> Vec<Step> {
             arguments("clippy --workspace --all-targets --locked -- -D warnings"),
         ),
     ];
-    if !quick {
+    if tier >= Tier::Standard {
         steps.push(package::step(package::Depth::Check));
         steps.push(docs::step());
-        steps.push(Step::program("doc tests", arguments("test --doc --workspace --locked")));
+        steps.push(Step::check("budget", || budget::run(&budget::Args::default())));
+        steps.push(Step::program("doctests", arguments("test --doc --workspace --locked")));
+        steps.push(Step::check("servers", catga_servers::install_missing));
     }
-    steps.push(Step::check("servers for tests", catga_servers::install_missing));
-    steps.push(Step::program("tests", tests(nextest)));
-    steps
+    steps.push(Step::program("tests", tests));
+    if tier == Tier::Long {
+        // Each night tries other seeds.
+        let seed = std::time::UNIX_EPOCH.elapsed()?.as_secs().to_string();
+        for (name, line) in CAMPAIGNS {
+            let mut campaign = Command::new(env::current_exe()?);
+            campaign.args(line.split(' '));
+            campaign
+                .args(line.starts_with("sim").then_some(["--from", &seed]).into_iter().flatten());
+            steps.push(Step::program(name, campaign));
+        }
+    }
+    Ok(steps)
 }
 
-/// Returns the test command. Without nextest the kinds of targets are listed, because `cargo test`
-/// alone would repeat the doc tests.
-fn tests(nextest: bool) -> Command {
-    let mut tests = arguments(if nextest {
-        "nextest run --workspace --locked"
-    } else {
-        "test --workspace --locked --no-fail-fast --lib --bins --tests --examples"
-    });
+/// Keeps the steps with these `names`; all, if there are none.
+fn chosen(mut steps: Vec<Step>, names: &[String]) -> Result<Vec<Step>> {
+    let known: Vec<_> = steps.iter().map(Step::name).collect();
+    if let Some(unknown) = names.iter().find(|name| !known.contains(&name.as_str())) {
+        anyhow::bail!("there is no step `{unknown}`; the steps are {}", known.join(", "));
+    }
+    steps.retain(|step| names.is_empty() || names.iter().any(|name| name == step.name()));
+    Ok(steps)
+}
+
+/// Returns the command that runs the unit tests, and those of the test `programs` that belong to `tier`.
+///
+/// It always names the whole workspace: with fewer packages, cargo would choose other features and build again.
+fn tests(tier: Tier, programs: &[String], nextest: bool) -> Command {
+    let runner = if nextest { "nextest run" } else { "test --no-fail-fast" };
+    let mut tests = arguments(&format!("{runner} --workspace --locked --lib --bins"));
+    for program in programs.iter().filter(|program| Tier::of_program(program) <= tier) {
+        tests.args(["--test", program]);
+    }
+    tests.arg("--").args(tier.skipped().iter().flat_map(|module| ["--skip", module]));
     if nextest && env::var_os("NEXTEST_TEST_THREADS").is_none() {
         // Many tests wait for servers and timeouts, which would leave a core idle.
         let cores = available_parallelism().map_or(1, NonZeroUsize::get);
@@ -73,27 +122,39 @@ fn arguments(line: &str) -> Command {
 mod tests {
     use super::*;
 
-    fn names(quick: bool) -> Vec<String> {
-        steps(quick, true).iter().map(|step| format!("{step:?}")).collect()
+    fn names(tier: Tier, only: &[&str]) -> Result<Vec<&'static str>> {
+        let only: Vec<_> = only.iter().map(|&name| name.to_owned()).collect();
+        Ok(chosen(steps(tier, cargo())?, &only)?.iter().map(Step::name).collect())
+    }
+
+    fn line(tier: Tier, nextest: bool) -> String {
+        let programs = ["model", "processes", "searches"].map(str::to_owned);
+        let command = tests(tier, &programs, nextest);
+        command.get_args().map(|word| word.to_string_lossy()).collect::<Vec<_>>().join(" ")
     }
 
     #[test]
-    fn format_is_first_and_tests_are_last() {
-        for quick in [false, true] {
-            let names = names(quick);
-            assert!(names[0].contains("format"), "{names:?}");
-            assert!(names[names.len() - 1].contains("\"tests\""), "{names:?}");
-        }
+    fn each_tier_has_the_steps_of_the_one_before() -> Result<()> {
+        let (quick, standard) = (names(Tier::Quick, &[])?, names(Tier::Standard, &[])?);
+        assert_eq!(quick, ["format", "tidy", "reliability", "clippy", "tests"]);
+        assert!(quick.iter().all(|step| standard.contains(step)));
+        assert_eq!(standard.last(), Some(&"tests"));
+        assert_eq!(names(Tier::Long, &[])?[..standard.len()], standard);
+        Ok(())
     }
 
     #[test]
-    fn quick_skips_only_packages_and_documentation() {
-        assert_eq!(names(false).len() - names(true).len(), 3);
+    fn steps_are_chosen_by_their_names() -> Result<()> {
+        assert_eq!(names(Tier::Standard, &["tests", "tidy"])?, ["tidy", "tests"]);
+        assert!(names(Tier::Quick, &["budget"]).is_err());
+        Ok(())
     }
 
     #[test]
-    fn without_nextest_cargo_runs_the_tests() {
-        let arguments: Vec<_> = tests(false).get_args().map(ToOwned::to_owned).collect();
-        assert_eq!(arguments[..2], ["test", "--workspace"]);
+    fn a_tier_runs_its_test_programs_with_either_runner() {
+        assert!(line(Tier::Quick, true).contains("--bins --test model -- --skip"));
+        assert!(line(Tier::Standard, true).ends_with("--test model --test processes --"));
+        assert!(line(Tier::Long, false).starts_with("test "));
+        assert!(line(Tier::Long, false).ends_with("--test searches --"));
     }
 }

@@ -1,6 +1,7 @@
 //! The crates of the workspace and their dependencies, from `cargo metadata`.
 
 use std::{
+    collections::BTreeSet,
     fs,
     path::{Path, PathBuf},
     process::Stdio,
@@ -16,6 +17,8 @@ use crate::step::cargo;
 pub(crate) struct Workspace {
     /// Directory to which all other paths are relative.
     pub(crate) root: PathBuf,
+    /// The target directory of cargo.
+    pub(crate) target: PathBuf,
     pub(crate) members: Vec<Member>,
 }
 
@@ -29,6 +32,8 @@ pub(crate) struct Member {
     pub(crate) manifest: String,
     /// Its dependencies, without dev and build dependencies.
     pub(crate) imports: Vec<String>,
+    /// The names of its test programs, without unit tests.
+    pub(crate) tests: Vec<String>,
 }
 
 impl Workspace {
@@ -56,7 +61,13 @@ impl Workspace {
             .into_iter()
             .map(|package| Member::read(&root, package))
             .collect::<Result<_>>()?;
-        Ok(Self { root, members })
+        Ok(Self { root, target: metadata.target_directory, members })
+    }
+
+    /// The names of all test programs, sorted. Programs of several crates may share a name.
+    pub(crate) fn test_programs(&self) -> Vec<String> {
+        let names = self.members.iter().flat_map(|member| member.tests.iter().cloned());
+        names.collect::<BTreeSet<_>>().into_iter().collect()
     }
 }
 
@@ -67,7 +78,9 @@ impl Member {
             fs::read_to_string(at).with_context(|| format!("cannot read {}", at.display()))?;
         let imports =
             package.dependencies.into_iter().filter(|it| it.kind.is_none()).map(|it| it.name);
+        let tests = package.targets.into_iter().filter(|it| it.kind == ["test"]).map(|it| it.name);
         Ok(Self {
+            tests: tests.collect(),
             name: package.name,
             path: relative(root, at),
             manifest,
@@ -85,6 +98,7 @@ pub(crate) fn relative(root: &Path, path: &Path) -> String {
 #[derive(Debug, Deserialize)]
 struct Metadata {
     workspace_root: PathBuf,
+    target_directory: PathBuf,
     packages: Vec<Package>,
 }
 
@@ -93,6 +107,13 @@ struct Package {
     name: String,
     manifest_path: PathBuf,
     dependencies: Vec<Dependency>,
+    targets: Vec<Target>,
+}
+
+#[derive(Debug, Deserialize)]
+struct Target {
+    name: String,
+    kind: Vec<String>,
 }
 
 #[derive(Debug, Deserialize)]

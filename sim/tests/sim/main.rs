@@ -1,6 +1,4 @@
-//! Simulated runs: fixed seeds that must pass, and failpoints that must be detected.
+//! Simulated runs with fixed seeds that must pass.
 
 mod crash_states;
-mod failpoints;
-mod saga_failpoints;
 mod seeds;

@@ -66,6 +66,7 @@ mod tests {
 
     fn member(name: &str, path: &str, import: &str) -> Member {
         Member {
+            tests: Vec::new(),
             name: name.to_owned(),
             path: path.to_owned(),
             manifest: format!("[package]\n\n[dependencies]\n{import}.workspace = true\n"),

@@ -35,6 +35,7 @@ mod tests {
 
     fn member(manifest: &str) -> Member {
         Member {
+            tests: Vec::new(),
             name: "a".to_owned(),
             path: "crates/a/Cargo.toml".to_owned(),
             manifest: manifest.to_owned(),

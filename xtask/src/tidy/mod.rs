@@ -81,6 +81,7 @@ mod tests {
     #[test]
     fn findings_of_all_rules_are_sorted_by_place() {
         let member = Member {
+            tests: Vec::new(),
             name: "catga-core".to_owned(),
             path: "crates/c/Cargo.toml".to_owned(),
             manifest: "[dependencies]\ntokio.workspace = true\n".to_owned(),

@@ -1,0 +1,151 @@
+//! `cargo xtask budget`: counts the instructions and allocations of the basic operations, and compares them with
+//! `benches/budget/budget.json`.
+//!
+//! Times on shared machines differ by a third, so they hide a loss of a few percent. Counts do not.
+
+mod valgrind;
+
+use std::{collections::BTreeMap, env, fs, path::Path, process::Command};
+
+use anyhow::{Context, Result, ensure};
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    step::{self, cargo},
+    workspace::Workspace,
+};
+
+const FILE: &str = "benches/budget/budget.json";
+
+/// The cases of the program `catga-budget`.
+const CASES: [&str; 5] =
+    ["local-query", "local-command", "order-in-memory", "order-on-disk", "saga-step"];
+
+/// A case runs this often, and twice as often. The difference leaves out the start of the node.
+const REPETITIONS: u32 = 1000;
+
+/// The factor by which a count may exceed its budget.
+const TOLERANCE: f64 = 1.02;
+
+/// Options of `cargo xtask budget`.
+#[derive(Debug, Default, clap::Args)]
+pub(crate) struct Args {
+    /// Make the counts the new budget. The commit says why they have changed
+    #[arg(long)]
+    write: bool,
+}
+
+#[derive(Debug, Deserialize, Serialize)]
+struct Budget {
+    /// The compiler and the target. Instructions are compared only if these are the same.
+    compiler: String,
+    cases: BTreeMap<String, Cost>,
+}
+
+/// The cost of one operation.
+#[derive(Clone, Copy, Debug, Default, Deserialize, Serialize)]
+struct Cost {
+    instructions: f64,
+    allocations: f64,
+    bytes: f64,
+}
+
+pub(crate) fn run(args: &Args) -> Result<()> {
+    if !cfg!(target_os = "linux") {
+        println!("the budget is not checked: it needs Valgrind on Linux");
+        return Ok(());
+    }
+    let workspace = Workspace::load()?;
+    let build =
+        ["build", "--quiet", "--locked", "--profile", "budget", "--package", "catga-budget"];
+    step::run(cargo().args(build))?;
+    let counted = count(&workspace.target.join("budget/catga-budget"))?;
+    let path = workspace.root.join(FILE);
+    if args.write {
+        return Ok(fs::write(path, serde_json::to_string_pretty(&counted)? + "\n")?);
+    }
+    let budget: Budget = serde_json::from_str(&fs::read_to_string(path)?).context(FILE)?;
+    if budget.compiler != counted.compiler {
+        println!("instructions are not compared: their budget is for {}", budget.compiler);
+    }
+    let excess = budget.excess(&counted);
+    ensure!(
+        excess.is_empty(),
+        "over budget: {}. Remove the cost, or run `cargo xtask budget --write` and say why in the commit",
+        excess.join("; ")
+    );
+    Ok(())
+}
+
+fn count(program: &Path) -> Result<Budget> {
+    let valgrind = catga_servers::VALGRIND.install_if_missing()?.join("valgrind");
+    println!("{:<16} {:>12} {:>12} {:>12}", "", "instructions", "allocations", "bytes");
+    let mut cases = BTreeMap::new();
+    for case in CASES {
+        let once = valgrind::count(&valgrind, program, case, REPETITIONS)?;
+        let twice = valgrind::count(&valgrind, program, case, 2 * REPETITIONS)?;
+        let each = |count: fn(&Cost) -> f64| {
+            ((count(&twice) - count(&once)).max(0.0) * 10.0 / f64::from(REPETITIONS)).round() / 10.0
+        };
+        let (instructions, allocations, bytes) =
+            (each(|it| it.instructions), each(|it| it.allocations), each(|it| it.bytes));
+        println!("{case:<16} {instructions:>12.0} {allocations:>12.1} {bytes:>12.0}");
+        cases.insert(case.to_owned(), Cost { instructions, allocations, bytes });
+    }
+    Ok(Budget { compiler: compiler()?, cases })
+}
+
+/// Such as `1.95.0 x86_64-unknown-linux-gnu`.
+fn compiler() -> Result<String> {
+    let rustc = env::var_os("RUSTC").unwrap_or_else(|| "rustc".into());
+    let output = Command::new(rustc).arg("-vV").output().context("cannot start rustc")?;
+    let text = String::from_utf8_lossy(&output.stdout);
+    let field = |name| text.lines().find_map(|line| line.strip_prefix(name)).unwrap_or_default();
+    Ok(format!("{} {}", field("release: "), field("host: ")))
+}
+
+impl Budget {
+    /// Describes each count that exceeds this budget.
+    fn excess(&self, counted: &Self) -> Vec<String> {
+        let mut excess = Vec::new();
+        for (case, cost) in &counted.cases {
+            let most = self.cases.get(case).copied().unwrap_or_default();
+            let instructions = ("instructions", cost.instructions, most.instructions);
+            let counts = [
+                Some(instructions).filter(|_| self.compiler == counted.compiler),
+                Some(("allocations", cost.allocations, most.allocations)),
+                Some(("bytes", cost.bytes, most.bytes)),
+            ];
+            for (what, count, most) in counts.into_iter().flatten() {
+                if count > most * TOLERANCE {
+                    excess.push(format!("{case} takes {count} {what} in place of {most}"));
+                }
+            }
+        }
+        excess
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn budget(compiler: &str, instructions: f64, allocations: f64) -> Budget {
+        let cost = Cost { instructions, allocations, bytes: 0.0 };
+        Budget { compiler: compiler.to_owned(), cases: [("order".to_owned(), cost)].into() }
+    }
+
+    #[test]
+    fn a_rise_of_more_than_two_percent_is_named() {
+        let most = budget("a", 1000.0, 0.0);
+        assert_eq!(most.excess(&budget("a", 1019.0, 0.0)), [""; 0]);
+        let excess = most.excess(&budget("a", 1021.0, 0.0));
+        assert_eq!(excess, ["order takes 1021 instructions in place of 1000"]);
+    }
+
+    #[test]
+    fn with_another_compiler_only_allocations_are_compared() {
+        let excess = budget("a", 1000.0, 0.0).excess(&budget("b", 2000.0, 1.0));
+        assert_eq!(excess, ["order takes 1 allocations in place of 0"]);
+    }
+}
