@@ -71,3 +71,21 @@ fn a_cluster_counts_a_downtime_only_if_its_clocks_agree() {
     assert_eq!(notes_after_an_outage([Duration::ZERO; 3]), ["sent"]);
     assert_eq!(notes_after_an_outage([Duration::ZERO, HOUR, 2 * HOUR]), [""; 0]);
 }
+
+#[test]
+fn timers_keep_their_order_after_a_downtime_that_is_longer_than_the_journal_is_old() {
+    run(1, async |host| {
+        let function = function!(|saga, _, _| {
+            match select(saga.sleep(30 * MINUTE), saga.sleep(15 * MINUTE)).await {
+                Either::Left(_) => ok("later"),
+                Either::Right(_) => ok("earlier"),
+            }
+        });
+        let mut app = TestApp::start(&host, function).await;
+        app.begin().await;
+        app.power_cut().await;
+        app.pass(2 * HOUR).await;
+        app.restart().await;
+        assert_eq!(app.answer().await, ok("earlier"));
+    });
+}

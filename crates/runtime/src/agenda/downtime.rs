@@ -91,6 +91,8 @@ impl Downtimes {
     pub(crate) fn apply(&self, mut time: Time) -> Time {
         for downtime in &self.all {
             if time.set_after.is_some_and(|offset| offset < downtime.offset) {
+                let below_zero_ms = downtime.ms.saturating_sub(time.ms);
+                time.below_zero_ms = time.below_zero_ms.saturating_add(below_zero_ms);
                 (time.ms, time.set_after) =
                     (time.ms.saturating_sub(downtime.ms), Some(downtime.offset));
             }

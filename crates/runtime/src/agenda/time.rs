@@ -41,11 +41,19 @@ pub(crate) struct Time {
     /// For a timer that counts [downtimes](super::downtime): the applied offset when it was set.
     #[prost(uint64, optional, tag = "3")]
     pub(crate) set_after: Option<u64>,
+    /// How far a downtime has moved the time below zero, so that such timers keep their order.
+    #[prost(uint64, tag = "4")]
+    pub(crate) below_zero_ms: u64,
 }
 
 impl Time {
     pub(crate) fn new(clock: Clock, ms: u64) -> Self {
-        Self { clock: clock.into(), ms, set_after: None }
+        Self { clock: clock.into(), ms, set_after: None, below_zero_ms: 0 }
+    }
+
+    /// The time, which may be negative after a downtime.
+    pub(crate) fn signed_ms(self) -> i128 {
+        i128::from(self.ms) - i128::from(self.below_zero_ms)
     }
 
     /// Sleeps until this time should be checked again.
@@ -129,6 +137,7 @@ impl Now {
     /// The wall time at which `time` is due, assuming no downtime until then.
     pub(crate) fn wall_at(self, time: Time) -> Timestamp {
         let sum = self.wall.as_millis().saturating_add(time.ms);
+        let sum = sum.saturating_sub(time.below_zero_ms);
         Timestamp::from_millis(sum.saturating_sub(self.ms_on(time.clock())))
     }
 

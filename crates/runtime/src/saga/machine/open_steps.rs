@@ -27,7 +27,7 @@ pub(super) enum Group {
 #[derive(Debug, Default)]
 pub(super) struct OpenSteps {
     /// The group, the time of a timer, and the step.
-    entries: BTreeSet<(Group, u64, u32)>,
+    entries: BTreeSet<(Group, i128, u32)>,
     /// The steps with a `within` that may have to be queued, until attempts are started the next time.
     pub(super) new_with_limit: Vec<u32>,
 }
@@ -60,7 +60,7 @@ impl OpenSteps {
     /// Stops the timer of a step that waits for its attempt, until the step is planned again.
     pub(super) fn queue(&mut self, number: u32, step: &RecordedStep) {
         if let Some(due) = step.plan.due.filter(|_| attempt_group(step).is_some()) {
-            self.entries.remove(&(Group::Timer(due.clock()), due.ms, number));
+            self.entries.remove(&(Group::Timer(due.clock()), due.signed_ms(), number));
             self.entries.insert((Group::Queued, 0, number));
         }
     }
@@ -71,17 +71,19 @@ impl OpenSteps {
 
     /// The steps of a group, by time and then by number.
     pub(super) fn steps(&self, group: Group) -> impl Iterator<Item = u32> {
-        self.entries.range((group, 0, 0)..=(group, u64::MAX, u32::MAX)).map(|entry| entry.2)
+        self.entries
+            .range((group, i128::MIN, 0)..=(group, i128::MAX, u32::MAX))
+            .map(|entry| entry.2)
     }
 }
 
-fn entries(number: u32, step: &RecordedStep) -> impl Iterator<Item = (Group, u64, u32)> {
+fn entries(number: u32, step: &RecordedStep) -> impl Iterator<Item = (Group, i128, u32)> {
     let groups = [
         attempt_group(step),
         step.plan.kind().is_wait().then_some(Group::Wait),
         step.deferred.is_some().then_some(Group::Deferred),
     ];
-    let timer = step.plan.due.map(|due| (Group::Timer(due.clock()), due.ms, number));
+    let timer = step.plan.due.map(|due| (Group::Timer(due.clock()), due.signed_ms(), number));
     groups.into_iter().flatten().map(move |group| (group, 0, number)).chain(timer)
 }
 
