@@ -197,6 +197,39 @@ fn a_changed_timer_that_the_saga_has_passed_is_the_recorded_one() {
 }
 
 #[test]
+fn a_timer_is_not_taken_for_a_timeout_with_the_same_time() {
+    async fn order(saga: &Saga, delay: Option<Duration>) -> Reply {
+        if let Some(delay) = delay {
+            saga.sleep(delay).await;
+        }
+        match select(saga.next::<Noted>("paid"), saga.sleep(HOUR)).await {
+            Either::Left(_) => saga.send(note("ship")).await?,
+            Either::Right(_) => saga.send(note("cancel")).await?,
+        };
+        Ok(saga.next::<Noted>("closed").await?.text)
+    }
+    let none = function!(|saga, _, _| order(saga, None).await);
+    let short = function!(|saga, _, _| order(saga, Some(MINUTE)).await);
+    let same = function!(|saga, _, _| order(saga, Some(HOUR)).await);
+    for (former, new, done) in
+        [(short, same, "cancel"), (none, same, "cancel"), (same, none, "ship")]
+    {
+        run(1, async |host| {
+            let mut app = TestApp::start(&host, former).await;
+            app.begin().await;
+            app.pass(65 * MINUTE).await;
+            app.release(new).await;
+            app.publish("closed", "closed").await;
+            app.publish("paid", "paid").await;
+            app.assert_blocked(SagaState::Paused, "a wait for an event").await;
+            app.saga().skip().await.expect("paused");
+            assert_eq!(app.answer().await, ok("closed"));
+            assert_eq!(app.notes().await, [done]);
+        });
+    }
+}
+
+#[test]
 fn an_added_deadline_counts() {
     run(1, async |host| {
         let former = function!(|saga, _, _| {

@@ -237,7 +237,11 @@ impl Function {
     /// Matches all requests, and returns the first failure.
     fn match_requests(&mut self, catalog: &Catalog, history: &RunHistory) -> Result<(), Blocker> {
         let (mut others, mut matched) = (Vec::new(), Ok(()));
-        for (id, request) in self.driver.take_boxed_requests() {
+        let requests: Vec<_> = self.driver.take_boxed_requests().collect();
+        let events = requests.iter().filter(|(_, it)| matches!(it.action, Action::Event(_)));
+        let waits: Vec<_> =
+            events.map(|(_, it)| Some(self.unclaimed.find(catalog, history, it)?.0)).collect();
+        for (id, request) in requests {
             if let Some(name) =
                 request.name.as_ref().filter(|name| !self.names.insert((*name).clone()))
             {
@@ -246,18 +250,18 @@ impl Function {
                 ))));
                 continue;
             }
-            let found = self.unclaimed.find(catalog, history, &request);
-            let same = found.filter(|(_, likeness)| *likeness == Likeness::Same);
-            let recorded = (catalog, &self.unclaimed, history);
-            if let Err(block) = self.stand_ins.check(&request, same.is_some(), recorded) {
-                (matched, self.is_in_doubt) = (matched.and(Err(block)), true);
-                continue;
-            }
+            let same = match self.same_step(&request, &waits, catalog, history) {
+                Ok(same) => same,
+                Err(block) => {
+                    (matched, self.is_in_doubt) = (matched.and(Err(block)), true);
+                    continue;
+                }
+            };
             // A `keep` is recorded only if the compensations that it covers are.
             let is_unsettled = matches!(request.action, Action::Keep(_))
                 && !(self.unsettled.is_empty() && others.is_empty());
             match same.filter(|_| !is_unsettled) {
-                Some((number, _)) => {
+                Some(number) => {
                     self.stand_ins.claimed(number, history);
                     matched = matched.and(self.claim(id, request, number, history));
                 }
@@ -290,6 +294,24 @@ impl Function {
             }
         }
         matched
+    }
+
+    /// The recorded step with the name or the input of `request`. Fails if the request may be another step.
+    fn same_step(
+        &self,
+        request: &StepRequest,
+        waits: &[Option<u32>],
+        catalog: &Catalog,
+        history: &RunHistory,
+    ) -> Result<Option<u32>, Blocker> {
+        let same = if matches!(request.action, Action::Timer(_)) && request.name.is_none() {
+            self.stand_ins.same_timer(request, waits, &self.unclaimed, history)?
+        } else {
+            let found = self.unclaimed.find(catalog, history, request);
+            found.filter(|(_, likeness)| *likeness == Likeness::Same).map(|(number, _)| number)
+        };
+        self.stand_ins.check(request, same.is_some(), (catalog, &self.unclaimed, history))?;
+        Ok(same)
     }
 
     /// Matches the [unsettled](Self::unsettled) requests, and returns the first failure. A request in doubt is dropped,

@@ -20,6 +20,9 @@ use crate::payload_json;
 /// The maximum length of an input in an error message.
 const INPUT_CHARS_MAX: usize = 130;
 
+/// The most steps between a timer and the wait for an event that it limits.
+const RACE_STEPS_MAX: u32 = 8;
+
 /// How far a replay has come among the recorded steps.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Place {
@@ -114,6 +117,57 @@ impl StandIns {
             }
         }
         Ok(())
+    }
+
+    /// The recorded timer with the time of `request`, which has no name. `waits` has the recorded step of each event
+    /// that the function asks for together with it.
+    ///
+    /// Two timers may have the same time. If one is a timeout for an event and the other is not, taking the wrong one
+    /// would decide that race a second time.
+    pub(super) fn same_timer(
+        &self,
+        request: &StepRequest,
+        waits: &[Option<u32>],
+        unclaimed: &UnclaimedSteps,
+        history: &RunHistory,
+    ) -> Result<Option<u32>, Blocker> {
+        let batch = |number: u32| (history.step(number).after, history.step(number).planned_at);
+        let is_with_waits =
+            |timer: u32| waits.iter().flatten().any(|it| batch(*it) == batch(timer));
+        let has_unasked_wait = |timer: u32| {
+            let near = timer.saturating_sub(RACE_STEPS_MAX)..=timer.saturating_add(RACE_STEPS_MAX);
+            near.filter(|it| (*it as usize) < history.steps.len()).any(|it| {
+                let plan = &history.step(it).plan;
+                plan.kind() == StepKind::Event
+                    && batch(it) == batch(timer)
+                    && unclaimed.contains(it, plan)
+            })
+        };
+        for timer in unclaimed.all_same(request) {
+            let step = history.step(timer);
+            let (recorded, asked) = match waits {
+                _ if step.plan.name.is_some() || self.needs_no_proof(timer, history) => {
+                    return Ok(Some(timer));
+                }
+                [] if has_unasked_wait(timer) => ("with", "without"),
+                [_, ..]
+                    if !is_with_waits(timer) && unclaimed.all_same(request).any(is_with_waits) =>
+                {
+                    ("without", "with")
+                }
+                _ => return Ok(Some(timer)),
+            };
+            if !step.is_skipped {
+                let reason = format!(
+                    "`{}` is recorded {recorded} a wait for an event, but the function now requests that time {asked} \
+                     the wait; run `sagas accept` if it is the same timer, or `sagas skip` if it is another one",
+                    step.plan.operation
+                );
+                let digest = Some(request.digest);
+                return Err(Blocker { step: Some(timer), digest, ..Blocker::by_code(reason) });
+            }
+        }
+        Ok(None)
     }
 
     /// The recorded timer or deadline that may be the one that the function has asked for at `place`.

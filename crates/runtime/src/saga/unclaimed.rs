@@ -131,6 +131,14 @@ impl UnclaimedSteps {
         }
     }
 
+    /// The steps with the operation and the digest of `request`, those without a name first.
+    pub(super) fn all_same(&self, request: &StepRequest) -> impl Iterator<Item = u32> {
+        let digest = request.digest;
+        let of =
+            move |it| self.by_input.range((it, digest, false, 0)..=(it, digest, true, u32::MAX));
+        operation_of(request).into_iter().flat_map(of).map(|found| found.3)
+    }
+
     /// The steps without a name that have the operation of `request`.
     pub(super) fn all_similar(&self, request: &StepRequest) -> impl Iterator<Item = u32> {
         let of = |operation| self.unnamed.range((operation, 0)..=(operation, u32::MAX));
