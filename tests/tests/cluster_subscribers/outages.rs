@@ -52,6 +52,21 @@ fn dead_letters_of_a_long_outage_are_delivered_after_a_failover() {
 }
 
 #[test]
+fn dead_letters_are_delivered_after_an_outage_that_no_event_has_waited_for() {
+    catga_testkit::run(25, async |host| {
+        let shop = ParcelShop::start(&host, &["ship"]).await;
+        shop.probe.fail_only([1, 2, 3]);
+        for (parcel, number) in PARCELS.into_iter().zip(1..=3) {
+            shop.order(0, parcel, number).await;
+        }
+        shop.wait_until_held("ship", 3, 0).await;
+        shop.probe.fail_only([]);
+        shop.order(0, "x", 4).await;
+        assert_eq!(shop.shipped_in_the_end(&host, 4).await, [4, 1, 2, 3]);
+    });
+}
+
+#[test]
 fn events_that_fail_in_a_row_do_not_hold_up_the_others_for_ever() {
     catga_testkit::run(22, async |host| {
         let shop = ParcelShop::start(&host, &["ship"]).await;

@@ -35,6 +35,8 @@ pub(super) struct RecentFailures {
     causes: Vec<String>,
     /// The streams of the events that became dead letters, at most [`FAILURES`].
     streams: Vec<StreamName>,
+    /// True if this owner has seen the last of them fail in a way that a retry can change.
+    is_transient: bool,
 }
 
 /// How a wait for the end of an outage ended.
@@ -65,7 +67,7 @@ impl RecentFailures {
 
     pub(super) fn add(&mut self, stream: &StreamName, error: &str) {
         if !self.include(error) {
-            *self = Self { causes: vec![cause(error)], streams: Vec::new() };
+            *self = Self { causes: vec![cause(error)], ..Self::default() };
         }
         if self.streams.len() < FAILURES && !self.streams.contains(stream) {
             self.streams.push(stream.clone());
@@ -87,6 +89,10 @@ impl RecentFailures {
 
     fn include(&self, error: &str) -> bool {
         self.causes.contains(&cause(error))
+    }
+
+    pub(super) fn set_transient(&mut self, is_transient: bool) {
+        self.is_transient = is_transient;
     }
 
     pub(super) fn clear(&mut self) {
@@ -155,6 +161,15 @@ impl OwnershipEpoch<'_> {
         }
         self.failures.clear();
         Ok(Recovery::Deliver)
+    }
+
+    /// Notes a delivered event. It may end an outage that no event has waited for.
+    pub(super) async fn end_failures(&mut self) -> Result<(), StopReason> {
+        if self.failures.is_transient && self.failures.streams.len() == FAILURES {
+            Box::pin(self.retry_dead_letters_of_outage()).await?;
+        }
+        self.failures.clear();
+        Ok(())
     }
 
     /// Delivers the dead letters of the outage again, each once.

@@ -28,36 +28,37 @@ impl OwnershipEpoch<'_> {
             self.progress = self.progress.after(position);
             self.record().await?;
         }
-        let (attempts, error) = loop {
+        let (attempts, error, is_transient) = loop {
             let next = self.progress.after(position);
             let attempts_max = self.committer.limits.delivery_attempts;
             let (attempts, left, error) = match self.deliver(event, 0, &next, attempts_max).await? {
-                DeliveryOutcome::Delivered => {
-                    self.failures.clear();
-                    return Ok(());
-                }
+                DeliveryOutcome::Delivered => return self.end_failures().await,
                 DeliveryOutcome::Unreadable(error) => {
                     if Box::pin(self.pause_at(event, error)).await? {
                         return Ok(());
                     }
                     continue;
                 }
-                DeliveryOutcome::Permanent { attempts, error } => break ((attempts, 0), error),
+                DeliveryOutcome::Permanent { attempts, error } => {
+                    break ((attempts, 0), error, false);
+                }
                 DeliveryOutcome::Failed { attempts, error } => (attempts, 0, error),
                 DeliveryOutcome::Deferred { attempts, attempts_left, error } => {
                     (attempts, attempts_left, error)
                 }
             };
             if !self.failures.are_outage(&error) {
-                break ((attempts, left), error);
+                break ((attempts, left), error, true);
             }
             match Box::pin(self.wait_for_recovery(event, attempts, &error)).await? {
                 Recovery::Delivered => return Ok(()),
                 Recovery::Deliver => {}
-                Recovery::DeadLetter { attempts, error } => break ((attempts, 0), error),
+                Recovery::DeadLetter { attempts, error } => break ((attempts, 0), error, true),
             }
         };
-        self.set_aside(event, attempts, &error, self.progress.after(position)).await
+        self.set_aside(event, attempts, &error, self.progress.after(position)).await?;
+        self.failures.set_transient(is_transient);
+        Ok(())
     }
 
     /// Pauses at the event after the cursor. True if an operator has skipped it, which makes it a dead letter.
