@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use catga::prelude::*;
-use catga::{Limits, SubscriberState};
+use catga::{FaultCode, Limits, SubscriberState};
 use catga_host::Host;
 use catga_testkit::{VirtualHost, Wait};
 use catga_tests::TestCluster;
@@ -109,6 +109,48 @@ fn effect_that_exceeds_the_log_is_a_dead_letter_after_one_attempt() {
         Wait::secs(5).until("it gives up", || node.subscribers()[0].dead_letters == 1).await;
         let letter = node.dead_letters("fan-out").await.expect("listed").remove(0);
         assert!(letter.attempts == 1 && letter.error.contains("limit"), "{letter:?}");
+    });
+}
+
+struct Labels;
+
+#[service]
+impl Labels {
+    /// Fails with the fault whose code is the name of the parcel.
+    #[subscriber(name = "labels", each = "cluster", from = "start", on_failure = "pass")]
+    async fn print(&self, event: &Ordered) -> Result<(), Fault> {
+        let code = event.parcel.split(' ').next().and_then(FaultCode::parse);
+        Err(Fault::new(code.expect("a code"), "x".repeat(100_000)))
+    }
+}
+
+#[test]
+fn permanent_faults_are_neither_retried_nor_an_outage() {
+    catga_testkit::run(39, async |host| {
+        let builder = parcels(&DeliveryProbe::new(&host), "node1", &[]).service(|_| Labels);
+        let node = builder.start().await.expect("it starts");
+        for number in 0..6 {
+            let parcel = format!("person-erased {number}");
+            node.send(OrderItem { parcel, number }).await.expect("ordered");
+        }
+        Wait::secs(1).until("it gives up", || node.subscribers()[0].dead_letters == 6).await;
+        node.send(OrderItem { parcel: "denied".to_owned(), number: 6 }).await.expect("ordered");
+        Wait::secs(600).until("it gives up", || node.subscribers()[0].dead_letters == 7).await;
+        let letters = node.dead_letters("labels").await.expect("listed");
+        let attempts: Vec<_> = letters.iter().map(|letter| letter.attempts).collect();
+        assert_eq!(attempts, [1, 1, 1, 1, 1, 1, 10]);
+    });
+}
+
+#[test]
+fn long_error_of_a_subscriber_is_shortened_in_its_state() {
+    catga_testkit::run(40, async |host| {
+        let builder = parcels(&DeliveryProbe::new(&host), "node1", &[]).service(|_| Labels);
+        let node = builder.start().await.expect("it starts");
+        node.send(OrderItem { parcel: "internal".to_owned(), number: 1 }).await.expect("ordered");
+        host.sleep(Duration::from_secs(1)).await;
+        let state = node.subscribers().remove(0).state;
+        assert!(matches!(state, SubscriberState::Retrying { error, .. } if error.len() == 4000));
     });
 }
 

@@ -11,6 +11,9 @@ use crate::commit::Committer;
 use crate::supervisor::{Interrupted, Work};
 use crate::telemetry::job_span;
 
+/// The most characters of an error that are logged and reported. An error may quote a whole response.
+const ERROR_CHARS_MAX: usize = 4000;
+
 impl Subscription {
     /// Awaits one attempt to deliver `event`, within its time limit. If its span is sampled, exports it in the trace of the event.
     pub(super) async fn attempt(
@@ -26,8 +29,10 @@ impl Subscription {
         let watch = committer.error_texts.watch();
         let attempted = work.attempt(item, time_limit, delivery).await;
         let delivered = attempted.unwrap_or_else(|why| Err(self.interrupted(&why)));
-        let delivered = delivered
-            .map_err(|error| error.map_text(|text| committer.error_texts.clean(watch, text)));
+        let clean = |text: &str| {
+            committer.error_texts.clean(watch, text).chars().take(ERROR_CHARS_MAX).collect()
+        };
+        let delivered = delivered.map_err(|error| error.map_text(clean));
         let Some(tracer) = tracer else { return delivered };
         let error = delivered.as_ref().err().map(|error| match error {
             DeliveryError::Failed(error)

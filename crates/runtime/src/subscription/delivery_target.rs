@@ -2,8 +2,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use catga_core::{
-    CallSite, Delivery, Layer, RecordedEvent, Scope, Subscriber, SubscriberError, Tx,
-    deliver_recorded,
+    CallSite, Delivery, Fault, FaultCode, Layer, RecordedEvent, Scope, Subscriber, SubscriberError,
+    Tx, deliver_recorded,
 };
 use catga_host::BoxFuture;
 
@@ -98,8 +98,17 @@ impl<H: Subscriber, L: Layer> DeliveryTarget for LayeredSubscriber<H, L> {
             let (delivered, postponed) = CallSite::Attempt.scope(delivered).await;
             delivered.map_err(|error| match postponed {
                 Some(wait) => DeliveryError::Postponed(error, wait),
+                None if is_permanent_fault(&error) => DeliveryError::Permanent(error),
                 None => DeliveryError::Failed(error),
             })
         })
     }
+}
+
+/// True if the subscriber has returned a permanent fault. Its error is a text, which a fault begins with its code.
+///
+/// `denied` does not count: the errors of other systems begin with that word too, and may be an outage.
+fn is_permanent_fault(error: &SubscriberError) -> bool {
+    let code = error.reason().split_once(": ").and_then(|(code, _)| FaultCode::parse(code));
+    code.is_some_and(|code| code != FaultCode::Denied && Fault::new(code, "").is_permanent())
 }
