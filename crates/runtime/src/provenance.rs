@@ -47,7 +47,7 @@ pub(crate) enum Origin {
     OtherJournal,
     /// From folds that took other events, of which the journal has one with this name.
     OtherEvents(String),
-    /// From folds with another source.
+    /// From folds with another source, or from folds that took other events, which may be among the forgotten ones.
     OtherFolds,
 }
 
@@ -124,8 +124,17 @@ impl Provenance {
         let removed =
             proof.events.iter().map(String::as_str).filter(|name| !self.events.contains(name));
         let differing: Vec<_> = self.added_since(proof).chain(removed).collect();
-        match self.first_named(journal, (Offset::ZERO, offset), &differing).await {
+        let range = (Offset::ZERO, offset);
+        let differs = |event: &RecordedEvent| differing.contains(&&*event.name);
+        match self.first_named(journal, range, &differing).await {
             Ok(Some(name)) => Origin::OtherEvents(name),
+            // Reads leave out forgotten events. A compacted one has no name, so this is only a doubt.
+            Ok(None)
+                if !differing.is_empty()
+                    && self.needs_forgotten(journal, range, &differs).await != Ok(false) =>
+            {
+                Origin::OtherFolds
+            }
             // A fold for a new event changes the hash too, and nothing that is stored.
             Ok(None) if !differing.is_empty() || proof.folds_hash == self.folds_hash => {
                 Origin::Same

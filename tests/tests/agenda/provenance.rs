@@ -122,6 +122,14 @@ coins! {
         fn filled(&mut self, _event: &Filled) { self.0 += 1; }
         fn lost(&mut self, _event: &Lost) { self.0 += 100; }
     }
+    WithCarried {
+        fn filled(&mut self, _event: &Filled) { self.0 += 1; }
+        fn carried(&mut self, _event: &Carried) { self.0 += 100; }
+    }
+    Swapped {
+        fn filled(&mut self, _event: &Filled) { self.0 += 100; }
+        fn carried(&mut self, _event: &Carried) { self.0 += 1; }
+    }
 }
 
 #[derive(Default, Serialize, Deserialize)]
@@ -189,6 +197,24 @@ fn changed_folds_rebuild_a_projection_unless_that_would_lose_forgotten_events() 
             (4, vec!["view-incomplete"])
         );
         assert_eq!(release::<Open>(&host, &[], |it| it.0.len() as u64).await, (0, vec![]));
+    });
+}
+
+#[test]
+fn folds_whose_bodies_are_swapped_rebuild_a_projection() {
+    run(1, async |host| {
+        release::<WithCarried>(&host, &[Create, Fill(3)], |it| it.0).await;
+        assert_eq!(release::<Swapped>(&host, &[], |it| it.0).await, (301, vec![]));
+    });
+}
+
+#[test]
+fn an_added_or_removed_fold_of_forgotten_events_is_a_finding() {
+    run(1, async |host| {
+        release::<Once>(&host, &[Create, Fill(3), End], |it| it.0).await;
+        let unproven = (3, vec!["view-unproven"]);
+        assert_eq!(release::<WithCarried>(&host, &[], |it| it.0).await, unproven);
+        assert_eq!(release::<Once>(&host, &[], |it| it.0).await, unproven);
     });
 }
 

@@ -147,7 +147,10 @@ mod tests {
                 }
             },
         );
-        let hash = folds_hash(&syn::parse_quote!(impl Book { fn one() {} fn other() {} }));
+        let hash = folds_hash(&syn::parse_quote!(impl Book {
+            fn one(_: &OrderCreated) {}
+            fn other(_: &events::OrderCancelled) {}
+        }));
         let expected = quote! {
             impl Book {
                 fn created(&mut self, event: &OrderCreated, meta: &EventMeta) {}

@@ -2,17 +2,39 @@
 
 use proc_macro2::{Delimiter, TokenStream, TokenTree};
 use quote::{ToTokens, quote};
-use syn::{ImplItem, ImplItemFn, ItemImpl, LitStr};
+use syn::{FnArg, ImplItem, ImplItemFn, ItemImpl, LitStr, Type};
 
 use crate::syntax::block::cfgs;
 
-/// Hashes the bodies of the methods. Comments, layout, and the names and the order of the methods do not count.
+/// Hashes the body of each method with the type of its event, so that swapped bodies count. Comments, layout, and the
+/// names and the order of the methods do not count.
 ///
 /// The hash is stored, so it must not depend on how a compiler prints tokens.
 pub(crate) fn folds_hash(block: &ItemImpl) -> u64 {
     const FNV_BASIS: u64 = 0xcbf2_9ce4_8422_2325;
-    let hashes = methods(block).map(|method| extend(FNV_BASIS, method.block.to_token_stream()));
+    let hashes = methods(block).map(|method| {
+        let (event, body) = (event_type(method), &method.block);
+        // FNV is almost linear, so the sums of swapped bodies could be equal without this mix.
+        let hash = extend(FNV_BASIS, quote!(#event #body));
+        (hash ^ (hash >> 32)).wrapping_mul(FNV_BASIS)
+    });
     hashes.fold(0, u64::wrapping_add)
+}
+
+/// The name of the type of the method's event, without its module.
+fn event_type(method: &ImplItemFn) -> Option<TokenStream> {
+    let mut ty = method.sig.inputs.iter().find_map(|input| match input {
+        FnArg::Typed(argument) => Some(&*argument.ty),
+        FnArg::Receiver(_) => None,
+    })?;
+    loop {
+        ty = match ty {
+            Type::Reference(inner) => &inner.elem,
+            Type::Group(inner) => &inner.elem,
+            Type::Path(inner) => return Some(inner.path.segments.last()?.to_token_stream()),
+            _ => return None,
+        };
+    }
 }
 
 fn extend(hash: u64, tokens: TokenStream) -> u64 {
@@ -85,7 +107,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_bodies_of_folds_change_their_hash() {
+    fn names_and_order_of_folds_do_not_change_their_hash() {
         let hash = |methods: TokenStream| folds_hash(&parse_quote!(impl Book { #methods }));
         let first = hash(quote!(
             fn a() {

@@ -149,7 +149,10 @@ mod tests {
                 }
             },
         );
-        let bodies = syn::parse_quote!(impl Sales { fn one() { rows!() } fn other() { rows!() } });
+        let bodies = syn::parse_quote!(impl Sales {
+            fn one(_: &Placed) { rows!() }
+            fn other(_: &Cancelled) { rows!() }
+        });
         let hash = folds_hash(&bodies);
         let expected = quote! {
             impl Sales {
