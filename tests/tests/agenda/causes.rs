@@ -14,6 +14,18 @@ struct Relay {
 #[command(name = "relay.later")]
 struct RelayLater {}
 
+/// Begins the saga for one instalment.
+#[derive(Command, Serialize, Deserialize)]
+#[command(name = "bill")]
+struct Bill {
+    number: u64,
+}
+
+/// A saga that sends a [`Bill`] each minute, three times.
+#[derive(Command, Serialize, Deserialize)]
+#[command(name = "bill.all")]
+struct BillAll {}
+
 struct Starter;
 
 #[service]
@@ -29,6 +41,19 @@ impl Starter {
     async fn relay_later(&self, _cmd: RelayLater, saga: &Saga) -> Answer<()> {
         saga.sleep(MINUTE).await;
         saga.send(Relay { repeats: 0 }).await
+    }
+
+    async fn bill(&self, cmd: Bill, tx: &mut Tx) -> Answer<()> {
+        tx.send(Flow { number: cmd.number });
+        Ok(())
+    }
+
+    async fn bill_all(&self, _cmd: BillAll, saga: &Saga) -> Answer<()> {
+        for number in 0..3 {
+            saga.send(Bill { number }).await?;
+            saga.sleep(MINUTE).await;
+        }
+        Ok(())
     }
 
     #[subscriber(name = "starter", each = "cluster", from = "start")]
@@ -86,6 +111,32 @@ fn a_saga_that_the_handler_of_a_step_begins_counts_from_the_saga_of_the_step() {
         app.pass(2 * MINUTE).await;
         assert_eq!(app.notes().await, ["early"]);
     });
+}
+
+#[test]
+fn the_sagas_of_later_instalments_do_not_get_the_first_payment() {
+    for is_saga in [true, false] {
+        run(1, async |host| {
+            let function = function!(|saga, _, _| note_next(saga, "in").await);
+            let app = TestApp::start_with(&host, function, with_starter).await;
+            if is_saga {
+                app.node().send(BillAll {}).deadline(SECOND).await.expect_err("it sleeps");
+            } else {
+                let sent = app.transact(|tx| {
+                    for number in 0..3 {
+                        tx.send(Bill { number }).after(MINUTE * number as u32);
+                    }
+                });
+                sent.await.expect("sent");
+            }
+            app.pass(SECOND).await;
+            for payment in ["first", "second", "third"] {
+                app.publish("in", payment).await;
+                app.pass(MINUTE).await;
+            }
+            assert_eq!(app.notes().await, ["first", "second", "third"], "{is_saga}");
+        });
+    }
 }
 
 #[test]

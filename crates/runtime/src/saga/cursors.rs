@@ -57,14 +57,15 @@ impl Instance {
     }
 
     /// The cause of the sends that the handler of a step makes. Their sagas are not of this family, so they count from
-    /// the last event that this saga has got, and from their own send if this saga repeats the step.
+    /// the last event that this saga has got, and from their own send if this saga repeats the command.
     pub(super) fn cause_of_step(&self, step: u32) -> Cause {
         let (history, step) = (&self.history, self.history.step(step));
         let mut cause = history.began.cause.clone().unwrap_or_default();
         cause.offset = self.events_from();
         cause.add(&history.began.input.name);
         cause.add(&step.plan.operation);
-        if history.began.cause.is_none() || history.began.run > 0 || step.repetition > 0 {
+        let is_repeated = history.began.run > 0 || step.repetition > 0 || step.is_next_round;
+        if history.began.cause.is_none() || is_repeated {
             cause.begin_again(None);
         } else if let Some(offset) = history.last_event {
             cause.begin_again(Some(offset + 1));

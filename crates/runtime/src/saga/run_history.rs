@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use catga_core::Timestamp;
+use catga_core::{Timestamp, payload_hash};
 use catga_journal::failpoints::Failpoint;
 use prost::Message;
 use serde::Serialize;
@@ -38,6 +38,8 @@ pub(crate) struct RunHistory {
     pub(super) last_event: Option<u64>,
     /// The number of steps with each identity.
     identities: BTreeMap<u64, u32>,
+    /// The last step of each command, by the hash of its name, with the [`last_event`](Self::last_event) at its plan.
+    last_commands: BTreeMap<u64, (u32, Option<u64>)>,
     /// The step that got a result last.
     last_result: Option<u32>,
     results: u32,
@@ -58,6 +60,8 @@ pub(super) struct RecordedStep {
     pub(super) identity: u64,
     /// The number of earlier steps with that identity.
     pub(super) repetition: u32,
+    /// True if the run has sent its command before, and has got a result and no event since.
+    pub(super) is_next_round: bool,
     pub(super) planned_at: Timestamp,
     /// The step that had got a result last when this one was planned.
     pub(super) after: Option<u32>,
@@ -158,11 +162,12 @@ impl RunHistory {
             self.steps.get_mut(*kept as usize)?.compensation = Some(CompensationState::NotNeeded);
         }
         if number as usize == self.steps.len() {
-            let identity = plan.identity();
+            let (identity, is_next_round) = (plan.identity(), self.add_round(number, &plan));
             let count = self.identities.entry(identity).or_default();
             self.steps.push(RecordedStep {
                 identity,
                 repetition: std::mem::replace(count, *count + 1),
+                is_next_round,
                 planned_at: at,
                 after: self.last_result,
                 ..RecordedStep::default()
@@ -181,6 +186,18 @@ impl RunHistory {
         }
         (step.plan, step.is_abandoned) = (plan, false);
         Some(())
+    }
+
+    /// Notes the new step `number`, and returns its [`RecordedStep::is_next_round`].
+    fn add_round(&mut self, number: u32, plan: &Plan) -> bool {
+        let Some(command) = plan.command() else { return false };
+        let former =
+            self.last_commands.insert(payload_hash(command.as_bytes()), (number, self.last_event));
+        let Some((former, last_event)) = former else { return false };
+        match self.step(former) {
+            parallel if parallel.after == self.last_result => parallel.is_next_round,
+            _ => last_event == self.last_event,
+        }
     }
 
     pub(super) fn step(&self, number: u32) -> &RecordedStep {

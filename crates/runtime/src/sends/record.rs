@@ -40,7 +40,7 @@ pub(crate) struct SendRecord {
     /// The offset of the effect that created the send; none until a later effect rewrites the record.
     #[prost(uint64, optional, tag = "8")]
     pub(super) sent_at: Option<u64>,
-    /// None unless a transaction has made the send, in a build that records causes.
+    /// None unless a transaction has made the send, in a build that records causes. Also none for a round of a series.
     #[prost(message, optional, tag = "15")]
     pub(super) cause: Option<Cause>,
 }

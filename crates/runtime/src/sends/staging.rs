@@ -1,4 +1,6 @@
-use catga_core::{Context, Fault, FaultCode, MessageId, StagedSend, payload_hash};
+use std::collections::{BTreeMap, BTreeSet};
+
+use catga_core::{Context, Due, Fault, FaultCode, MessageId, StagedSend, payload_hash};
 
 use super::{Cause, SendRecord, key};
 use crate::agenda::stored::{StoredCommand, StoredContext};
@@ -35,18 +37,19 @@ impl Committer {
             return Err(Fault::new(FaultCode::Overloaded, message));
         }
         let (now, context) = (Now::of(self), StoredContext::new(sender.context, sender.id));
-        let mut writes = Writes::default();
+        let (mut writes, series) = (Writes::default(), series_of(sends));
         for (index, send) in sends.iter().enumerate() {
             match send {
                 StagedSend::Send { command, due, name } => {
                     // The origin includes the payload's hash: after a restore, a handler may send another command.
                     let origin =
                         format!("{}/{index}/{:x}", sender.origin, payload_hash(&command.payload));
+                    let is_round = *due != Due::NOW && series.contains(&*command.name);
                     let command = command.into();
                     self.check_size(&command)
                         .map_err(|why| Fault::new(FaultCode::AnswerTooLarge, why))?;
                     let mut record = SendRecord::new(self, &origin, command, context.clone());
-                    record.cause = Some(sender.cause.cloned().unwrap_or_default());
+                    record.cause = (!is_round).then(|| sender.cause.cloned().unwrap_or_default());
                     let name = name.as_ref().unwrap_or(&record.id).clone();
                     record.write(self, &name, Some(now.time_of(*due)), &mut writes);
                 }
@@ -67,4 +70,18 @@ impl Committer {
             "command `{name}` has {bytes} bytes, and the limit is {limit} (`limits.command_bytes`)"
         ))
     }
+}
+
+/// The commands that are sent for several times. Their later sends get no cause, or the sagas of all rounds would get
+/// the same first event.
+fn series_of(sends: &[StagedSend]) -> BTreeSet<&str> {
+    let (mut first_dues, mut series) = (BTreeMap::new(), BTreeSet::new());
+    for send in sends {
+        if let StagedSend::Send { command, due, .. } = send
+            && *first_dues.entry(&*command.name).or_insert(*due) != *due
+        {
+            series.insert(&*command.name);
+        }
+    }
+    series
 }

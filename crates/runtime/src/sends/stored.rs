@@ -81,9 +81,20 @@ impl StoredSend {
         self.retry.or(self.record.due)
     }
 
-    /// The pointer that starts the next attempt.
-    pub(super) fn due_pointer(&self) -> Option<StreamName> {
-        self.retry_pointer().or_else(|| self.record.pointer(&self.name))
+    /// True if one of the due `pointers` starts the next attempt.
+    pub(super) async fn is_due(
+        &self,
+        journal: &dyn Journal,
+        pointers: &[StreamName],
+    ) -> Result<bool, Fault> {
+        let has_first = self.record.pointer(&self.name).is_some_and(|it| pointers.contains(&it));
+        Ok(match self.retry_pointer() {
+            // An older build removes the pointer of a retry as stale, and may lose the lead before it runs the send.
+            Some(retry) => {
+                pointers.contains(&retry) || (has_first && journal.record(&retry).await?.is_none())
+            }
+            None => has_first,
+        })
     }
 
     pub(super) fn has_pointer(&self, pointer: &StreamName) -> bool {
@@ -137,5 +148,45 @@ impl StoredSend {
 
     fn pointer_at(&self, time: Time) -> StreamName {
         JobKind::Send.pointer(time, self.offset.0, &self.name)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use catga_core::NO_CONTEXT;
+
+    use super::*;
+    use crate::Builder;
+    use crate::agenda::time::Now;
+
+    #[tokio::test]
+    async fn the_first_pointer_starts_a_large_send_that_has_lost_the_pointer_of_its_retry() {
+        let node = Builder::default().start().await.expect("it starts");
+        let (committer, journal) = (&*node.0.committer, &*node.0.journal);
+        let commit = async |writes| {
+            committer
+                .commit_writes(writes, &NO_CONTEXT)
+                .await
+                .expect("recorded")
+                .expect("no conflict")
+        };
+        let stored = async || StoredSend::read(journal, "big").await.expect("read").expect("sent");
+        let (mut record, later) =
+            (SendRecord::default(), Now::of(committer).after(Duration::from_hours(1)));
+        record.command.payload = vec![0; REWRITTEN_BYTES_MAX + 1].into();
+        record.failures.next_attempt = later;
+        let mut writes = Writes::default();
+        record.write(committer, "big", Some(later), &mut writes);
+        commit(writes).await;
+        commit(stored().await.retry_later(committer)).await;
+        let send = stored().await;
+        let first = Vec::from_iter(send.record.pointer("big"));
+        assert!(!send.is_due(journal, &first).await.expect("read"));
+        let mut writes = Writes::default();
+        writes.delete(send.retry_pointer().expect("it has failed"));
+        commit(writes).await;
+        assert!(send.is_due(journal, &first).await.expect("read"));
     }
 }

@@ -25,7 +25,7 @@ pub(crate) async fn run(agenda: &Agenda, mailbox: &Mailbox) -> Result<(), Fault>
 async fn handle(agenda: &Agenda, mailbox: &Mailbox, pointers: &[StreamName]) -> Result<(), Fault> {
     let (committer, name) = (&agenda.committer, mailbox.job.as_str());
     if let Some(mut send) = StoredSend::read(&*committer.journal, name).await?
-        && send.due_pointer().is_some_and(|due| pointers.contains(&due))
+        && send.is_due(&*committer.journal, pointers).await?
     {
         // The send's owner receives the same pointers.
         if !committer.owns(Workload::Sends(&send.record.command.name))

@@ -100,6 +100,20 @@ async fn suspects_run_alone_so_that_the_innocent_are_cleared() {
     assert_eq!(work.attempt("new", LIMIT, async {}).now_or_never(), Some(Ok(())));
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_suspect_that_runs_for_long_lets_the_next_one_begin() {
+    let dir = tempfile::tempdir().expect("a directory");
+    for _ in 0..3 {
+        crash_during(dir.path(), &["long", "short"]);
+    }
+    let work = start(Some(dir.path())).work(WorkKind::Send, "mail");
+    tokio::select! {
+        biased;
+        _ = work.attempt("long", LIMIT, pending::<()>()) => panic!("the other has waited for its end"),
+        short = work.attempt("short", LIMIT, async {}) => assert_eq!(short, Ok(())),
+    }
+}
+
 #[tokio::test]
 async fn nothing_is_written_after_an_orderly_stop() {
     let dir = tempfile::tempdir().expect("a directory");

@@ -11,12 +11,16 @@ use super::suspects::{Probation, Suspicion};
 use super::{Attempt, Interrupted, Supervisor};
 use crate::Finding;
 use crate::mutex::lock;
+use crate::race::unless;
 
 /// The delays during an outage. They stay short, because all items of the work wait.
 const OUTAGE_BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(5));
 
 /// The number of failures between two log lines for the same outage: about a minute.
 const LOG_INTERVAL: u32 = 16;
+
+/// How long a suspect runs without the others. A step may run for hours, and they must not wait for its end.
+const TURN_MAX: Duration = Duration::from_secs(10);
 
 /// The kinds of background work.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -150,9 +154,16 @@ impl Work {
         if self.is_held() {
             std::future::pending::<()>().await;
         }
-        let _turn = supervisor.suspects.turn(suspicion).await;
+        let turn = supervisor.suspects.turn(suspicion).await;
         let _attempt = self.begin_suspected(suspicion)?;
-        match timeout(&*supervisor.host, time_limit, CatchPanic::new(code)).await {
+        let pass_turn = async {
+            if let Some(_turn) = turn {
+                supervisor.host.sleep(TURN_MAX).await;
+            }
+            std::future::pending::<()>().await;
+        };
+        let attempt = timeout(&*supervisor.host, time_limit, CatchPanic::new(code));
+        match unless(pass_turn, attempt).await.expect("passing the turn never ends") {
             Ok(done) => done.map_err(Interrupted::Panicked),
             Err(_) => Err(Interrupted::TimedOut(time_limit)),
         }
