@@ -63,6 +63,24 @@ fn subscriber_that_a_release_drops_is_a_finding_until_it_is_removed() {
 }
 
 #[test]
+fn event_that_a_dropped_subscriber_was_retrying_is_listed() {
+    catga_testkit::run(57, async |host| {
+        let probe = DeliveryProbe::new(&host);
+        let builder = parcels(&probe, "node1", &["ship"]).data_dir("/data");
+        let node = builder.start().await.expect("it starts");
+        probe.fail_only([1]);
+        order(&node, "a", 1).await;
+        let is_deferred = || node.health().findings.iter().any(|it| it.code == "delivery-failing");
+        Wait::secs(60).until("it is deferred", is_deferred).await;
+        assert_eq!(node.dead_letters("ship").await.expect("listed").len(), 0);
+        node.shutdown().await;
+        let node = start(parcels(&probe, "node1", &[])).await;
+        assert_eq!(node.ownerless_subscribers().await.expect("listed")[0].dead_letters, 1);
+        assert_eq!(node.dead_letters("ship").await.expect("listed").len(), 1);
+    });
+}
+
+#[test]
 fn successor_gets_each_event_that_neither_has_processed_once() {
     catga_testkit::run(52, async |host| {
         let (node, probe) = rename(&host).await;

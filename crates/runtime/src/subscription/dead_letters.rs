@@ -43,7 +43,8 @@ impl DeadLetter {
 
 /// The dead letters of subscribers with `each = "cluster"`, on any node. The name of a table works too.
 impl Node {
-    /// Lists the dead letters of `subscriber` in the whole cluster, oldest first. No node needs to run it.
+    /// Lists the dead letters of `subscriber` in the whole cluster, oldest first. No node needs to run it. If none does,
+    /// the list also has the events that it was still retrying.
     ///
     /// # Errors
     /// When there is no such subscriber, or no leader confirms the head of the journal.
@@ -64,8 +65,9 @@ impl Node {
         let Some(record) = inner.journal.record(&keys.queue).await? else { return Ok(Vec::new()) };
         let queue = keys.decode_queue(&record.value);
         let queue = queue.map_err(|why| Fault::new(FaultCode::Unreadable, why.to_string()))?;
+        let is_run = inner.subscriptions.is_run(subscriber, &inner.committer);
         let dead_letters = queue.entries.into_iter().filter_map(|entry| {
-            let failed = entry.dead_letter.filter(|failed| !failed.is_deferred)?;
+            let failed = entry.dead_letter.filter(|failed| !(failed.is_deferred && is_run))?;
             Some(DeadLetter {
                 event: failed.event_name,
                 position: inner.position_at(failed.position.offset),
