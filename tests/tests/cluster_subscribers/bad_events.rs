@@ -177,6 +177,7 @@ fn node_subscriber_that_hangs_is_reported_and_then_pauses() {
         Wait::secs(600).until("it is reported", is_reported).await;
         assert!(!is_paused());
         Wait::secs(600).until("it pauses", is_paused).await;
+        assert!(node.health().degraded.iter().any(|it| it.ends_with("/a`")), "it names the stream");
         assert!(node.skip_event("cache"));
         let is_past = || node.subscribers()[0].cursor == node.position().offset;
         Wait::secs(5).until("it goes on", is_past).await;

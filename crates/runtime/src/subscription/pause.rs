@@ -47,7 +47,11 @@ impl Subscription {
     /// Pauses until the subscriber is resumed. True if it must skip `event`.
     pub(super) async fn pause_at(&self, work: &Work, event: &RecordedEvent, error: &str) -> bool {
         let place = format!("{}.{}", event.meta.position, event.meta.index);
-        let why = format!("{error}; resume the subscriber, or skip its event {place}");
+        // While the jobs are held, a resumed subscriber only pauses again.
+        let resume =
+            if error == HELD { "start it without the hold" } else { "resume the subscriber" };
+        let stream = &event.meta.stream;
+        let why = format!("{error}; {resume}, or skip its event {place} of `{stream}`");
         self.paused(why, Skip::Possible);
         resting(work, self.resumed.notified()).await;
         self.running();
