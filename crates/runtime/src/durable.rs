@@ -179,7 +179,8 @@ impl<S, E, H> DurableDispatch<S, E, H> {
                     return answer;
                 }
                 Execution::Recorded(offset, outcome) => {
-                    return Box::pin(self.recorded_answer::<M>(offset, &outcome, report)).await;
+                    let answer = self.recorded_answer::<M>(&payload, offset, &outcome, report);
+                    return Box::pin(answer).await;
                 }
                 Execution::Failed(fault)
                     if committer.peers.is_none() || !is_retried_at_leader(&fault) =>
@@ -366,6 +367,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
 
     async fn recorded_answer<M: Request>(
         &self,
+        payload: &Bytes,
         offset: Offset,
         outcome: &RecordedOutcome,
         report: &mut Report,
@@ -373,7 +375,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         // A retry by idempotency key reports the id of the first call.
         report.message_id = outcome.message_id;
         self.wait_visible(offset, report).await;
-        self.versions.decode::<M>(outcome, Some(offset))
+        self.versions.decode::<M>(payload, outcome, Some(offset))
     }
 
     /// Waits a bounded time until the service's views have folded the effect, and reports its position.

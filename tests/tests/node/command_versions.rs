@@ -203,3 +203,73 @@ fn answer_under_a_key_is_upcast_or_refused_by_another_release() {
         assert_eq!((newer.code(), payments(&node).await), (FaultCode::Unreadable, 3));
     });
 }
+
+/// Defines a release with version 2 of a command. Without past schemas it records no versions, as earlier builds do.
+macro_rules! invoices {
+    ($name:ident $($past:tt)*) => {
+        mod $name {
+            use super::*;
+
+            #[derive(Command, Serialize, Deserialize)]
+            #[command(name = "invoice.pay", version = 2, reply = u64, error = Declined $($past)*)]
+            pub(super) struct Pay {
+                pub(super) cents: u64,
+            }
+
+            pub(super) struct Invoices;
+
+            #[service]
+            impl Invoices {
+                async fn pay(&self, cmd: Pay, tx: &mut Tx) -> Answer<u64, Declined> {
+                    tx.append(Paid { purse: 1 });
+                    if cmd.cents > 900 { Err(Declined::Limit(900).into()) } else { Ok(cmd.cents) }
+                }
+            }
+
+            pub(super) async fn pay_under_keys(node: &Node) {
+                assert_eq!(node.send(Pay { cents: 500 }).key("a").await, Ok(500));
+                let rejected = node.send(Pay { cents: 901 }).key("b").await;
+                assert_eq!(rejected, Err(Failure::Domain(Declined::Limit(900))));
+            }
+        }
+    };
+}
+
+invoices!(unversioned);
+invoices!(versioned, past = PayEuros, past_reply = PaidEuros);
+
+#[derive(catga::Past, Deserialize)]
+#[past(name = "invoice.pay", version = 1)]
+struct PayEuros {
+    euros: u64,
+}
+
+#[derive(catga::Past, Deserialize)]
+#[past(name = "invoice.pay", version = 1)]
+struct PaidEuros(u64);
+
+impl From<PayEuros> for versioned::Pay {
+    fn from(past: PayEuros) -> Self {
+        Self { cents: past.euros * 100 }
+    }
+}
+
+impl From<PaidEuros> for u64 {
+    fn from(past: PaidEuros) -> Self {
+        past.0 * 100
+    }
+}
+
+#[test]
+fn answer_without_a_version_is_read_if_no_past_schema_decodes_its_command() {
+    catga_testkit::run(5, async |host| {
+        let cluster = TestCluster::in_memory(&host);
+        let leader = cluster.start(0, Catga::builder().service(|_| unversioned::Invoices)).await;
+        let newer = cluster.start(1, Catga::builder().service(|_| versioned::Invoices)).await;
+        for _ in 0..2 {
+            versioned::pay_under_keys(&newer).await;
+            unversioned::pay_under_keys(&leader).await;
+        }
+        assert_eq!(payments(&leader).await, 1);
+    });
+}

@@ -53,12 +53,12 @@ impl<S, E, H> DurableDispatch<S, E, H> {
                 answer
             }
             Routed::Here(Execution::Recorded(offset, outcome)) => {
-                self.recorded_answer::<M>(offset, &outcome, report).await
+                self.recorded_answer::<M>(payload, offset, &outcome, report).await
             }
             Routed::Here(Execution::Failed(fault)) => Err(Failure::Fault(fault)),
             Routed::Elsewhere(answer) => {
                 self.committer.report_answer(&answer, &self.views, report).await;
-                let answer = self.versions.decode::<M>(&answer.outcome, answer.offset);
+                let answer = self.versions.decode::<M>(payload, &answer.outcome, answer.offset);
                 answer.map_err(|failure| call.mark_if_in_doubt(failure))
             }
         }

@@ -88,6 +88,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
             Err(fault) => return journal_fault_response(&*committer.journal, fault),
         };
         call.stopwatch = stopwatch;
+        self.versions.infer_caller::<M>(&mut call, &command.payload);
         let mut message = None;
         // The peer may have sent it before, to this leader or an earlier one.
         let may_be_retry = true;

@@ -1,7 +1,9 @@
 //! Upcasts or refuses a command of a peer, and an answer of a peer or of the journal, that has another version.
 //!
 //! Earlier builds send and record no versions. Their payloads are read only if all schemas that decode them agree.
+//! A command that no past schema decodes proves that its sender and its handler had the current version.
 
+use std::panic::catch_unwind;
 use std::sync::LazyLock;
 
 use bytes::Bytes;
@@ -64,6 +66,17 @@ impl CommandVersions {
         })
     }
 
+    /// Gives `call` the current version if its caller has sent none, and the `command` proves it.
+    pub(super) fn infer_caller<M: Request>(&self, call: &mut AdmittedCommand<'_>, command: &[u8]) {
+        if let Some(forwarded) = &mut call.forwarded
+            && forwarded.version == 0
+            && self.has_past::<M>()
+            && self.is_only_current::<M>(command)
+        {
+            forwarded.version = M::VERSION;
+        }
+    }
+
     /// Fails if a caller that has sent no version might read `reply` as another value.
     pub(super) fn check_reply_to<M: Request>(
         &self,
@@ -90,9 +103,10 @@ impl CommandVersions {
         })
     }
 
-    /// Decodes the answer in `outcome`, which is recorded at `recorded_at`, or not recorded if that is none.
+    /// Decodes the answer to `command` in `outcome`, which is recorded at `recorded_at`, or not recorded if that is none.
     pub(super) fn decode<M: Request>(
         &self,
+        command: &[u8],
         outcome: &RecordedOutcome,
         recorded_at: Option<Offset>,
     ) -> Answer<M::Reply, M::Error> {
@@ -100,7 +114,7 @@ impl CommandVersions {
         let undecodable = |error: catga_core::DecodeError| unreadable(error.to_string());
         let is_current = match outcome.version {
             Some(version) => version.handler == M::VERSION,
-            None => !self.has_past::<M>(),
+            None => !self.has_past::<M>() || self.is_only_current::<M>(command),
         };
         let payload = match (is_current, outcome.refused) {
             (true, _) => Ok(outcome.payload.clone()),
@@ -167,6 +181,14 @@ impl CommandVersions {
 
     fn unversioned_reply<M: Request>(&self, reply: &Bytes) -> Result<Bytes, String> {
         unversioned::<M::Format, _>(readers(&self.0.replies, M::past_reply), reply)
+    }
+
+    /// True if no past version decodes `command`. One that has only a past reply has the current schema of the command.
+    fn is_only_current<M: Request>(&self, command: &[u8]) -> bool {
+        // A panic comes from the conversion, so that schema did decode the payload.
+        let fails = |read: ReadPast<M>| catch_unwind(|| read(command).is_err()).unwrap_or(false);
+        let mut versions = self.0.commands.iter().chain(&self.0.replies);
+        versions.all(|version| M::past_command(*version).is_some_and(fails))
     }
 
     /// Free for a command that has never changed.
