@@ -206,9 +206,11 @@ impl<T: TableProjection> Table<T> {
             Some(_) => ViewSet::STOPPED.note_read(),
             None => self.noted_as.note_read(),
         }
+        // A retry may store the missing rows while the query runs.
+        let had_dead_letters = self.reader.has_dead_letters();
         let rows = self.reader.query(query).await?;
         // A decision on rows that lack an effect may record a duplicate.
-        if self.reader.has_dead_letters() {
+        if had_dead_letters || self.reader.has_dead_letters() {
             if CallSite::current() == CallSite::Transaction && !self.is_read_stopped {
                 return Err(unusable(
                     T::NAME,

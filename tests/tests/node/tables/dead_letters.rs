@@ -84,6 +84,38 @@ async fn too_many_dead_letters_stop_a_table_until_the_limit_is_raised() {
     assert_eq!(node.ask(GetSales {}).await, Ok(vec![sale("salt", 1, 1), sale("tea", 1, 1)]));
 }
 
+/// A table whose last dead letter is stored while a query runs.
+#[derive(Debug, Default)]
+struct RetriedMeanwhile {
+    queries: AtomicU32,
+}
+
+impl catga_core::ReadTable for RetriedMeanwhile {
+    fn query(
+        &self,
+        _: catga_core::TableQuery,
+    ) -> TableFuture<'_, Result<catga_core::RowSet, Fault>> {
+        self.queries.fetch_add(1, Ordering::Relaxed);
+        Box::pin(ready(Ok(catga_core::RowSet::default())))
+    }
+
+    fn stopped(&self) -> Option<&catga_core::Quarantined> {
+        None
+    }
+
+    fn has_dead_letters(&self) -> bool {
+        self.queries.load(Ordering::Relaxed) == 0
+    }
+}
+
+#[tokio::test]
+async fn a_command_cannot_rely_on_rows_that_were_read_before_a_retry() {
+    let sales = Table::<Sales>::over(Arc::new(RetriedMeanwhile::default()));
+    let read = || catga_core::CallSite::Transaction.scope(sales.rows::<Sale>(ALL, ()));
+    assert_eq!(read().await.0.map_err(|it| it.code()), Err(FaultCode::ProjectionQuarantined));
+    assert_eq!(read().await.0, Ok(vec![]));
+}
+
 /// Its fold of one article ends the process. On a simulated machine, it copies the notes of the supervisor instead.
 struct Fatal;
 
