@@ -40,7 +40,7 @@ pub(crate) const SETTINGS: &[Setting] = &[
     row("storage.checkpoint_interval", "CATGA__STORAGE__CHECKPOINT_INTERVAL", Time, "1s"),
     row("storage.log_kept_bytes", "CATGA__STORAGE__LOG_KEPT_BYTES", Bytes, "64MiB"),
     row("storage.segment_bytes", "CATGA__STORAGE__SEGMENT_BYTES", Bytes, "16MiB"),
-    row("storage.archive", "CATGA__STORAGE__ARCHIVE", Path, ""),
+    protection("storage.archive", "CATGA__STORAGE__ARCHIVE", Path),
     row("cluster.members", "CLUSTER_MEMBERS", List, ""),
     row("cluster.id", "CLUSTER_ID", Text, "catga"),
     row("cluster.address", "CLUSTER_ADDRESS", Text, ""),

@@ -93,8 +93,8 @@ fn the_directory_of_a_node_on_servers_is_named_as_such() {
 }
 
 #[test]
-fn blank_files_for_tls_are_an_error() {
-    for name in ["CLUSTER_TLS_CA", "Nats__TlsCa"] {
+fn blank_files_for_tls_and_a_blank_archive_are_errors() {
+    for name in ["CLUSTER_TLS_CA", "Nats__TlsCa", "CATGA__STORAGE__ARCHIVE"] {
         let error = loader().variables([(name, "")]).load().expect_err("blank");
         assert!(error.to_string().contains(name), "{error}");
     }
