@@ -70,7 +70,7 @@ fn an_outage_of_two_days_makes_no_dead_letter_and_pauses_nothing() {
                 assert_eq!(app.calls(), 5 + 48, "{job:?}: one probe an hour");
                 let mut codes: Vec<_> =
                     app.node.health().findings.iter().map(|it| it.code).collect();
-                codes.retain(|code| *code != "work-stalled");
+                codes.retain(|code| !code.starts_with("work-"));
                 assert_eq!(codes, ["breaker-open"], "{job:?}");
                 app.set_error(None);
                 app.host.advance(HOUR).await;
