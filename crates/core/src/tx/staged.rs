@@ -27,9 +27,9 @@ pub struct Staged {
     pub boundaries: Vec<StagedBoundary>,
     pub(super) streams: SmallMap<StreamName, StagedStream, 2>,
     /// True for each tag that has a condition.
-    pub(super) tags: SmallMap<Tag, bool, 4>,
+    pub(super) tags: SmallMap<Tag, bool, 2>,
     /// The index of each person in `people`.
-    pub(super) person_indexes: SmallMap<Arc<str>, usize, 2>,
+    pub(super) person_indexes: SmallMap<Arc<str>, usize, 1>,
     /// The first fault of a method that returns no `Result`.
     pub(super) error: Option<Fault>,
 }
