@@ -237,6 +237,17 @@ macro_rules! invoices {
 
 invoices!(unversioned);
 invoices!(versioned, past = PayEuros, past_reply = PaidEuros);
+invoices!(extended, past = PayFixedPrice);
+
+#[derive(catga::Past, Deserialize)]
+#[past(name = "invoice.pay", version = 1)]
+struct PayFixedPrice {}
+
+impl From<PayFixedPrice> for extended::Pay {
+    fn from(_: PayFixedPrice) -> Self {
+        Self { cents: 100 }
+    }
+}
 
 #[derive(catga::Past, Deserialize)]
 #[past(name = "invoice.pay", version = 1)]
@@ -270,6 +281,18 @@ fn answer_without_a_version_is_read_if_no_past_schema_decodes_its_command() {
             versioned::pay_under_keys(&newer).await;
             unversioned::pay_under_keys(&leader).await;
         }
+        assert_eq!(payments(&leader).await, 1);
+    });
+}
+
+#[test]
+fn answer_without_a_version_is_read_if_its_command_has_a_field_that_was_added() {
+    catga_testkit::run(5, async |host| {
+        let cluster = TestCluster::in_memory(&host);
+        let leader = cluster.start(0, Catga::builder().service(|_| unversioned::Invoices)).await;
+        let newer = cluster.start(1, Catga::builder().service(|_| extended::Invoices)).await;
+        unversioned::pay_under_keys(&leader).await;
+        extended::pay_under_keys(&newer).await;
         assert_eq!(payments(&leader).await, 1);
     });
 }

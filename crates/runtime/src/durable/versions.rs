@@ -1,7 +1,9 @@
 //! Upcasts or refuses a command of a peer, and an answer of a peer or of the journal, that has another version.
 //!
 //! Earlier builds send and record no versions. Their payloads are read only if all schemas that decode them agree.
-//! A command that no past schema decodes proves that its sender and its handler had the current version.
+//! A command that no past schema can have written proves that its sender and its handler had the current version.
+
+mod added_fields;
 
 use std::panic::catch_unwind;
 use std::sync::LazyLock;
@@ -10,6 +12,7 @@ use bytes::Bytes;
 use catga_core::{Answer, Failure, Fault, FaultCode, Format, Offset, Outcome, ReadPast, Request};
 use catga_journal::{AnswerVersion, RecordedOutcome};
 
+use self::added_fields::has_added_field;
 use super::outcome::unreadable_outcome;
 use crate::agenda::schemas::{unversioned, upcast};
 use crate::commit::{AdmittedCommand, Committer};
@@ -47,7 +50,7 @@ impl CommandVersions {
         version: u32,
         payload: &Bytes,
     ) -> Result<Bytes, Fault> {
-        if version == M::VERSION || (version == 0 && !self.has_past::<M>()) {
+        if version == M::VERSION || (version == 0 && self.is_only_current::<M>(payload)) {
             return Ok(payload.clone());
         }
         if version == 0 {
@@ -114,7 +117,7 @@ impl CommandVersions {
         let undecodable = |error: catga_core::DecodeError| unreadable(error.to_string());
         let is_current = match outcome.version {
             Some(version) => version.handler == M::VERSION,
-            None => !self.has_past::<M>() || self.is_only_current::<M>(command),
+            None => self.is_only_current::<M>(command),
         };
         let payload = match (is_current, outcome.refused) {
             (true, _) => Ok(outcome.payload.clone()),
@@ -163,7 +166,9 @@ impl CommandVersions {
     fn current_reply<M: Request>(&self, outcome: &RecordedOutcome) -> Result<Bytes, String> {
         let reply = &outcome.payload;
         let Some(AnswerVersion { handler, reply_since, .. }) = outcome.version else {
-            return self.unversioned_reply::<M>(reply).map_err(|why| format!("it {why}"));
+            let mut past = readers(&self.0.replies, M::past_reply);
+            past.retain(|read| !has_added_field::<M::Format, _>(*read, reply));
+            return unversioned::<M::Format, _>(past, reply).map_err(|why| format!("it {why}"));
         };
         match M::past_reply(handler) {
             Some(read) => upcast::<M::Format, _>(read, reply),
@@ -183,10 +188,17 @@ impl CommandVersions {
         unversioned::<M::Format, _>(readers(&self.0.replies, M::past_reply), reply)
     }
 
-    /// True if no past version decodes `command`. One that has only a past reply has the current schema of the command.
+    /// True if no past version can have written `command`. One that has only a past reply has the current schema of the
+    /// command.
     fn is_only_current<M: Request>(&self, command: &[u8]) -> bool {
+        if !self.has_past::<M>() {
+            return true;
+        }
         // A panic comes from the conversion, so that schema did decode the payload.
-        let fails = |read: ReadPast<M>| catch_unwind(|| read(command).is_err()).unwrap_or(false);
+        let fails = |read: ReadPast<M>| {
+            catch_unwind(|| read(command).is_err()).unwrap_or(false)
+                || has_added_field::<M::Format, M>(read, command)
+        };
         let mut versions = self.0.commands.iter().chain(&self.0.replies);
         versions.all(|version| M::past_command(*version).is_some_and(fails))
     }

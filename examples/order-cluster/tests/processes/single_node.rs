@@ -203,12 +203,20 @@ fn a_server_does_not_run_open_if_a_variable_was_meant_to_close_it() {
 }
 
 #[test]
+fn a_node_that_holds_its_jobs_says_so() {
+    let program = Program::start_with(&["--nodes", "1"], &[("CATGA_HOLD_JOBS", " True ")]);
+    let health = get(program.port, "/health", &[]).body;
+    assert_eq!(health["findings"][0]["code"], "jobs-held", "{health}");
+}
+
+#[test]
 fn invalid_variables_are_named_and_blank_ones_ignored() {
     for (name, value) in [
         ("DATA_DIR", "\"/data\""),
         ("DATA_DIR", "$HOME/data"),
         ("BACKUP_DIR", "'/backups'"),
         ("ADMIN_TOKEN", " "),
+        ("CATGA_HOLD_JOBS", "maybe"),
     ] {
         let (code, output) = run_to_end(&["--nodes", "1"], &[("PORT", "0"), (name, value)]);
         assert!(code == 1 && output.contains(name), "{name}={value}: {output}");
