@@ -25,8 +25,9 @@ pub use port::answer_version::AnswerVersion;
 pub use port::compaction::Compaction;
 pub use port::entry_times::EntryTimes;
 pub use port::fill_level::FillLevel;
+pub use port::filter::Filter;
 pub use port::guarantees::{Guarantees, Survives};
-pub use port::journal::{Filter, Journal, RecordedOutcome};
+pub use port::journal::{Journal, RecordedOutcome};
 pub use port::kept_from::KeptFrom;
 pub use port::log::{
     AppendError, AppendRejection, Applier, Delivered, Leadership, Log, PendingSnapshot, Role,

@@ -5,6 +5,7 @@ pub(crate) mod compaction;
 mod default_reads;
 pub(crate) mod entry_times;
 pub(crate) mod fill_level;
+pub(crate) mod filter;
 pub(crate) mod guarantees;
 pub(crate) mod journal;
 pub(crate) mod kept_from;

@@ -13,7 +13,8 @@ use catga_host::BoxFuture;
 use super::default_reads;
 use crate::{
     Backup, BackupError, Backups, CheckpointStatus, Compaction, Counted, EngineVersions, FillLevel,
-    Guarantees, Leadership, LogIndex, Page, Pending, RecordPage, RecordWatch, Search, Watermark,
+    Filter, Guarantees, Leadership, LogIndex, Page, Pending, RecordPage, RecordWatch, Search,
+    Watermark,
 };
 
 /// The journal as the runtime uses it: effects in, verdicts and events out.
@@ -382,24 +383,4 @@ pub struct RecordedOutcome {
     pub payload: Bytes,
     /// None if the command had no past schemas, or an earlier build has recorded the answer.
     pub version: Option<crate::AnswerVersion>,
-}
-
-/// Selects events by name.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub enum Filter {
-    /// All events.
-    #[default]
-    All,
-    /// Events with one of these stored names.
-    Names(&'static [&'static str]),
-}
-
-impl Filter {
-    /// True if events called `name` match.
-    pub fn wants(&self, name: &str) -> bool {
-        match self {
-            Self::All => true,
-            Self::Names(names) => names.contains(&name),
-        }
-    }
 }

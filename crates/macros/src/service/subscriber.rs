@@ -1,15 +1,17 @@
+mod settings;
+
 use proc_macro2::{Ident, Span, TokenStream};
 use quote::{ToTokens, format_ident, quote, quote_spanned};
 use syn::spanned::Spanned;
-use syn::{Attribute, ImplItemFn, LitStr, Meta, ReturnType, Type};
+use syn::{Attribute, ImplItemFn, LitStr, ReturnType, Type};
 
+use self::settings::{Each, OnFailure, StartFrom, SubscriberSettings};
 use super::Block;
 use super::handler::is_named;
 use super::signature::{check_method, is_exclusive};
 use crate::syntax::block::{arguments, cfgs};
 use crate::syntax::errors::Errors;
 use crate::syntax::names::camel_case;
-use crate::syntax::options::{Options, seconds, stored_name, value};
 use crate::syntax::spans::{located, relocated};
 
 /// A subscriber method.
@@ -38,27 +40,6 @@ pub(super) struct Subscriber {
 enum ExtraArgument {
     Delivery(Type),
     Tx(Type),
-}
-
-/// Which nodes deliver an event.
-#[derive(Clone, Copy, PartialEq)]
-enum Each {
-    Node,
-    Cluster,
-}
-
-/// Where a new subscriber begins.
-#[derive(Clone, Copy)]
-enum StartFrom {
-    Now,
-    Start,
-}
-
-/// What happens to the later events of a stream after a dead letter.
-#[derive(Clone, Copy)]
-enum OnFailure {
-    Park,
-    Pass,
 }
 
 impl Subscriber {
@@ -299,124 +280,4 @@ fn others(
         }
     }
     fine.then_some(others)
-}
-
-/// The options of `#[subscriber(…)]`.
-#[derive(Default)]
-struct SubscriberSettings {
-    name: Option<LitStr>,
-    each: Option<Each>,
-    from: Option<StartFrom>,
-    on_failure: Option<OnFailure>,
-    attempt_timeout: Option<u64>,
-    is_complete: bool,
-}
-
-impl SubscriberSettings {
-    fn read(attribute: &Attribute, errors: &mut Errors) -> Self {
-        let mut settings = Self::default();
-        // Checked after all options are parsed.
-        let mut policy: Option<LitStr> = None;
-        let known = &["name", "each", "from", "on_failure", "attempt_timeout"];
-        let mut options = Options::new("subscriber", known);
-        if let Meta::NameValue(pair) = &attribute.meta {
-            errors.on(pair, "write `#[subscriber(name = \"…\")]`");
-            return settings;
-        }
-        let tokens = match &attribute.meta {
-            Meta::List(list) => list.tokens.clone(),
-            _ => TokenStream::new(),
-        };
-        options.read(tokens, errors, |option, input| {
-            match option.to_string().as_str() {
-                "name" => {
-                    let name = stored_name(option, input, "name = \"confirm-by-mail\"")?;
-                    settings.name = Some(name);
-                }
-                "each" => settings.each = Some(each(&value(option, input, "each = \"node\"")?)?),
-                "on_failure" => {
-                    let text = value(option, input, "on_failure = \"park\"")?;
-                    settings.on_failure = Some(on_failure(&text)?);
-                    policy = Some(text);
-                }
-                "attempt_timeout" => match seconds(option, input)? {
-                    0 => {
-                        let message = "an attempt needs some time: `attempt_timeout = \"20m\"`";
-                        return Err(syn::Error::new(option.span(), message));
-                    }
-                    seconds => settings.attempt_timeout = Some(seconds),
-                },
-                _ => settings.from = Some(from(&value(option, input, "from = \"now\"")?)?),
-            }
-            Ok(())
-        });
-        if !options.has("name") {
-            errors.at(
-                attribute.path().span(),
-                "this subscriber has no name: write `#[subscriber(name = \"…\")]`; its place in \
-                 the journal is stored under it",
-            );
-        }
-        if let Some(policy) = policy
-            && settings.each != Some(Each::Cluster)
-        {
-            errors.on(
-                &policy,
-                "only an `each = \"cluster\"` subscriber has dead letters; with `each = \"node\"` \
-                 it pauses at an event that fails too often",
-            );
-        }
-        if settings.each == Some(Each::Cluster) && !options.has("from") {
-            errors.at(
-                attribute.path().span(),
-                "say where this subscriber begins when it is first started: `from = \"now\"`, or \
-                 \"start\"",
-            );
-        }
-        if options.has("attempt_timeout") && !options.has("each") {
-            errors.at(
-                attribute.path().span(),
-                "`attempt_timeout` is for subscribers of recorded events, which say `each`; an \
-                 ephemeral event is delivered within the call that publishes it",
-            );
-        }
-        settings.is_complete = options.has("each") && options.has("from");
-        settings
-    }
-}
-
-fn each(each: &LitStr) -> syn::Result<Each> {
-    match each.value().as_str() {
-        "node" => Ok(Each::Node),
-        "cluster" => Ok(Each::Cluster),
-        _ => Err(syn::Error::new(
-            each.span(),
-            "each node gets every event, `each = \"node\"`, or one node of the cluster, \
-             `each = \"cluster\"`",
-        )),
-    }
-}
-
-fn on_failure(on_failure: &LitStr) -> syn::Result<OnFailure> {
-    match on_failure.value().as_str() {
-        "park" => Ok(OnFailure::Park),
-        "pass" => Ok(OnFailure::Pass),
-        _ => Err(syn::Error::new(
-            on_failure.span(),
-            "behind a dead letter the events of its stream wait, `on_failure = \"park\"`, or pass, \
-             `on_failure = \"pass\"`",
-        )),
-    }
-}
-
-fn from(from: &LitStr) -> syn::Result<StartFrom> {
-    match from.value().as_str() {
-        "now" => Ok(StartFrom::Now),
-        "start" => Ok(StartFrom::Start),
-        _ => Err(syn::Error::new(
-            from.span(),
-            "a new subscriber begins with the next event, `from = \"now\"`, or with the first of \
-             the journal, `from = \"start\"`",
-        )),
-    }
 }
