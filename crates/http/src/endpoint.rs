@@ -14,7 +14,7 @@ use axum::http::{HeaderValue, Method, StatusCode};
 use axum::response::Response;
 use catga_core::{Answer, CatchPanic, Decryption, Failure, Fault, FaultCode, Outcome, Report};
 
-pub(crate) use self::stream_check::StreamCheck;
+pub(crate) use self::stream_check::{ReplyCheck, StreamCheck, may_be_verdict, says_no};
 use crate::access::{AccessError, AdmittedClient, CallerFields, Guard};
 use crate::body::{self, BodyError};
 use crate::call_headers::CallHeaders;

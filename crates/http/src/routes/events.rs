@@ -3,18 +3,18 @@
 use axum::http::request::Parts;
 use axum::routing::{MethodRouter, get};
 use catga_core::{Aggregate, Query};
-use utoipa::ToSchema;
+use utoipa::{PartialSchema, ToSchema};
 
 use super::policy_faults::policy_faults;
 use super::{Assembly, Routes};
 use crate::Route;
 use crate::access::{Access, Policy};
-use crate::endpoint::{Endpoint, StreamCheck};
+use crate::endpoint::{Endpoint, ReplyCheck, StreamCheck, may_be_verdict, says_no};
 use crate::event_route::{EventRoute, EventWriters, KeyShape};
 use crate::operation::Operation;
 use crate::route_path::{has_shape, path_faults, path_params};
 
-type MakeCheck = fn(&Operation, &Assembly) -> Box<dyn StreamCheck>;
+type MakeCheck = Box<dyn FnOnce(&Operation, &Assembly) -> Box<dyn StreamCheck> + Send + Sync>;
 
 pub(crate) struct EventsOperation {
     pub(crate) path: String,
@@ -42,7 +42,8 @@ impl Routes {
     /// `None`, `false` or an empty list gives 403, and a rejection becomes the response. The query's fields come from
     /// the path and the credential, and the options of its route apply.
     ///
-    /// The query runs before events are sent, on views that include them.
+    /// The query runs before events are sent, on views that include them. If its reply says no by a variant or a flag,
+    /// use [`events_where`](Self::events_where). A reply that has one causes a warning in the log.
     ///
     /// ```
     /// # use catga_core::{Aggregate, Query};
@@ -52,12 +53,45 @@ impl Routes {
     /// Routes::new("Shop").events_if::<Order, _>("/orders/{orderId}/events", own_order)
     /// # }
     /// ```
-    pub fn events_if<A: Aggregate, Q>(mut self, path: &str, query: Route<Q>) -> Self
+    pub fn events_if<A: Aggregate, Q>(self, path: &str, query: Route<Q>) -> Self
     where
         Q: Query + ToSchema,
         Q::Reply: ToSchema,
     {
-        let make: MakeCheck = |query, assembly| Box::new(Endpoint::<Q>::new(query, None, assembly));
+        if serde_json::to_value(Q::Reply::schema()).is_ok_and(|schema| may_be_verdict(&schema)) {
+            let why = "`events_if` admits a reader whatever variant or flag the reply has";
+            tracing::warn!(
+                path,
+                query = Q::NAME,
+                "{why}; say which replies admit with `events_where`"
+            );
+        }
+        self.events_where::<A, Q>(path, query, |reply| !says_no::<Q>(reply))
+    }
+
+    /// As [`events_if`](Self::events_if), but only for callers whose reply `admits`. Any other reply gives 403.
+    ///
+    /// ```
+    /// # use catga_core::{Aggregate, Query};
+    /// # use catga_http::{Routes, get};
+    /// # fn routes<Order: Aggregate, GetRole: Query<Reply = String> + utoipa::ToSchema>() -> Routes {
+    /// let role = get::<GetRole>().caller_is("user");
+    /// Routes::new("Shop").events_where::<Order, _>("/orders/{orderId}/events", role, |role| role == "owner")
+    /// # }
+    /// ```
+    pub fn events_where<A: Aggregate, Q>(
+        mut self,
+        path: &str,
+        query: Route<Q>,
+        admits: fn(&Q::Reply) -> bool,
+    ) -> Self
+    where
+        Q: Query + ToSchema,
+        Q::Reply: ToSchema,
+    {
+        let make: MakeCheck = Box::new(move |query, assembly| {
+            Box::new(ReplyCheck { endpoint: Endpoint::<Q>::new(query, None, assembly), admits })
+        });
         let check = Some((Operation::of(path, &query), make));
         self.events.push(EventsOperation {
             policy: query.policy,

@@ -44,6 +44,20 @@ async fn a_reply_without_content_admits_no_reader_of_events() {
 }
 
 #[tokio::test]
+async fn a_predicate_says_which_replies_admit_a_reader() {
+    let owned = get::<Find>().caller_is("owner");
+    let routes = with_callers()
+        .events_where::<Note, _>("/notes/{title}", owned, |it| it.as_deref() == Some("tea"));
+    let served = serve(routes).await;
+    for (title, status) in [("tea", 200), ("milk", 403)] {
+        served.node.send(Write::new(title, "ann")).await.expect("written");
+        let line = format!("GET /notes/{title}");
+        let got = request(served.connect().await, &line, &[ANN], "").await;
+        assert_eq!(got.expect("a response").status(), status, "{title}");
+    }
+}
+
+#[tokio::test]
 async fn each_live_event_is_authorized_by_a_state_that_includes_it() {
     let routes =
         with_callers().events_if::<Note, _>("/notes/{title}", get::<MayUse>().caller_is("owner"));
