@@ -73,6 +73,8 @@ pub(crate) struct Warnings {
     census: Vec<Finding>,
     /// The schedules that are due and not sent yet, with the wall time of the occurrence.
     pub(crate) due_schedules: BTreeMap<String, u64>,
+    /// The schedules whose last occurrence was skipped, since its command could not be made.
+    pub(crate) skipped_schedules: BTreeMap<String, Finding>,
     pub(crate) rehearsal: Option<String>,
     /// Why the leader cannot forget events.
     pub(crate) retention: Option<String>,
@@ -140,12 +142,13 @@ impl Agenda {
                  sent; see `sagas list`, `sends list` and the log",
                 Timestamp::from_millis(*due_ms)
             );
-Finding::new("schedule-overdue", message).with("schedule", name)
+            Finding::new("schedule-overdue", message).with("schedule", name)
         });
         let rehearsal = warnings.rehearsal.iter().map(|why| Finding::new("rehearsal-failed", why));
         let retention =
             warnings.retention.iter().map(|why| Finding::new("forgetting-overdue", why));
-        warnings.census.iter().cloned().chain(rehearsal).chain(retention).chain(overdue).collect()
+        let kept = warnings.census.iter().chain(warnings.skipped_schedules.values());
+        kept.cloned().chain(rehearsal).chain(retention).chain(overdue).collect()
     }
 
     pub(crate) fn warnings(&self) -> MutexGuard<'_, Warnings> {

@@ -158,7 +158,7 @@ fn an_occurrence_without_a_command_is_a_finding_and_gives_way_to_the_next() {
         let app = TestApp::start_with(&host, NO_SAGA, |node| {
             let schedule =
                 Schedule::new("hourly", "0 * * * *", |at| match &at.to_string()[11..13] {
-                    "01" => note(&"a".repeat(100)),
+                    "01" | "02" => note(&"a".repeat(100)),
                     hour => note(hour),
                 });
             let mut limits = catga::Limits::default();
@@ -169,7 +169,9 @@ fn an_occurrence_without_a_command_is_a_finding_and_gives_way_to_the_next() {
         app.pass(61 * MINUTE).await;
         app.assert_warns("`limits.command_bytes`").await;
         app.pass(HOUR).await;
-        assert_eq!(app.notes().await, ["02"]);
+        app.assert_warns("schedule hourly has skipped").await;
+        app.pass(HOUR).await;
+        assert_eq!(app.notes().await, ["03"]);
         assert_eq!(app.node().health().degraded, [""; 0]);
     });
 }

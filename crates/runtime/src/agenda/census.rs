@@ -67,6 +67,7 @@ pub(super) fn clear(agenda: &Agenda) {
     agenda.metrics.sends.clear();
     agenda.warnings().census.clear();
     agenda.warnings().due_schedules.clear();
+    agenda.warnings().skipped_schedules.clear();
     agenda.committer.sends.correct(agenda.committer.sends.get(), 0);
 }
 

@@ -4,6 +4,7 @@ use catga_core::{Fault, NO_CONTEXT, Timestamp, panic_message};
 
 use super::cron::Cron;
 use super::{CheckedSchedule, LATE_MAX_MS, Missed, ScheduleRecord, key};
+use crate::Finding;
 use crate::agenda::Agenda;
 use crate::agenda::restore::RESUMED;
 use crate::agenda::stored::{StoredCommand, StoredContext, encode, read};
@@ -70,7 +71,7 @@ impl CheckedSchedule {
                 self.wait_for_former(agenda, &record).await?;
                 committer.confirm_wall().await;
                 let until = if former.is_some() { edited } else { Now::of(committer).wall };
-                self.fire(committer, &work, (cron, until), &mut record, &mut writes)?;
+                self.fire(agenda, &work, (cron, until), &mut record, &mut writes)?;
             }
             writes.require(key.clone(), offset);
             writes.put(key.clone(), encode(&record));
@@ -105,12 +106,13 @@ impl CheckedSchedule {
     /// Moves the record past the next occurrence of `cron` up to `until` that is not skipped, and sends its command.
     fn fire(
         &self,
-        committer: &Committer,
+        agenda: &Agenda,
         work: &Work,
         (cron, until): (&Cron, Timestamp),
         record: &mut ScheduleRecord,
         writes: &mut Writes,
     ) -> Result<(), Fault> {
+        let committer = &agenda.committer;
         let (now, upto) = (Now::of(committer), Timestamp::from_millis(record.upto_ms));
         let count = if self.missed == Missed::All { MISSED_MAX } else { 1 };
         let Some(&at) = cron.last_between(upto, until, count).first() else { return Ok(()) };
@@ -140,9 +142,15 @@ impl CheckedSchedule {
                 (record.last_ms, record.send) = (Some(at.as_millis()), send.id.clone());
                 self.command.clone_into(&mut record.command);
                 send.write(committer, &record.send, Some(now.ready()), writes);
+                agenda.warnings().skipped_schedules.remove(&self.name);
             }
             Err(error) => {
                 tracing::error!(schedule = self.name, %at, error, "a schedule skips an occurrence: its command cannot be made");
+                let name = &self.name;
+                let message =
+                    format!("schedule {name} has skipped {at}; send its command by hand: {error}");
+                let finding = Finding::new("schedule-skipped", message).with("schedule", name);
+                agenda.warnings().skipped_schedules.insert(name.clone(), finding);
             }
         }
         Ok(())

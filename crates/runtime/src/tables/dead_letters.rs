@@ -91,7 +91,8 @@ impl DeadLetters {
         let (failed, parked) = self.counts();
         let message = format!(
             "table `{table}` lacks the rows of its dead letters ({failed}) and of the effects behind them \
-             ({parked}); retry or discard them with `letters {table}`. The first error: {}",
+             ({parked}); retry or discard them with `letters {table}`. A retry stores its rows after those of later \
+             effects: if their order matters, raise the version instead. The first error: {}",
             first.error
         );
         Some(Finding::new("table-dead-letters", message).with("table", table))

@@ -104,6 +104,13 @@ impl<'a> TableRequests<'a> {
             return Err(shutting_down());
         }
         check_incarnation(&*node.journal, position)?;
+        if self.table.stopped.get().is_some() {
+            let message = format!(
+                "table `{}` has stopped on this node, and handles no retry or discard: see `table-stopped` in /health",
+                table.name
+            );
+            return Err(Fault::new(FaultCode::WrongState, message));
+        }
         if !self.list().await?.iter().any(|it| it.position == position && it.index == index) {
             let message = format!(
                 "`{}` has no dead letter at position {position}, index {index}",

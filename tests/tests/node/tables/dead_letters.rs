@@ -78,6 +78,9 @@ async fn too_many_dead_letters_stop_a_table_until_the_limit_is_raised() {
     assert!(fault.contains("stopped") && !fault.contains("insert"), "callers get no SQL: {fault}");
     assert!(node.health().degraded.iter().any(|it| it.contains("`limits.dead_letters`")));
     assert_eq!(node.ask(GetOldSales {}).await, Ok(vec![sale("tea", 1, 1)]));
+    let letter = node.dead_letters("sales").await.expect("listed").remove(0);
+    let discarded = node.discard_dead_letter("sales", letter.position, letter.index).await;
+    assert_eq!(discarded.map_err(|fault| fault.code()), Err(FaultCode::WrongState));
     node.send(SellAlone { sku: "salt".into() }).await.expect("no view is behind");
     node.shutdown().await;
     let node = start_v2(dir.path(), 2).await;
