@@ -10,7 +10,8 @@ pub struct Unavailable {
     divergence: Option<Divergence>,
 }
 
-/// The offsets at which an inbox can go on in a partition that is not the one that it has read. An operator chooses.
+/// The offsets at which an inbox can go on after its partition was created again or has lost messages. An operator
+/// chooses between them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Divergence {
     /// The first offset that may be unread: zero, unless the broker knows better.
@@ -33,16 +34,16 @@ impl Unavailable {
     }
 
     /// The error for a partition that lacks the message that was read before the offset `from`, or has another one
-    /// there. `end` is its next offset, and `unread_from` the first one that may be unread.
+    /// there. `end` is its next offset, and `unread_from` the first offset that may be unread.
     #[cold]
     pub fn diverged(partition: impl fmt::Display, from: u64, end: u64, unread_from: u64) -> Self {
         let reason = format!(
-            "{partition} is not the one that was read up to offset {from}: it was created again or has lost messages"
+            "{partition} was created again or has lost messages since it was read up to offset {from}"
         );
         Self { reason, divergence: Some(Divergence { unread_from, resume_at: from.min(end) }) }
     }
 
-    /// The choices of an operator, if the partition is not the one that was read before.
+    /// The choices of an operator, if the partition was created again or has lost messages.
     pub fn divergence(&self) -> Option<Divergence> {
         self.divergence
     }

@@ -82,7 +82,7 @@ pub trait Topic: fmt::Display + Send + Sync + 'static {
     ) -> BoxFuture<'a, Result<Entries, Unavailable>>;
 
     /// Makes one attempt to go on where an inbox has stopped. It fails with [`Unavailable::diverged`], at once or
-    /// before the first entry, if the partition is not the one that the bookmark belongs to.
+    /// before the first entry, if the bookmark belongs to a former partition of this name.
     ///
     /// By default it reads the message before the bookmark again, and compares its id, key and body. An adapter can
     /// also report its backlog and removed messages.

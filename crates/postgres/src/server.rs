@@ -36,7 +36,7 @@ pub(crate) struct Server {
 pub(crate) enum ConnectError {
     Driver(tokio_postgres::Error),
     NoAnswer(String),
-    /// The server that accepts writes may not be the one that other nodes use.
+    /// Two servers accept writes, or only a former primary does.
     Ambiguous(String),
 }
 

@@ -121,7 +121,7 @@ pub fn lost_entries(dir: impl AsRef<Path>, out: &mut dyn Write) -> Result<u64, E
     out.flush()?;
     if let Some(place) = catga_tape::DataDir::unlisted_loss(&Disk, dir)? {
         let why = format!(
-            "the store has lost more than these {count} effects, from place {place} on: the node has applied the others \
+            "the export is incomplete after {count} effects: the store has lost records from place {place} on that the node applied \
              before its last start, or too long ago. Keep {}, which may be their only copy: `dump` prints all effects \
              up to its last checkpoint, and `backup --stopped` saves them",
             dir.display()

@@ -33,7 +33,7 @@ pub(super) struct StreamReader {
     wants_all: bool,
     /// The sequence after the last message; zero before the first one.
     next: u64,
-    /// None until the next message is one that the client can parse.
+    /// None until the NATS client can parse the next message.
     consumer: Option<Box<Consumer>>,
     /// An entry that follows the report of a gap.
     after_gap: Option<Reading>,

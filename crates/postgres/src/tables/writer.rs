@@ -51,7 +51,7 @@ pub(crate) async fn begin(
     Ok(moved)
 }
 
-/// Writes `notes` and commits, in one round trip. The outer error is that of a note, and the inner one that of the
+/// Writes `notes` and commits, in one round trip. The outer error comes from a note, and the inner error from the
 /// commit.
 pub(crate) async fn commit(
     session: &mut Session,
