@@ -1,4 +1,4 @@
-# Three nodes of the order service. docs/deploying.md has the commands.
+# Three nodes of the order service. docs/operate/deploying.md has the commands.
 name: orders
 
 x-node: &node

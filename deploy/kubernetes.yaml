@@ -1,4 +1,4 @@
-# Three nodes of the order service. docs/deploying.md explains the settings.
+# Three nodes of the order service. docs/operate/deploying.md explains the settings.
 apiVersion: v1
 kind: Service
 metadata:

@@ -1,4 +1,4 @@
-# Alert rules for the nodes of Catga. Each cluster is one job of Prometheus. See docs/telemetry.md.
+# Alert rules for the nodes of Catga. Each cluster is one job of Prometheus. See docs/operate/telemetry.md.
 groups:
   - name: catga
     rules:

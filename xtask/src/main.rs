@@ -41,7 +41,7 @@ enum Xtask {
     Chaos(chaos::Args),
     /// Run every fuzz target for some time, and add failing inputs to its corpus
     Fuzz(fuzz::Args),
-    /// Write docs/guarantees.md from the counts of test campaigns
+    /// Write docs/reference/guarantees.md from the counts of test campaigns
     Reliability(reliability::Args),
     /// Package the crates, and compile the README's program with the packages and as a Git dependency
     Package,

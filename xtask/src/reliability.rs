@@ -1,4 +1,4 @@
-//! `cargo xtask reliability`: writes `docs/guarantees.md` from the counts of test campaigns.
+//! `cargo xtask reliability`: writes `docs/reference/guarantees.md` from the counts of test campaigns.
 //!
 //! Campaigns add to the counts in `reliability/`; the template is `reliability/guarantees.md`. The
 //! page is never edited by hand.
@@ -14,7 +14,7 @@ use serde_json::{Map, Value};
 
 use crate::workspace::Workspace;
 
-const PAGE: &str = "docs/guarantees.md";
+const PAGE: &str = "docs/reference/guarantees.md";
 
 const TEMPLATE: &str = "guarantees.md";
 

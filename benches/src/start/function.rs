@@ -1,4 +1,4 @@
-//! The cold start of the program of `docs/serverless.md`: a node without a disk, whose journal is in JetStream.
+//! The cold start of the program of `docs/operate/serverless.md`: a node without a disk, whose journal is in JetStream.
 
 use std::env;
 use std::net::SocketAddr;

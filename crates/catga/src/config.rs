@@ -1,4 +1,4 @@
-//! One tree of settings from code, `catga.toml` and the environment. `docs/configuration.md` lists the settings.
+//! One tree of settings from code, `catga.toml` and the environment. `docs/reference/configuration.md` lists the settings.
 
 mod backend;
 #[cfg(feature = "http")]

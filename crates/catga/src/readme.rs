@@ -8,31 +8,31 @@ macro_rules! pages {
 
 pages! {
     Readme: "README.md",
-    FirstService: "docs/first-service.md",
-    Concepts: "docs/concepts.md",
-    ServicesAndEvents: "docs/services-and-events.md",
-    ProjectionsAndSubscribers: "docs/projections-and-subscribers.md",
-    Resilience: "docs/resilience.md",
-    Sagas: "docs/sagas.md",
-    SendsAndSchedules: "docs/sends-and-schedules.md",
-    Bridges: "docs/bridges.md",
-    Http: "docs/http.md",
-    History: "docs/history.md",
-    Retention: "docs/retention.md",
-    PersonalData: "docs/personal-data.md",
-    Configuration: "docs/configuration.md",
-    Modules: "docs/modules.md",
-    Telemetry: "docs/telemetry.md",
-    Testing: "docs/testing.md",
+    FirstService: "docs/start/first-service.md",
+    Concepts: "docs/start/concepts.md",
+    ServicesAndEvents: "docs/guide/services-and-events.md",
+    ProjectionsAndSubscribers: "docs/guide/projections-and-subscribers.md",
+    Resilience: "docs/guide/resilience.md",
+    Sagas: "docs/guide/sagas.md",
+    SendsAndSchedules: "docs/guide/sends-and-schedules.md",
+    Bridges: "docs/guide/bridges.md",
+    Http: "docs/guide/http.md",
+    History: "docs/guide/history.md",
+    Retention: "docs/guide/retention.md",
+    PersonalData: "docs/guide/personal-data.md",
+    Configuration: "docs/reference/configuration.md",
+    Modules: "docs/guide/modules.md",
+    Telemetry: "docs/operate/telemetry.md",
+    Testing: "docs/guide/testing.md",
 }
 
 #[cfg(all(feature = "https", feature = "tokens"))]
 pages! {
-    Callers: "docs/callers.md",
+    Callers: "docs/guide/callers.md",
 }
 
 #[cfg(feature = "nats")]
 pages! {
-    Backends: "docs/backends.md",
-    Serverless: "docs/serverless.md",
+    Backends: "docs/operate/backends.md",
+    Serverless: "docs/operate/serverless.md",
 }

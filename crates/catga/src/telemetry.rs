@@ -1,4 +1,4 @@
-//! Logs, the stages of commands, and traces. `docs/telemetry.md` is the manual.
+//! Logs, the stages of commands, and traces. `docs/operate/telemetry.md` is the manual.
 
 use std::time::Duration;
 

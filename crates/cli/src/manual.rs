@@ -1,7 +1,7 @@
 //! Tests the examples in the pages for operators.
 
-#[doc = include_str!("../../../docs/operating.md")]
+#[doc = include_str!("../../../docs/operate/operating.md")]
 struct Operating;
 
-#[doc = include_str!("../../../docs/operating-sagas.md")]
+#[doc = include_str!("../../../docs/operate/operating-sagas.md")]
 struct OperatingSagas;

@@ -1,4 +1,4 @@
-//! The settings of the framework. `docs/configuration.md` describes each.
+//! The settings of the framework. `docs/reference/configuration.md` describes each.
 
 use crate::kind::ValueKind::{
     self, Bytes, Connection, IpAddress, List, Number, Path, Secret, Text, Time, Unchecked,

@@ -189,7 +189,7 @@ fn a_tool_lists_other_sections_without_their_values() {
 
 #[test]
 fn the_manual_has_each_setting_and_its_short_name() {
-    let manual = include_str!("../../../docs/configuration.md");
+    let manual = include_str!("../../../docs/reference/configuration.md");
     for setting in SETTINGS.iter().filter(|setting| !setting.path.starts_with("limits.")) {
         assert!(manual.contains(&format!("`{}`", setting.path)), "{}", setting.path);
         assert!(setting.variable.contains("__") || manual.contains(setting.variable));

@@ -56,7 +56,7 @@ pub enum FaultKind {
 
 macro_rules! codes {
     ($($(#[$doc:meta])* $name:ident = $text:literal, $kind:ident, $outcome:ident;)*) => {
-        /// The exact, stable code of a fault; `docs/faults.md` has a paragraph on each.
+        /// The exact, stable code of a fault; `docs/reference/faults.md` has a paragraph on each.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
         #[non_exhaustive]
         pub enum FaultCode {

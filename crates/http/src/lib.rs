@@ -28,7 +28,7 @@
 //! `#[serde(deny_unknown_fields)]` is rejected for any of them.
 //!
 //! A response has `Catga-Visible: false` if the views of this node do not show its effect yet. Every error
-//! is a problem document (RFC 9457); `docs/faults.md` explains each one.
+//! is a problem document (RFC 9457); `docs/reference/faults.md` explains each one.
 //!
 //! A saga that has not answered within the wait gives 202 and a `Location`, where its caller gets the answer.
 //!

@@ -9,7 +9,7 @@ use catga::{Environment, Limits};
 use super::members::Members;
 use super::options::VARIABLES;
 
-const PAGE: &str = include_str!("../../../docs/deploying.md");
+const PAGE: &str = include_str!("../../../docs/operate/deploying.md");
 const MANIFEST: &str = include_str!("../../../deploy/kubernetes.yaml");
 const COMPOSE: &str = include_str!("../../../deploy/compose.yaml");
 const DOCKERFILE: &str = include_str!("../../../deploy/Dockerfile");
@@ -101,9 +101,11 @@ fn the_image_has_the_compiler_of_the_workspace_and_the_user_of_the_pods() {
 
 #[test]
 fn help_has_all_variables_of_the_operating_guides() {
-    let guides =
-        [include_str!("../../../docs/operating.md"), include_str!("../../../docs/deploying.md")]
-            .concat();
+    let guides = [
+        include_str!("../../../docs/operate/operating.md"),
+        include_str!("../../../docs/operate/deploying.md"),
+    ]
+    .concat();
     let words = guides.split(|char: char| !(char.is_ascii_uppercase() || char == '_'));
     let variables: Vec<_> = words.filter(|word| word.trim_matches('_').contains('_')).collect();
     assert!(variables.len() > 9, "{variables:?}");

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::fuzz_run::FuzzRun;
 
-/// Total counts of all runs, as in `docs/guarantees.md`.
+/// Total counts of all runs, as in `docs/reference/guarantees.md`.
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Counts {
     /// Number of targets at the last run.

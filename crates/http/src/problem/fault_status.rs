@@ -1,7 +1,7 @@
 use axum::http::StatusCode;
 use catga_core::{Fault, FaultCode, Outcome, RejectionKind};
 
-/// `docs/faults.md` lists the same statuses.
+/// `docs/reference/faults.md` lists the same statuses.
 pub(crate) fn of_fault(fault: &Fault) -> StatusCode {
     let status = of_code(fault.code());
     // The final answer of a saga, which a client must not take for a timeout.
@@ -83,7 +83,7 @@ mod tests {
 
     #[test]
     fn docs_list_every_code_with_its_status_and_outcome() {
-        let docs = include_str!("../../../../docs/faults.md");
+        let docs = include_str!("../../../../docs/reference/faults.md");
         for code in FaultCode::ALL {
             let status = of_code(*code);
             let outcome = match code.outcome() {
@@ -99,7 +99,7 @@ mod tests {
                 code.as_str(),
                 status.as_u16()
             );
-            assert!(docs.contains(&heading), "docs/faults.md lacks:{heading}");
+            assert!(docs.contains(&heading), "docs/reference/faults.md lacks:{heading}");
         }
     }
 }

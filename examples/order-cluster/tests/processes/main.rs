@@ -5,7 +5,7 @@
 
 #![allow(
     clippy::print_stdout,
-    reason = "seeds repeat a run, and docs/benchmarks.md quotes a result"
+    reason = "seeds repeat a run, and docs/reference/benchmarks.md quotes a result"
 )]
 
 mod backup;
