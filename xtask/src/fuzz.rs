@@ -31,7 +31,7 @@ pub(crate) struct Args {
     /// List the targets and run nothing
     #[arg(long)]
     list: bool,
-    /// Add the number of inputs to this file, such as reliability/fuzz.json
+    /// Add the number of inputs to this file, such as tests/reliability/fuzz.json
     #[arg(long, value_name = "FILE")]
     counts: Option<PathBuf>,
     /// Cargo profile; dev builds faster and tries fewer inputs

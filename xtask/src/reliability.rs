@@ -1,6 +1,6 @@
 //! `cargo xtask reliability`: writes `docs/reference/guarantees.md` from the counts of test campaigns.
 //!
-//! Campaigns add to the counts in `reliability/`; the template is `reliability/guarantees.md`. The
+//! Campaigns add to the counts in `tests/reliability/`; the template is `tests/reliability/guarantees.md`. The
 //! page is never edited by hand.
 
 use std::collections::BTreeMap;
@@ -39,7 +39,9 @@ pub(crate) fn check() -> Result<()> {
     let root = Workspace::load()?.root;
     let there = fs::read_to_string(root.join(PAGE)).with_context(|| format!("read {PAGE}"))?;
     if there != page(&root)? {
-        bail!("{PAGE} does not match the files in reliability/: run `cargo xtask reliability`");
+        bail!(
+            "{PAGE} does not match the files in tests/reliability/: run `cargo xtask reliability`"
+        );
     }
     Ok(())
 }
@@ -55,7 +57,7 @@ struct DetectedFailpoint {
 }
 
 fn page(root: &Path) -> Result<String> {
-    let dir = root.join("reliability");
+    let dir = root.join("tests/reliability");
     let mut text = read(&dir.join(TEMPLATE))?;
     for (name, table) in [
         ("simulator", counts(&dir.join("simulator.json"))?),
@@ -69,7 +71,7 @@ fn page(root: &Path) -> Result<String> {
     ] {
         let place = format!("<!-- {name} -->");
         if text.matches(&place).count() != 1 {
-            bail!("reliability/{TEMPLATE} must have `{place}` once");
+            bail!("tests/reliability/{TEMPLATE} must have `{place}` once");
         }
         text = text.replace(&place, table.trim_end());
     }

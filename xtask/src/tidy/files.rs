@@ -31,7 +31,10 @@ impl File {
 
     /// Returns true if the whole file is test code.
     pub(super) fn is_test(&self) -> bool {
-        let mut parts = self.path.rsplit('/');
+        // These programs drive real processes, so they may sleep.
+        let tools = ["tests/chaos/", "tests/check/", "tests/fuzz/", "tests/servers/", "tests/sim/"];
+        let below = tools.iter().find_map(|tool| self.path.strip_prefix(tool));
+        let mut parts = below.unwrap_or(&self.path).rsplit('/');
         parts.next() == Some("tests.rs") || parts.any(|folder| folder == "tests") || self.is_fuzz()
     }
 
@@ -134,13 +137,13 @@ mod tests {
 
     #[test]
     fn test_code_is_recognised_by_path() {
-        for path in ["tests/src/lib.rs", "crates/a/tests/b.rs", "crates/a/src/b/tests.rs"] {
+        for path in ["tests/nodes/src/lib.rs", "crates/a/tests/b.rs", "crates/a/src/b/tests.rs"] {
             assert!(File::new(path, "").is_test(), "{path}");
         }
         for path in ["crates/a/src/b/fuzz.rs", "crates/a/src/fuzz/b.rs"] {
             assert!(File::new(path, "").is_test(), "{path}");
         }
-        for path in ["crates/testkit/src/lib.rs", "crates/fuzz/src/lib.rs", "xtask/src/fuzz.rs"] {
+        for path in ["crates/testkit/src/lib.rs", "tests/fuzz/src/lib.rs", "xtask/src/fuzz.rs"] {
             assert!(!File::new(path, "").is_test(), "{path}");
         }
     }

@@ -1,5 +1,5 @@
 //! Raft nodes on simulated machines, with the log storage and the transport of production. One seed
-//! determines a whole run. Whole nodes run on such machines in `tests/src/cluster.rs`, which this
+//! determines a whole run. Whole nodes run on such machines in `tests/nodes/src/cluster.rs`, which this
 //! crate cannot use, because it knows nothing of messages.
 
 mod cluster;

@@ -8,8 +8,8 @@ use serde_json::Value;
 
 use super::shop::{Shops, subscriber};
 
-const DASHBOARD: &str = include_str!("../../../../monitoring/grafana-dashboard.json");
-const ALERTS: &str = include_str!("../../../../monitoring/prometheus-alerts.yml");
+const DASHBOARD: &str = include_str!("../../../../../deploy/monitoring/grafana-dashboard.json");
+const ALERTS: &str = include_str!("../../../../../deploy/monitoring/prometheus-alerts.yml");
 
 /// The labels that Prometheus adds to each series.
 const TARGET_LABELS: [&str; 2] = ["instance", "job"];

@@ -1,4 +1,4 @@
-//! Opens the data of bridges that an earlier release has stored in `golden-bridges/`. It is never changed.
+//! Opens the data of bridges that an earlier release has stored in `tests/golden/bridges/`. It is never changed.
 //!
 //! `GOLDEN_BRIDGES=DIR` makes the test of this build write such a directory.
 
@@ -91,7 +91,7 @@ async fn check(path: &Path) {
 
 #[tokio::test]
 async fn data_of_earlier_releases_is_readable() {
-    check(&Path::new(env!("CARGO_MANIFEST_DIR")).join("golden-bridges")).await;
+    check(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../golden/bridges")).await;
 }
 
 #[tokio::test]

@@ -162,7 +162,7 @@ async fn an_erased_person_stays_erased_after_a_restore() -> Result<(), Box<dyn E
 async fn backups_of_an_earlier_release_keep_their_erasures() -> Result<(), Box<dyn Error>> {
     let temp = tempfile::tempdir()?;
     let (backups, restored) = (temp.path().join("backups"), temp.path().join("restored"));
-    copy_dir(&Path::new(env!("CARGO_MANIFEST_DIR")).join("golden/backups"), &backups);
+    copy_dir(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../golden/backups"), &backups);
     restore(&backups, Which::Number(1), &restored, "node1").await?;
     let node = start(&restored, OLD).await?;
     assert_eq!(node.ask(GetNames {}).await, Ok(vec![None, Some("Bob".to_owned())]));

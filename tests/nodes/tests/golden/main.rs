@@ -56,11 +56,11 @@ async fn start(dir: &Path, tape: Option<&Tape>, is_writing: bool) -> Node {
 
 /// Returns the stored data directories.
 fn golden() -> Vec<PathBuf> {
-    let golden = Path::new(env!("CARGO_MANIFEST_DIR")).join("golden");
+    let golden = Path::new(env!("CARGO_MANIFEST_DIR")).join("../golden");
     let mut found: Vec<_> =
         fs::read_dir(golden).expect("they are there").map(|it| it.expect("one").path()).collect();
-    // No data directory; `node/personal_data.rs` restores it.
-    found.retain(|path| !path.ends_with("backups"));
+    // The tests of personal data and of bridges open these.
+    found.retain(|path| !path.ends_with("backups") && !path.ends_with("bridges"));
     assert!(!found.is_empty(), "there is none");
     found
 }
