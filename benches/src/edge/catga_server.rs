@@ -5,7 +5,7 @@ use serde_json::Value;
 use crate::orders::{self, CountOrders};
 
 /// A key set, and tokens that its keys have signed.
-const SIGNED: &str = include_str!("../../../crates/http/src/callers/tokens/signed.json");
+const SIGNED: &str = include_str!("../../../crates/http/src/auth/callers/tokens/signed.json");
 
 /// Runs the server as in production, on `PORT`.
 pub(super) async fn serve() -> Result<()> {

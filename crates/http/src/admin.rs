@@ -1,10 +1,11 @@
-//! Operator routes over HTTP: cluster membership, backups, dead letters, personal data, the history,
-//! subscribers, sagas, sends and schedules.
-//!
-//! They exist only on a server with an admin token or an operator grant.
+//! The routes about the node itself. The probes and the status are on each server. The routes for operators (members,
+//! backups, dead letters, personal data, the history, subscribers, sagas, sends and schedules) exist only with an admin
+//! token or an operator grant.
 
 mod backup;
+pub(crate) mod cluster_status;
 mod dead_letters;
+pub(crate) mod health;
 mod history;
 mod people;
 mod request;
@@ -31,11 +32,11 @@ use self::history::HistoryState;
 pub(crate) use self::history::parameters::Parameters;
 pub(crate) use self::history::{Aggregates, parameters};
 pub use self::token::{AdminToken, AdminTokenError};
-use crate::document::BuiltIn;
-use crate::observer::{Observer, trace_of};
-use crate::operation::Operation;
-use crate::problem::Problem;
+use crate::openapi::document::BuiltIn;
+use crate::response::problem::Problem;
 use crate::routes::RouteSettings;
+use crate::routes::operation::Operation;
+use crate::server::observer::{Observer, trace_of};
 
 /// The state of the operator routes.
 #[derive(Clone)]

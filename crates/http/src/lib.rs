@@ -34,83 +34,36 @@
 //!
 //! This crate does not depend on the cluster: the node forwards what must run elsewhere.
 
-mod fields;
-mod invalid;
-mod operation;
-mod route;
-mod route_path;
-mod routes;
-mod schema;
-
-mod access;
-mod callers;
-#[cfg(feature = "https")]
-mod https;
-#[cfg(any(feature = "https", feature = "tokens"))]
-mod pem;
-mod rates;
-mod watched_files;
-
-mod body;
-mod call_headers;
-mod coding;
-mod dispatch;
-mod endpoint;
-mod forwarded_prefix;
-mod location;
-mod message;
-mod params;
-mod principal;
-
-mod problem;
-mod reconnect;
-mod reply;
-mod saga_accepted;
-
-mod etag;
-mod event_route;
-mod page;
-mod sse;
-mod streams;
-
 mod admin;
-mod cluster_status;
-mod document;
-mod health;
-mod observer;
-
-mod connections;
-mod drain;
-mod error;
-mod from_env;
-mod origins;
+mod auth;
+mod openapi;
+mod request;
+mod response;
+mod routes;
 mod server;
-mod settings;
-mod startup_listener;
-mod upgrade;
 
-pub use access::Caller;
 pub use admin::{AdminToken, AdminTokenError};
+pub use auth::access::Caller;
 #[cfg(feature = "https")]
-pub use callers::Certificates;
+pub use auth::callers::Certificates;
 #[cfg(feature = "tokens")]
-pub use callers::Tokens;
-pub use callers::{
+pub use auth::callers::Tokens;
+pub use auth::callers::{
     ApiKeys, ApiKeysError, Authentication, AuthenticationError, Authenticator, Principal,
 };
-pub use drain::draining::Draining;
-pub use error::{RoutesError, ServeError};
-pub use from_env::{backups_from_env, backups_from_variables, check_environment};
-#[cfg(feature = "https")]
-pub use https::Https;
-pub use location::path_segment;
-pub use page::{Page, Paged};
-pub use problem::Problem;
-pub use rates::Rate;
-pub use route::{Route, delete, get, patch, post, put};
+pub use auth::rates::Rate;
+pub use response::location::path_segment;
+pub use response::page::{Page, Paged};
+pub use response::problem::Problem;
 pub use routes::Routes;
-pub use server::{Server, serve};
-pub use settings::setting_faults;
+pub use routes::route::{Route, delete, get, patch, post, put};
+pub use server::drain::draining::Draining;
+pub use server::error::{RoutesError, ServeError};
+pub use server::from_env::{backups_from_env, backups_from_variables, check_environment};
+#[cfg(feature = "https")]
+pub use server::https::Https;
+pub use server::settings::setting_faults;
 #[allow(deprecated, reason = "programs may still use the old name")]
-pub use startup_listener::Entrance;
-pub use startup_listener::StartupListener;
+pub use server::startup_listener::Entrance;
+pub use server::startup_listener::StartupListener;
+pub use server::{Server, serve};

@@ -1,11 +1,19 @@
+//! Owns the routes of a program. Messages and their paths go in; a checked router with an endpoint for each comes out.
+
 mod assembly;
 mod axum_routes;
 mod callers;
+pub(crate) mod endpoint;
+pub(crate) mod event_route;
 mod events;
 mod fallback;
+pub(crate) mod fields;
 mod merging;
 pub(crate) mod metrics_page;
+pub(crate) mod operation;
 mod policy_faults;
+pub(crate) mod route;
+pub(crate) mod route_path;
 mod settings;
 mod swagger;
 
@@ -25,11 +33,11 @@ use self::axum_routes::ApplyLayer;
 use self::callers::AccessOptions;
 pub(crate) use self::events::EventsOperation;
 pub(crate) use self::settings::RouteSettings;
-use crate::access::Audience;
 use crate::admin::Aggregates;
-use crate::endpoint::Endpoint;
-use crate::operation::Operation;
-use crate::principal::PrincipalReader;
+use crate::auth::access::Audience;
+use crate::auth::principal::PrincipalReader;
+use crate::routes::endpoint::Endpoint;
+use crate::routes::operation::Operation;
 use crate::{Route, RoutesError};
 
 /// The HTTP interface of a service: which message is served at which path.

@@ -1,7 +1,24 @@
+//! Owns the port: connections, TLS, draining and the settings of a server. Sockets go in; requests for the
+//! [routes](crate::routes) and links of peers come out.
+
 mod configured;
+pub(crate) mod connections;
+pub(crate) mod drain;
+pub(crate) mod error;
+pub(crate) mod from_env;
+#[cfg(feature = "https")]
+pub(crate) mod https;
+pub(crate) mod observer;
+pub(crate) mod origins;
+#[cfg(any(feature = "https", feature = "tokens"))]
+pub(crate) mod pem;
 mod run;
+pub(crate) mod settings;
 mod shutdown_signal;
+pub(crate) mod startup_listener;
 mod unread_settings;
+pub(crate) mod upgrade;
+pub(crate) mod watched_files;
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -10,8 +27,9 @@ use std::time::Duration;
 use catga_host::BoxFuture;
 use catga_runtime::{Backups, Node};
 
-use crate::connections::ClientLimits;
-use crate::{AdminToken, Routes, ServeError, from_env};
+use crate::server::connections::ClientLimits;
+use crate::server::from_env;
+use crate::{AdminToken, Routes, ServeError};
 
 /// Serves `routes` until the process is asked to stop, then drains the node and returns.
 ///

@@ -12,10 +12,10 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 use super::AdminState;
-use crate::document::BuiltIn;
-use crate::observer::trace_of;
-use crate::problem::Problem;
-use crate::schema::named;
+use crate::openapi::document::BuiltIn;
+use crate::openapi::schema::named;
+use crate::response::problem::Problem;
+use crate::server::observer::trace_of;
 
 pub(super) const OPERATION: BuiltIn = BuiltIn {
     method: Method::POST,

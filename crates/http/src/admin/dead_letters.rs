@@ -9,9 +9,9 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 use super::AdminState;
-use crate::document::BuiltIn;
-use crate::problem::Problem;
-use crate::schema::named;
+use crate::openapi::document::BuiltIn;
+use crate::openapi::schema::named;
+use crate::response::problem::Problem;
 
 /// The OpenAPI description and the handler of each route.
 pub(super) fn routes() -> [(BuiltIn, MethodRouter<AdminState>); 3] {

@@ -32,11 +32,11 @@ use self::parameters::{Parameters, Point};
 use self::rejection::Rejection;
 use self::views::{Effect, EventList, PastState, StateChanges, StateVersion};
 use super::AdminState;
-use crate::document::{BuiltIn, QueryParam};
-use crate::drain::DrainState;
-use crate::observer::trace_of;
-use crate::schema::named;
-use crate::sse;
+use crate::openapi::document::{BuiltIn, QueryParam};
+use crate::openapi::schema::named;
+use crate::response::sse;
+use crate::server::drain::DrainState;
+use crate::server::observer::trace_of;
 
 /// The default page size.
 const LIMIT: usize = 100;

@@ -9,9 +9,9 @@ use utoipa::ToSchema;
 use utoipa::openapi::schema::Type;
 
 use super::AdminState;
-use crate::document::{BuiltIn, QueryParam};
-use crate::problem::Problem;
-use crate::schema::named;
+use crate::openapi::document::{BuiltIn, QueryParam};
+use crate::openapi::schema::named;
+use crate::response::problem::Problem;
 
 /// The OpenAPI description and the handler of each route.
 pub(super) fn routes() -> [(BuiltIn, MethodRouter<AdminState>); 2] {

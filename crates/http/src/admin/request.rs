@@ -12,8 +12,8 @@ use super::AdminState;
 pub(super) use super::history::parameters::Parameters;
 use super::history::parameters::limit;
 pub(super) use super::history::rejection::Rejection;
-use crate::document::QueryParam;
-use crate::fields::Schemas;
+use crate::openapi::document::QueryParam;
+use crate::routes::fields::Schemas;
 
 pub(super) const FROM: QueryParam =
     QueryParam { name: "from", kind: Type::String, description: "The `next` of the former page" };

@@ -7,7 +7,7 @@ use axum::routing::{MethodRouter, post};
 
 use super::AdminState;
 use super::request::recorded;
-use crate::document::BuiltIn;
+use crate::openapi::document::BuiltIn;
 
 /// The OpenAPI description and the handler.
 pub(super) fn route() -> (BuiltIn, MethodRouter<AdminState>) {

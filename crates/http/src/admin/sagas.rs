@@ -10,9 +10,9 @@ use utoipa::openapi::schema::Type;
 
 use super::AdminState;
 use super::request::{FROM, LIMIT, Parameters, Rejection, found, object, page, recorded};
-use crate::body;
-use crate::call_headers::CallHeaders;
-use crate::document::{BuiltIn, QueryParam};
+use crate::openapi::document::{BuiltIn, QueryParam};
+use crate::request::body;
+use crate::request::call_headers::CallHeaders;
 
 /// The OpenAPI description and the handler of each route.
 pub(super) fn routes() -> [(BuiltIn, MethodRouter<AdminState>); 7] {

@@ -8,7 +8,7 @@ use serde_json::json;
 
 use super::AdminState;
 use super::request::{found, object, recorded};
-use crate::document::BuiltIn;
+use crate::openapi::document::BuiltIn;
 
 /// The OpenAPI description and the handler of each route.
 pub(super) fn routes() -> [(BuiltIn, MethodRouter<AdminState>); 2] {

@@ -10,7 +10,7 @@ use utoipa::openapi::schema::Type;
 
 use super::AdminState;
 use super::request::{FROM, LIMIT, found, object, page, recorded};
-use crate::document::{BuiltIn, QueryParam};
+use crate::openapi::document::{BuiltIn, QueryParam};
 
 /// The OpenAPI description and the handler of each route.
 pub(super) fn routes() -> [(BuiltIn, MethodRouter<AdminState>); 4] {

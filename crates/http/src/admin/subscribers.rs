@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use super::AdminState;
 use super::request::{found, object, recorded};
-use crate::document::BuiltIn;
+use crate::openapi::document::BuiltIn;
 
 /// The OpenAPI description and the handler of each route.
 pub(super) fn routes() -> [(BuiltIn, MethodRouter<AdminState>); 5] {

@@ -6,7 +6,7 @@ use axum::http::HeaderMap;
 use catga_runtime::Node;
 use sha2::{Digest, Sha256};
 
-use crate::callers::bearer;
+use crate::auth::callers::bearer;
 
 /// The name of the token file in a data directory.
 const FILE: &str = "admin-token";

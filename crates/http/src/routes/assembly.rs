@@ -13,16 +13,20 @@ use catga_runtime::Node;
 use super::merging::merged;
 use super::policy_faults::policy_faults;
 use super::{ErasedRoute, RouteSettings, Routes, fallback, metrics_page, swagger};
-use crate::access::{Access, Audience, Guard, NEEDS_CALLERS, guarded};
-use crate::connections::{connection_limiter, plain_router};
-use crate::document::BuiltIn;
-use crate::drain::DrainGate;
-use crate::observer::{Observer, observe, observe_layers};
-use crate::operation::Operation;
-use crate::route_path::{path_conflicts, path_faults};
-use crate::saga_accepted::answer_path;
-use crate::streams::StreamLimiter;
-use crate::{RoutesError, admin, cluster_status, document, drain, health, reconnect, upgrade};
+use crate::admin::{cluster_status, health};
+use crate::auth::access::{Access, Audience, Guard, NEEDS_CALLERS, guarded};
+use crate::openapi::document;
+use crate::openapi::document::BuiltIn;
+use crate::response::reconnect;
+use crate::response::saga_accepted::answer_path;
+use crate::response::streams::StreamLimiter;
+use crate::routes::operation::Operation;
+use crate::routes::route_path::{path_conflicts, path_faults};
+use crate::server::connections::{connection_limiter, plain_router};
+use crate::server::drain::DrainGate;
+use crate::server::observer::{Observer, observe, observe_layers};
+use crate::server::{drain, upgrade};
+use crate::{RoutesError, admin};
 
 /// The state shared by the routes of one server.
 pub(crate) struct Assembly {

@@ -9,7 +9,7 @@ use axum::routing::Route;
 use tower::{Layer, Service};
 
 use super::Routes;
-use crate::access::Audience;
+use crate::auth::access::Audience;
 
 /// Puts a layer around the routes of a router.
 pub(super) type ApplyLayer = Box<dyn FnOnce(Router) -> Router + Send>;

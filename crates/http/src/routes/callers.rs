@@ -7,10 +7,11 @@ use catga_host::Environment;
 use catga_runtime::Node;
 
 use super::{RouteSettings, Routes};
-use crate::access::{Access, Audience, NEEDS_CALLERS};
-use crate::callers::{self, Callers};
-use crate::rates::{RateLimiter, RateOptions};
-use crate::settings::setting_origins::with_origins;
+use crate::auth::access::{Access, Audience, NEEDS_CALLERS};
+use crate::auth::callers;
+use crate::auth::callers::Callers;
+use crate::auth::rates::{RateLimiter, RateOptions};
+use crate::server::settings::setting_origins::with_origins;
 use crate::{Authentication, Rate, ServeError, setting_faults};
 
 const FAILURES_PATHS: [&str; 3] = [

@@ -8,11 +8,11 @@ use utoipa::{PartialSchema, ToSchema};
 use super::policy_faults::policy_faults;
 use super::{Assembly, Routes};
 use crate::Route;
-use crate::access::{Access, Policy};
-use crate::endpoint::{Endpoint, ReplyCheck, StreamCheck, may_be_verdict, says_no};
-use crate::event_route::{EventRoute, EventWriters, KeyShape};
-use crate::operation::Operation;
-use crate::route_path::{has_shape, path_faults, path_params};
+use crate::auth::access::{Access, Policy};
+use crate::routes::endpoint::{Endpoint, ReplyCheck, StreamCheck, may_be_verdict, says_no};
+use crate::routes::event_route::{EventRoute, EventWriters, KeyShape};
+use crate::routes::operation::Operation;
+use crate::routes::route_path::{has_shape, path_faults, path_params};
 
 type MakeCheck = Box<dyn FnOnce(&Operation, &Assembly) -> Box<dyn StreamCheck> + Send + Sync>;
 

@@ -5,9 +5,9 @@ use axum::extract::{MatchedPath, Request};
 use axum::http::{Method, StatusCode};
 use axum::response::{IntoResponse, Redirect, Response};
 
-use crate::observer::{Observer, trace_of};
-use crate::problem::Problem;
-use crate::reply::set_position;
+use crate::response::problem::Problem;
+use crate::response::reply::set_position;
+use crate::server::observer::{Observer, trace_of};
 
 /// Serves requests that `router` does not match: first by `hidden`, then by the program's fallback. Without a
 /// fallback, `/` redirects to Swagger UI and other paths get 404. Unsupported methods get 405 with `Allow`.

@@ -1,9 +1,9 @@
 //! Checks at the start that the options of a route fit each other and the callers of the server.
 
 use crate::Rate;
-use crate::access::{Access, CallerFields, NEEDS_CALLERS};
-use crate::callers::Tenants;
-use crate::operation::Operation;
+use crate::auth::access::{Access, CallerFields, NEEDS_CALLERS};
+use crate::auth::callers::Tenants;
+use crate::routes::operation::Operation;
 
 /// Adds an error for each option of `operation` that is contradictory or would not protect the route.
 pub(super) fn policy_faults(operation: &Operation, access: &Access, faults: &mut Vec<String>) {

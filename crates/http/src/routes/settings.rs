@@ -3,10 +3,10 @@ use std::time::Duration;
 
 use crate::AdminToken;
 use crate::admin::BackupDirectory;
-use crate::connections::{BODY_WAIT, Encryption};
-use crate::drain::DrainState;
-use crate::principal::PrincipalReader;
-use crate::rates::Proxies;
+use crate::auth::principal::PrincipalReader;
+use crate::auth::rates::Proxies;
+use crate::server::connections::{BODY_WAIT, Encryption};
+use crate::server::drain::DrainState;
 
 /// The settings of the server that its routes need.
 #[derive(Clone, Debug)]

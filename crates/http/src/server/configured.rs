@@ -4,8 +4,9 @@ use catga_host::Environment;
 use catga_runtime::{Backups, Node};
 
 use super::Server;
-use crate::settings::setting_origins::with_origins;
-use crate::{Routes, ServeError, from_env};
+use crate::server::from_env;
+use crate::server::settings::setting_origins::with_origins;
+use crate::{Routes, ServeError};
 
 /// The files with the certificate, the key and the CAs of clients.
 const TLS: [&str; 3] =

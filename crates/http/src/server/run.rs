@@ -8,12 +8,13 @@ use catga_runtime::Node;
 
 use super::shutdown_signal::ShutdownSignal;
 use super::{Server, configured, unread_settings};
+use crate::ServeError;
 use crate::admin::BackupDirectory;
-use crate::connections::Connections;
-use crate::drain::DrainState;
-use crate::rates::Proxies;
+use crate::auth::rates::Proxies;
 use crate::routes::{RouteSettings, Routers};
-use crate::{ServeError, from_env, origins};
+use crate::server::connections::Connections;
+use crate::server::drain::DrainState;
+use crate::server::{from_env, origins};
 
 impl Server {
     /// Takes the options that the routes need.
@@ -191,7 +192,7 @@ async fn drain(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::connections::tests::*;
+    use crate::server::connections::tests::*;
 
     /// The listener fails for as long as the server accepts.
     #[tokio::test]

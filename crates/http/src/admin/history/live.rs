@@ -13,9 +13,9 @@ use futures_util::stream::unfold;
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::{AdminState, Rejection, parameters, views};
-use crate::drain::DrainState;
-use crate::invalid::Invalid;
-use crate::sse;
+use crate::request::invalid::Invalid;
+use crate::response::sse;
+use crate::server::drain::DrainState;
 
 /// The maximum number of live readers of a node.
 pub(super) const READERS_MAX: usize = 64;

@@ -3,7 +3,7 @@ use catga_core::{Position, Timestamp};
 use catga_runtime::{At, HistoryCursor};
 
 use super::{NextPage, Rejection};
-use crate::invalid::Invalid;
+use crate::request::invalid::Invalid;
 
 /// The query string of a request. Unknown parameters are rejected, since ignoring a misspelled filter would silently
 /// change the result.

@@ -2,8 +2,8 @@ use axum::http::StatusCode;
 use catga_core::{Fault, FaultCode};
 use catga_runtime::StateError;
 
-use crate::invalid::Invalid;
-use crate::problem::Problem;
+use crate::request::invalid::Invalid;
+use crate::response::problem::Problem;
 
 /// Why a history request failed.
 #[derive(Debug)]

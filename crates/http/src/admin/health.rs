@@ -1,0 +1,192 @@
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use axum::http::header::CACHE_CONTROL;
+use axum::http::request::Parts;
+use axum::http::{HeaderName, StatusCode};
+use axum::routing::get;
+use axum::{Json, Router};
+use catga_runtime::{Finding, Node, NodeState};
+use serde::Serialize;
+
+use crate::auth::access::{Access, Audience, Guard};
+use crate::routes::RouteSettings;
+use crate::server::connections::Encryption;
+use crate::server::drain::DrainState;
+
+/// No cache may pass on the reasons that an operator has got.
+const NO_STORE: [(HeaderName, &str); 1] = [(CACHE_CONTROL, "no-store")];
+
+/// The body of every health response.
+#[derive(Debug, Serialize)]
+struct Health {
+    status: Status,
+    /// None while the node is starting. So is `version`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    node: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    version: Option<String>,
+    /// Why it is not healthy; empty if it is.
+    reasons: Vec<String>,
+    /// The same problems for programs. Only `/health` has them, and only for callers who may see the reasons.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    findings: Option<Vec<FindingBody>>,
+}
+
+#[derive(Debug, Serialize)]
+struct FindingBody {
+    code: &'static str,
+    parameters: BTreeMap<&'static str, String>,
+    message: String,
+    since: String,
+    blocking: bool,
+}
+
+impl From<Finding> for FindingBody {
+    fn from(finding: Finding) -> Self {
+        let Finding { code, parameters, message, since, is_blocking, .. } = finding;
+        Self { code, parameters, message, since: since.to_string(), blocking: is_blocking }
+    }
+}
+
+#[derive(Debug, PartialEq, Serialize)]
+enum Status {
+    Healthy,
+    /// The node serves, but a check fails.
+    Degraded,
+    /// The node cannot serve.
+    Unhealthy,
+}
+
+#[derive(Clone)]
+struct HealthState {
+    node: Node,
+    version: String,
+    drain: DrainState,
+    access: Arc<Access>,
+}
+
+/// `/health` reports everything; each probe of an orchestrator has a route of its own.
+pub(crate) fn router(
+    node: &Node,
+    version: String,
+    settings: &RouteSettings,
+    access: &Arc<Access>,
+) -> Router {
+    let state = HealthState {
+        node: node.clone(),
+        version,
+        drain: settings.drain.clone(),
+        access: Arc::clone(access),
+    };
+    register_checks(node, access, settings.tls.as_ref());
+    let (ready, started, alive) = (state.clone(), state.clone(), state.clone());
+    Router::new()
+        .route("/health", get(async move |request: Parts| (NO_STORE, state.health(&request).await)))
+        .route("/readyz", get(async move |request: Parts| (NO_STORE, ready.ready(&request).await)))
+        .route("/startupz", get(async move || started.started()))
+        // Always healthy: a restart does not help a node without a quorum.
+        .route("/livez", get(async move || alive.response(Status::Healthy, Vec::new())))
+}
+
+/// Adds the credentials and the certificate of the server to the node's health, for as long as they are in use.
+fn register_checks(node: &Node, access: &Arc<Access>, tls: Option<&Arc<dyn Encryption>>) {
+    let access = Arc::downgrade(access);
+    node.register_check(move || {
+        let access = access.upgrade()?;
+        let warnings = access.callers.iter().flat_map(|callers| callers.warnings());
+        Some(warnings.map(|why| Finding::new("credentials-unreadable", why)).collect())
+    });
+    if let Some(tls) = tls.map(Arc::downgrade) {
+        node.register_check(move || {
+            let warning = tls.upgrade()?.warning();
+            Some(warning.map(|why| Finding::new("https-files-refused", why)).into_iter().collect())
+        });
+    }
+}
+
+/// The same routes for a node that is starting: only `/livez` is healthy.
+pub(crate) fn starting() -> Router {
+    let response = |status, reasons| {
+        Health { status, node: None, version: None, reasons, findings: None }.into_response()
+    };
+    let not_yet =
+        async move || response(Status::Unhealthy, vec!["the node is starting".to_owned()]);
+    Router::new()
+        .route("/health", get(not_yet))
+        .route("/readyz", get(not_yet))
+        .route("/startupz", get(not_yet))
+        .route("/livez", get(async move || response(Status::Healthy, Vec::new())))
+}
+
+impl HealthState {
+    async fn health(&self, request: &Parts) -> (StatusCode, Json<Health>) {
+        let catga_runtime::Health { not_ready, degraded, findings, .. } = self.node.health();
+        let mut reasons = self.with_draining(not_ready);
+        let status = match (reasons.is_empty(), degraded.is_empty()) {
+            (false, _) => Status::Unhealthy,
+            (true, false) => Status::Degraded,
+            (true, true) => Status::Healthy,
+        };
+        reasons.extend(degraded);
+        let is_hidden = self.hide(&mut reasons, request).await;
+        let mut response = self.response(status, reasons);
+        response.1.findings = (!is_hidden).then(|| findings.into_iter().map(Into::into).collect());
+        response
+    }
+
+    /// Replaces the `reasons` by their number and returns true, unless the sender of `request` may see them. A reason
+    /// may quote the data of any caller, or name files and addresses.
+    async fn hide(&self, reasons: &mut Vec<String>, request: &Parts) -> bool {
+        if reasons.is_empty() || self.access.callers.is_none() || self.is_of_operator(request).await
+        {
+            return false;
+        }
+        *reasons = vec![format!("checks that fail: {}; only operators see why", reasons.len())];
+        true
+    }
+
+    async fn is_of_operator(&self, request: &Parts) -> bool {
+        self.access.has_operators()
+            && Guard::new(&self.access, Audience::Operators).admit(request).await.is_ok()
+    }
+
+    async fn ready(&self, request: &Parts) -> (StatusCode, Json<Health>) {
+        let mut reasons = self.with_draining(self.node.health().not_ready);
+        let status = if reasons.is_empty() { Status::Healthy } else { Status::Unhealthy };
+        self.hide(&mut reasons, request).await;
+        self.response(status, reasons)
+    }
+
+    fn started(&self) -> (StatusCode, Json<Health>) {
+        if self.node.cluster().status().state == NodeState::Starting {
+            self.response(Status::Unhealthy, vec!["the node has not finished starting".to_owned()])
+        } else {
+            self.response(Status::Healthy, Vec::new())
+        }
+    }
+
+    fn with_draining(&self, mut reasons: Vec<String>) -> Vec<String> {
+        // The server drains before the node does, so that clients leave while it still serves.
+        if reasons.is_empty() && self.drain.is_draining() {
+            reasons.push("the node is draining".to_owned());
+        }
+        reasons
+    }
+
+    fn response(&self, status: Status, reasons: Vec<String>) -> (StatusCode, Json<Health>) {
+        let (node, version) = (self.node.name().to_string(), self.version.clone());
+        Health { status, node: Some(node), version: Some(version), reasons, findings: None }
+            .into_response()
+    }
+}
+
+impl Health {
+    fn into_response(self) -> (StatusCode, Json<Self>) {
+        let code = match self.status {
+            Status::Unhealthy => StatusCode::SERVICE_UNAVAILABLE,
+            _ => StatusCode::OK,
+        };
+        (code, Json(self))
+    }
+}

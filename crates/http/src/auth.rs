@@ -1,0 +1,6 @@
+//! Decides who a caller is, what it may do, and how often. Credentials go in; a principal or a refusal comes out.
+
+pub(crate) mod access;
+pub(crate) mod callers;
+pub(crate) mod principal;
+pub(crate) mod rates;

@@ -1,0 +1,51 @@
+//! Authorization: which callers a route admits.
+
+mod caller;
+mod caller_fields;
+mod cross_site;
+mod error;
+mod guard;
+mod middleware;
+mod policy;
+
+use std::sync::Arc;
+
+use catga_host::Host;
+use catga_telemetry::NodeTracer;
+
+pub use self::caller::Caller;
+pub(crate) use self::caller_fields::{CallerFields, FilledField};
+pub(crate) use self::error::AccessError;
+pub(crate) use self::guard::{AdmittedClient, Audience, Guard, METRICS_GRANT, RECHECK_INTERVAL};
+pub(crate) use self::middleware::guarded;
+pub(crate) use self::policy::{NEEDS_CALLERS, Policy};
+use crate::AdminToken;
+use crate::auth::callers::Callers;
+use crate::auth::rates::RateLimiter;
+
+/// The state shared by the guards of one server.
+pub(crate) struct Access {
+    pub(crate) host: Arc<dyn Host>,
+    pub(crate) tracer: Option<Arc<NodeTracer>>,
+    /// None if the server authenticates no callers.
+    pub(crate) callers: Option<Callers>,
+    pub(crate) rates: RateLimiter,
+    pub(crate) admin_token: Option<AdminToken>,
+    /// The grant that makes a caller an operator.
+    pub(crate) operator_grant: Option<String>,
+    /// True if no two tenants have a caller with the same id.
+    pub(crate) ids_are_global: bool,
+    /// True if the server authenticates callers or reads their principal.
+    pub(crate) knows_callers: bool,
+    /// Who may read OpenAPI and Swagger UI.
+    pub(crate) api_page: Audience,
+    /// Who may read the metrics and the status.
+    pub(crate) metrics: Audience,
+}
+
+impl Access {
+    /// False if the routes for operators do not exist.
+    pub(crate) fn has_operators(&self) -> bool {
+        self.admin_token.is_some() || self.operator_grant.is_some()
+    }
+}

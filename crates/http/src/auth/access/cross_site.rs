@@ -1,0 +1,39 @@
+//! Detects cross-site request forgery.
+
+use axum::http::Method;
+use axum::http::header::{AUTHORIZATION, CONTENT_TYPE, COOKIE};
+use axum::http::request::Parts;
+
+use super::AccessError;
+use crate::auth::callers::{API_KEY_HEADER, Callers};
+
+/// The types that a page may send to another origin without a preflight request
+/// (<https://fetch.spec.whatwg.org/#cors-safelisted-request-header>).
+const FORM_TYPES: [&str; 3] =
+    ["application/x-www-form-urlencoded", "multipart/form-data", "text/plain"];
+
+/// Rejects a `POST` that any foreign page can make a browser send with the user's cookie or certificate.
+pub(super) fn check(request: &Parts, callers: &Callers) -> Result<(), AccessError> {
+    let headers = &request.headers;
+    let is_foreign = |site: &[u8]| matches!(site, b"cross-site" | b"same-site");
+    if request.method != Method::POST
+        || !headers.get("sec-fetch-site").is_some_and(|site| is_foreign(site.as_bytes()))
+    {
+        return Ok(());
+    }
+    let is_added_by_browser = headers.contains_key(COOKIE) || callers.reads_certificates();
+    let is_form = headers.get(CONTENT_TYPE).is_none_or(|given| {
+        let given = String::from_utf8_lossy(given.as_bytes()).trim().to_ascii_lowercase();
+        FORM_TYPES.iter().any(|form| given.starts_with(form))
+    });
+    let had_preflight =
+        !is_form || headers.contains_key(AUTHORIZATION) || headers.contains_key(API_KEY_HEADER);
+    if had_preflight || !is_added_by_browser {
+        return Ok(());
+    }
+    Err(AccessError::Denied(
+        "a page of another origin cannot send a form or an empty request as the logged-in user: \
+         send `Content-Type: application/json`"
+            .to_owned(),
+    ))
+}

@@ -1,0 +1,54 @@
+use std::time::Duration;
+
+use axum::http::StatusCode;
+use catga_core::{Fault, FaultCode};
+
+use crate::response::problem::Problem;
+
+/// Why a request is not admitted.
+#[derive(Clone, Debug)]
+pub(crate) enum AccessError {
+    /// The credential is missing or invalid.
+    Unauthenticated(String),
+    /// The caller lacks a permission.
+    Denied(String),
+    /// A rate limit is exceeded. The duration is the time until a retry can succeed.
+    RateLimited(String, Duration),
+    /// The server or the client has too many open streams.
+    TooManyStreams(String),
+    /// The credential cannot be checked now.
+    Unavailable(String),
+    /// The authenticator of the program has panicked.
+    Panicked(String),
+}
+
+impl AccessError {
+    pub(crate) fn unauthenticated(why: &str) -> Self {
+        Self::Unauthenticated(why.to_owned())
+    }
+
+    #[cold]
+    pub(crate) fn problem(self, trace: u128) -> Problem {
+        match self {
+            Self::Unauthenticated(why) => {
+                Problem::new(StatusCode::UNAUTHORIZED, "unauthorized", &why, trace)
+            }
+            Self::Denied(why) => Problem::fault(&Fault::denied(why), false, trace),
+            Self::RateLimited(why, wait) => {
+                let status = StatusCode::TOO_MANY_REQUESTS;
+                Problem::new(status, "rate-limited", &why, trace).retryable().retry_after(wait)
+            }
+            Self::TooManyStreams(why) => {
+                Problem::fault(&Fault::new(FaultCode::Overloaded, why), false, trace)
+            }
+            Self::Unavailable(why) => {
+                let status = StatusCode::SERVICE_UNAVAILABLE;
+                Problem::new(status, "authentication-unavailable", &why, trace).retryable()
+            }
+            Self::Panicked(panic) => {
+                let why = format!("an authenticator panicked: {panic}");
+                Problem::fault(&Fault::new(FaultCode::Panicked, why), false, trace)
+            }
+        }
+    }
+}

@@ -1,0 +1,215 @@
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use axum::http::request::Parts;
+use catga_core::Fault;
+
+use super::{Access, AccessError, cross_site};
+use crate::auth::callers::Throttle;
+use crate::auth::rates::Limit;
+use crate::{Principal, Problem, Rate};
+
+/// How often the credential of a long-running response is rechecked.
+pub(crate) const RECHECK_INTERVAL: Duration = Duration::from_secs(60);
+
+/// Prevents a busy loop if each recheck returns a slightly later expiry.
+const RECHECK_INTERVAL_MIN: Duration = Duration::from_millis(100);
+
+/// The grant that admits a scraper to the metrics and the status.
+pub(crate) const METRICS_GRANT: &str = "catga:metrics";
+
+/// The clients that a route admits.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Audience {
+    /// All clients, with or without a credential.
+    Anyone,
+    /// Authenticated callers, or all clients if the server has no authentication.
+    Callers,
+    /// As `Callers`, and the admin token.
+    CallersAndOperators,
+    /// As `Operators`, and callers with [`METRICS_GRANT`].
+    Monitors,
+    /// The admin token, and callers with the operator grant.
+    Operators,
+}
+
+/// The sender of an admitted request.
+#[derive(Clone, Debug)]
+pub(crate) enum AdmittedClient {
+    Anonymous,
+    /// The client sent the admin token.
+    Operator,
+    Caller(Principal),
+}
+
+/// Authenticates and authorizes the requests of one route.
+pub(crate) struct Guard {
+    pub(crate) access: Arc<Access>,
+    audience: Audience,
+    /// The name of the route in error messages.
+    subject: String,
+    /// A caller needs all of these grants.
+    grants: Vec<String>,
+    limits: Vec<Limit>,
+}
+
+impl Guard {
+    pub(crate) fn new(access: &Arc<Access>, audience: Audience) -> Self {
+        let grants = access.operator_grant.iter().filter(|_| audience == Audience::Operators);
+        let (grants, subject) = (grants.cloned().collect(), "this route".to_owned());
+        let limits = access.rates.all.into_iter().filter(|_| audience != Audience::Operators);
+        Self { access: Arc::clone(access), audience, subject, grants, limits: limits.collect() }
+    }
+
+    /// Requires `grants` for the message `name`.
+    pub(crate) fn needing(mut self, name: &str, grants: &[String]) -> Self {
+        self.subject = format!("`{name}`");
+        self.grants.extend_from_slice(grants);
+        self
+    }
+
+    /// Adds a rate limit for this route, on top of the server-wide limit.
+    pub(crate) fn limited_to(mut self, rate: Option<Rate>) -> Self {
+        self.limits.extend(rate.map(|rate| self.access.rates.add(rate)));
+        self
+    }
+
+    pub(crate) fn is_for_operators(&self) -> bool {
+        self.audience == Audience::Operators
+    }
+
+    /// The response to `fault`, with as much of its text as the clients of this route may read.
+    pub(crate) fn problem(&self, fault: &Fault, has_key: bool, trace: u128) -> Problem {
+        match self.access.knows_callers && !self.is_for_operators() {
+            true => Problem::fault_for_caller(fault, has_key, trace),
+            false => Problem::fault(fault, has_key, trace),
+        }
+    }
+
+    /// True if it admits every request as anonymous.
+    pub(crate) fn is_idle(&self) -> bool {
+        self.needs_no_credential() && self.limits.is_empty()
+    }
+
+    fn needs_no_credential(&self) -> bool {
+        self.access.callers.is_none() && self.audience != Audience::Operators
+    }
+
+    pub(crate) async fn admit(&self, request: &Parts) -> Result<AdmittedClient, AccessError> {
+        let sender = self.identify(request).await?;
+        self.admit_as(sender, request)
+    }
+
+    /// True if the route needs no caller.
+    pub(super) fn admits_anyone(&self) -> bool {
+        self.audience == Audience::Anyone
+    }
+
+    /// Authenticates a request, and counts a wrong credential.
+    pub(super) async fn identify(&self, request: &Parts) -> Result<AdmittedClient, AccessError> {
+        let Access { callers, rates, .. } = &*self.access;
+        let was_checked = AtomicBool::new(false);
+        let throttle = || {
+            rates.check_failures(request).inspect(|()| was_checked.store(true, Ordering::Relaxed))
+        };
+        let sender = self.authenticate(request, &throttle).await;
+        match (callers, &sender) {
+            (Some(_), Err(AccessError::Unauthenticated(_))) => {
+                rates.count_failure(request, was_checked.load(Ordering::Relaxed))?;
+            }
+            (Some(callers), Ok(AdmittedClient::Caller(_))) => cross_site::check(request, callers)?,
+            _ => {}
+        }
+        sender
+    }
+
+    /// Authorizes a request, and counts it against the rates.
+    pub(super) fn admit_as(
+        &self,
+        admitted: AdmittedClient,
+        request: &Parts,
+    ) -> Result<AdmittedClient, AccessError> {
+        let rates = &self.access.rates;
+        self.authorize(&admitted)?;
+        match &admitted {
+            AdmittedClient::Caller(caller) => rates.count(&self.limits, Some(caller), request)?,
+            AdmittedClient::Anonymous => rates.count(&self.limits, None, request)?,
+            AdmittedClient::Operator => {}
+        }
+        Ok(admitted)
+    }
+
+    /// Completes once the credential in `request` no longer authenticates `caller` with all its grants.
+    pub(crate) async fn credential_ended(&self, mut caller: Principal, request: &Parts) {
+        let Access { host, callers: Some(callers), .. } = &*self.access else { return };
+        loop {
+            let left = caller.until.map(|until| until.as_millis().saturating_sub(host.wall_ms()));
+            let left = left.map_or(Duration::MAX, Duration::from_millis);
+            host.sleep(left.clamp(RECHECK_INTERVAL_MIN, RECHECK_INTERVAL)).await;
+            let Ok(Some(now)) = callers.identify(request, &|| Ok(())).await else { return };
+            let has_grants = caller.grants.iter().all(|grant| now.grants.contains(grant));
+            if now.id != caller.id || now.tenant != caller.tenant || !has_grants {
+                return;
+            }
+            caller = now;
+        }
+    }
+
+    async fn authenticate(
+        &self,
+        request: &Parts,
+        throttle: Throttle<'_>,
+    ) -> Result<AdmittedClient, AccessError> {
+        let Access { callers, admin_token, operator_grant, .. } = &*self.access;
+        if let Some(token) = admin_token.as_ref().filter(|_| self.audience != Audience::Callers) {
+            match token.verify(&request.headers) {
+                Ok(()) => return Ok(AdmittedClient::Operator),
+                Err(why) if self.audience == Audience::Operators && operator_grant.is_none() => {
+                    return Err(AccessError::unauthenticated(why));
+                }
+                Err(_) => {}
+            }
+        }
+        let Some(callers) = callers else { return Ok(AdmittedClient::Anonymous) };
+        let caller = callers.identify(request, throttle).await?;
+        Ok(caller.map_or(AdmittedClient::Anonymous, AdmittedClient::Caller))
+    }
+
+    fn authorize(&self, admitted: &AdmittedClient) -> Result<(), AccessError> {
+        let subject = &self.subject;
+        match admitted {
+            AdmittedClient::Operator => Ok(()),
+            AdmittedClient::Anonymous
+                if self.audience == Audience::Anyone || self.needs_no_credential() =>
+            {
+                Ok(())
+            }
+            AdmittedClient::Anonymous => {
+                let advice = self.access.callers.as_ref().map(|callers| callers.advice());
+                let advice = advice.as_deref().unwrap_or("send the admin token");
+                Err(AccessError::Unauthenticated(format!("{subject} needs a caller: {advice}")))
+            }
+            AdmittedClient::Caller(_)
+                if self.audience == Audience::Operators && self.access.operator_grant.is_none() =>
+            {
+                Err(AccessError::Denied(format!("{subject} needs the admin token")))
+            }
+            AdmittedClient::Caller(caller) if self.audience == Audience::Monitors => {
+                let mut grants =
+                    self.access.operator_grant.as_deref().into_iter().chain([METRICS_GRANT]);
+                let denied =
+                    || AccessError::Denied(format!("{subject} needs the grant `{METRICS_GRANT}`"));
+                grants.any(|grant| caller.grants.contains(grant)).then_some(()).ok_or_else(denied)
+            }
+            AdmittedClient::Caller(caller) => {
+                match self.grants.iter().find(|grant| !caller.grants.contains(grant)) {
+                    Some(grant) => {
+                        Err(AccessError::Denied(format!("{subject} needs the grant `{grant}`")))
+                    }
+                    None => Ok(()),
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,93 @@
+//! Guards the routes that are not messages.
+
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+
+use axum::Router;
+use axum::body::{Body, Bytes, HttpBody};
+use axum::extract::{Request, State};
+use axum::middleware::{Next, from_fn_with_state};
+use axum::response::Response;
+use catga_core::CurrentCall;
+use hyper::body::Frame;
+
+use super::caller::AuthenticatedCaller;
+use super::{AccessError, AdmittedClient, Guard};
+use crate::request::call_headers::CallHeaders;
+use crate::response::reply::keep_private;
+use crate::server::observer::{new_trace, trace_in};
+
+/// Puts all routes and fallbacks of `router` behind `guard`.
+pub(crate) fn guarded(router: Router, guard: Guard) -> Router {
+    if guard.is_idle() {
+        return router;
+    }
+    router.layer(from_fn_with_state(Arc::new(guard), admit))
+}
+
+async fn admit(State(guard): State<Arc<Guard>>, request: Request, next: Next) -> Response {
+    let (mut parts, body) = request.into_parts();
+    let sender = match guard.identify(&parts).await {
+        // The login page must load with an expired session cookie. An outage is still an error: a caller must not be
+        // treated as anonymous, which would change the owner of its idempotency keys.
+        Err(error @ (AccessError::Unauthenticated(_) | AccessError::Denied(_)))
+            if guard.admits_anyone() =>
+        {
+            parts.extensions.insert(error);
+            Ok(AdmittedClient::Anonymous)
+        }
+        sender => sender,
+    };
+    let principal = match sender.and_then(|sender| guard.admit_as(sender, &parts)) {
+        Ok(AdmittedClient::Caller(principal)) => principal,
+        Ok(admitted) => {
+            let mut response = next.run(Request::from_parts(parts, body)).await;
+            if matches!(admitted, AdmittedClient::Operator) {
+                keep_private(&mut response);
+            }
+            return response;
+        }
+        Err(error) => {
+            let trace = trace_in(&parts.headers).unwrap_or_else(|| new_trace(&*guard.access.host));
+            return error.problem(trace).into_response();
+        }
+    };
+    let mut headers = CallHeaders::read(&parts.headers, false);
+    headers.set_caller(&principal);
+    if let Some((tracer, trace)) = guard.access.tracer.as_ref().zip(headers.context().trace) {
+        headers.set_trace(tracer.admit(trace));
+    }
+    let call = CurrentCall::of(headers.context());
+    parts.extensions.insert(AuthenticatedCaller { principal, guard });
+    let mut response = call.scope(next.run(Request::from_parts(parts, body))).await;
+    keep_private(&mut response);
+    if response.body().size_hint().exact().is_some() {
+        return response;
+    }
+    let call = CurrentCall::of(headers.context());
+    response.map(|body| Body::new(BodyInCall { body, call }))
+}
+
+/// A streamed body that is polled within the call, so that messages sent from it inherit the caller.
+struct BodyInCall {
+    body: Body,
+    call: CurrentCall,
+}
+
+impl HttpBody for BodyInCall {
+    type Data = Bytes;
+    type Error = axum::Error;
+
+    fn poll_frame(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, axum::Error>>> {
+        let Self { body, call } = self.get_mut();
+        call.enter(|| Pin::new(body).poll_frame(cx))
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.body.is_end_stream()
+    }
+}

@@ -1,0 +1,234 @@
+//! Authentication: who the caller of a request is.
+
+mod api_keys;
+mod authentication;
+mod authenticator;
+#[cfg(feature = "https")]
+mod certificates;
+mod configured;
+mod principal;
+#[cfg(feature = "tokens")]
+mod tokens;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::http::HeaderMap;
+use axum::http::header::AUTHORIZATION;
+use axum::http::request::Parts;
+use catga_host::{BoxFuture, Host};
+use utoipa::openapi::security::SecurityScheme;
+
+pub(crate) use self::api_keys::HEADER as API_KEY_HEADER;
+pub use self::api_keys::{ApiKeys, ApiKeysError};
+pub use self::authentication::Authentication;
+pub use self::authenticator::{AuthenticationError, Authenticator};
+#[cfg(feature = "https")]
+pub use self::certificates::Certificates;
+pub(crate) use self::configured::configure;
+pub use self::principal::Principal;
+#[cfg(feature = "tokens")]
+pub use self::tokens::Tokens;
+use crate::auth::access::AccessError;
+
+/// How long the last keys stay in use while their source cannot be read.
+const STALE_KEYS_MAX: Duration = Duration::from_secs(3600);
+
+/// Fails if the client has sent too many wrong credentials. A verifier calls it before a costly check.
+pub(crate) type Throttle<'a> = &'a (dyn Fn() -> Result<(), AccessError> + Sync);
+
+/// One kind of credential, as a running server checks it.
+trait Verifier: Send + Sync + 'static {
+    fn verify<'a>(
+        &'a self,
+        request: &'a Parts,
+        throttle: Throttle<'a>,
+    ) -> BoxFuture<'a, Result<Found, AccessError>>;
+
+    /// Describes the expected credential, for a client that sent none.
+    fn expected(&self) -> &'static str;
+
+    /// The name and the description of the credential in OpenAPI.
+    fn scheme(&self) -> (&'static str, SecurityScheme);
+
+    fn tenants(&self) -> Tenants;
+
+    fn reads_certificates(&self) -> bool {
+        false
+    }
+
+    /// A warning for `/health`.
+    fn warning(&self) -> Option<String> {
+        None
+    }
+}
+
+/// The options from which an [`Authentication`] was built.
+enum CredentialOptions {
+    ApiKeys(ApiKeys),
+    #[cfg(feature = "tokens")]
+    Tokens(Box<Tokens>),
+}
+
+/// The result of a verifier for one request.
+enum Found {
+    Caller(Principal),
+    Nothing,
+    /// A credential for another verifier, with the reason why this verifier does not accept it.
+    #[cfg(feature = "tokens")]
+    Foreign(String),
+    /// A token of the right issuer, which another verifier may accept.
+    #[cfg(feature = "tokens")]
+    OtherAudience(String),
+}
+
+/// Whether callers have tenants, as far as that is known at startup.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Tenants {
+    Never,
+    Unknown,
+    Present,
+}
+
+/// All kinds of credentials that a server accepts, each with the prefix of its ids.
+pub(crate) struct Callers {
+    host: Arc<dyn Host>,
+    verifiers: Vec<(Box<dyn Verifier>, String)>,
+}
+
+impl Callers {
+    /// Starts the verifiers, and adds their errors to `faults`.
+    pub(crate) fn start(
+        all: Vec<Authentication>,
+        host: &Arc<dyn Host>,
+        faults: &mut Vec<String>,
+    ) -> Self {
+        let prefixes: Vec<_> = all.iter().map(|one| one.prefix.as_str()).collect();
+        check_missing_prefixes(&prefixes, faults);
+        check_given_prefixes(&prefixes, faults);
+        let start = |one: Authentication| (one.start)(host).map(|started| (started, one.prefix));
+        let started = all.into_iter().map(start);
+        let verifiers = started.filter_map(|one| one.map_err(|why| faults.push(why)).ok());
+        Self { host: Arc::clone(host), verifiers: verifiers.collect() }
+    }
+
+    /// Returns the caller, or None without a credential. The first verifier that recognizes the credential decides.
+    pub(crate) async fn identify(
+        &self,
+        request: &Parts,
+        throttle: Throttle<'_>,
+    ) -> Result<Option<Principal>, AccessError> {
+        if request.headers.get_all(AUTHORIZATION).iter().nth(1).is_some() {
+            return Err(AccessError::unauthenticated("`Authorization` is given more than once"));
+        }
+        #[cfg_attr(not(feature = "tokens"), expect(unused_mut, reason = "only tokens are foreign"))]
+        let mut foreign = None;
+        let mut throttled = None;
+        for (verifier, prefix) in &self.verifiers {
+            match verifier.verify(request, throttle).await {
+                Ok(Found::Caller(principal)) => return self.accept(principal, prefix).map(Some),
+                Ok(Found::Nothing) => {}
+                #[cfg(feature = "tokens")]
+                Ok(Found::Foreign(why)) => foreign = foreign.or(Some(why)),
+                #[cfg(feature = "tokens")]
+                Ok(Found::OtherAudience(why)) => foreign = Some(why),
+                // A later verifier may know the credential without a costly check.
+                Err(error @ AccessError::RateLimited(..)) => throttled = Some(error),
+                Err(error) => return Err(error),
+            }
+        }
+        if let Some(error) = throttled {
+            return Err(error);
+        }
+        if !request.headers.contains_key(AUTHORIZATION) {
+            return Ok(None);
+        }
+        Err(AccessError::Unauthenticated(foreign.unwrap_or_else(|| {
+            format!("`Authorization` has no credential that this route accepts; {}", self.advice())
+        })))
+    }
+
+    fn accept(&self, mut principal: Principal, prefix: &str) -> Result<Principal, AccessError> {
+        principal.check().map_err(AccessError::Unauthenticated)?;
+        if principal.until.is_some_and(|until| until.as_millis() <= self.host.wall_ms()) {
+            return Err(AccessError::unauthenticated("the credential has expired"));
+        }
+        if !prefix.is_empty() {
+            principal.id = format!("{prefix}{}", principal.id).into();
+            return Ok(principal);
+        }
+        let mut prefixes = self.verifiers.iter().map(|(_, prefix)| prefix);
+        match prefixes.find(|other| !other.is_empty() && principal.id.starts_with(*other)) {
+            Some(other) => Err(AccessError::Unauthenticated(format!(
+                "the id of the caller begins with `{other}`, which is reserved for another kind of credential"
+            ))),
+            None => Ok(principal),
+        }
+    }
+
+    /// Tells a client which credentials to send.
+    pub(crate) fn advice(&self) -> String {
+        let mut kinds: Vec<_> = self.verifiers.iter().map(|(one, _)| one.expected()).collect();
+        kinds.dedup();
+        format!("send {}", kinds.join(", or "))
+    }
+
+    pub(crate) fn tenants(&self) -> Tenants {
+        self.verifiers.iter().map(|(one, _)| one.tenants()).max().unwrap_or(Tenants::Never)
+    }
+
+    pub(crate) fn reads_certificates(&self) -> bool {
+        self.verifiers.iter().any(|(one, _)| one.reads_certificates())
+    }
+
+    /// The security schemes for OpenAPI, with distinct names.
+    pub(crate) fn schemes(&self) -> Vec<(String, SecurityScheme)> {
+        let mut schemes: Vec<(String, SecurityScheme)> = Vec::new();
+        for (name, scheme) in self.verifiers.iter().map(|(one, _)| one.scheme()) {
+            let name = match schemes.iter().filter(|(known, _)| known.starts_with(name)).count() {
+                0 => name.to_owned(),
+                earlier => format!("{name}{}", earlier + 1),
+            };
+            schemes.push((name, scheme));
+        }
+        schemes
+    }
+
+    pub(crate) fn warnings(&self) -> impl Iterator<Item = String> {
+        self.verifiers.iter().filter_map(|(one, _)| one.warning())
+    }
+}
+
+/// Requires prefixes where ids of different verifiers could collide: such callers would share data and keys.
+fn check_missing_prefixes(prefixes: &[&str], faults: &mut Vec<String>) {
+    if prefixes.iter().filter(|prefix| prefix.is_empty()).count() > 1 {
+        faults.push(
+            "several `.callers(…)` may give the same id to different callers: give all but one a \
+             prefix, such as `.prefix(\"key:\")`"
+                .to_owned(),
+        );
+    }
+}
+
+fn check_given_prefixes(prefixes: &[&str], faults: &mut Vec<String>) {
+    let given: Vec<_> = prefixes.iter().filter(|prefix| !prefix.is_empty()).collect();
+    for (index, prefix) in given.iter().enumerate() {
+        if !principal::is_name(prefix) {
+            faults.push(format!("the prefix {prefix:?} must be 1 to 255 bytes without blanks"));
+        }
+        let overlaps = |other: &&&&str| other.starts_with(**prefix) || prefix.starts_with(***other);
+        if let Some(other) = given[..index].iter().find(overlaps) {
+            faults.push(format!(
+                "the prefixes `{other}` and `{prefix}` may give the same id to different callers: \
+                 neither may begin with the other"
+            ));
+        }
+    }
+}
+
+/// The token in `Authorization` after the scheme `Bearer`, whose case is ignored (RFC 9110, 11.1 and 11.4).
+pub(crate) fn bearer(headers: &HeaderMap) -> Option<&str> {
+    let credentials = headers.get(AUTHORIZATION)?.to_str().ok()?;
+    let (scheme, token) = credentials.trim().split_once([' ', '\t'])?;
+    scheme.eq_ignore_ascii_case("Bearer").then(|| token.trim_start())
+}

@@ -1,0 +1,195 @@
+mod file;
+#[cfg(test)]
+mod fuzz;
+
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::{fs, future};
+
+use axum::http::request::Parts;
+use catga_host::{BoxFuture, Host};
+use sha2::{Digest, Sha256};
+use utoipa::openapi::security::{ApiKey, ApiKeyValue, SecurityScheme};
+
+use self::file::KeyTable;
+use super::{
+    Authentication, CredentialOptions, Found, Principal, STALE_KEYS_MAX, Tenants, Throttle,
+    Verifier, bearer,
+};
+use crate::auth::access::AccessError;
+use crate::server::watched_files::WatchedFiles;
+
+pub(crate) const HEADER: &str = "X-API-Key";
+
+/// Distinguishes a key from other bearer tokens, also for tools that look for leaked secrets.
+const KEY_START: &str = "catga_";
+
+/// Authenticates callers by API keys, whose hashes are in a file.
+///
+/// A client sends its key as `X-API-Key: KEY` or `Authorization: Bearer KEY`. A change of the file takes effect
+/// within a second.
+///
+/// ```
+/// use catga_http::{ApiKeys, Principal, Routes};
+///
+/// # let dir = tempfile::tempdir()?;
+/// # let file = dir.path().join("keys.toml");
+/// // As `catga keys add billing --grant orders:read` does.
+/// let key = ApiKeys::add(&file, &Principal::new("billing").with_grants(["orders:read"]))?;
+///
+/// let routes = Routes::new("Shop").callers(ApiKeys::in_file(&file)?);
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
+#[derive(Clone, Debug)]
+#[must_use = "it authenticates no caller before it is given to `Routes::callers`"]
+pub struct ApiKeys {
+    path: PathBuf,
+    prefix: String,
+}
+
+/// Why a file of API keys cannot be read or changed.
+#[derive(Debug, thiserror::Error)]
+#[error("cannot use the API keys in {}: {reason}", path.display())]
+pub struct ApiKeysError {
+    path: PathBuf,
+    reason: String,
+}
+
+impl ApiKeys {
+    /// Uses the keys in the file at `path`.
+    ///
+    /// # Errors
+    /// When the file cannot be read or is invalid.
+    pub fn in_file(path: impl Into<PathBuf>) -> Result<Self, ApiKeysError> {
+        let path = path.into();
+        parse(&path, &read(&path)?)?;
+        Ok(Self { path, prefix: String::new() })
+    }
+
+    /// Prefixes the ids of these callers, so that they cannot collide with ids from other kinds of credential.
+    pub fn prefix(mut self, prefix: impl Into<String>) -> Self {
+        self.prefix = prefix.into();
+        self
+    }
+
+    /// Generates a key for `caller`, and adds its hash to the file at `path`, which is created if it is missing.
+    /// The key itself is not stored. This call blocks.
+    ///
+    /// # Errors
+    /// When the caller or the file is invalid, or the file cannot be written.
+    pub fn add(path: impl AsRef<Path>, caller: &Principal) -> Result<String, ApiKeysError> {
+        let path = path.as_ref();
+        let failed = |reason: &dyn ToString| ApiKeysError::new(path, reason.to_string());
+        caller.check().map_err(|why| failed(&why))?;
+        let mut random = [0; 32];
+        getrandom::fill(&mut random).map_err(|error| failed(&error))?;
+        let key = format!("{KEY_START}{}", file::hex(&random));
+        let mut file = open_to_append(path).map_err(|error| failed(&error))?;
+        let entry = file::entry(caller, &Sha256::digest(&key).into());
+        parse(path, &(read(path)? + &entry))?;
+        // One write, so that neither a server nor another `add` sees a part of the entry.
+        let written = file.write_all(entry.as_bytes()).and_then(|()| file.sync_all());
+        written.map_err(|error| failed(&error))?;
+        Ok(key)
+    }
+}
+
+impl ApiKeysError {
+    fn new(path: &Path, reason: String) -> Self {
+        Self { path: path.to_owned(), reason }
+    }
+}
+
+fn open_to_append(path: &Path) -> io::Result<fs::File> {
+    if let Some(dir) = path.parent() {
+        fs::create_dir_all(dir)?;
+    }
+    fs::OpenOptions::new().append(true).create(true).open(path)
+}
+
+fn read(path: &Path) -> Result<String, ApiKeysError> {
+    file::read(path).map_err(|error| {
+        let reason = match error.kind() {
+            io::ErrorKind::NotFound => {
+                "the file does not exist; `catga keys add NAME` creates it".into()
+            }
+            _ => error.to_string(),
+        };
+        ApiKeysError::new(path, reason)
+    })
+}
+
+fn parse(path: &Path, text: &str) -> Result<KeyTable, ApiKeysError> {
+    file::parse(text).map_err(|reason| ApiKeysError::new(path, reason))
+}
+
+impl From<ApiKeys> for Authentication {
+    fn from(keys: ApiKeys) -> Self {
+        let ApiKeys { path, prefix } = keys.clone();
+        let start = move |host: &Arc<dyn Host>| {
+            let source = path.clone();
+            let read = move || read(&source).map(|text| vec![text]).map_err(|it| it.to_string());
+            let parse =
+                move |texts: &[String]| parse(&path, &texts[0]).map_err(|it| it.to_string());
+            WatchedFiles::open(host, read, parse).map(KeyVerifier)
+        };
+        Self { options: Some(CredentialOptions::ApiKeys(keys)), ..Self::new(start).prefix(prefix) }
+    }
+}
+
+struct KeyVerifier(WatchedFiles<KeyTable>);
+
+impl KeyVerifier {
+    fn find(&self, request: &Parts) -> Result<Found, AccessError> {
+        let in_header = request.headers.get(HEADER).map(|key| key.as_bytes().trim_ascii());
+        let Some(key) = in_header.or_else(|| bearer(&request.headers).map(str::as_bytes)) else {
+            return Ok(Found::Nothing);
+        };
+        let (keys, stale_for) = self.0.get();
+        // The time of the lookup reveals nothing, because a client cannot choose a hash.
+        let caller = keys.get(&<[u8; 32]>::from(Sha256::digest(key)));
+        if caller.is_none() && in_header.is_none() && !key.starts_with(KEY_START.as_bytes()) {
+            // The token may be a credential of another kind.
+            return Ok(Found::Nothing);
+        }
+        if stale_for > STALE_KEYS_MAX {
+            let why =
+                "the file of API keys has been unusable for an hour; `/health` has the reason";
+            return Err(AccessError::Unavailable(why.to_owned()));
+        }
+        match caller {
+            Some(caller) => Ok(Found::Caller(caller.clone())),
+            None => Err(AccessError::unauthenticated("the API key is unknown or was revoked")),
+        }
+    }
+}
+
+impl Verifier for KeyVerifier {
+    fn verify<'a>(
+        &'a self,
+        request: &'a Parts,
+        _: Throttle<'a>,
+    ) -> BoxFuture<'a, Result<Found, AccessError>> {
+        Box::pin(future::ready(self.find(request)))
+    }
+
+    fn expected(&self) -> &'static str {
+        "an API key as `X-API-Key: …`"
+    }
+
+    fn scheme(&self) -> (&'static str, SecurityScheme) {
+        ("apiKeys", SecurityScheme::ApiKey(ApiKey::Header(ApiKeyValue::new(HEADER))))
+    }
+
+    fn tenants(&self) -> Tenants {
+        match self.0.get().0.values().any(|caller| caller.tenant.is_some()) {
+            true => Tenants::Present,
+            false => Tenants::Unknown,
+        }
+    }
+
+    fn warning(&self) -> Option<String> {
+        self.0.failure()
+    }
+}

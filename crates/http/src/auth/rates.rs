@@ -1,0 +1,164 @@
+//! Rate limits for callers and addresses. Each node counts independently.
+
+mod buckets;
+mod configured;
+#[cfg(test)]
+mod fuzz;
+mod proxies;
+
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
+
+use axum::http::request::Parts;
+use catga_host::Host;
+use catga_runtime::Node;
+pub use catga_runtime::Rate;
+
+use self::buckets::Buckets;
+pub(crate) use self::buckets::Limit;
+pub(crate) use self::configured::contradictions;
+pub(crate) use self::proxies::{EXPECTED_PROXY, Network, Proxies};
+use crate::Principal;
+use crate::auth::access::AccessError;
+
+/// The default for the failed authentications of one address.
+const FAILURES: Rate = Rate::per_second(10).burst(100);
+
+/// The rates of a server as a whole.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct RateOptions {
+    pub(crate) all: Option<Rate>,
+    pub(crate) failures: Option<Rate>,
+}
+
+/// Callers and addresses have separate tables, so that a flood of addresses cannot displace the bucket of a caller.
+pub(crate) struct RateLimiter {
+    host: Arc<dyn Host>,
+    proxies: Proxies,
+    /// For all routes together.
+    pub(crate) all: Option<Limit>,
+    failures: Limit,
+    /// The number of limits, which is also the next id.
+    limits: AtomicU32,
+    /// By id and tenant.
+    callers: Arc<Buckets<CallerKey>>,
+    addresses: Arc<Buckets<Option<IpAddr>>>,
+    failed: Arc<Buckets<Option<IpAddr>>>,
+}
+
+type CallerKey = (Arc<str>, Option<Arc<str>>);
+
+impl RateLimiter {
+    pub(crate) fn new(host: &Arc<dyn Host>, options: RateOptions, proxies: Proxies) -> Self {
+        Self {
+            host: Arc::clone(host),
+            proxies,
+            all: options.all.map(|rate| Limit::new(0, rate)),
+            failures: Limit::new(0, options.failures.unwrap_or(FAILURES)),
+            limits: AtomicU32::new(options.all.is_some().into()),
+            callers: Arc::default(),
+            addresses: Arc::default(),
+            failed: Arc::default(),
+        }
+    }
+
+    /// A limit with buckets of its own.
+    pub(crate) fn add(&self, rate: Rate) -> Limit {
+        Limit::new(self.limits.fetch_add(1, Ordering::Relaxed), rate)
+    }
+
+    /// Counts a request against all `limits`, or against none if one is exhausted.
+    pub(crate) fn count(
+        &self,
+        limits: &[Limit],
+        caller: Option<&Principal>,
+        request: &Parts,
+    ) -> Result<(), AccessError> {
+        if limits.is_empty() {
+            return Ok(());
+        }
+        let now = self.host.now();
+        let (who, taken) = match caller {
+            Some(Principal { id, tenant, .. }) => {
+                ("caller", self.callers.take(limits, &(id.clone(), tenant.clone()), now))
+            }
+            None => ("address", self.addresses.take(limits, &self.proxies.client(request), now)),
+        };
+        taken.map_err(|(rate, wait)| {
+            AccessError::RateLimited(format!("this {who} has exceeded its {rate}"), wait)
+        })
+    }
+
+    /// Returns the client address that rate limits use.
+    pub(crate) fn address_of(&self, request: &Parts) -> Option<IpAddr> {
+        self.proxies.client(request)
+    }
+
+    /// Counts an invalid credential. If it `was_checked` after [`check_failures`](Self::check_failures), it may
+    /// overdraw the bucket, since many parallel requests can pass that check on the last token.
+    ///
+    /// # Errors
+    /// When its address has sent too many.
+    pub(crate) fn count_failure(
+        &self,
+        request: &Parts,
+        was_checked: bool,
+    ) -> Result<(), AccessError> {
+        let (address, now) = (self.proxies.client(request), self.host.now());
+        let taken = self.failed.take(&[self.failures], &address, now);
+        if taken.is_err() && was_checked {
+            self.failed.overdraw(&self.failures, &address);
+        }
+        taken.map_err(too_many_failures)
+    }
+
+    /// Like [`count_failure`](Self::count_failure), before a credential is checked and without counting it.
+    pub(crate) fn check_failures(&self, request: &Parts) -> Result<(), AccessError> {
+        let address = self.proxies.client(request);
+        self.failed.check(&self.failures, &address, self.host.now()).map_err(too_many_failures)
+    }
+
+    /// Adds the tables that are in use to the health and the metrics of `node`.
+    pub(crate) fn report_to(&self, node: &Node, has_callers: bool) {
+        if self.limits.load(Ordering::Relaxed) > 0 {
+            self.callers.report_to(node, "rate limits of callers");
+            self.addresses.report_to(node, "rate limits of addresses");
+        }
+        if has_callers {
+            self.failed.report_to(node, "addresses with failed authentications");
+        }
+    }
+}
+
+fn too_many_failures((_, wait): buckets::RateExceeded) -> AccessError {
+    AccessError::RateLimited("this address has sent too many wrong credentials".to_owned(), wait)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::{Ipv4Addr, SocketAddr};
+
+    use axum::extract::ConnectInfo;
+    use axum::http::Request;
+    use catga_host::TokioHost;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn no_number_of_addresses_takes_the_bucket_of_a_caller() {
+        let host: Arc<dyn Host> = Arc::new(TokioHost::current());
+        let limiter = RateLimiter::new(&host, RateOptions::default(), Proxies::default());
+        let limits = [limiter.add(Rate::per_hour(1))];
+        let (mut request, ()) = Request::new(()).into_parts();
+        let rejected = (0..100_010).filter(|number| {
+            let address = SocketAddr::from((Ipv4Addr::from_bits(*number), 1));
+            request.extensions.insert(ConnectInfo(address));
+            limiter.count(&limits, None, &request).is_err()
+        });
+        assert_ne!(rejected.count(), 0, "the table of addresses is full");
+        for id in ["ann", "bob"] {
+            assert!(limiter.count(&limits, Some(&Principal::new(id)), &request).is_ok());
+        }
+    }
+}

@@ -1,0 +1,358 @@
+pub(crate) mod json_with_params;
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+
+use catga_core::{FieldFaults, Message};
+use catga_host::{NotUtf8, without_mark};
+use serde::Deserializer;
+use serde::de::IgnoredAny;
+use serde_ignored::Path;
+use serde_json::Error;
+use serde_path_to_error::Track;
+
+use self::json_with_params::JsonWithParams;
+use crate::request::invalid::Invalid;
+use crate::request::params::Params;
+use crate::request::params::param_value::{ParamValue, ParamsDeserializer};
+use crate::routes::fields::Fields;
+
+/// Reads a message from the parameters of its path; None if that fails. [`read`] then reports why.
+///
+/// The path has only fields of the message: that was checked when the routes were built.
+pub(crate) fn from_path<'p, M: Message>(
+    fields: &'p Fields,
+    path: impl Iterator<Item = (&'p str, &'p str)>,
+) -> Option<M> {
+    let values = path.map(|(name, text)| (name, ParamValue::one(fields, name, text)));
+    M::deserialize(ParamsDeserializer(values)).ok()
+}
+
+/// Reads a message from a body and the parameters of the path or the query string.
+///
+/// A valid message is parsed once. After a failure it is parsed again, to report all errors. `required` lists the
+/// required fields if the message is an object. A non-object body is then rejected: serde would read an array by field
+/// order, which the next release may change.
+pub(crate) fn read<M: Message>(
+    body: &[u8],
+    params: &Params<'_>,
+    required: Option<&[String]>,
+    invalid: &mut Vec<Invalid>,
+) -> Option<M> {
+    // A parser may ignore the byte-order mark (RFC 8259, 8.1).
+    let body = without_mark(body);
+    if required.is_some() && !body.is_empty() && !begins_an_object(body) {
+        invalid.push(not_an_object(body));
+        return None;
+    }
+    let found = RefCell::default();
+    match attempt::<M>(body, params, &found, None) {
+        Ok(message) => {
+            // Libraries and advertisers add parameters to a URL: unknown ones are no error.
+            if !params.is_query {
+                invalid.append(&mut found.into_inner());
+            }
+            if invalid.is_empty() {
+                return Some(message);
+            }
+            // The node would run these checks, but the invalid request never reaches it.
+            let mut faults = FieldFaults::default();
+            message.check(&mut faults);
+            let faults = faults.into_vec();
+            invalid.extend(faults.into_iter().map(|fault| Invalid::field(fault.field, fault.what)));
+        }
+        Err(_) => diagnose::<M>(body, params, required.unwrap_or_default(), invalid),
+    }
+    None
+}
+
+fn begins_an_object(body: &[u8]) -> bool {
+    body.trim_ascii_start().first() == Some(&b'{')
+}
+
+/// Reports the type of a body that is not an object.
+#[cold]
+fn not_an_object(body: &[u8]) -> Invalid {
+    match serde_json::from_slice::<IgnoredAny>(body) {
+        Err(error) => not_json(body, &error),
+        Ok(_) => {
+            let is = match body.trim_ascii_start().first() {
+                Some(b'[') => "an array",
+                Some(b'"') => "a string",
+                Some(b't' | b'f') => "a boolean",
+                Some(b'n') => "null",
+                _ => "a number",
+            };
+            Invalid::body(format!(
+                "the body must be an object of the message's fields, and is {is}"
+            ))
+        }
+    }
+}
+
+fn not_json(body: &[u8], error: &Error) -> Invalid {
+    let encoding = NotUtf8::of(body);
+    let encoding = encoding.or_else(|| str::from_utf8(body).err().map(|_| NotUtf8::Unknown));
+    Invalid::body(match encoding {
+        Some(encoding) => format!("the body is not JSON: {encoding}"),
+        None => format!("the body is not JSON: {error}"),
+    })
+}
+
+/// Reads once. Errors that do not prevent reading go to `found`.
+fn attempt<M: Message>(
+    body: &[u8],
+    params: &Params<'_>,
+    found: &RefCell<Vec<Invalid>>,
+    track: Option<&mut Track>,
+) -> Result<M, Error> {
+    if body.is_empty() {
+        return decode(ParamsDeserializer(params.iter()), found, track);
+    }
+    let mut json = serde_json::Deserializer::from_slice(body);
+    let message = if params.given.is_empty() {
+        decode(&mut json, found, track)
+    } else {
+        let merged = JsonWithParams { json: &mut json, params, contradictions: found };
+        decode(merged, found, track)
+    }?;
+    json.end()?;
+    Ok(message)
+}
+
+fn decode<'de, M: Message, D: Deserializer<'de, Error = Error>>(
+    source: D,
+    found: &RefCell<Vec<Invalid>>,
+    track: Option<&mut Track>,
+) -> Result<M, Error> {
+    let mut unknown = |path: Path<'_>| {
+        found.borrow_mut().push(unknown_field(path_text(&path)));
+    };
+    match track {
+        None => M::deserialize(serde_ignored::Deserializer::new(source, &mut unknown)),
+        Some(track) => {
+            let source = serde_path_to_error::Deserializer::new(source, track);
+            M::deserialize(serde_ignored::Deserializer::new(source, &mut unknown))
+        }
+    }
+}
+
+/// Reports all errors of a message that cannot be read.
+#[cold]
+fn diagnose<M: Message>(
+    body: &[u8],
+    params: &Params<'_>,
+    required: &[String],
+    invalid: &mut Vec<Invalid>,
+) {
+    let found = RefCell::default();
+    let mut track = Track::new();
+    let Err(error) = attempt::<M>(body, params, &found, Some(&mut track)) else { return };
+    if !params.is_query {
+        invalid.append(&mut found.into_inner());
+    }
+    if error.is_syntax() || error.is_eof() {
+        invalid.push(not_json(body, &error));
+        return;
+    }
+    // Reading stops at the first missing field; this finds all on the outermost level.
+    let body = serde_json::from_slice(body);
+    let object: BTreeMap<String, IgnoredAny> = body.unwrap_or_default();
+    let is_given = |field: &String| object.contains_key(field) || params.get(field).is_some();
+    let missing: Vec<_> = required.iter().filter(|field| !is_given(field)).collect();
+    let (path, reason) = (track.path().to_string(), error.to_string());
+    if params.is_query && (!missing.is_empty() || missing_field(&reason).is_some()) {
+        report_unknown::<M>(params, invalid);
+    }
+    match (missing_field(&reason), path.as_str()) {
+        (Some(field), ".") if missing.iter().any(|missing| *missing == field) => {}
+        (Some(field), ".") => invalid.push(Invalid::field(field, "is required")),
+        (Some(field), _) => invalid.push(Invalid::field(format!("{path}.{field}"), "is required")),
+        (None, ".") => invalid.push(Invalid::body(reason)),
+        (None, _) => invalid.push(Invalid::field(path, reason)),
+    }
+    invalid.extend(missing.into_iter().map(|field| Invalid::field(field, "is required")));
+}
+
+/// Reports the unknown parameters of a query that lacks a field: one of them may be misspelt.
+#[cold]
+fn report_unknown<M: Message>(params: &Params<'_>, invalid: &mut Vec<Invalid>) {
+    if params.has_flattened() {
+        invalid.extend(params.unknown().map(|(name, _)| unknown_field(name.to_owned())));
+        return;
+    }
+    // Only serde knows the aliases of a field.
+    let found = RefCell::default();
+    drop(decode::<M, _>(ParamsDeserializer(params.unknown()), &found, None));
+    invalid.append(&mut found.into_inner());
+}
+
+fn unknown_field(name: String) -> Invalid {
+    Invalid::field(name, "is not a field of this message")
+}
+
+/// The missing field that an error of serde names, if it names one.
+fn missing_field(reason: &str) -> Option<&str> {
+    let (field, _) = reason.strip_prefix("missing field `")?.split_once('`')?;
+    Some(field)
+}
+
+/// The path in the notation of `serde_path_to_error`: `items[2].unitPrice`.
+fn path_text(path: &Path<'_>) -> String {
+    match path {
+        Path::Root => String::new(),
+        Path::Seq { parent, index } => format!("{}[{index}]", path_text(parent)),
+        Path::Map { parent, key } => match path_text(parent) {
+            parent if parent.is_empty() => key.clone(),
+            parent => format!("{parent}.{key}"),
+        },
+        Path::Some { parent }
+        | Path::NewtypeStruct { parent }
+        | Path::NewtypeVariant { parent } => path_text(parent),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use catga_core::{DecodeError, EncodeError, Format};
+    use serde::de::DeserializeOwned;
+    use serde::{Deserialize, Serialize};
+
+    use super::*;
+
+    struct NoFormat;
+
+    impl Format for NoFormat {
+        const NAME: &'static str = "none";
+
+        fn encode<T: Serialize + ?Sized>(_: &T, _: &mut Vec<u8>) -> Result<(), EncodeError> {
+            Ok(())
+        }
+
+        fn decode<T: DeserializeOwned>(_: &[u8]) -> Result<T, DecodeError> {
+            Err(DecodeError::new("nothing"))
+        }
+    }
+
+    #[derive(Debug, PartialEq, Serialize, Deserialize)]
+    #[serde(rename_all = "camelCase")]
+    struct Order {
+        order_id: String,
+        #[serde(default)]
+        items: Vec<Item>,
+        note: Option<String>,
+    }
+
+    #[derive(Debug, PartialEq, Serialize, Deserialize)]
+    #[serde(rename_all = "camelCase")]
+    struct Item {
+        unit_price: u32,
+    }
+
+    impl Message for Order {
+        const NAME: &'static str = "order";
+        type Format = NoFormat;
+
+        fn check(&self, faults: &mut FieldFaults) {
+            if self.order_id.is_empty() {
+                faults.add("orderId", "must not be empty");
+            }
+        }
+    }
+
+    /// The errors of a body and a path, or the message that they give.
+    fn check(body: &str, params: &[(&'static str, &'static str)]) -> Result<Order, Vec<String>> {
+        let params = params.iter().map(|(name, text)| ((*name).into(), (*text).into()));
+        let (fields, mut invalid) = (Fields::default(), Vec::new());
+        let params = Params::of_command(&fields, params.collect());
+        let required = ["orderId".to_owned()];
+        let order = read(body.as_bytes(), &params, Some(&required), &mut invalid);
+        order.ok_or_else(|| invalid.iter().map(Invalid::sentence).collect())
+    }
+
+    /// A body, the parameters of the path, and the expected errors.
+    type Case = (&'static str, &'static [(&'static str, &'static str)], &'static [&'static str]);
+
+    fn order(order_id: &str) -> Order {
+        Order { order_id: order_id.to_owned(), items: Vec::new(), note: None }
+    }
+
+    #[test]
+    fn a_message_is_read_from_body_and_path() {
+        assert_eq!(check(r#"{"orderId":"7"}"#, &[]), Ok(order("7")));
+        assert_eq!(check(r#"{"note":null}"#, &[("orderId", "7")]), Ok(order("7")));
+        assert_eq!(check("", &[("orderId", "7")]), Ok(order("7")));
+        assert_eq!(check(r#"{"orderId":"7"}"#, &[("orderId", "7")]), Ok(order("7")));
+        let full = check(r#"{"items":[{"unitPrice":1}],"note":"a"}"#, &[("orderId", "7")]);
+        assert_eq!(full.map(|order| order.items), Ok(vec![Item { unit_price: 1 }]));
+    }
+
+    #[test]
+    fn a_body_that_is_not_an_object_is_rejected() {
+        for (body, is) in [
+            (r#"["7",[],null]"#, "an array"),
+            ("\n [\"7\",[],null]", "an array"),
+            ("\"7\"", "a string"),
+            ("null", "null"),
+            ("false", "a boolean"),
+            ("-7", "a number"),
+        ] {
+            for params in [&[] as &[_], &[("orderId", "7")]] {
+                let expected =
+                    format!("the body must be an object of the message's fields, and is {is}");
+                assert_eq!(check(body, params), Err(vec![expected]), "{body}");
+            }
+        }
+        let eof = "the body is not JSON: EOF while parsing a list at line 1 column 1";
+        assert_eq!(check("[", &[]), Err(vec![eof.to_owned()]));
+        assert_eq!(check("\r\n\t {\"orderId\":\"7\"}", &[]), Ok(order("7")));
+        // A message without required fields may have any type.
+        let mut invalid = Vec::new();
+        let fields = Fields::default();
+        let nothing = Params::of_command(&fields, Vec::new());
+        let read: Option<Order> = read(br#"["7",[],null]"#, &nothing, None, &mut invalid);
+        assert_eq!(read, Some(order("7")));
+    }
+
+    #[test]
+    fn all_errors_are_reported_together() {
+        let cases: &[Case] = &[
+            (
+                r#"{"items":[{"unitPrice":1,"x":2}],"y":{},"orderId":""}"#,
+                &[],
+                &[
+                    "items[0].x: is not a field of this message",
+                    "y: is not a field of this message",
+                    "orderId: must not be empty",
+                ],
+            ),
+            (
+                r#"{"orderId":"8"}"#,
+                &[("orderId", "7")],
+                &["orderId: the path says `7`, and the body says `\"8\"`"],
+            ),
+            (
+                r#"{"z":1,"items":[{"unitPrice":-1}]}"#,
+                &[],
+                &[
+                    "z: is not a field of this message",
+                    "items[0].unitPrice: invalid value: integer `-1`, expected u32 at line 1 \
+                     column 31",
+                    "orderId: is required",
+                ],
+            ),
+            ("", &[], &["orderId: is required"]),
+            (r#"{"items":[{}]}"#, &[("orderId", "7")], &["items[0].unitPrice: is required"]),
+            ("{", &[], &["the body is not JSON: EOF while parsing an object at line 1 column 1"]),
+            (
+                r#"{"orderId":"7"} x"#,
+                &[],
+                &["the body is not JSON: trailing characters at line 1 column 17"],
+            ),
+        ];
+        for (body, params, expected) in cases {
+            let found = check(body, params).expect_err(body);
+            assert_eq!(&found, expected, "{body}");
+        }
+    }
+}

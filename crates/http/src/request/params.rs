@@ -1,0 +1,99 @@
+#[cfg(test)]
+mod fuzz;
+pub(crate) mod param_value;
+
+use std::borrow::Cow;
+
+use self::param_value::{Param, ParamValue};
+use crate::request::invalid::Invalid;
+use crate::routes::fields::Fields;
+
+/// The parameters of a request, from the path and the query string.
+pub(crate) struct Params<'a> {
+    fields: &'a Fields,
+    /// Sorted by name. Only lists and unknown parameters have more than one text.
+    pub(crate) given: Vec<Param<'a>>,
+    /// True if there is no body: a missing list is empty then.
+    pub(crate) is_query: bool,
+    /// The names of the fields that the server filled from the credential.
+    filled: Vec<&'a str>,
+}
+
+impl<'a> Params<'a> {
+    /// The parameters of a query: a list has one for each item, and none if it is empty (OpenAPI's `form`
+    /// with `explode`). Adds a field with two different values to `invalid`.
+    pub(crate) fn of_query(
+        fields: &'a Fields,
+        path: Vec<Param<'a>>,
+        query: &'a str,
+        invalid: &mut Vec<Invalid>,
+    ) -> Self {
+        let mut given = path;
+        for (name, text) in form_urlencoded::parse(query.as_bytes()) {
+            given.push((fields.list_name(&name).map_or(name, Cow::Borrowed), text));
+        }
+        given.sort_by(|(name, _), (other, _)| name.cmp(other));
+        given.dedup_by(|(name, text), (known, first)| {
+            if name != known || !fields.is_single(name) {
+                return false;
+            }
+            if text != first {
+                let detail = format!("is given twice, as `{first}` and as `{text}`");
+                invalid.push(Invalid::field(&**name, detail));
+            }
+            true
+        });
+        Self { fields, given, is_query: true, filled: Vec::new() }
+    }
+
+    /// The parameters of a command, which are all in the path.
+    pub(crate) fn of_command(fields: &'a Fields, given: Vec<Param<'a>>) -> Self {
+        Self { fields, given, is_query: false, filled: Vec::new() }
+    }
+
+    /// Sets a server-filled field. Adds an error to `invalid` if the client also sent it.
+    pub(crate) fn fill(&mut self, name: &'a str, text: &'a str, invalid: &mut Vec<Invalid>) {
+        if self.get(name).is_some() {
+            invalid.push(Invalid::filled(name));
+            self.given.retain(|(known, _)| known != name);
+        }
+        let at = self.given.partition_point(|(known, _)| &**known < name);
+        self.given.insert(at, (name.into(), text.into()));
+        self.filled.push(name);
+    }
+
+    pub(crate) fn is_filled(&self, name: &str) -> bool {
+        self.filled.contains(&name)
+    }
+
+    /// The text of the field `name`, if it is given.
+    pub(crate) fn get(&self, name: &str) -> Option<&str> {
+        let found = self.given.iter().find(|(known, _)| known == name);
+        found.map(|(_, text)| &**text)
+    }
+
+    /// The parameter at `index` of a command.
+    pub(crate) fn at(&self, index: usize) -> Option<(&str, ParamValue<'_>)> {
+        let (name, text) = self.given.get(index)?;
+        Some((name, ParamValue::one(self.fields, name, text)))
+    }
+
+    /// Each parameter with all its texts.
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (&str, ParamValue<'_>)> {
+        let given = self.given.chunk_by(|(name, _), (other, _)| name == other);
+        let given = given.map(|given| (&*given[0].0, given));
+        let lists = self.fields.required_lists().filter(|_| self.is_query);
+        let empty = lists.filter(|name| self.get(name).is_none()).map(|name| (name, &[][..]));
+        given.chain(empty).map(|(name, given)| (name, ParamValue::all(self.fields, name, given)))
+    }
+
+    /// The parameters that the schema of the message does not have.
+    pub(crate) fn unknown(&self) -> impl Iterator<Item = (&str, ParamValue<'_>)> {
+        self.iter().filter(|(name, _)| !self.fields.takes(name))
+    }
+
+    /// True if serde does not report unknown parameters.
+    pub(crate) fn has_flattened(&self) -> bool {
+        self.fields.has_flattened
+    }
+}

@@ -1,0 +1,11 @@
+//! Turns answers and faults into responses: replies, problem documents, pages and streams.
+
+pub(crate) mod etag;
+pub(crate) mod location;
+pub(crate) mod page;
+pub(crate) mod problem;
+pub(crate) mod reconnect;
+pub(crate) mod reply;
+pub(crate) mod saga_accepted;
+pub(crate) mod sse;
+pub(crate) mod streams;

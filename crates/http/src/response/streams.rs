@@ -1,0 +1,201 @@
+//! Limits the open streams and long polls of a server, and ends them on drain or when the credential ends.
+
+mod changes;
+
+use std::collections::HashMap;
+use std::convert::Infallible;
+use std::net::IpAddr;
+use std::pin::Pin;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use axum::body::Body;
+use axum::http::request::Parts;
+use axum::http::{HeaderValue, Uri};
+use axum::response::Response;
+use catga_host::{BoxFuture, Host, timeout};
+use catga_runtime::Node;
+use futures_util::stream::{Stream, StreamExt, iter, unfold};
+
+use self::changes::ChangeNotifier;
+use crate::auth::access::{AccessError, AdmittedClient, Guard};
+use crate::response::sse;
+use crate::server::drain::DrainState;
+
+const STREAMS_MAX: usize = 1000;
+
+const STREAMS_OF_CLIENT_MAX: usize = 16;
+
+/// Proxies close a connection that is silent for a minute.
+const COMMENT_INTERVAL: Duration = Duration::from_secs(15);
+
+/// The browser's reconnect delay in milliseconds: short after an orderly end, longer after a failure.
+const RETRY_AFTER_END: &str = "retry: 100\n\n";
+const RETRY_AFTER_FAILURE: &str = "retry: 1000\n\n";
+
+pub(crate) struct StreamLimiter {
+    pub(crate) changes: Arc<ChangeNotifier>,
+    drain: DrainState,
+    open: Mutex<OpenCounts>,
+}
+
+#[derive(Default)]
+struct OpenCounts {
+    all: usize,
+    by_client: HashMap<Client, usize>,
+}
+
+#[derive(Clone, PartialEq, Eq, Hash)]
+enum Client {
+    /// Its id and tenant.
+    Caller(Arc<str>, Option<Arc<str>>),
+    Address(IpAddr),
+}
+
+/// The permit of one stream or long poll.
+pub(crate) struct OpenStream {
+    streams: Arc<StreamLimiter>,
+    client: Option<Client>,
+    host: Arc<dyn Host>,
+    /// Ready when the server drains or the credential has ended.
+    ended: BoxFuture<'static, ()>,
+}
+
+impl StreamLimiter {
+    pub(crate) fn start(node: &Node, drain: &DrainState) -> Arc<Self> {
+        let (changes, drain) = (ChangeNotifier::start(node), drain.clone());
+        let streams = Arc::new(Self { changes, drain, open: Mutex::default() });
+        let weak = Arc::downgrade(&streams);
+        node.register_table("live streams", move || {
+            Some((weak.upgrade()?.lock().all, STREAMS_MAX))
+        });
+        streams
+    }
+
+    /// # Errors
+    /// When the server or the client has too many.
+    pub(crate) fn open(
+        self: &Arc<Self>,
+        guard: &Arc<Guard>,
+        admitted: &AdmittedClient,
+        request: &Parts,
+    ) -> Result<OpenStream, AccessError> {
+        let caller =
+            if let AdmittedClient::Caller(caller) = admitted { Some(caller.clone()) } else { None };
+        let client = match &caller {
+            Some(caller) => Some(Client::Caller(caller.id.clone(), caller.tenant.clone())),
+            None => guard.access.rates.address_of(request).map(Client::Address),
+        };
+        self.lock().add(client.as_ref()).map_err(AccessError::TooManyStreams)?;
+        let (drain, host) = (self.drain.clone(), Arc::clone(&guard.access.host));
+        let (guard, caller) = (Arc::clone(guard), caller.map(|it| Box::new((it, request.clone()))));
+        let ended = Box::pin(async move {
+            let Some(caller) = caller else { return drain.begun().await };
+            let (caller, request) = *caller;
+            tokio::select! {
+                () = drain.begun() => {}
+                () = Box::pin(guard.credential_ended(caller, &request)) => {}
+            }
+        });
+        Ok(OpenStream { streams: Arc::clone(self), client, host, ended })
+    }
+
+    fn lock(&self) -> MutexGuard<'_, OpenCounts> {
+        self.open.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Copies the URI and the headers. They are slices of a read buffer of 8 KiB, which a stream would keep in memory.
+pub(crate) fn detached(mut request: Parts) -> Parts {
+    if let Ok(copy) = Uri::try_from(request.uri.to_string()) {
+        request.uri = copy;
+    }
+    for value in request.headers.values_mut() {
+        if let Ok(mut copy) = HeaderValue::from_bytes(value.as_bytes()) {
+            copy.set_sensitive(value.is_sensitive());
+            *value = copy;
+        }
+    }
+    request
+}
+
+impl OpenCounts {
+    fn add(&mut self, client: Option<&Client>) -> Result<(), String> {
+        if self.all >= STREAMS_MAX {
+            return Err(format!("{STREAMS_MAX} streams are open at this node; try another one"));
+        }
+        if let Some(client) = client {
+            let count = self.by_client.entry(client.clone()).or_default();
+            if *count >= STREAMS_OF_CLIENT_MAX {
+                return Err(format!(
+                    "this client has {count} open streams at this node; close one"
+                ));
+            }
+            *count += 1;
+        }
+        self.all += 1;
+        Ok(())
+    }
+
+    fn remove(&mut self, client: Option<Client>) {
+        self.all -= 1;
+        if let Some((client, count @ 2..)) = client.and_then(|it| self.by_client.remove_entry(&it))
+        {
+            self.by_client.insert(client, count - 1);
+        }
+    }
+}
+
+impl OpenStream {
+    /// Runs `work`, or returns None if the stream must end first. Must not be called again after None.
+    pub(crate) async fn unless_ended<T>(&mut self, work: impl Future<Output = T>) -> Option<T> {
+        tokio::select! {
+            biased;
+            () = &mut self.ended => None,
+            output = work => Some(output),
+        }
+    }
+
+    /// Sends `first` and then `events`. The next event is produced only when the client can receive it.
+    pub(crate) fn respond(
+        self,
+        first: &str,
+        events: impl Stream<Item = String> + Send + 'static,
+    ) -> Response {
+        let events: Pin<Box<dyn Stream<Item = String> + Send>> = Box::pin(events);
+        let rest = unfold(Some((self, events)), |state| async move {
+            let (mut open, mut events) = state?;
+            let host = Arc::clone(&open.host);
+            let text =
+                match open.unless_ended(timeout(&*host, COMMENT_INTERVAL, events.next())).await {
+                    None => return Some((RETRY_AFTER_END.to_owned(), None)),
+                    Some(Ok(event)) => event?,
+                    Some(Err(_)) => sse::COMMENT.to_owned(),
+                };
+            Some((text, Some((open, events))))
+        });
+        let all = iter([format!("{RETRY_AFTER_FAILURE}{first}")]).chain(rest);
+        sse::response(Body::from_stream(all.map(Ok::<_, Infallible>)))
+    }
+}
+
+impl Drop for OpenStream {
+    fn drop(&mut self) {
+        self.streams.lock().remove(self.client.take());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_has_at_most_1000_streams_and_forgets_clients_without_one() {
+        let (mut counts, client) =
+            (OpenCounts::default(), |number: u32| Client::Caller(number.to_string().into(), None));
+        let opened = (0..1100).filter(|number| counts.add(Some(&client(number / 2))).is_ok());
+        assert_eq!(opened.count(), 1000);
+        (0..1000).for_each(|number| counts.remove(Some(client(number / 2))));
+        assert!(counts.all == 0 && counts.by_client.is_empty());
+    }
+}

@@ -1,0 +1,170 @@
+//! Serves a query again whenever its reply changes: as server-sent events, or as a long poll.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::extract::Request;
+use axum::http::header::{IF_NONE_MATCH, VARY};
+use axum::http::request::Parts;
+use axum::http::{HeaderValue, Method};
+use axum::response::Response;
+use catga_core::{CatchPanic, Context, Fault, FaultCode, Position, Query, ReadLevel};
+use catga_host::timeout;
+use catga_runtime::CallOptions;
+use futures_util::stream::unfold;
+use tokio::sync::watch;
+
+use super::{CallError, Endpoint};
+use crate::auth::access::AdmittedClient;
+use crate::request::call_headers::CallHeaders;
+use crate::request::dispatch::AskQuery;
+use crate::response::etag::EntityTag;
+use crate::response::{sse, streams};
+
+/// After each run, a query pauses for this multiple of its run time, so that slow queries cannot starve other
+/// requests.
+const PAUSE_FACTOR: u32 = 9;
+
+const PAUSE_MAX: Duration = Duration::from_secs(1);
+
+/// A query of one request that can be asked repeatedly.
+struct LiveQuery<M: Query> {
+    endpoint: Arc<Endpoint<M>>,
+    request: Parts,
+    admitted: AdmittedClient,
+    context: Context,
+    level: ReadLevel,
+    changes: watch::Receiver<u64>,
+    /// How long the last run has taken.
+    took: Duration,
+}
+
+struct Reply {
+    json: Vec<u8>,
+    tag: EntityTag,
+    /// The reply shows nothing after this position.
+    position: Position,
+}
+
+impl<M: Query> Endpoint<M> {
+    pub(crate) async fn call_live(self: Arc<Self>, request: Request) -> Response {
+        let is_stream = request.method() == Method::GET && sse::is_accepted(request.headers());
+        let mut headers = CallHeaders::read(request.headers(), false);
+        let waits = headers.context().deadline.is_some();
+        let mut response = if is_stream || waits && request.headers().contains_key(IF_NONE_MATCH) {
+            let started = self.observer.node.host().now();
+            let request = streams::detached(request.into_parts().0);
+            let watched = Box::pin(self.watch(request, &mut headers, is_stream));
+            let watched = CatchPanic::new(watched).await.unwrap_or_else(|panic| {
+                Err(CallError::Fault(Fault::new(FaultCode::Panicked, panic)))
+            });
+            self.finish(watched, &headers, None, &self.metrics, started)
+        } else {
+            self.call::<AskQuery>(request).await
+        };
+        response.headers_mut().append(VARY, HeaderValue::from_static("accept"));
+        response
+    }
+
+    async fn watch(
+        self: &Arc<Self>,
+        request: Parts,
+        headers: &mut CallHeaders,
+        is_stream: bool,
+    ) -> Result<Response, CallError<M::Error>> {
+        let (node, streams) =
+            (&self.observer.node, self.streams.as_ref().expect("the route is live"));
+        let admitted = self.admit(&self.guard, &request, headers).await?;
+        let last: Option<Position> = sse::last_id(&request.headers).unwrap_or_else(|invalid| {
+            headers.invalid.push(invalid);
+            None
+        });
+        if !headers.invalid.is_empty() {
+            return Err(CallError::Invalid(std::mem::take(&mut headers.invalid)));
+        }
+        let mut open = streams.open(&self.guard, &admitted, &request)?;
+        let mut context = headers.context().clone();
+        let is_current = |seen: &Position| seen.incarnation == node.position().incarnation;
+        let is_reset = last.is_some_and(|last| !is_current(&last));
+        if last.is_some() {
+            // A browser repeats the headers of its first request, also after a restore.
+            context.after = last.into_iter().chain(context.after).filter(is_current).max();
+        }
+        if let Some(seen) = context.after {
+            streams.changes.reach(seen).await;
+        }
+        let wait = context.deadline.take().unwrap_or_default();
+        let (endpoint, changes) = (Arc::clone(self), streams.changes.subscribe());
+        let (level, took) = (headers.level.unwrap_or(M::LEVEL), Duration::ZERO);
+        let mut query = LiveQuery { endpoint, request, admitted, context, level, changes, took };
+        let mut reply = query.ask().await?;
+        if is_stream {
+            let first = format!("{}{}", if is_reset { sse::RESET } else { "" }, reply.event());
+            let events = unfold(Some((query, reply.tag)), |state| Box::pin(next_event(state)));
+            return Ok(open.respond(&first, events));
+        }
+        if reply.tag.is_known_to(&query.request.headers) {
+            let changed = timeout(&**node.host(), wait, Box::pin(query.changed_from(reply.tag)));
+            if let Some(Ok(changed)) = open.unless_ended(changed).await {
+                reply = changed?;
+            }
+        }
+        Ok(self.query_response(reply.json, &query.request))
+    }
+}
+
+type StreamState<M> = Option<(LiveQuery<M>, EntityTag)>;
+
+async fn next_event<M: Query>(state: StreamState<M>) -> Option<(String, StreamState<M>)> {
+    let (mut query, tag) = state?;
+    Some(match query.changed_from(tag).await {
+        Ok(reply) => (reply.event(), Some((query, reply.tag))),
+        Err(error) => {
+            let trace = query.context.trace.map(|trace| trace.trace_id);
+            let trace = trace.unwrap_or_else(|| query.endpoint.observer.new_trace());
+            (sse::problem(&query.endpoint.problem(error, false, trace)), None)
+        }
+    })
+}
+
+impl<M: Query> LiveQuery<M> {
+    async fn ask(&mut self) -> Result<Reply, CallError<M::Error>> {
+        let (endpoint, node) = (&self.endpoint, &self.endpoint.observer.node);
+        let started = node.host().now();
+        // A message is not `Clone`, so it is read again.
+        let query = endpoint
+            .message::<AskQuery>(&mut self.request, &[], &self.admitted, Vec::new())
+            .await?;
+        if let Some(principal) = &endpoint.principal {
+            // Its credential may have ended since the stream began.
+            self.context.principal = principal.read(&self.request.headers);
+        }
+        let reply = node.ask(query).context(self.context.clone()).level(self.level).await?;
+        let position = node.position();
+        let json = endpoint.encode(&reply).await.map_err(CallError::Fault)?;
+        (self.context.after, self.took) = (None, node.host().now().saturating_sub(started));
+        Ok(Reply { tag: EntityTag::of(&json), json, position })
+    }
+
+    /// The next reply that differs from the one with `tag`.
+    async fn changed_from(&mut self, tag: EntityTag) -> Result<Reply, CallError<M::Error>> {
+        loop {
+            let pause = self.took.saturating_mul(PAUSE_FACTOR).min(PAUSE_MAX);
+            self.endpoint.observer.node.host().sleep(pause).await;
+            self.changes.changed().await.expect("the endpoint holds the sender");
+            // Boxed, so that a waiting stream does not hold the memory of a call.
+            let reply = Box::pin(self.ask()).await?;
+            if reply.tag != tag {
+                return Ok(reply);
+            }
+        }
+    }
+}
+
+impl Reply {
+    fn event(&self) -> String {
+        let json = String::from_utf8_lossy(&self.json);
+        // A browser drops an event without data.
+        sse::message(self.position, if json.is_empty() { "null" } else { &json })
+    }
+}

@@ -1,0 +1,79 @@
+//! Reads the message of a request from its path, its query string or body, and its credential.
+
+use axum::extract::{FromRequestParts, RawPathParams};
+use axum::http::request::Parts;
+
+use super::{CallError, Endpoint};
+use crate::auth::access::{AccessError, AdmittedClient, CallerFields, FilledField};
+use crate::request::dispatch::Dispatch;
+use crate::request::invalid::Invalid;
+use crate::request::message;
+use crate::request::params::Params;
+use crate::request::params::param_value::Param;
+
+impl<M: catga_core::Request> Endpoint<M> {
+    /// Reads the message. `invalid` holds the header errors, so that all errors are reported together.
+    pub(super) async fn message<D: Dispatch<M>>(
+        &self,
+        parts: &mut Parts,
+        body: &[u8],
+        admitted: &AdmittedClient,
+        mut invalid: Vec<Invalid>,
+    ) -> Result<M, CallError<M::Error>> {
+        let path = if self.has_path_params {
+            RawPathParams::from_request_parts(parts, &()).await.ok()
+        } else {
+            None
+        };
+        let (fields, filled) =
+            (&self.fields, self.caller_fields.values(admitted, &self.guard.access)?);
+        let query = parts.uri.query().filter(|_| !D::IS_COMMAND);
+        let has_only_path = body.is_empty() && invalid.is_empty() && filled.is_empty();
+        if let (Some(path), None, true) = (&path, query, has_only_path)
+            && let Some(message) = message::from_path(fields, path.iter())
+        {
+            return Ok(message);
+        }
+        let mut given = Vec::new();
+        match &path {
+            Some(path) => given.extend(path.iter().map(|(k, v)| (k.into(), v.into()))),
+            None if self.has_path_params => invalid.push(Invalid::body("the path is not UTF-8")),
+            None => {}
+        }
+        let missing = outside_path(&filled, &given)?;
+        let mut params = if D::IS_COMMAND {
+            Params::of_command(fields, given)
+        } else {
+            Params::of_query(fields, given, query.unwrap_or_default(), &mut invalid)
+        };
+        for (name, text) in missing {
+            params.fill(name, text, &mut invalid);
+        }
+        let message = message::read(body, &params, self.required.as_deref(), &mut invalid);
+        let message = message.ok_or(CallError::Invalid(invalid))?;
+        CallerFields::verify(&message, &filled)?;
+        Ok(message)
+    }
+}
+
+/// Returns the `filled` fields that are not path parameters.
+///
+/// # Errors
+/// When a path parameter differs from its filled value.
+fn outside_path<'f>(
+    filled: &'f [FilledField<'f>],
+    path: &[Param<'_>],
+) -> Result<Vec<(&'f str, &'f str)>, AccessError> {
+    let mut outside = Vec::new();
+    for (name, own) in filled {
+        match path.iter().find(|(known, _)| known == name) {
+            Some((_, text)) if **text == **own => {}
+            Some(_) => {
+                let why = format!("the path must have the caller's own `{name}`, which is `{own}`");
+                return Err(AccessError::Denied(why));
+            }
+            None => outside.push((*name, &**own)),
+        }
+    }
+    Ok(outside)
+}

@@ -1,0 +1,261 @@
+//! Serves the events of one stream to its callers: as pages, or live.
+
+mod event_json;
+mod key_shape;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::extract::{FromRequestParts, RawPathParams};
+use axum::http::header::VARY;
+use axum::http::request::Parts;
+use axum::http::{HeaderValue, Method, StatusCode};
+use axum::response::Response;
+use catga_core::{Context, Fault, FaultCode, Offset, Position, StreamName};
+use catga_host::BoxFuture;
+use catga_runtime::{EventPage, Events, HistoryCursor, LiveEvents, Node};
+use futures_util::stream::unfold;
+
+pub(crate) use self::event_json::{EventJson, EventWriters};
+pub(crate) use self::key_shape::KeyShape;
+use crate::admin::{Parameters, parameters};
+use crate::auth::access::{AdmittedClient, Guard, Policy, RECHECK_INTERVAL};
+use crate::auth::principal::PrincipalReader;
+use crate::request::call_headers::CallHeaders;
+use crate::request::invalid::Invalid;
+use crate::response::page::link_next;
+use crate::response::reply::{json_bytes, keep_private, set_position};
+use crate::response::sse;
+use crate::response::streams;
+use crate::response::streams::StreamLimiter;
+use crate::routes::Assembly;
+use crate::routes::endpoint::StreamCheck;
+use crate::server::observer::{Observer, RouteMetrics};
+use crate::{Page, Problem};
+
+pub(crate) struct EventRoute {
+    observer: Arc<Observer>,
+    metrics: RouteMetrics,
+    guard: Arc<Guard>,
+    principal: Option<PrincipalReader>,
+    streams: Arc<StreamLimiter>,
+    writers: EventWriters,
+    key: KeyShape,
+    check: Option<Box<dyn StreamCheck>>,
+}
+
+/// A request that is admitted.
+struct AdmittedRequest {
+    route: Arc<EventRoute>,
+    request: Parts,
+    admitted: AdmittedClient,
+    context: Context,
+    trace: u128,
+}
+
+struct LiveReader {
+    reader: AdmittedRequest,
+    events: LiveEvents,
+    /// Fires when the reader must be authorized again.
+    recheck: BoxFuture<'static, ()>,
+    /// The reader may have the events up to here.
+    authorized: Offset,
+}
+
+impl EventRoute {
+    pub(crate) fn new(
+        path: &str,
+        policy: &Policy,
+        (writers, key): (EventWriters, KeyShape),
+        check: Option<Box<dyn StreamCheck>>,
+        assembly: &Assembly,
+    ) -> Arc<Self> {
+        let guard = Guard::new(&assembly.access, policy.audience()).needing(path, &policy.grants);
+        Arc::new(Self {
+            observer: assembly.observer.clone(),
+            metrics: assembly.observer.route(&Method::GET, path, StatusCode::OK),
+            guard: Arc::new(guard.limited_to(policy.rate)),
+            principal: assembly.settings.principal.clone(),
+            streams: assembly.streams(),
+            writers,
+            key,
+            check,
+        })
+    }
+
+    pub(crate) async fn call(self: Arc<Self>, request: Parts) -> Response {
+        let started = self.node().host().now();
+        let headers = CallHeaders::read(&request.headers, false);
+        let trace = headers.trace_id().unwrap_or_else(|| self.observer.new_trace());
+        let answered = Box::pin(self.answer(request, headers, trace)).await;
+        let mut response = answered.unwrap_or_else(Problem::into_response);
+        set_position(&mut response, self.node().position());
+        response.headers_mut().append(VARY, HeaderValue::from_static("accept"));
+        keep_private(&mut response);
+        self.metrics.record(&mut response, started, Some(trace), None);
+        response
+    }
+
+    fn node(&self) -> &Node {
+        &self.observer.node
+    }
+
+    async fn answer(
+        self: &Arc<Self>,
+        mut request: Parts,
+        mut headers: CallHeaders,
+        trace: u128,
+    ) -> Result<Response, Problem> {
+        let admitted = self.guard.admit(&request).await.map_err(|error| error.problem(trace))?;
+        headers.set_admitted(&admitted, &self.guard.access);
+        if let Some(principal) = &self.principal {
+            headers.set_principal(principal.read(&request.headers));
+        }
+        let mut invalid = std::mem::take(&mut headers.invalid);
+        let stream = self.stream(&mut request).await.map_err(|error| invalid.push(error));
+        let mut parameters = Parameters::untrimmed(&request);
+        let after = parameters.one("after", parameters::cursor);
+        let limit = parameters.one("limit", parameters::limit).unwrap_or(Page::default().limit);
+        invalid.extend(parameters.into_invalid());
+        let last =
+            sse::last_id::<HistoryCursor>(&request.headers).map_err(|error| invalid.push(error));
+        let (Ok(stream), Ok(last), true) = (stream, last, invalid.is_empty()) else {
+            return Err(Problem::invalid(invalid, trace));
+        };
+        let (after, mut context) = (last.or(after), headers.context().clone());
+        let incarnation = self.node().position().incarnation;
+        let is_reset = after.is_some_and(|after| after.position().incarnation != incarnation);
+        if let Some(after) = after {
+            // The authorizing query must be at least as recent as the last event that the client saw. Positions of
+            // other incarnations are dropped: a browser repeats the headers of its first request, even after a
+            // restore.
+            let seen = context.after.into_iter().chain([after.position()]);
+            context.after = seen.filter(|seen| seen.incarnation == incarnation).max();
+        }
+        let is_stream = request.method == Method::GET && sse::is_accepted(&request.headers);
+        let request = if is_stream { streams::detached(request) } else { request };
+        let reader = AdmittedRequest { route: Arc::clone(self), request, admitted, context, trace };
+        let events = self.node().events().stream_named(stream);
+        let events = match after.filter(|_| !(is_reset && is_stream)) {
+            Some(after) => events.after(after),
+            None => events,
+        };
+        match is_stream {
+            true => reader.live(events, is_reset).await,
+            false => reader.page(events, limit).await,
+        }
+    }
+
+    async fn stream(&self, request: &mut Parts) -> Result<StreamName, Invalid> {
+        let path = RawPathParams::from_request_parts(request, &()).await;
+        let path = path.map_err(|_| Invalid::body("the path is not UTF-8"))?;
+        let values: Vec<_> = path.iter().map(|(_, text)| text).collect();
+        Ok(StreamName::new(self.writers.category, &self.key.key(&values)?))
+    }
+}
+
+impl AdmittedRequest {
+    /// Authorizes the reader by views that include the events `upto`, since these may create the stream or change its
+    /// owner.
+    async fn check(&self, upto: Option<Position>) -> Result<(), Problem> {
+        let Self { route, request, admitted, context, trace } = self;
+        let Some(check) = &route.check else { return Ok(()) };
+        let mut context = context.clone();
+        if let Some(upto) = upto {
+            route.streams.changes.reach(upto).await;
+            context.after = context.after.max(Some(upto));
+        }
+        if let Some(principal) = &route.principal {
+            // Its credential may have ended since the stream began.
+            context.principal = principal.read(&request.headers);
+        }
+        check.check(request, admitted, context, *trace).await
+    }
+
+    fn problem(&self, fault: &Fault) -> Problem {
+        self.route.guard.problem(fault, true, self.trace)
+    }
+
+    async fn page(&self, events: Events, limit: usize) -> Result<Response, Problem> {
+        let page = self.read_page(events, limit).await;
+        let last = page.as_ref().ok().and_then(|page| page.events.last());
+        self.check(last.map(|event| event.meta.position)).await?;
+        let page = page.map_err(|fault| self.problem(&fault))?;
+        self.write_page(page).await.map_err(|fault| self.problem(&fault))
+    }
+
+    async fn read_page(&self, events: Events, limit: usize) -> Result<EventPage, Fault> {
+        let (route, node) = (&self.route, self.route.node());
+        if let Some(seen) = self.context.after {
+            node.events().after(seen).check_places()?;
+            route.streams.changes.reach(seen).await;
+            if node.position().offset < seen.offset {
+                let why = format!("this node did not reach position {seen} in time; try again");
+                return Err(Fault::new(FaultCode::PositionNotReached, why));
+            }
+        }
+        events.page(limit).await
+    }
+
+    async fn write_page(&self, page: EventPage) -> Result<Response, Fault> {
+        let (route, node) = (&self.route, self.route.node());
+        let mut items = Vec::new();
+        for event in &page.events {
+            items.push(route.writers.json(node, event).await?);
+        }
+        let next = page.has_more.then(|| page.next.to_string());
+        let json =
+            format!(r#"{{"items":[{}],"next":{}}}"#, items.join(","), serde_json::json!(next));
+        let mut response = json_bytes(StatusCode::OK, json.into_bytes());
+        if let Some(next) = next {
+            link_next(&mut response, &self.request.uri, &next);
+        }
+        Ok(response)
+    }
+
+    async fn live(self, events: Events, is_reset: bool) -> Result<Response, Problem> {
+        self.check(None).await?;
+        let open = self.route.streams.open(&self.route.guard, &self.admitted, &self.request);
+        let open = open.map_err(|error| error.problem(self.trace))?;
+        let (recheck, authorized) = (self.sleep(RECHECK_INTERVAL), Offset::ZERO);
+        let reader =
+            Box::new(LiveReader { reader: self, events: events.live(), recheck, authorized });
+        let events = unfold(Some(reader), |reader| async move {
+            let mut reader = reader?;
+            Some(match reader.next().await.transpose()? {
+                Ok(event) => (event, Some(reader)),
+                Err(problem) => (sse::problem(&problem), None),
+            })
+        });
+        Ok(open.respond(if is_reset { sse::RESET } else { "" }, events))
+    }
+
+    fn sleep(&self, time: Duration) -> BoxFuture<'static, ()> {
+        self.route.node().host().sleep(time)
+    }
+}
+
+impl LiveReader {
+    /// The next event; none once the journal has closed.
+    async fn next(&mut self) -> Result<Option<String>, Problem> {
+        let event = loop {
+            tokio::select! {
+                biased;
+                () = &mut self.recheck => {}
+                event = self.events.next() => break event,
+            }
+            self.reader.check(None).await?;
+            self.recheck = self.reader.sleep(RECHECK_INTERVAL);
+        };
+        let (route, failed) = (&self.reader.route, |fault| self.reader.problem(&fault));
+        let Some(event) = event.transpose().map_err(failed)? else { return Ok(None) };
+        if event.meta.position.offset > self.authorized {
+            // One query covers all events that are recorded by now.
+            let now = route.node().position().max(event.meta.position);
+            self.reader.check(Some(now)).await?;
+            self.authorized = now.offset;
+        }
+        let json = route.writers.json(route.node(), &event).await.map_err(failed)?;
+        Ok(Some(sse::message(HistoryCursor::from(&event), &json)))
+    }
+}

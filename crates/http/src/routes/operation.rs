@@ -1,0 +1,129 @@
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::http::Method;
+use catga_runtime::{Node, check_key_retention};
+use utoipa::ToSchema;
+use utoipa::openapi::RefOr;
+use utoipa::openapi::schema::Schema;
+
+use crate::auth::access::Policy;
+use crate::openapi::schema::{named, schema_of};
+use crate::response::page::PAGED;
+use crate::response::reply;
+use crate::routes::fields::{Fields, Schemas};
+use crate::routes::route::Route;
+use crate::routes::route_path::{has_shape, path_faults, path_params};
+
+/// The OpenAPI description of a message's route, and what is validated at startup.
+pub(crate) struct Operation {
+    pub(crate) method: Method,
+    pub(crate) path: String,
+    pub(crate) name: String,
+    pub(crate) summary: Option<String>,
+    pub(crate) is_command: bool,
+    pub(crate) creates: bool,
+    pub(crate) is_live: bool,
+    /// True if the reply is a `Paged`.
+    pub(crate) is_paged: bool,
+    pub(crate) policy: Policy,
+    pub(crate) key_retention: Option<Duration>,
+    /// Where callers get the answer, if the node handles the message by a saga.
+    pub(crate) answer_path: Option<String>,
+    /// The name of the message.
+    pub(crate) message: &'static str,
+    /// Whether a service of a node handles the message.
+    pub(crate) is_handled_by: fn(&Node) -> bool,
+    /// The schema of the message.
+    pub(crate) schema: RefOr<Schema>,
+    pub(crate) fields: Arc<Fields>,
+    /// None for `()`, whose response has no body.
+    pub(crate) reply: Option<RefOr<Schema>>,
+    /// The schemas that the others refer to.
+    pub(crate) schemas: Schemas,
+}
+
+impl Operation {
+    pub(crate) fn of<M>(path: &str, route: &Route<M>) -> Self
+    where
+        M: catga_core::Request + ToSchema,
+        M::Reply: ToSchema,
+    {
+        let mut schemas = Vec::new();
+        let schema = schema_of::<M>(&mut schemas);
+        let description = match &schema {
+            RefOr::T(Schema::Object(object)) => object.description.as_deref(),
+            RefOr::T(Schema::AllOf(all)) => all.description.as_deref(),
+            _ => None,
+        };
+        let summary = description.and_then(|text| text.lines().next()).map(ToOwned::to_owned);
+        let is_paged = <M::Reply as ToSchema>::name() == PAGED;
+        let reply = (!reply::is_empty::<M::Reply>()).then(|| match is_paged {
+            // Inlined, because `Paged` has the same schema name for all item types.
+            true => schema_of::<M::Reply>(&mut schemas),
+            false => named::<M::Reply>(&mut schemas),
+        });
+        Self {
+            is_live: route.is_live,
+            is_paged,
+            method: route.method.clone(),
+            path: path.to_owned(),
+            name: route.operation.clone().unwrap_or_else(|| M::name().into_owned()),
+            summary: route.summary.clone().or(summary),
+            is_command: route.is_command,
+            creates: route.created.is_some(),
+            policy: route.policy.clone(),
+            key_retention: route.key_retention,
+            answer_path: None,
+            message: M::NAME,
+            is_handled_by: Node::handles::<M>,
+            fields: Arc::new(Fields::of(&schema, &schemas)),
+            schema,
+            reply,
+            schemas,
+        }
+    }
+
+    /// The names in the braces of the path.
+    pub(crate) fn path_params(&self) -> Vec<&str> {
+        path_params(&self.path).collect()
+    }
+
+    /// The required fields, if the message is an object of fields.
+    pub(crate) fn required(&self) -> Option<Vec<String>> {
+        let is_required = |name: &&String| self.is_command || !self.fields.shape(name).is_list();
+        let required = self.fields.required.iter().filter(is_required).cloned().collect();
+        // A message without known fields may be a map.
+        (self.fields.is_object && !self.fields.by_name.is_empty()).then_some(required)
+    }
+
+    /// True if this operation shadows a built-in operation with this name or path in OpenAPI.
+    pub(crate) fn hides(&self, name: &str, path: &str) -> bool {
+        self.name == name || has_shape(&self.path, path)
+    }
+
+    /// Adds the errors of this route to `faults`.
+    pub(crate) fn faults(&self, faults: &mut Vec<String>) {
+        let Self { method, path, message, .. } = self;
+        let of_path = path_faults(path);
+        let is_path_valid = of_path.is_empty();
+        faults.extend(of_path);
+        let why = self.key_retention.and_then(|time| match self.answer_path {
+            Some(_) => Some("the key of a saga never expires; remove `remembered`".to_owned()),
+            None => check_key_retention(time).err(),
+        });
+        faults.extend(why.map(|why| format!("{method} {path}: {why}")));
+        if !is_path_valid || self.fields.by_name.is_empty() {
+            return;
+        }
+        for name in self.path_params() {
+            if !self.fields.takes(name) {
+                let fields: Vec<_> = self.fields.by_name.keys().map(String::as_str).collect();
+                faults.push(format!(
+                    "{method} {path}: `{message}` has no field `{name}`; its fields are {}",
+                    fields.join(", ")
+                ));
+            }
+        }
+    }
+}

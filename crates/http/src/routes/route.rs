@@ -1,0 +1,201 @@
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::extract::Request;
+use axum::http::Method;
+use axum::http::request::Parts;
+use axum::routing::{MethodFilter, MethodRouter, on};
+use catga_core::{Command, Query};
+
+use crate::Rate;
+use crate::auth::access::Policy;
+use crate::request::dispatch::{AskQuery, Dispatch, SendCommand};
+use crate::routes::endpoint::{Endpoint, Location};
+
+/// A message and how to serve it, for [`Routes::route`](crate::Routes::route).
+///
+/// [`get`] creates a route for a query; [`post`], [`put`], [`patch`] and [`delete`] create a route for a command.
+#[must_use = "a route does nothing before it is given to `Routes::route`"]
+pub struct Route<M: catga_core::Request> {
+    pub(crate) method: Method,
+    pub(crate) is_command: bool,
+    pub(crate) mount: Mount<M>,
+    /// Serves the answers of a command, if its handler turns out to be a saga.
+    pub(crate) mount_answer: Option<Mount<M>>,
+    pub(crate) created: Option<Location<M>>,
+    pub(crate) operation: Option<String>,
+    pub(crate) summary: Option<String>,
+    pub(crate) policy: Policy,
+    pub(crate) is_live: bool,
+    pub(crate) key_retention: Option<Duration>,
+}
+
+type Mount<M> = fn(Arc<Endpoint<M>>) -> MethodRouter;
+
+/// The query `M`. Its fields are in the path and the query string.
+pub fn get<M: Query>() -> Route<M> {
+    Route::new(Method::GET, false, |endpoint| serve::<M, AskQuery>(MethodFilter::GET, endpoint))
+}
+
+/// The command `M`. Its fields are in the path and the body.
+pub fn post<M: Command>() -> Route<M> {
+    Route::command(Method::POST, |endpoint| serve::<M, SendCommand>(MethodFilter::POST, endpoint))
+}
+
+/// As [`post`], with `PUT`.
+pub fn put<M: Command>() -> Route<M> {
+    Route::command(Method::PUT, |endpoint| serve::<M, SendCommand>(MethodFilter::PUT, endpoint))
+}
+
+/// As [`post`], with `PATCH`.
+pub fn patch<M: Command>() -> Route<M> {
+    Route::command(Method::PATCH, |endpoint| serve::<M, SendCommand>(MethodFilter::PATCH, endpoint))
+}
+
+/// As [`post`], with `DELETE`.
+pub fn delete<M: Command>() -> Route<M> {
+    Route::command(Method::DELETE, |endpoint| {
+        serve::<M, SendCommand>(MethodFilter::DELETE, endpoint)
+    })
+}
+
+fn serve<M: catga_core::Request, D: Dispatch<M>>(
+    filter: MethodFilter,
+    endpoint: Arc<Endpoint<M>>,
+) -> MethodRouter {
+    on(filter, move |request: Request| async move { endpoint.call::<D>(request).await })
+}
+
+fn serve_answer<M: Command>(endpoint: Arc<Endpoint<M>>) -> MethodRouter {
+    on(MethodFilter::GET, move |parts: Parts| async move { endpoint.get_answer(parts).await })
+}
+
+impl<M: Query> Route<M> {
+    /// Lets clients follow the reply. With `Accept: text/event-stream` they get it at once, and again whenever it
+    /// changes. With `If-None-Match` and `Prefer: wait` the response waits for a change.
+    ///
+    /// The query runs again after each recorded effect, at most ten times in a second.
+    pub fn live(mut self) -> Self {
+        self.mount =
+            |endpoint| on(MethodFilter::GET, move |request: Request| endpoint.call_live(request));
+        self.is_live = true;
+        self
+    }
+}
+
+impl<M: Command> Route<M> {
+    /// Sets how long the `Idempotency-Key` of a request is remembered: a day by default, and 30 days at most. The route of a
+    /// saga is invalid with it, since a saga's key never expires.
+    ///
+    /// ```
+    /// # use std::time::Duration;
+    /// # use catga_http::{Route, post};
+    /// # fn route<Pay: catga_core::Command>() -> Route<Pay> {
+    /// post::<Pay>().remembered(Duration::from_hours(7 * 24))
+    /// # }
+    /// ```
+    pub fn remembered(mut self, time: Duration) -> Self {
+        self.key_retention = Some(time);
+        self
+    }
+
+    fn command(method: Method, mount: Mount<M>) -> Self {
+        Self { mount_answer: Some(serve_answer), ..Self::new(method, true, mount) }
+    }
+}
+
+impl<M: catga_core::Request> Route<M> {
+    fn new(method: Method, is_command: bool, mount: Mount<M>) -> Self {
+        let (created, operation, summary) = (None, None, None);
+        Self {
+            method,
+            is_command,
+            mount,
+            mount_answer: None,
+            created,
+            operation,
+            summary,
+            policy: Policy::default(),
+            is_live: false,
+            key_retention: None,
+        }
+    }
+
+    /// Marks a command that creates something: the response is 201, also for a repeated key, and has the
+    /// `Location` that `location` derives from the reply. A path gets the prefix that a proxy has removed,
+    /// if the proxy sends `X-Forwarded-Prefix`.
+    ///
+    /// Characters that no URI may contain are percent-encoded. Pass a text that may contain `/`, `?`, `#` or `%`
+    /// through [`path_segment`](crate::path_segment).
+    pub fn created(
+        mut self,
+        location: impl Fn(&M::Reply) -> String + Send + Sync + 'static,
+    ) -> Self {
+        self.created = Some(Box::new(location));
+        self
+    }
+
+    /// Restricts the route to operators: it requires the [admin token](crate::Server::admin) or the
+    /// [grant of operators](crate::Server::operators), and does not exist on a server without either.
+    pub fn for_operators(mut self) -> Self {
+        self.policy.for_operators = true;
+        self
+    }
+
+    /// Serves requests without a credential too, on a server with [callers](crate::Routes::callers). A wrong
+    /// credential is still rejected.
+    pub fn open(mut self) -> Self {
+        self.policy.is_open = true;
+        self
+    }
+
+    /// Admits only callers with this grant. Called again, they need all of the grants.
+    pub fn needs(mut self, grant: impl Into<String>) -> Self {
+        self.policy.grants.push(grant.into());
+        self
+    }
+
+    /// Sets `field`, given by its JSON name, to the id of the caller. The body and the query string must not contain
+    /// the field. If the path contains it, it must equal that id.
+    ///
+    /// The handler must still compare the field with the owner of the data that it reads or changes.
+    pub fn caller_is(mut self, field: impl Into<String>) -> Self {
+        self.policy.fields.caller = Some(field.into());
+        self
+    }
+
+    /// As [`caller_is`](Self::caller_is), with the tenant of the caller. A caller without one is denied.
+    pub fn tenant_is(mut self, field: impl Into<String>) -> Self {
+        self.policy.fields.tenant = Some(field.into());
+        self
+    }
+
+    /// Limits the requests to this route per caller, or per address for anonymous requests. The [rate of all
+    /// routes](crate::Routes::rate) applies too.
+    pub fn rate(mut self, rate: Rate) -> Self {
+        self.policy.rate = Some(rate);
+        self
+    }
+
+    /// The name of the operation in OpenAPI; the default is the name of the message's type.
+    pub fn operation(mut self, name: impl Into<String>) -> Self {
+        self.operation = Some(name.into());
+        self
+    }
+
+    /// A short description of the operation; the default is the first line of the message's documentation.
+    pub fn summary(mut self, summary: impl Into<String>) -> Self {
+        self.summary = Some(summary.into());
+        self
+    }
+}
+
+impl<M: catga_core::Request> fmt::Debug for Route<M> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Route")
+            .field("method", &self.method)
+            .field("message", &M::NAME)
+            .finish_non_exhaustive()
+    }
+}
