@@ -51,14 +51,8 @@
 //! ```
 
 mod catga;
-#[cfg(feature = "cluster")]
-mod cluster;
-#[cfg(feature = "cluster")]
-mod data_dir;
 mod error;
 mod formats;
-#[cfg(feature = "postgres")]
-mod links;
 mod personal;
 mod private;
 #[cfg(all(doctest, feature = "http", feature = "logging"))]
@@ -66,8 +60,6 @@ mod readme;
 mod saga;
 #[cfg(feature = "http")]
 mod serve;
-#[cfg(feature = "servers")]
-mod tape;
 
 pub mod admin;
 pub mod bridges;
@@ -89,14 +81,19 @@ pub mod tools;
 
 #[doc(hidden)]
 pub mod __private;
+mod backend;
 
-pub use crate::catga::Catga;
 #[cfg(feature = "cluster")]
-pub use crate::cluster::{Cluster, EnvironmentError, InCluster};
+pub use crate::backend::cluster::{Cluster, EnvironmentError, InCluster};
+#[cfg(feature = "cluster")]
+pub use crate::backend::data_dir::{DataDir, OnDisk};
+#[cfg(feature = "nats")]
+pub use crate::backend::tape::{JournalStore, Nats};
+#[cfg(feature = "servers")]
+pub use crate::backend::tape::{OnServers, Servers};
+pub use crate::catga::Catga;
 #[cfg(feature = "config")]
 pub use crate::config::{Config, WithConfig};
-#[cfg(feature = "cluster")]
-pub use crate::data_dir::{DataDir, OnDisk};
 pub use crate::error::{Error, Result};
 #[cfg(feature = "json")]
 pub use crate::formats::Json;
@@ -112,10 +109,6 @@ pub use crate::saga::Journalled;
 pub use crate::saga::Saga;
 #[cfg(feature = "http")]
 pub use crate::serve::serve;
-#[cfg(feature = "nats")]
-pub use crate::tape::{JournalStore, Nats};
-#[cfg(feature = "servers")]
-pub use crate::tape::{OnServers, Servers};
 #[cfg(feature = "http")]
 pub use axum;
 #[cfg(feature = "tls")]

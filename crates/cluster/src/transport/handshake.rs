@@ -222,13 +222,13 @@ fn verify_proof(
     }
     let name = &hello.name;
     Err(Abort::Reject(match required {
-        // `crates/catga/src/links/courier.rs` matches on the wording of this error.
+        // `crates/catga/src/backend/links/courier.rs` matches on the wording of this error.
         RequiredProof::LocalSecret | RequiredProof::LocalInsteadOfSecret { .. } => format!(
             "node {name} does not know the secret of this node's user: run both as one user with one home, or \
              set CLUSTER_SECRET to the same value on both"
         ),
         _ => {
-            // `crates/catga/src/links/courier.rs` matches on the wording of this error.
+            // `crates/catga/src/backend/links/courier.rs` matches on the wording of this error.
             format!(
                 "the secret of node {name} differs: set CLUSTER_SECRET to the same value on both"
             )

@@ -126,7 +126,7 @@ impl Hello {
                 }
             }
             (false, false) if !protocol.has_local_secret() => Ok(RequiredProof::Unsupported),
-            // `crates/catga/src/links/courier.rs` matches on the wording of this error.
+            // `crates/catga/src/backend/links/courier.rs` matches on the wording of this error.
             (false, false) => Err(format!(
                 "node {name} proves no secret, but one is required: set CLUSTER_SECRET to the same value on both"
             )),
@@ -150,7 +150,7 @@ impl Hello {
         }
         if self.id == me.id || name == me.name {
             let (id, my_id, my_name) = (self.id, me.id, &me.name);
-            // `crates/catga/src/links/courier.rs` matches on the id in parentheses in this error.
+            // `crates/catga/src/backend/links/courier.rs` matches on the id in parentheses in this error.
             return Err(format!(
                 "node {name} ({id}) has the name or id of node {my_name} ({my_id})"
             ));

@@ -47,7 +47,7 @@ impl RequiredProof {
 /// Describes that only one of two nodes has a configured secret.
 pub(super) fn secret_missing(name: &str, peer_has_secret: bool) -> String {
     let (theirs, ours) = if peer_has_secret { ("a", "none") } else { ("no", "one") };
-    // `crates/catga/src/links/courier.rs` matches on the wording of this error.
+    // `crates/catga/src/backend/links/courier.rs` matches on the wording of this error.
     format!(
         "node {name} has {theirs} secret, and this node has {ours}: set CLUSTER_SECRET to the same value on \
          both"

@@ -24,7 +24,7 @@ use catga_tape::{Address, StoreError};
 
 pub(crate) use self::courier::LinkCourier;
 pub(crate) use self::options::LinkOptions;
-use crate::cluster::peer_listener;
+use crate::backend::cluster::peer_listener;
 
 /// The courier of a process, and the listener at which its peers connect.
 #[derive(Debug)]

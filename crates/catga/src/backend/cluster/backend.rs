@@ -11,7 +11,7 @@ use catga_runtime::{Backend, Parts, StartFault};
 use super::member_address::MemberAddress;
 use super::peers::ClusterPeers;
 use super::{Cluster, peer_listener};
-use crate::data_dir::{check_engine_version, in_data_dir, log_checks};
+use crate::backend::data_dir::{check_engine_version, in_data_dir, log_checks};
 
 /// The minimum ratio of the election timeout to the heartbeat interval.
 const HEARTBEATS_PER_ELECTION: u32 = 2;

@@ -28,7 +28,8 @@ pub use self::nats::{JournalStore, Nats};
 pub(crate) use self::tls::TLS_VARIABLES;
 use crate::DataDir;
 #[cfg(feature = "postgres")]
-use crate::{Postgres, links::LinkOptions};
+use crate::Postgres;
+use crate::backend::links::LinkOptions;
 
 /// The port on which a node serves HTTP unless `PORT` is set.
 const DEFAULT_PORT: u16 = 5001;

@@ -11,7 +11,7 @@ use catga_host::{Environment, VariableError};
 use {catga_core::NodeName, catga_host::Host, catga_tape::StoreError};
 
 use super::LinkOptions;
-use crate::tape::TLS_VARIABLES;
+use crate::backend::tape::TLS_VARIABLES;
 
 impl LinkOptions {
     /// Overrides the TLS files with the variables, and keeps the program's other TLS options.

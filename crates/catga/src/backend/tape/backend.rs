@@ -9,7 +9,7 @@ use catga_tape::Options;
 use super::Servers;
 use super::peers::TapePeers;
 use crate::DataDir;
-use crate::data_dir::log_checks;
+use crate::backend::data_dir::log_checks;
 
 impl Backend for Servers {
     fn check(&self, faults: &mut Vec<StartFault>) {

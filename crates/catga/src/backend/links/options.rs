@@ -5,8 +5,8 @@ use catga_host::{Environment, Host, Listener, VariableError, listen_with_localho
 use catga_postgres::Registry;
 use catga_tape::StoreError;
 
-use crate::cluster::listening::bind_error;
-use crate::cluster::member_address::MemberAddress;
+use crate::backend::cluster::listening::bind_error;
+use crate::backend::cluster::member_address::MemberAddress;
 
 /// As for the HTTP server of a single node.
 const DEFAULT_PORT: u16 = 5001;

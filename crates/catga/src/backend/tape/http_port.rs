@@ -10,7 +10,7 @@ use catga_http::StartupListener;
 use catga_runtime::OpenListener;
 
 use super::{DEFAULT_PORT, Kind, Nats, Servers};
-use crate::cluster::listening::bind_error;
+use crate::backend::cluster::listening::bind_error;
 
 impl Nats {
     /// Opens the HTTP port (`BIND` and `PORT`) before the node connects to NATS. If the port is in use, the start

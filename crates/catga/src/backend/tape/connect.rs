@@ -47,7 +47,7 @@ pub(super) trait PeerPort: Send + Sync {
 }
 
 #[cfg(feature = "postgres")]
-impl PeerPort for crate::links::LinkCourier {
+impl PeerPort for crate::backend::links::LinkCourier {
     fn accept(&self, connection: Connection) -> BoxFuture<'static, ()> {
         Self::accept(self, connection)
     }
@@ -155,7 +155,7 @@ impl Servers {
                 let options = self.links.clone().with_variables(&self.variables);
                 let options = options.map_err(|error| Fault::invalid(error.to_string()))?;
                 let open = || {
-                    crate::links::LinkTransport::open(
+                    crate::backend::links::LinkTransport::open(
                         Arc::clone(host),
                         postgres,
                         app,

@@ -18,7 +18,7 @@ use catga_tape::{Address, CallError, Courier, CourierHandler, StoreError};
 
 use super::directory::PeerDirectory;
 use super::registration::Registration;
-use crate::cluster::peer_listener::USES_HTTP_UPGRADE;
+use crate::backend::cluster::peer_listener::USES_HTTP_UPGRADE;
 
 /// The log splits larger messages. Requests on a link are ordered, so a heartbeat may wait behind each part.
 const MESSAGE_BYTES_MAX: usize = 1 << 20;
