@@ -7,80 +7,47 @@
 //! A command passes the modules `call`, `forward` if another node leads, `durable`, which runs the handler, and
 //! `commit`; `docs/internals/command.md` describes each step.
 
-mod backend;
-mod backup;
-mod builder;
-mod limits;
-mod metrics;
+mod base;
+mod command;
+mod jobs;
 mod node;
-mod status;
-mod supervisor;
-mod telemetry;
+mod read;
+mod upkeep;
 
-mod balance;
-mod call;
-mod commit;
-mod durable;
-mod forward;
-mod releases;
-mod snapshots;
-mod views;
-
-mod agenda;
-mod outside;
-mod saga;
-mod schedule;
-mod sends;
-
-mod bridge;
-mod events;
-mod people;
-mod projector;
-mod provenance;
-mod retention;
-mod subscription;
-mod tables;
-mod view_store;
-
-mod mutex;
-mod named_files;
-mod payload_order;
-mod race;
-
-pub use agenda::listing::Listing;
-pub use backend::{Backend, Memory, OpenListener, Parts, PeerCalls, PeerRequests};
-pub use bridge::{EventSet, Inbox, MapError, Outbox};
-#[doc(hidden)]
-pub use builder::{AnyBackend, Overridable};
-pub use builder::{Builder, Module, StartError, StartFault, Wiring};
-pub use call::{Asking, CallOptions, Client, Sending};
+pub use base::limits::Limits;
+pub use base::status::{
+    CertificateStatus, ClusterStatus, ClusterView, Finding, Health, ModuleStatus, NodeState,
+    ProjectionStatus, SubscriberState, SubscriberStatus,
+};
 pub use catga_journal::{
     Backup, BackupError, Backups, MemberState, MemberStatus, MembershipChange, MembershipError,
     PeerError,
 };
 #[doc(hidden)]
-pub use commit::check_key_retention;
-pub use events::{
-    At, EventPage, Events, HistoryCursor, LiveEvents, ParseCursorError, PastState, StateError,
-    StateHistory, payload_json,
-};
-pub use limits::Limits;
-#[allow(deprecated, reason = "programs may still use the old name")]
-pub use node::OwnNode;
-pub use node::{Node, NodeHandle};
-pub use outside::{Breaker, Outside, OutsideError, Rate, Retry};
-pub use people::People;
+pub use command::commit::check_key_retention;
+pub use jobs::agenda::listing::Listing;
+pub use jobs::outside::{Breaker, Outside, OutsideError, Rate, Retry};
 #[doc(hidden)]
-pub use saga::hook::{AttemptFuture, DueAttempt, Moment, SagaHook};
-pub use saga::{
+pub use jobs::saga::hook::{AttemptFuture, DueAttempt, Moment, SagaHook};
+pub use jobs::saga::{
     CompensationState, Rehearsal, SagaAnswer, SagaHandle, SagaState, SagaStatus, SagaSummary,
     Sagas, StepState, StepStatus,
 };
-pub use schedule::{Missed, Schedule, ScheduleStatus};
-pub use sends::{SendStatus, Sends};
-pub use status::{
-    CertificateStatus, ClusterStatus, ClusterView, Finding, Health, ModuleStatus, NodeState,
-    ProjectionStatus, SubscriberState, SubscriberStatus,
+pub use jobs::schedule::{Missed, Schedule, ScheduleStatus};
+pub use jobs::sends::{SendStatus, Sends};
+#[allow(deprecated, reason = "programs may still use the old name")]
+pub use node::OwnNode;
+pub use node::backend::{Backend, Memory, OpenListener, Parts, PeerCalls, PeerRequests};
+#[doc(hidden)]
+pub use node::builder::{AnyBackend, Overridable};
+pub use node::builder::{Builder, Module, StartError, StartFault, Wiring};
+pub use node::call::{Asking, CallOptions, Client, Sending};
+pub use node::{Node, NodeHandle};
+pub use read::bridge::{EventSet, Inbox, MapError, Outbox};
+pub use read::events::{
+    At, EventPage, Events, HistoryCursor, LiveEvents, ParseCursorError, PastState, StateError,
+    StateHistory, payload_json,
 };
-pub use subscription::{CursorStore, DeadLetter, OwnerlessSubscriber};
-pub use view_store::ViewStore;
+pub use read::subscription::{CursorStore, DeadLetter, OwnerlessSubscriber};
+pub use read::view_store::ViewStore;
+pub use upkeep::people::People;

@@ -1,6 +1,10 @@
+pub(crate) mod backend;
+pub(crate) mod builder;
+pub(crate) mod call;
 mod handle;
 pub(crate) mod lifecycle;
 mod membership;
+pub(crate) mod metrics;
 mod shutdown;
 
 use std::any::TypeId;
@@ -24,19 +28,19 @@ pub use self::handle::NodeHandle;
 #[allow(deprecated, reason = "programs may still use the old name")]
 pub use self::handle::OwnNode;
 use self::lifecycle::Lifecycle;
-use crate::agenda::Agenda;
-use crate::call::future::CallFuture;
-use crate::commit::Committer;
-use crate::forward::{RemoteHandlers, confirmed_head};
-use crate::metrics::Metrics;
-use crate::outside::Dependencies;
-use crate::projector::Projections;
-use crate::status::NodeState;
-use crate::status::checks::Checks;
-use crate::status::modules::ModuleParts;
-use crate::subscription::Subscriptions;
-use crate::tables::Tables;
-use crate::views::Views;
+use crate::base::status::NodeState;
+use crate::base::status::checks::Checks;
+use crate::base::status::modules::ModuleParts;
+use crate::command::commit::Committer;
+use crate::command::forward::{RemoteHandlers, confirmed_head};
+use crate::command::views::Views;
+use crate::jobs::agenda::Agenda;
+use crate::jobs::outside::Dependencies;
+use crate::node::call::future::CallFuture;
+use crate::node::metrics::Metrics;
+use crate::read::projector::Projections;
+use crate::read::subscription::Subscriptions;
+use crate::read::tables::Tables;
 use crate::{Asking, Client, ClusterView, Limits, OpenListener, Sending, SubscriberStatus};
 
 /// A running node, to which commands, queries and events are sent.

@@ -2,7 +2,7 @@ use std::sync::Arc;
 
 use catga_core::NodeName;
 
-use crate::forward::{ReleaseAnswer, release_of};
+use crate::command::forward::{ReleaseAnswer, release_of};
 use crate::{ClusterView, MembershipChange, MembershipError};
 
 impl ClusterView {

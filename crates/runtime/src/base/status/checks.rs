@@ -1,0 +1,49 @@
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+
+use catga_core::Timestamp;
+
+use crate::Finding;
+use crate::base::mutex::lock;
+
+/// Returns the findings of a part outside the node; none once that part no longer exists.
+pub(crate) type Check = Arc<dyn Fn() -> Option<Vec<Finding>> + Send + Sync>;
+
+type Identity = (&'static str, BTreeMap<&'static str, String>);
+
+/// What the health of a node remembers: the checks that were added, and when each finding began.
+#[derive(Default)]
+pub(crate) struct Checks {
+    added: Mutex<Vec<Check>>,
+    began: Mutex<BTreeMap<Identity, Timestamp>>,
+}
+
+impl Checks {
+    pub(crate) fn add(&self, check: Check) {
+        lock(&self.added).push(check);
+    }
+
+    /// Runs the added checks.
+    pub(crate) fn run(&self) -> Vec<Finding> {
+        // A copy, so that a check may call the node.
+        let (checks, mut findings) = (lock(&self.added).clone(), Vec::new());
+        for check in checks {
+            match check() {
+                Some(found) => findings.extend(found),
+                None => lock(&self.added).retain(|other| !Arc::ptr_eq(other, &check)),
+            }
+        }
+        findings
+    }
+
+    /// Sets the start time of all current `findings`, and forgets those that have ended.
+    pub(crate) fn date(&self, findings: &mut [Finding], now: Timestamp) {
+        let mut began = lock(&self.began);
+        let before = std::mem::take(&mut *began);
+        for finding in findings {
+            let identity = (finding.code, finding.parameters.clone());
+            finding.since = before.get(&identity).copied().unwrap_or(now);
+            began.insert(identity, finding.since);
+        }
+    }
+}

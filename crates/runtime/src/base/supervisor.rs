@@ -1,0 +1,89 @@
+//! Watches all background work of a node: subscribers, inboxes, outboxes, tables, projections, sends, schedules and
+//! sagas.
+//!
+//! Each of them holds a [`Work`]. It runs the program's code through that handle, and reports whether work is due,
+//! whether it advances, and what it cannot reach. Out come the time limit of an attempt, the backoff, the detection of
+//! crash loops, the findings of `/health` and the metrics. What an item that fails becomes, such as a dead letter, is
+//! decided by the work's owner.
+
+mod attempt;
+mod hold;
+mod metrics;
+mod suspects;
+#[cfg(test)]
+mod tests;
+mod work;
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::{Arc, Mutex, Weak};
+use std::time::Duration;
+
+use catga_host::{Backoff, Host};
+
+pub(crate) use self::attempt::{Attempt, Interrupted};
+pub(crate) use self::hold::is_hold_requested;
+pub(crate) use self::metrics::WorkMetrics;
+use self::suspects::Suspects;
+use self::work::WorkState;
+pub(crate) use self::work::{Work, WorkKind};
+use crate::Finding;
+use crate::base::mutex::lock;
+
+/// The delays between the attempts at one item, such as an event, a send or a step.
+pub(crate) const BACKOFF: Backoff =
+    Backoff::new(Duration::from_millis(100), Duration::from_secs(60));
+
+/// The supervisor of one node.
+#[derive(Debug)]
+pub(crate) struct Supervisor {
+    host: Arc<dyn Host>,
+    stall_wait: Duration,
+    is_held: bool,
+    suspects: Suspects,
+    works: Mutex<BTreeMap<(WorkKind, String), Weak<WorkState>>>,
+}
+
+impl Supervisor {
+    /// Creates the supervisor of a node that has locked `data_dir`. Without a directory it cannot detect crash loops.
+    pub(crate) fn start(
+        host: Arc<dyn Host>,
+        data_dir: Option<&Path>,
+        stall_wait: Duration,
+        is_held: bool,
+    ) -> Arc<Self> {
+        let suspects = Suspects::open(host.files(), data_dir);
+        Arc::new(Self { host, stall_wait, is_held, suspects, works: Mutex::default() })
+    }
+
+    /// Returns the handle of a piece of work. It is watched until the last clone is dropped.
+    pub(crate) fn work(self: &Arc<Self>, kind: WorkKind, name: &str) -> Work {
+        let mut works = lock(&self.works);
+        let known = works.entry((kind, name.to_owned())).or_default();
+        let state = known.upgrade().unwrap_or_else(|| WorkState::new(self, kind, name));
+        *known = Arc::downgrade(&state);
+        Work::new(state)
+    }
+
+    /// True if no job begins an attempt in this process.
+    pub(crate) fn is_held(&self) -> bool {
+        self.is_held
+    }
+
+    /// The work that fails or stalls.
+    pub(crate) fn findings(&self) -> Vec<Finding> {
+        let held = self.is_held.then(hold::finding);
+        held.into_iter().chain(self.all().iter().filter_map(Work::finding)).collect()
+    }
+
+    /// Notes that the node stops in order, so that the next start suspects no attempt.
+    pub(crate) fn stop(&self) {
+        self.suspects.close();
+    }
+
+    fn all(&self) -> Vec<Work> {
+        let mut works = lock(&self.works);
+        works.retain(|_, state| state.strong_count() > 0);
+        works.values().filter_map(Weak::upgrade).map(Work::new).collect()
+    }
+}

@@ -1,0 +1,254 @@
+use std::fmt;
+use std::hash::{Hash, Hasher};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use catga_core::CatchPanic;
+use catga_host::{Backoff, timeout};
+use xxhash_rust::xxh3::Xxh3Default;
+
+use super::suspects::{Probation, Suspicion};
+use super::{Attempt, Interrupted, Supervisor};
+use crate::Finding;
+use crate::base::mutex::lock;
+use crate::base::race::unless;
+
+/// The delays during an outage. They stay short, because all items of the work wait.
+const OUTAGE_BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(5));
+
+/// The number of failures between two log lines for the same outage: about a minute.
+const LOG_INTERVAL: u32 = 16;
+
+/// How long a suspect runs without the others. A step may run for hours, and they must not wait for its end.
+const TURN_MAX: Duration = Duration::from_secs(10);
+
+/// The kinds of background work.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum WorkKind {
+    Subscriber,
+    Inbox,
+    Outbox,
+    Table,
+    Projection,
+    Send,
+    Schedule,
+    Saga,
+    /// A task of the node itself, such as the one that finds due sends.
+    Task,
+}
+
+impl WorkKind {
+    /// The name in findings, metrics and logs.
+    pub(crate) fn word(self) -> &'static str {
+        match self {
+            Self::Subscriber => "subscriber",
+            Self::Inbox => "inbox",
+            Self::Outbox => "outbox",
+            Self::Table => "table",
+            Self::Projection => "projection",
+            Self::Send => "send",
+            Self::Schedule => "schedule",
+            Self::Saga => "saga",
+            Self::Task => "task",
+        }
+    }
+
+    /// False for folds: a hold does not stop them, since commands and queries wait for them.
+    fn is_job(self) -> bool {
+        !matches!(self, Self::Table | Self::Projection)
+    }
+}
+
+/// The handle by which one piece of background work is supervised.
+#[derive(Clone, Debug)]
+pub(crate) struct Work(Arc<WorkState>);
+
+#[derive(Debug)]
+pub(super) struct WorkState {
+    supervisor: Arc<Supervisor>,
+    kind: WorkKind,
+    name: String,
+    probation: Probation,
+    progress: Mutex<Progress>,
+}
+
+#[derive(Debug, Default)]
+struct Progress {
+    is_waiting: bool,
+    attempts_running: u32,
+    /// When the work last advanced or became due, by the host's monotonic clock.
+    since: Duration,
+    /// The failures of the current outage, and the last error.
+    outage: Option<(u32, String)>,
+}
+
+impl Progress {
+    fn is_due(&self) -> bool {
+        self.is_waiting || self.attempts_running > 0 || self.outage.is_some()
+    }
+}
+
+impl WorkState {
+    pub(super) fn new(supervisor: &Arc<Supervisor>, kind: WorkKind, name: &str) -> Arc<Self> {
+        let (supervisor, name) = (Arc::clone(supervisor), name.to_owned());
+        let probation = supervisor.suspects.probation();
+        Arc::new(Self { supervisor, kind, name, probation, progress: Mutex::default() })
+    }
+}
+
+impl Work {
+    pub(super) fn new(state: Arc<WorkState>) -> Self {
+        Self(state)
+    }
+
+    /// Says whether there is work to do. A running attempt and an outage count as such too.
+    pub(crate) fn set_waiting(&self, is_waiting: bool) {
+        self.change(|progress| progress.is_waiting = is_waiting);
+    }
+
+    /// Notes progress, which also ends an outage.
+    pub(crate) fn advanced(&self) {
+        let now = self.0.supervisor.host.now();
+        lock(&self.0.progress).since = now;
+        self.recovered();
+    }
+
+    /// Notes that the work cannot reach what it needs, such as the journal, a broker or a database. Returns the wait
+    /// before the next try.
+    pub(crate) fn failed(&self, error: &dyn fmt::Display) -> Duration {
+        let error = error.to_string();
+        let before = self.change(|progress| {
+            let before = progress.outage.as_ref().map_or(0, |(failures, _)| *failures);
+            progress.outage = Some((before.saturating_add(1), error.clone()));
+            before
+        });
+        if before.is_multiple_of(LOG_INTERVAL) {
+            tracing::warn!(error, "{self} cannot continue; trying again");
+        }
+        OUTAGE_BACKOFF.delay(before, self.0.supervisor.host.random())
+    }
+
+    /// Ends an outage without progress, such as when nothing is due any more.
+    pub(crate) fn recovered(&self) {
+        if lock(&self.0.progress).outage.take().is_some() {
+            tracing::info!("{self} continues");
+        }
+    }
+
+    /// The failures of the current outage, and the last error.
+    pub(crate) fn outage(&self) -> Option<(u32, String)> {
+        lock(&self.0.progress).outage.clone()
+    }
+
+    /// Runs code of the program for `item`, for at most `time_limit`. `item` must be the same after a restart.
+    ///
+    /// While jobs are held, the attempt of a job never begins.
+    pub(crate) async fn attempt<T>(
+        &self,
+        item: impl Hash,
+        time_limit: Duration,
+        code: impl Future<Output = T>,
+    ) -> Result<T, Interrupted> {
+        let supervisor = &*self.0.supervisor;
+        let suspicion = self.suspicion(item);
+        if self.is_held() {
+            std::future::pending::<()>().await;
+        }
+        let turn = supervisor.suspects.turn(suspicion).await;
+        let _attempt = self.begin_suspected(suspicion)?;
+        let pass_turn = async {
+            if let Some(_turn) = turn {
+                supervisor.host.sleep(TURN_MAX).await;
+            }
+            std::future::pending::<()>().await;
+        };
+        let attempt = timeout(&*supervisor.host, time_limit, CatchPanic::new(code));
+        match unless(pass_turn, attempt).await.expect("passing the turn never ends") {
+            Ok(done) => done.map_err(Interrupted::Panicked),
+            Err(_) => Err(Interrupted::TimedOut(time_limit)),
+        }
+    }
+
+    /// Counts an attempt at `item` until the result is dropped. For code that cannot be interrupted, such as a fold.
+    pub(crate) fn begin(&self, item: impl Hash) -> Result<Attempt, Interrupted> {
+        self.begin_suspected(self.suspicion(item))
+    }
+
+    fn begin_suspected(&self, suspicion: Option<Suspicion>) -> Result<Attempt, Interrupted> {
+        let noted = suspicion.map(|it| self.0.supervisor.suspects.note(it)).transpose()?;
+        self.change(|progress| progress.attempts_running += 1);
+        Ok(Attempt::new(self.clone(), noted))
+    }
+
+    pub(super) fn end_attempt(&self, slot: Option<usize>) {
+        self.change(|progress| progress.attempts_running -= 1);
+        if let Some(slot) = slot {
+            self.0.supervisor.suspects.clear(slot);
+        }
+    }
+
+    /// None if the attempt need not be written down.
+    fn suspicion(&self, item: impl Hash) -> Option<Suspicion> {
+        self.0.supervisor.suspects.suspicion(&self.0.probation, || {
+            let mut hasher = Xxh3Default::new();
+            (self.0.kind.word(), &self.0.name, item).hash(&mut hasher);
+            hasher.finish()
+        })
+    }
+
+    fn is_held(&self) -> bool {
+        self.0.supervisor.is_held && self.0.kind.is_job()
+    }
+
+    /// Applies `change`, and starts the clock if that makes the work due.
+    fn change<T>(&self, change: impl FnOnce(&mut Progress) -> T) -> T {
+        let mut progress = lock(&self.0.progress);
+        let was_due = progress.is_due();
+        let changed = change(&mut progress);
+        if !was_due && progress.is_due() {
+            progress.since = self.0.supervisor.host.now();
+        }
+        changed
+    }
+
+    /// How long work has been due without progress.
+    pub(super) fn waited(&self) -> Duration {
+        let (now, progress) = (self.0.supervisor.host.now(), lock(&self.0.progress));
+        if progress.is_due() { now.saturating_sub(progress.since) } else { Duration::ZERO }
+    }
+
+    pub(super) fn is_stalled(&self) -> bool {
+        self.waited() >= self.0.supervisor.stall_wait
+    }
+
+    pub(super) fn labels(&self) -> [(&'static str, String); 2] {
+        [("kind", self.0.kind.word().to_owned()), ("name", self.0.name.clone())]
+    }
+
+    /// None after a single failure, such as when a server closes an idle connection.
+    pub(super) fn finding(&self) -> Option<Finding> {
+        let finding = match self.outage() {
+            Some((failures, error)) if failures > 1 || self.is_stalled() => {
+                Finding::new("work-failing", format!("{self} cannot continue: {error}"))
+            }
+            _ if self.is_stalled() && !self.is_held() => {
+                let cause = match lock(&self.0.progress).attempts_running {
+                    0 => "see its status and the log",
+                    _ => "an attempt has not returned; check what it calls",
+                };
+                let waited = self.waited().as_secs();
+                let message =
+                    format!("{self} has work and has not advanced for {waited} s: {cause}");
+                Finding::new("work-stalled", message)
+            }
+            _ => return None,
+        };
+        Some(self.labels().into_iter().fold(finding, |it, (label, value)| it.with(label, value)))
+    }
+}
+
+impl fmt::Display for Work {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} `{}`", self.0.kind.word(), self.0.name)
+    }
+}

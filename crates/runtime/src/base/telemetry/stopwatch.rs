@@ -1,0 +1,150 @@
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use catga_core::{Answer, Context, CurrentCall, DomainError, MessageId, NodeName};
+use catga_journal::{Committed, Journal};
+use catga_telemetry::OpenSpan;
+
+use super::CommandObserver;
+use super::finished::{CommandOrigin, CommandResult, FinishedCommand};
+use super::stages::{PeerStages, Stage, StageClock};
+use crate::command::forward::ForwardResponse;
+
+/// Measures the stages of one command on one node. A command that is dropped before its answer is reported too.
+#[derive(Debug)]
+pub(crate) struct Stopwatch {
+    observer: Arc<CommandObserver>,
+    origin: CommandOrigin,
+    started: Duration,
+    /// None without a collector.
+    span: Option<OpenSpan>,
+    /// Never contended: one task uses it, through shared references.
+    state: Mutex<State>,
+}
+
+#[derive(Debug)]
+struct State {
+    clock: StageClock,
+    peer: Option<(NodeName, Box<PeerStages>)>,
+    /// True once the handler has run, or the command was forwarded.
+    has_run: bool,
+    is_saga: bool,
+    is_reported: bool,
+}
+
+impl Stopwatch {
+    /// Begins a command. With a collector, its span becomes the trace of the context that `context` returns.
+    pub(crate) fn begin<'c>(
+        observer: &Arc<CommandObserver>,
+        origin: CommandOrigin,
+        context: impl FnOnce() -> &'c mut Context,
+    ) -> Box<Self> {
+        let (tracer, mut span) = (&observer.tracer, None);
+        let started = tracer.host().now();
+        if tracer.is_exporting() {
+            let context = context();
+            span = match (context.trace, origin) {
+                (None, CommandOrigin::Local) => tracer.open_entry(None, started),
+                (parent, _) => tracer.open_child(parent),
+            };
+            context.trace = span.map(OpenSpan::trace);
+        }
+        let clock = StageClock::new(started);
+        let state = State { clock, peer: None, has_run: false, is_saga: false, is_reported: false };
+        Box::new(Self {
+            observer: Arc::clone(observer),
+            origin,
+            started,
+            span,
+            state: state.into(),
+        })
+    }
+
+    /// The call with the span of the command, so that what its handler does belongs to that span.
+    pub(crate) fn current_call(&self, context: &Context) -> CurrentCall {
+        match (self.span, context.deadline) {
+            (None, _) => CurrentCall::NONE,
+            (Some(_), None) => CurrentCall::of(context),
+            (Some(_), Some(deadline)) => {
+                let host = Arc::clone(self.observer.tracer.host());
+                let until = self.started.saturating_add(deadline);
+                CurrentCall::with_deadline(context, move || until.saturating_sub(host.now()))
+            }
+        }
+    }
+
+    pub(crate) fn enter(&self, stage: Stage) {
+        let (now, mut state) = (self.observer.tracer.host().now(), self.lock());
+        state.has_run |= matches!(stage, Stage::Forward | Stage::Handler);
+        state.clock.enter(stage, now);
+    }
+
+    /// Ends the wait for a verdict.
+    pub(crate) fn decided(&self, journal: &dyn Journal, committed: Option<&Committed>) {
+        if let Some(times) = committed.and_then(|committed| committed.times.as_deref()) {
+            self.lock().clock.divide(times, journal.synced_at(times.index));
+        }
+        self.enter(Stage::Show);
+    }
+
+    /// Notes the stages that came with the answer of `peer`.
+    pub(crate) fn answered_by(&self, peer: &NodeName, stages: Option<Box<PeerStages>>) {
+        self.lock().peer = stages.map(|stages| (peer.clone(), stages));
+    }
+
+    /// Marks the command as a saga, which has no stages and may take long.
+    pub(crate) fn set_saga(&self) {
+        self.lock().is_saga = true;
+    }
+
+    pub(crate) fn finish<R, E: DomainError>(&self, answer: &Answer<R, E>, id: Option<MessageId>) {
+        self.report(CommandResult::of(answer), id);
+    }
+
+    /// Ends a command that an earlier attempt has recorded.
+    pub(crate) fn finish_recorded(&self, id: MessageId) {
+        self.report(CommandResult::Done, Some(id));
+    }
+
+    /// Ends the command of a peer, and adds its stages to the response.
+    pub(crate) fn finish_for_peer(&self, response: &mut ForwardResponse, id: MessageId) {
+        match response {
+            // The peer has repeated its request for a slow command. The first request reports the command.
+            ForwardResponse::Completed(_) if !self.lock().has_run => self.lock().is_reported = true,
+            ForwardResponse::Completed(answer) => {
+                let is_rejected = answer.outcome.refused;
+                let result =
+                    if is_rejected { CommandResult::Rejected(None) } else { CommandResult::Done };
+                answer.stages = self.report(result, Some(id)).map(Box::new);
+            }
+            ForwardResponse::Failed { fault, .. } => {
+                _ = self.report(CommandResult::Failed(fault), Some(id))
+            }
+            _ => _ = self.report(CommandResult::Dropped, Some(id)),
+        }
+    }
+
+    /// None if the command is reported already.
+    fn report(&self, result: CommandResult<'_>, id: Option<MessageId>) -> Option<PeerStages> {
+        let mut state = self.lock();
+        if std::mem::replace(&mut state.is_reported, true) {
+            return None;
+        }
+        state.clock.enter(Stage::Show, self.observer.tracer.host().now());
+        let (stages, peer, is_saga) = (state.clock.stages, state.peer.take(), state.is_saga);
+        drop(state);
+        let &Self { origin, span, started, .. } = self;
+        let finished = FinishedCommand { origin, id, result, span, started, stages, peer, is_saga };
+        Some(PeerStages { stages, is_exported: self.observer.report(&finished) })
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Drop for Stopwatch {
+    fn drop(&mut self) {
+        self.report(CommandResult::Dropped, None);
+    }
+}

@@ -1,0 +1,88 @@
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use catga_core::Offset;
+
+use crate::command::commit::Committer;
+use crate::command::forward::{ForwardResponse, LeaderHead, head_request};
+
+const RETRY_AFTER: Duration = Duration::from_millis(5);
+
+/// The latest head that a leader has reported to this node, and when.
+#[derive(Debug, Default)]
+pub(crate) struct LastHead(Mutex<(LeaderHead, Duration)>);
+
+impl LastHead {
+    fn lock(&self) -> MutexGuard<'_, (LeaderHead, Duration)> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Committer {
+    /// The head of this node; none unless it leads.
+    pub(crate) fn own_head(&self, has_handler: bool) -> Option<LeaderHead> {
+        let leadership = self.journal.leadership();
+        (leadership.role == catga_journal::Role::Leader).then(|| LeaderHead {
+            term: leadership.term,
+            applied: self.journal.applied().get().0,
+            time_ms: self.journal.time_ms().unwrap_or_default(),
+            sends: self.sends.get() as u64,
+            has_handler,
+        })
+    }
+
+    pub(crate) fn note_head(&self, head: &LeaderHead) {
+        let Some(balance) = self.balance.as_ref().filter(|_| !self.leads()) else { return };
+        let mut last = balance.last_head.lock();
+        if (head.term, head.applied, head.time_ms) >= (last.0.term, last.0.applied, last.0.time_ms)
+        {
+            *last = (*head, self.host.now());
+            self.sends.correct(self.sends.get(), head.sends.min(u32::MAX.into()) as usize);
+        }
+    }
+
+    /// The journal time. A follower's journal time lags by the replication delay, which is unbounded, so a balanced
+    /// follower uses its leader's.
+    pub(crate) fn journal_time_ms(&self) -> u64 {
+        let own = self.journal.time_ms().unwrap_or_default();
+        let Some(balance) = &self.balance else { return own };
+        let (head, at) = *balance.last_head.lock();
+        if head.term != self.journal.term() || head.term == 0 || self.leads() {
+            return own;
+        }
+        let since = self.host.now().saturating_sub(at);
+        own.max(head.time_ms.saturating_add(since.as_millis() as u64))
+    }
+
+    /// Waits a bounded time until the leader has applied `offset`, before a balanced node answers locally.
+    ///
+    /// If all nodes read the log from an external server, a follower may apply an entry before the leader. The
+    /// caller's next command starts from the leader's head, and must see this effect.
+    pub(crate) async fn wait_for_leader(&self, offset: Offset) {
+        let Some(balance) = &self.balance else { return };
+        let has_applied = || self.leads() || balance.last_head.lock().0.applied >= offset.0;
+        let until = self.host.now().saturating_add(self.limits.visible_wait);
+        let ask = async {
+            let mut is_first = true;
+            while !has_applied() {
+                if !std::mem::take(&mut is_first) {
+                    self.host.sleep(RETRY_AFTER).await;
+                }
+                let Some(leader) = self.journal.leadership().leader.filter(|_| !has_applied())
+                else {
+                    continue;
+                };
+                let request = head_request("", self.limits.visible_wait);
+                match balance.heads.send(&leader, request, until).await.map(ForwardResponse::decode)
+                {
+                    Ok(Ok(ForwardResponse::Head(head))) => self.note_head(&head),
+                    // The leader's release has no balanced execution, so it uses a Raft log and the wait is
+                    // unnecessary.
+                    Ok(Ok(ForwardResponse::Failed { retry: false, .. })) => break,
+                    _ => {}
+                }
+            }
+        };
+        let _ = self.deadlines.by(until, ask).await;
+    }
+}

@@ -1,0 +1,376 @@
+mod admission;
+mod admitted_command;
+mod aggregate_cache;
+mod append;
+mod backlog;
+mod boundaries;
+mod call_context;
+mod clock_check;
+mod compaction;
+mod engine_upgrade;
+mod faults;
+mod forwarding;
+mod in_flight;
+mod internal_effect;
+mod key_retention;
+mod lookup;
+mod ordering;
+mod overload;
+mod overload_detector;
+mod pace;
+mod payload_hashes;
+mod people;
+pub(crate) mod session;
+mod session_recovery;
+mod single_node_upgrade;
+pub(crate) mod stream_queues;
+mod streams;
+mod writes;
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
+
+use catga_core::{
+    AttemptId, Condition, Context, Fault, FaultCode, MessageId, NewEvent, NodeName, Offset,
+    Outcome, PersonCipher, Position,
+};
+use catga_engine::{Effect, RecordedAnswer};
+use catga_host::{Deadlines, Host};
+use catga_journal::{Committed, FillLevel, Journal, RecordedOutcome, Role};
+use catga_telemetry::NodeTracer;
+use tokio::sync::{Semaphore, SetOnce};
+
+use self::admitted_command::SessionGuard;
+pub(crate) use self::admitted_command::{AdmittedCommand, ForwardedState};
+use self::aggregate_cache::AggregateCache;
+use self::backlog::Backlog;
+pub(crate) use self::boundaries::not_ended;
+use self::call_context::metadata;
+use self::clock_check::ClockCheck;
+pub(crate) use self::engine_upgrade::EngineUpgrade;
+use self::faults::in_doubt;
+pub(crate) use self::faults::{invalid_effect, too_late, unencodable};
+pub(crate) use self::forwarding::CommandParts;
+use self::in_flight::InFlightCommands;
+pub(crate) use self::internal_effect::InternalEffect;
+pub use self::key_retention::check_key_retention;
+pub(crate) use self::key_retention::key_retention_ms;
+pub(crate) use self::lookup::CommandLookup;
+pub(crate) use self::ordering::{Orderer, Proposal};
+pub(crate) use self::overload::is_of_backlog;
+pub(crate) use self::payload_hashes::{
+    InspectPayload, PayloadHashes, PayloadShape, with_tuple_order,
+};
+pub(crate) use self::people::{
+    ADDED, ERASED, RecordedPerson, is_of_person, key_record, people_added, person_erased, person_of,
+};
+use self::session::{Session, SessionAcks};
+pub(crate) use self::single_node_upgrade::SingleNodeUpgrade;
+use self::stream_queues::StreamQueues;
+pub(crate) use self::writes::{JoinedJob, Writes, changed_meanwhile};
+use crate::base::supervisor::Supervisor;
+use crate::base::telemetry::Stage;
+use crate::command::balance::{Announcement, Balance, Reservations};
+use crate::command::forward::{ForwardContext, LeaderCall, RequestBatcher, catch_up, open_session};
+use crate::command::releases::{Release, Releases};
+use crate::command::snapshots::Snapshots;
+use crate::jobs::sends::SendCount;
+use crate::upkeep::people::ErrorTexts;
+use crate::upkeep::retention::Misses;
+use crate::{Limits, PeerCalls};
+
+/// Commits effects to the journal: admits commands, assigns ids, finds duplicates and enforces
+/// deadlines. It knows no message types.
+#[derive(Debug)]
+pub(crate) struct Committer {
+    pub(crate) host: Arc<dyn Host>,
+    pub(crate) journal: Arc<dyn Journal>,
+    pub(crate) limits: Limits,
+    pub(crate) deadlines: Arc<Deadlines>,
+    pub(crate) supervisor: Arc<Supervisor>,
+    pub(crate) node: NodeName,
+    /// None for a single process.
+    pub(crate) peers: Option<Arc<dyn PeerCalls>>,
+    /// None without peers.
+    requests: Option<Arc<RequestBatcher>>,
+    /// Some on a balanced node, which runs handlers even as a follower.
+    pub(crate) balance: Option<Balance>,
+    pub(crate) releases: Arc<Releases>,
+    pub(crate) misses: Misses,
+    reservations: Reservations,
+    session: Session,
+    /// Set once another process has taken the name of this node.
+    pub(crate) superseded: SetOnce<Fault>,
+    in_flight: Arc<InFlightCommands>,
+    /// Bounds the commands in flight; a large command takes several permits.
+    permits: Arc<Semaphore>,
+    backlog: Backlog,
+    attempts: AtomicU64,
+    /// The per-stream queues of the commands on this node.
+    pub(crate) streams: Arc<StreamQueues>,
+    aggregates: AggregateCache,
+    /// Set before the node serves, if it has a disk and knows its build.
+    pub(crate) snapshots: OnceLock<Arc<Snapshots>>,
+    pub(crate) sends: SendCount,
+    clock_check: ClockCheck,
+    /// None if the program has no root keys.
+    person_cipher: Option<Arc<dyn PersonCipher>>,
+    pub(crate) error_texts: ErrorTexts,
+    /// None without telemetry.
+    pub(crate) tracer: Option<Arc<NodeTracer>>,
+}
+
+impl Committer {
+    /// Opens this node's session in the journal. The task of `deadlines` must already be running. A balanced node has
+    /// an announcement.
+    pub(crate) async fn open(
+        host: Arc<dyn Host>,
+        journal: Arc<dyn Journal>,
+        (peers, balanced, release): (Option<Arc<dyn PeerCalls>>, Option<Announcement>, Release),
+        (deadlines, supervisor): (Arc<Deadlines>, Arc<Supervisor>),
+        limits: Limits,
+        node: NodeName,
+        mut person_cipher: Option<Arc<dyn PersonCipher>>,
+    ) -> Result<Arc<Self>, Fault> {
+        let requests = peers.clone().map(|peers| RequestBatcher::new(Arc::clone(&host), peers));
+        let context = requests.as_ref().map(|requests| ForwardContext {
+            node: &node,
+            host: &*host,
+            journal: &*journal,
+            requests,
+            deadlines: &deadlines,
+        });
+        let is_new = journal.applied().get() == Offset::ZERO;
+        let opened = open_session(&*host, &*journal, &node, context, limits.start_wait).await;
+        let session = match opened {
+            Ok(session) => Session::new(session),
+            Err(fault) if fault.code() == FaultCode::StorageFull => {
+                catch_up(&*host, &*journal, limits.start_wait).await?;
+                tracing::warn!(%node, %fault, "the journal is full: this node serves only reads until there is room");
+                Session::unopened()
+            }
+            Err(fault) => return Err(fault),
+        };
+        let backlog = Backlog::new(limits.free_backlog);
+        let permits = Arc::new(Semaphore::new(limits.in_flight));
+        let releases = Arc::new(Releases::new(release, &*journal, peers.is_some()));
+        // The error is ignored here, since the first reader hits it again.
+        let _ = releases.read_registrations(&*journal).await;
+        let balance = peers.as_ref().zip(balanced);
+        let committer = Arc::new(Self {
+            tracer: NodeTracer::current(&host, &node).inspect(|_| journal.time_entries()),
+            balance: balance.map(|(peers, own)| Balance::new(&host, peers, own)),
+            releases,
+            misses: Misses::default(),
+            reservations: Reservations::default(),
+            deadlines,
+            supervisor,
+            node,
+            peers,
+            requests,
+            host,
+            journal,
+            limits,
+            session,
+            superseded: SetOnce::new(),
+            in_flight: Arc::default(),
+            permits,
+            backlog,
+            attempts: AtomicU64::new(0),
+            streams: Arc::default(),
+            aggregates: AggregateCache::new(),
+            snapshots: OnceLock::new(),
+            sends: SendCount::default(),
+            clock_check: ClockCheck::default(),
+            error_texts: ErrorTexts::watching(&mut person_cipher),
+            person_cipher,
+        });
+        if let Some(upgrade) = SingleNodeUpgrade::of(&committer).filter(|_| is_new) {
+            upgrade.of_new_journal().await;
+        }
+        Ok(committer)
+    }
+
+    /// True if this node runs commands: it leads or has no peers.
+    pub(crate) fn runs_here(&self) -> bool {
+        self.peers.is_none() || self.leads()
+    }
+
+    /// True if this node leads and has applied everything that earlier leaders acknowledged.
+    pub(crate) fn leads(&self) -> bool {
+        self.journal.leadership().role == Role::Leader
+    }
+
+    /// Binds the effect of `command` to the current leader term, if this node has peers and orders the effect itself.
+    pub(crate) fn bind_to_term(&self, command: &mut AdmittedCommand<'_>) {
+        // A term that no log reaches. A candidate's own term is unsafe: it has not applied earlier terms yet.
+        const NOT_LEADING: u64 = u64::MAX;
+        command.term = (self.peers.is_some() && command.orderer.is_none()).then(|| {
+            let leadership = self.journal.leadership();
+            if leadership.role == Role::Leader { leadership.term } else { NOT_LEADING }
+        });
+    }
+
+    /// # Panics
+    /// Without peers.
+    pub(crate) fn leader_call(&self, command: &AdmittedCommand<'_>) -> LeaderCall<'_> {
+        let context = self.forward_context().expect("only a node with peers forwards commands");
+        let counted = self.journal.counted(command.id, command.key.as_ref(), command.hashes.exact);
+        let leader_call = LeaderCall::new(context, counted, command.until);
+        match self.balance.is_some() && command.joined.is_none() {
+            true => leader_call.behind_leader(self),
+            false => leader_call,
+        }
+    }
+
+    /// None without peers.
+    pub(crate) fn forward_context(&self) -> Option<ForwardContext<'_>> {
+        Some(ForwardContext {
+            node: &self.node,
+            host: &*self.host,
+            journal: &*self.journal,
+            requests: self.requests.as_ref()?,
+            deadlines: &self.deadlines,
+        })
+    }
+
+    /// Waits a bounded time until this node has applied the effect at `offset`; false if it has not.
+    pub(crate) async fn wait_applied(&self, offset: Offset) -> bool {
+        let applied = self.journal.applied();
+        if applied.get() >= offset {
+            return true;
+        }
+        let until = self.host.now().saturating_add(self.limits.visible_wait);
+        self.deadlines.by(until, applied.reach(offset)).await == Ok(true)
+    }
+
+    pub(crate) fn position(&self, offset: Offset) -> Position {
+        Position { incarnation: self.journal.incarnation(), partition: 0, offset }
+    }
+
+    pub(crate) fn held(&self) -> Vec<FillLevel> {
+        let most = self.limits.in_flight;
+        let mut held = vec![
+            FillLevel::new("commands", most.saturating_sub(self.permits.available_permits()), most),
+            FillLevel::within_others("keyed commands", self.in_flight.len()),
+            FillLevel::within_others("streams in use", self.streams.len()),
+            // Commands in flight may exceed the limit, since each was checked before the others were recorded.
+            FillLevel::new("keys", self.journal.keys().count, self.limits.keys + most),
+            FillLevel::within_others(
+                "requests gathered",
+                self.requests.as_ref().map_or(0, |requests| requests.len()),
+            ),
+        ];
+        let sends = self.sends.get();
+        held.extend((sends > 0).then(|| FillLevel::new("sends", sends, self.limits.sends)));
+        held.extend(self.peers.iter().flat_map(|peers| peers.held()));
+        held
+    }
+
+    /// The acknowledgements that an effect of `command` carries.
+    pub(crate) fn acks(&self, command: &AdmittedCommand<'_>) -> SessionAcks {
+        match &command.forwarded {
+            Some(forwarded) => forwarded.acks.clone(),
+            None => self.own_acks(command.id),
+        }
+    }
+
+    fn own_acks(&self, id: MessageId) -> SessionAcks {
+        self.session.acks(id, || (self.host.now(), self.journal.low_water(id.session)))
+    }
+
+    /// Reads the answer of the command that is recorded at `offset`.
+    ///
+    /// # Errors
+    /// When it cannot be read. The outcome is never `NotExecuted` then, since the command is recorded.
+    pub(crate) async fn outcome(&self, offset: Offset) -> Result<RecordedOutcome, Fault> {
+        let outcome = self.journal.outcome(offset).await;
+        outcome.map_err(|fault| fault.with_outcome(Outcome::Unknown))
+    }
+
+    /// Proposes the effect of one attempt, unless the deadline has passed.
+    pub(crate) fn propose(
+        &self,
+        command: &mut AdmittedCommand<'_>,
+        effect: Effect,
+    ) -> Result<Proposal, Fault> {
+        if self.host.now() >= command.until {
+            return Err(too_late());
+        }
+        command.set_in_doubt(true);
+        Ok(match (&command.orderer, command.term) {
+            (Some(_), _) => Proposal::Remote(Box::new(effect)),
+            (None, Some(term)) => Proposal::Local(self.journal.commit_in_term(effect, term)),
+            (None, None) => Proposal::Local(self.journal.commit(effect)),
+        })
+    }
+
+    /// Waits for the verdict on a proposed effect until the deadline.
+    pub(crate) async fn wait_for_verdict(
+        &self,
+        command: &mut AdmittedCommand<'_>,
+        proposal: Proposal,
+    ) -> Result<Committed, Fault> {
+        command.enter(Stage::Replicate);
+        let verdict = match proposal {
+            Proposal::Local(pending) => self.deadlines.by(command.until, pending).await,
+            Proposal::Remote(effect) => Ok(Box::pin(self.order_command(command, *effect)).await),
+        };
+        if let Some(stopwatch) = command.stopwatch {
+            stopwatch
+                .decided(&*self.journal, verdict.as_ref().ok().and_then(|it| it.as_ref().ok()));
+        }
+        let committed = match verdict {
+            Ok(Ok(committed)) => committed,
+            Ok(Err(fault)) => {
+                command.set_in_doubt(fault.outcome() == Outcome::Unknown);
+                return Err(fault);
+            }
+            Err(_) => return Err(in_doubt("the deadline passed before the journal answered")),
+        };
+        command.session_guard.in_doubt = false;
+        Ok(committed)
+    }
+
+    pub(crate) fn effect(
+        &self,
+        command: &AdmittedCommand<'_>,
+        context: &Context,
+        answer: RecordedAnswer,
+        events: Vec<NewEvent>,
+        conditions: Vec<Condition>,
+    ) -> Effect {
+        let mut effect = Effect::new(command.id, self.next_attempt(command.id));
+        let acks = self.acks(command);
+        effect.low_water = acks.low_water;
+        effect.kept = acks.kept;
+        effect.key = command.key.clone();
+        effect.key_retention_ms = key_retention_ms(context);
+        effect.payload_hash = command.hashes.exact;
+        if self.records_digests() {
+            effect.digest = command.hashes.digest;
+        }
+        effect.at = command.at;
+        effect.answer = answer;
+        effect.events = events;
+        effect.conditions = conditions;
+        effect.metadata = metadata(context);
+        effect
+    }
+
+    fn next_attempt(&self, message: MessageId) -> AttemptId {
+        let sequence = self.attempts.fetch_add(1, Ordering::Relaxed);
+        AttemptId { message, term: self.journal.term(), sequence }
+    }
+
+    /// Ready once no command is in flight; no command is admitted afterwards.
+    pub(crate) fn idle(&self) -> impl Future<Output = ()> + Send + 'static {
+        let permits = self.permits.clone();
+        let all = u32::try_from(self.limits.in_flight).unwrap_or(u32::MAX);
+        async move {
+            if let Ok(_all) = permits.acquire_many(all).await {
+                permits.close();
+            }
+        }
+    }
+}

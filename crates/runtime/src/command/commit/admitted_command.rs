@@ -1,0 +1,103 @@
+use std::time::Duration;
+
+use catga_core::{Failure, MessageId, Outcome, Timestamp};
+use catga_engine::{IdempotencyKey, RecordedAnswer};
+use tokio::sync::SemaphorePermit;
+
+use super::backlog::BacklogEntry;
+use super::{Committer, JoinedJob, Orderer, PayloadHashes};
+use crate::base::telemetry::{Stage, Stopwatch};
+use crate::command::commit::session::SessionAcks;
+
+/// A durable command in flight.
+#[derive(Debug)]
+pub(crate) struct AdmittedCommand<'c> {
+    pub(crate) id: MessageId,
+    pub(crate) key: Option<IdempotencyKey>,
+    pub(crate) hashes: PayloadHashes,
+    /// The wall time at the node that was called; `tx.now()` of every attempt.
+    pub(crate) at: Timestamp,
+    /// The deadline, on the host's clock.
+    pub(crate) until: Duration,
+    /// Boxed, since most commands are called on this node.
+    pub(crate) forwarded: Option<Box<ForwardedState>>,
+    /// Some if a send or a saga runs the command.
+    pub(crate) joined: Option<&'c JoinedJob<'c>>,
+    /// Some while the handler runs on a balanced follower.
+    pub(crate) orderer: Option<Box<Orderer>>,
+    /// None without telemetry.
+    pub(crate) stopwatch: Option<&'c Stopwatch>,
+    /// The term in which this node led when the handler began. If set, the effect is valid only in that term.
+    pub(crate) term: Option<u64>,
+    /// True if an overloaded peer may reject the command early.
+    pub(super) is_rejectable: bool,
+    pub(super) session_guard: SessionGuard<'c>,
+    pub(super) _permit: SemaphorePermit<'c>,
+    pub(super) _backlog: BacklogEntry<'c>,
+}
+
+/// The leader's state for a command that a peer forwarded.
+#[derive(Debug, Default)]
+pub(crate) struct ForwardedState {
+    /// The acknowledgements of the peer's session.
+    pub(crate) acks: SessionAcks,
+    /// The answer that the last attempt proposed; the peer gets these bytes.
+    pub(crate) proposed: RecordedAnswer,
+    /// The version of the command at the peer; zero if its build sends none.
+    pub(crate) version: u32,
+}
+
+/// Tells the session on drop whether the id can still be retried.
+#[derive(Debug)]
+pub(super) struct SessionGuard<'c> {
+    pub(super) committer: &'c Committer,
+    pub(super) id: MessageId,
+    /// False for the id of a peer's session.
+    pub(super) is_local: bool,
+    /// True while the outcome of a proposed effect is unknown.
+    pub(super) in_doubt: bool,
+}
+
+impl AdmittedCommand<'_> {
+    /// True if no other call can be a retry of this command, since its id is new and it has no key.
+    pub(crate) fn is_new(&self, is_retry: bool) -> bool {
+        self.key.is_none() && !is_retry
+    }
+
+    /// Gives a fault the outcome `Unknown` if an attempt is in doubt.
+    pub(crate) fn mark_if_in_doubt<E>(&self, failure: Failure<E>) -> Failure<E> {
+        match failure {
+            Failure::Fault(fault) if self.session_guard.in_doubt => {
+                Failure::Fault(fault.with_outcome(Outcome::Unknown))
+            }
+            failure => failure,
+        }
+    }
+
+    /// Starts `stage` on the stopwatch.
+    #[inline]
+    pub(crate) fn enter(&self, stage: Stage) {
+        if let Some(stopwatch) = self.stopwatch {
+            stopwatch.enter(stage);
+        }
+    }
+
+    pub(crate) fn set_in_doubt(&mut self, in_doubt: bool) {
+        // The id of a joined command is never retried: its conditions reject a duplicate effect.
+        self.session_guard.in_doubt = in_doubt && self.joined.is_none();
+    }
+}
+
+impl Drop for SessionGuard<'_> {
+    fn drop(&mut self) {
+        if !self.is_local {
+            return;
+        }
+        let session = &self.committer.session;
+        if self.in_doubt {
+            session.keep(self.id, self.committer.host.now());
+        } else {
+            session.finish(self.id);
+        }
+    }
+}

@@ -1,0 +1,78 @@
+//! The records for ending a stream or beginning it again, and the condition that blocks appends to an ended stream.
+
+use std::time::Duration;
+
+use catga_core::{Boundary, Condition, Fault, FaultCode, StagedBoundary, StreamName};
+use catga_engine::FORGETS_EVENTS;
+
+use super::writes::ACTIVATION_WAIT;
+use super::{Committer, Writes};
+use crate::jobs::agenda::stored::encode;
+use crate::upkeep::retention::RetentionQueue;
+
+/// The key of the record with the last version of an ended stream. The record is never deleted.
+///
+/// It uses the agenda's prefix, since a leader accepts forwarded conditions only on agenda records.
+fn ended_key(stream: &StreamName) -> StreamName {
+    StreamName::from_stored(["catga.agenda/ended/", stream.as_str()].concat())
+}
+
+/// The condition of an event that is appended at any version.
+pub(crate) fn not_ended(stream: &StreamName) -> Condition {
+    Condition::RecordAt { key: ended_key(stream), offset: None }
+}
+
+impl Committer {
+    /// True if the engine version locks out older builds, which would append to ended streams or read forgotten
+    /// events.
+    pub(crate) fn forgets_events(&self) -> bool {
+        self.journal.engine().active >= FORGETS_EVENTS
+    }
+
+    /// Ready once [`forgets_events`](Self::forgets_events), or the journal is closed.
+    pub(crate) async fn forgetting_activated(&self) {
+        let applied = self.journal.applied();
+        let mut seen = applied.get();
+        while !self.forgets_events() && applied.reach(seen.next()).await {
+            seen = applied.get();
+        }
+    }
+
+    /// Waits briefly for [`forgets_events`](Self::forgets_events), until `until` at the latest.
+    pub(crate) async fn wait_for_forgetting(&self, until: Duration) {
+        let until = until.min(self.host.now() + ACTIVATION_WAIT);
+        let _ = self.deadlines.by(until, self.forgetting_activated()).await;
+    }
+
+    /// The records for the streams that a transaction ends or begins again.
+    pub(crate) fn boundary_writes(&self, boundaries: &[StagedBoundary]) -> Result<Writes, Fault> {
+        if !self.forgets_events() {
+            let message = format!(
+                "`end` and `begin_again` need engine version {FORGETS_EVENTS}, and the journal has {}; upgrade all \
+                 members and unset ENGINE_VERSION_MAX. A single process activates it a day after its upgrade",
+                self.journal.engine().active
+            );
+            return Err(Fault::new(FaultCode::UpgradePending, message));
+        }
+        let mut writes = Writes::default();
+        for StagedBoundary { stream, boundary, version, forget_after, .. } in boundaries {
+            if *boundary == Boundary::End {
+                writes.put(ended_key(stream), encode(version));
+            }
+            if let Some(time) = forget_after.filter(|_| *version > 1) {
+                let ms = u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
+                let due_ms = self.journal_time_ms().saturating_add(ms);
+                RetentionQueue::Streams.push(due_ms, stream, *version, &mut writes);
+            }
+        }
+        Ok(writes)
+    }
+
+    /// Fails if `stream` has ended.
+    pub(crate) async fn check_not_ended(&self, stream: &StreamName) -> Result<(), Fault> {
+        match self.journal.record(&ended_key(stream)).await? {
+            Some(_) => Err(Fault::stream_ended(stream)),
+            None => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,107 @@
+//! Sheds load: rejects new commands immediately if they would miss their deadlines in the backlog.
+
+use std::time::Duration;
+
+use catga_core::{CallSite, Context, Fault, FaultCode, MessageId};
+use catga_engine::{IdempotencyKey, Lookup};
+
+use super::backlog::Overload;
+use super::call_context::idempotency_key;
+use super::{AdmittedCommand, Committer, PayloadHashes};
+use crate::command::commit::in_flight::CommandIdentity;
+
+impl Committer {
+    /// [Admits](Self::admit) the command of a caller of this node, unless the node is overloaded.
+    pub(crate) async fn admit_call(
+        &self,
+        name: &str,
+        payload: &[u8],
+        hashes: PayloadHashes,
+        context: &Context,
+    ) -> Result<AdmittedCommand<'_>, Fault> {
+        if let Some(overload) = self.overload_of_call(name, hashes, context) {
+            return Err(self.reject(name, overload));
+        }
+        let mut call = self.admit(name, payload, hashes, context).await?;
+        call.is_rejectable = is_call_rejectable();
+        Ok(call)
+    }
+
+    /// The [overload](Self::overload) for the command of a caller of this node.
+    pub(crate) fn overload_of_call(
+        &self,
+        name: &str,
+        hashes: PayloadHashes,
+        context: &Context,
+    ) -> Option<Overload> {
+        let remaining = context.deadline.unwrap_or(self.limits.deadline);
+        is_call_rejectable().then(|| self.overload(name, hashes, context, remaining))?
+    }
+
+    /// Some if the command is new and would wait too long in the backlog.
+    pub(super) fn overload(
+        &self,
+        name: &str,
+        hashes: PayloadHashes,
+        context: &Context,
+        remaining: Duration,
+    ) -> Option<Overload> {
+        let overload = self.backlog.overload(remaining, self.limits.queue_wait)?;
+        // During an election no command is rejected, however long the backlog is.
+        (self.term_of_leader().is_some() && !self.is_retry(name, hashes, context))
+            .then_some(overload)
+    }
+
+    /// Counts the early rejection of the command `name`, and returns its fault.
+    pub(crate) fn reject(&self, name: &str, overload: Overload) -> Fault {
+        self.backlog.count_rejection(overload);
+        let now = self.host.now();
+        self.backlog.sample(now, || self.term_of_leader());
+        let Overload { commands, wait, .. } = overload;
+        let wait_ms = wait.as_millis() as u64;
+        if self.backlog.is_warning_due(now) {
+            let node = &self.node;
+            tracing::warn!(%node, commands, wait_ms, "overloaded: rejecting new commands");
+        }
+        let message = format!(
+            "`{name}` would wait too long behind {commands} commands, which need {wait_ms} ms; try again later"
+        );
+        Fault::new(FaultCode::Overloaded, message).with_retry_after(wait)
+    }
+
+    /// None while this node knows no leader.
+    pub(super) fn term_of_leader(&self) -> Option<u64> {
+        let leadership = self.journal.leadership();
+        (self.runs_here() || leadership.leader.is_some()).then_some(leadership.term)
+    }
+
+    /// True if an earlier attempt waits, runs or is recorded. A retry adds no work. Peers resend each slow command to
+    /// get its answer, and a rejection would leave its outcome unknown.
+    fn is_retry(&self, name: &str, hashes: PayloadHashes, context: &Context) -> bool {
+        let (key, id) = (idempotency_key(name, context), context.message_id);
+        let Some(identity) = identity(key.as_ref(), id) else { return false };
+        // Checked in the order in which a command passes through these states, so that none is missed.
+        self.backlog.contains(&identity)
+            || self.in_flight.contains(&identity)
+            || self.journal.lookup(id.unwrap_or_default(), key.as_ref(), hashes.exact)
+                != Lookup::New
+    }
+}
+
+/// False for the commands of deliveries, sends and steps: their number is bounded, and they would starve.
+fn is_call_rejectable() -> bool {
+    CallSite::current() != CallSite::Attempt
+}
+
+/// The key or id that all retries of a command share; none if it cannot be a retry.
+pub(super) fn identity(
+    key: Option<&IdempotencyKey>,
+    id: Option<MessageId>,
+) -> Option<CommandIdentity> {
+    key.cloned().map(CommandIdentity::Key).or(id.map(CommandIdentity::Id))
+}
+
+/// True if `fault` rejects a command at its admission, because of the backlog.
+pub(crate) fn is_of_backlog(fault: &Fault) -> bool {
+    fault.retry_after().is_some() && fault.code() == FaultCode::Overloaded
+}

@@ -1,0 +1,179 @@
+use std::sync::Arc;
+use std::time::Duration;
+
+use catga_core::{
+    AggregateSlice, AggregateState, AggregateType, Boundary, Fault, FaultCode, Offset, ReadLevel,
+    SnapshotCodec, Source, StagedPerson, StreamName, StreamSlice,
+};
+use catga_engine::Lookup;
+use catga_host::BoxFuture;
+
+use super::{AdmittedCommand, Committer, too_late};
+use crate::base::race::yield_now;
+use crate::command::commit::stream_queues::{StreamPermit, UndecidedEffect};
+
+/// The number of events per read when an aggregate is loaded.
+const PAGE: usize = 1000;
+
+/// The most events after a snapshot that are read at once. With more, the whole stream is read in pages.
+const AFTER_SNAPSHOT_MAX: u64 = 16 * PAGE as u64;
+
+impl Committer {
+    /// Waits for the permit of `stream`, and for the decision on the last effect on it, until the deadline.
+    pub(crate) async fn wait_for_stream(
+        &self,
+        stream: Option<&StreamName>,
+        until: Duration,
+    ) -> Option<StreamPermit> {
+        let waiting = self.streams.wait(stream?, &*self.host, &self.deadlines);
+        let permit = self.deadlines.by(until, waiting).await.ok()??;
+        if let Some(effect) = permit.undecided() {
+            self.wait_for_decision(&effect, permit.stream(), until).await;
+        }
+        Some(permit)
+    }
+
+    /// Waits for the decision on `effect`, as the holder of the permit of `stream`.
+    pub(crate) async fn wait_for_decision(
+        &self,
+        effect: &UndecidedEffect,
+        stream: &StreamName,
+        until: Duration,
+    ) {
+        self.streams.set_awaits_decision(stream, true);
+        self.has_counted(effect, until).await;
+        self.streams.set_awaits_decision(stream, false);
+    }
+
+    /// Waits for the decision on `effect`; true if it is known to have counted.
+    pub(crate) async fn has_counted(&self, effect: &UndecidedEffect, until: Duration) -> bool {
+        // Any hash works: the lookup of a recorded command returns `Known` or `PayloadMismatch`.
+        let is_recorded = |id| self.journal.lookup(id, None, 0) != Lookup::New;
+        effect.counted(&*self.host, &self.deadlines, until, is_recorded).await
+    }
+
+    /// Evicts the cached state of a stream that conflicts although it has not changed. After any other conflict the
+    /// cached state only lacks the newer events.
+    pub(crate) fn forget_state(&self, stream: &StreamName) {
+        self.aggregates.remove(stream);
+    }
+
+    /// Drops the cached state and the snapshot of `stream`, unless they have at least `version`.
+    pub(crate) fn forget_states_before(&self, stream: &StreamName, version: u64) {
+        if self.aggregates.get(stream).is_some_and(|state| state.version < version) {
+            self.aggregates.remove(stream);
+        }
+        if let Some(snapshots) = self.snapshots.get() {
+            snapshots.remove_before(stream, version);
+        }
+    }
+
+    /// Waits until a quorum confirms the leader, and until this node has applied everything that was committed
+    /// before.
+    ///
+    /// # Errors
+    /// When the leader of `call` does not lead any more, or there is no quorum until the deadline.
+    pub(crate) async fn confirm_leadership(&self, call: &AdmittedCommand<'_>) -> Result<(), Fault> {
+        let head = self.journal.head(ReadLevel::Linearizable);
+        match self.deadlines.by(call.until, head).await {
+            Ok(Ok(_)) if self.leads() || call.orderer.is_some() => Ok(()),
+            Ok(_) => Err(Fault::new(FaultCode::NotLeader, "the leader does not lead any more")),
+            Err(_) => Err(too_late()),
+        }
+    }
+}
+
+impl Committer {
+    /// Reads one page of the events of `stream` after the offset `after`.
+    async fn read_page(&self, stream: &StreamName, after: Offset) -> Result<AggregateSlice, Fault> {
+        let applied = self.journal.applied().get();
+        let page = self.journal.stream_page(stream, after, PAGE).await?;
+        let next = (page.upto < applied && page.upto > after).then_some(page.upto);
+        Ok(AggregateSlice { state: None, later: StreamSlice { events: page.events }, next })
+    }
+
+    /// Reads the snapshot of `stream`, and the first events after it.
+    async fn read_from_snapshot(
+        &self,
+        stream: &StreamName,
+        codec: &SnapshotCodec,
+    ) -> Result<Option<AggregateSlice>, Fault> {
+        let Some(snapshots) = self.snapshots.get() else { return Ok(None) };
+        let newest = self.journal.stream_page_before(stream, Offset(u64::MAX), 1).await?;
+        let Some(newest) = newest.events.first() else {
+            return Ok(Some(AggregateSlice::default()));
+        };
+        if newest.boundary() == Some(Boundary::End) {
+            return Err(Fault::stream_ended(stream));
+        }
+        let Some(state) = snapshots.read(stream, newest.meta.version, codec).await else {
+            return Ok(None);
+        };
+        self.aggregates.insert(stream, state.clone());
+        let slice = if newest.meta.version - state.version > AFTER_SNAPSHOT_MAX {
+            self.read_page(stream, Offset::ZERO).await?
+        } else {
+            let later = self.journal.stream_after(stream, state.version).await?;
+            AggregateSlice { later, ..AggregateSlice::default() }
+        };
+        Ok(Some(AggregateSlice { state: Some(state), ..slice }))
+    }
+}
+
+impl Source for Committer {
+    fn read_stream<'a>(
+        &'a self,
+        stream: &'a StreamName,
+    ) -> BoxFuture<'a, Result<StreamSlice, Fault>> {
+        self.journal.stream(stream)
+    }
+
+    fn read_aggregate<'a>(
+        &'a self,
+        stream: &'a StreamName,
+        aggregate: AggregateType,
+    ) -> BoxFuture<'a, Result<AggregateSlice, Fault>> {
+        Box::pin(async move {
+            if let Some(state) = self.aggregates.get(stream).filter(|it| it.is(aggregate.id)) {
+                let later = self.journal.stream_after(stream, state.version).await?;
+                return Ok(AggregateSlice { state: Some(state), later, next: None });
+            }
+            if let Some(codec) = aggregate.snapshots
+                && let Some(slice) = Box::pin(self.read_from_snapshot(stream, codec)).await?
+            {
+                return Ok(slice);
+            }
+            let slice = self.read_page(stream, Offset::ZERO).await?;
+            if slice.next.is_some() {
+                // No state of an ended stream is cached, so each load would fold all of it.
+                self.check_not_ended(stream).await?;
+            }
+            Ok(slice)
+        })
+    }
+
+    fn read_next<'a>(
+        &'a self,
+        stream: &'a StreamName,
+        after: Offset,
+    ) -> BoxFuture<'a, Result<AggregateSlice, Fault>> {
+        Box::pin(async move {
+            yield_now().await;
+            self.read_page(stream, after).await
+        })
+    }
+
+    fn offer_snapshot(&self, stream: &StreamName, state: AggregateState, codec: SnapshotCodec) {
+        if let Some(snapshots) = self.snapshots.get() {
+            snapshots.offer(stream, state, codec);
+        }
+    }
+
+    fn cache_state(&self, stream: &StreamName, state: AggregateState) {
+        self.aggregates.insert(stream, state);
+    }
+
+    fn person<'a>(&'a self, id: &'a Arc<str>) -> BoxFuture<'a, Result<StagedPerson, Fault>> {
+        Box::pin(self.person_to_encrypt(id))
+    }
+}

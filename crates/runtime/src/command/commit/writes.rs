@@ -1,0 +1,170 @@
+//! Effects of the agenda: alone, or joined to the effect of a command.
+
+use std::fmt;
+use std::time::Duration;
+
+use bytes::Bytes;
+use catga_core::saga::StepResult;
+use catga_core::{
+    Condition, Context, Fault, FaultCode, NO_CONTEXT, NewEvent, Offset, StreamName, Timestamp,
+};
+use catga_engine::{Effect, RecordWrite, RecordedAnswer, Verdict};
+
+use super::{AdmittedCommand, Committer, InternalEffect, PayloadHashes, invalid_effect};
+use crate::jobs::sends::Cause;
+
+/// The first engine version that guarantees support for the agenda.
+const HAS_AGENDA: u32 = 4;
+
+/// How long a command waits for that version. A new cluster proposes it within a second, and slow disks may
+/// need 4 s to commit it.
+pub(super) const ACTIVATION_WAIT: Duration = Duration::from_secs(6);
+
+/// The events, records and conditions of an effect.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Writes {
+    pub(crate) events: Vec<NewEvent>,
+    pub(crate) records: Vec<RecordWrite>,
+    pub(crate) conditions: Vec<Condition>,
+}
+
+impl Writes {
+    pub(crate) fn put(&mut self, key: StreamName, value: Bytes) {
+        self.records.push(RecordWrite { key, value: Some(value) });
+    }
+
+    pub(crate) fn delete(&mut self, key: StreamName) {
+        self.records.push(RecordWrite { key, value: None });
+    }
+
+    /// Adds the condition that the record `key` was last written at `offset`, or does not exist.
+    pub(crate) fn require(&mut self, key: StreamName, offset: Option<Offset>) {
+        self.conditions.push(Condition::RecordAt { key, offset });
+    }
+
+    pub(crate) fn append(&mut self, other: Self) {
+        self.events.extend(other.events);
+        self.records.extend(other.records);
+        self.conditions.extend(other.conditions);
+    }
+
+    /// Merges these writes into a handler's effect. The handler's records win, and its conditions keep their indexes.
+    pub(crate) fn join(self, effect: &mut Effect) {
+        effect.events.extend(self.events);
+        effect.records.splice(0..0, self.records);
+        effect.conditions.extend(self.conditions);
+    }
+}
+
+/// The send or the step of a saga that runs a command.
+pub(crate) struct JoinedJob<'a> {
+    /// The seed for the ids of the command's sends.
+    pub(crate) origin: &'a str,
+    /// The cause of the command's sends; none if the command itself is.
+    pub(crate) cause: Option<&'a Cause>,
+    /// Returns the job's writes for the effect. It is called for each attempt, with the answer.
+    pub(crate) writes: &'a (dyn Fn(StepResult) -> Result<Writes, Fault> + Sync),
+}
+
+impl fmt::Debug for JoinedJob<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("JoinedJob").field(&self.origin).finish()
+    }
+}
+
+impl Committer {
+    /// True if every member runs the agenda when it leads.
+    pub(crate) fn all_have_agenda(&self) -> bool {
+        self.peers.is_none() || self.journal.engine().active >= HAS_AGENDA
+    }
+
+    /// Ready once [`all_have_agenda`](Self::all_have_agenda), or the journal is closed.
+    pub(crate) async fn agenda_activated(&self) {
+        let applied = self.journal.applied();
+        let mut seen = applied.get();
+        while !self.all_have_agenda() && applied.reach(seen.next()).await {
+            seen = applied.get();
+        }
+    }
+
+    /// Waits briefly for [`all_have_agenda`](Self::all_have_agenda), until `until` at the latest.
+    pub(crate) async fn wait_for_agenda(&self, until: Duration) {
+        let until = until.min(self.host.now() + ACTIVATION_WAIT);
+        let _ = self.deadlines.by(until, self.agenda_activated()).await;
+    }
+
+    /// Fails if the journal or any member does not support the agenda.
+    pub(crate) fn check_agenda(&self) -> Result<(), Fault> {
+        if self.journal.time_ms().is_none() {
+            return Err(Fault::internal(
+                "the journal of this backend supports no sends, schedules and sagas",
+            ));
+        }
+        if self.all_have_agenda() {
+            return Ok(());
+        }
+        let message = format!(
+            "sends, schedules and sagas need engine version {HAS_AGENDA}, and the cluster has {}; upgrade all \
+             members and unset ENGINE_VERSION_MAX",
+            self.journal.engine().active
+        );
+        Err(Fault::new(FaultCode::UpgradePending, message))
+    }
+
+    /// Commits `writes` as the owner of a job. Returns the offset; none if a condition does not hold.
+    ///
+    /// An outdated node commits nothing, not even a failed attempt: its job may have missed an event.
+    pub(crate) async fn commit_writes(
+        &self,
+        writes: Writes,
+        context: &Context,
+    ) -> Result<Option<Offset>, Fault> {
+        if self.releases.may_be_outdated() {
+            Box::pin(self.confirm_release()).await?;
+        }
+        let Writes { events, records, conditions } = writes;
+        let at = Timestamp::from_millis(self.host.wall_ms());
+        let effect = InternalEffect { at, context, events, records, conditions, directive: None };
+        let (id, verdict) = self.commit_internal(effect).await;
+        match verdict? {
+            Verdict::Counted { offset } | Verdict::Duplicate { of: offset } => Ok(Some(offset)),
+            Verdict::Conflict { .. } => Ok(None),
+            Verdict::Invalid(rejection) => Err(invalid_effect(id, None, rejection)),
+        }
+    }
+
+    /// Commits the request of an operator from any node.
+    pub(crate) async fn request_writes(&self, writes: Writes) -> Result<(), Fault> {
+        let mut call = self.admit("a request", &[], PayloadHashes::default(), &NO_CONTEXT).await?;
+        self.wait_for_agenda(call.until).await;
+        self.check_agenda()?;
+        self.append_writes(&mut call, writes, &NO_CONTEXT).await
+    }
+
+    /// Commits `writes` from any node. The fault is `Contention` if a condition does not hold.
+    pub(crate) async fn append_writes(
+        &self,
+        call: &mut AdmittedCommand<'_>,
+        writes: Writes,
+        context: &Context,
+    ) -> Result<(), Fault> {
+        let Writes { events, records, conditions } = writes;
+        let mut effect = self.effect(call, context, RecordedAnswer::None, events, conditions);
+        effect.records = records;
+        let appended = if self.peers.is_some() {
+            Box::pin(self.append_at_leader(call, effect)).await
+        } else {
+            self.append_locally(call, effect).await.map(drop)
+        };
+        appended.inspect_err(|fault| self.check_expired(call.id, fault))
+    }
+}
+
+/// The fault of writes whose conditions do not hold.
+#[cold]
+pub(crate) fn changed_meanwhile() -> Fault {
+    Fault::new(
+        FaultCode::Contention,
+        "the send, saga or inbox offset was changed concurrently; read its current state and try again",
+    )
+}

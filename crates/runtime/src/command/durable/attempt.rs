@@ -1,0 +1,243 @@
+use std::sync::Arc;
+
+use catga_core::saga::StepResult;
+use catga_core::{
+    Answer, CallSite, CatchPanic, Context, Durable, Fault, FaultCode, Handle, Layer, Offset,
+    Request, Service, Source, StreamName, Tx, ViewSet, handler_panicked,
+};
+use catga_engine::{InvalidEffect, RecordedAnswer, Verdict};
+use catga_journal::failpoints::Failpoint;
+
+use super::calls::HandlerCall;
+use super::encoding::recorded;
+use super::stream_reader::StreamReader;
+use super::{DurableDispatch, Execution};
+use crate::base::telemetry::Stage;
+use crate::command::commit::stream_queues::EffectDecision;
+use crate::command::commit::{
+    AdmittedCommand, InspectPayload, Proposal, changed_meanwhile, invalid_effect, not_ended,
+    people_added, too_late, with_tuple_order,
+};
+use crate::command::payload_order::tuple_order;
+use crate::command::views::Guard;
+use crate::jobs::sends::SendOrigin;
+
+/// An attempt that was not recorded, since another effect came first.
+pub(super) struct Conflict {
+    /// The offset of that effect.
+    pub(super) at: Offset,
+    /// The stream in whose queue the command waits before it runs again.
+    pub(super) stream: Option<StreamName>,
+    /// True if the attempt started from an undecided effect that was not recorded.
+    pub(super) ran_ahead: bool,
+    /// True if a tag or a person has changed, and no stream.
+    pub(super) is_on_tag: bool,
+}
+
+/// A proposed effect.
+struct ProposedEffect {
+    pending: Proposal,
+    /// The streams of the conditions of the handler, in order. Joined conditions follow them.
+    conditions: Box<[Option<StreamName>]>,
+    decision: Option<EffectDecision>,
+}
+
+impl<S, E, H> DurableDispatch<S, E, H> {
+    /// Runs the handler once and commits its effect.
+    ///
+    /// # Errors
+    /// When the effect conflicts with another one.
+    pub(super) async fn attempt<M>(
+        &self,
+        message: &mut Option<M>,
+        context: &Context,
+        call: &mut AdmittedCommand<'_>,
+        reader: StreamReader,
+        inspect: InspectPayload<'_>,
+    ) -> Result<Execution<M::Reply, M::Error>, Conflict>
+    where
+        M: Request,
+        S: Service + Handle<M, Scope = Durable>,
+        H: Layer,
+    {
+        let committer = &self.committer;
+        call.enter(Stage::Handler);
+        let has_digest = call.joined.is_none() && committer.records_digests();
+        let order = message.as_ref().filter(|_| has_digest).map_or(0, tuple_order);
+        let guard = self.views.guarded.begin(committer.journal.applied().get());
+        let reader = Arc::new(reader);
+        let source: Arc<dyn Source> = reader.clone();
+        let incarnation = committer.journal.incarnation();
+        let mut tx = Tx::new(call.id, incarnation, call.at, guard.offset, context.clone(), source);
+        let handled = HandlerCall { service: &*self.service, message, context, tx: &mut tx };
+        let handled = ViewSet::read_by(CatchPanic::new(
+            CallSite::Transaction.scope(self.handlers.around(handled)),
+        ));
+        let (answer, read) = match committer.deadlines.by(call.until, handled).await {
+            Ok((Ok((answer, _)), read)) => (answer, read),
+            Ok((Err(panic), read)) => (handler_panicked::<M, _, _>(&panic), read),
+            Err(_) => return Ok(Execution::Failed(too_late())),
+        };
+        if !committer.all_have_agenda() && tx.has_sends() {
+            call.enter(Stage::Queue);
+            Box::pin(committer.wait_for_agenda(call.until)).await;
+        }
+        if answer.is_ok() && tx.has_boundaries() && !committer.forgets_events() {
+            call.enter(Stage::Queue);
+            Box::pin(committer.wait_for_forgetting(call.until)).await;
+        }
+        if committer.releases.has_unregistered() && answer.is_ok() {
+            let schemas = tx.filter_map_events(|event| committer.releases.unregistered(event));
+            if !schemas.is_empty()
+                && let Err(fault) = committer.admit_schemas(call, schemas).await
+            {
+                return Ok(Execution::Failed(fault));
+            }
+        }
+        // The handler may have loaded a stream without its renamed events.
+        if committer.releases.may_be_outdated()
+            && let Err(fault) = Box::pin(committer.confirm_release()).await
+        {
+            return Ok(Execution::Failed(fault));
+        }
+        // Not async, so that the large effect is not stored in this future.
+        let proposed =
+            match self.propose::<M>(&answer, (tx, (guard, read)), context, call, &reader, order) {
+                Ok(Some(proposed)) => proposed,
+                unrecorded => {
+                    // No condition guards an unrecorded answer, so check that the effects it started from were recorded.
+                    if !reader.start_counted().await {
+                        let at = Offset::ZERO;
+                        return Err(Conflict {
+                            at,
+                            stream: None,
+                            ran_ahead: true,
+                            is_on_tag: false,
+                        });
+                    }
+                    return Ok(match unrecorded {
+                        Err(fault) => Execution::Failed(fault),
+                        Ok(_) => Execution::Completed(answer, None),
+                    });
+                }
+            };
+        let ProposedEffect { pending, conditions, decision } = proposed;
+        let verdict =
+            committer.wait_for_verdict(call, pending).await.map(|committed| committed.verdict);
+        if let Some(decision) = decision {
+            // Cache only applied states: a follower may get the verdict before it applies the effect.
+            let applied = committer.journal.applied().get();
+            let has_counted = matches!(verdict, Ok(Verdict::Counted { offset }) if offset <= applied)
+                || Failpoint::UncountedStateCached.is_active();
+            for (stream, state) in decision.decided(has_counted) {
+                committer.cache_state(&stream, state);
+            }
+        }
+        Ok(match verdict {
+            Ok(Verdict::Counted { offset }) => Execution::Completed(answer, Some(offset)),
+            Ok(Verdict::Duplicate { of }) => Execution::recorded(committer, of).await,
+            Ok(Verdict::Conflict { condition, .. }) if condition as usize >= conditions.len() => {
+                Execution::Failed(changed_meanwhile())
+            }
+            Ok(Verdict::Conflict { at, condition }) => {
+                let failed = conditions.get(condition as usize).cloned().flatten();
+                let is_on_tag = failed.is_none();
+                // A tag has no queue, but the commands that change it may share a stream with this one.
+                let stream = failed.or_else(|| conditions.iter().flatten().next().cloned());
+                return Err(Conflict { at, stream, ran_ahead: reader.ran_ahead(), is_on_tag });
+            }
+            Ok(Verdict::Invalid(InvalidEffect::PayloadMismatch)) => {
+                match committer.same_command(call, inspect).await {
+                    Ok(of) => Execution::recorded(committer, of).await,
+                    Err(fault) => Execution::Failed(
+                        Box::pin(self.versions.check_mismatch::<M>(committer, call, fault)).await,
+                    ),
+                }
+            }
+            Ok(Verdict::Invalid(rejection)) => {
+                Execution::Failed(invalid_effect(call.id, call.key.as_ref(), rejection))
+            }
+            Err(fault) => Execution::Failed(fault),
+        })
+    }
+
+    /// Proposes the effect of an attempt; none if this kind of answer is not recorded.
+    fn propose<M: Request>(
+        &self,
+        answer: &Answer<M::Reply, M::Error>,
+        (tx, views): (Tx, (Guard, ViewSet)),
+        context: &Context,
+        call: &mut AdmittedCommand<'_>,
+        reader: &StreamReader,
+        tuple_order: u64,
+    ) -> Result<Option<ProposedEffect>, Fault> {
+        let committer = &self.committer;
+        let Some(recorded) = recorded::<M>(answer, call.joined.is_some())? else { return Ok(None) };
+        let mut staged = tx.finish()?;
+        self.views.guarded.finish(views, &mut staged.conditions)?;
+        if answer.is_err() {
+            // A rejection records no events and sends, but its conditions must hold.
+            staged.events.clear();
+            staged.sends.clear();
+            staged.boundaries.clear();
+        }
+        let limit = committer.limits.answer_bytes;
+        let events = staged.events.iter().map(|event| event.payload.len());
+        let largest = events.fold(recorded.bytes().len(), usize::max);
+        if largest > limit {
+            return Err(Fault::new(
+                FaultCode::AnswerTooLarge,
+                format!(
+                    "the handler of `{}` returned an answer or an event of {largest} bytes; the \
+                     limit is {limit} (`limits.answer_bytes`)",
+                    M::NAME
+                ),
+            ));
+        }
+        if let RecordedAnswer::Reply(reply) = &recorded {
+            self.versions.check_reply_to::<M>(call, reply)?;
+        }
+        if let Some(forwarded) = &mut call.forwarded {
+            forwarded.proposed = recorded.clone();
+        }
+        let changed = reader.changed(&staged);
+        let conditions = staged.conditions.iter().map(|condition| condition.stream().cloned());
+        let appended = staged.appended_streams();
+        let conditions = conditions.chain(appended.iter().cloned().map(Some)).collect();
+        staged.conditions.extend(appended.iter().map(not_ended));
+        // New keys are recorded even for a rejection, which may contain personal data.
+        let (added, records) = people_added(&staged.people);
+        staged.events.extend(added);
+        let mut effect =
+            committer.effect(call, context, recorded, staged.events, staged.conditions);
+        effect.records = records;
+        effect.digest = with_tuple_order(effect.digest, tuple_order);
+        if !staged.boundaries.is_empty() {
+            committer.boundary_writes(&staged.boundaries)?.join(&mut effect);
+        }
+        if !staged.sends.is_empty() {
+            let origin = match call.joined {
+                Some(job) => job.origin.to_owned(),
+                None => format!("{}/{}", committer.journal.incarnation(), call.id),
+            };
+            let (is_job, cause) = (call.joined.is_some(), call.joined.and_then(|job| job.cause));
+            let sender = SendOrigin { context, origin, id: call.id, is_job, cause };
+            committer.send_writes(&staged.sends, &sender)?.join(&mut effect);
+        }
+        if let Some(joined) = call.joined {
+            // No caller can ask for the answer.
+            let answer = match std::mem::take(&mut effect.answer) {
+                RecordedAnswer::Reply(reply) => StepResult::Reply(reply),
+                RecordedAnswer::Rejection(error) => StepResult::Rejection(error),
+                RecordedAnswer::None => return Err(Fault::internal("a command has no answer")),
+            };
+            (joined.writes)(answer)?.join(&mut effect);
+        } else if let Some(version) = self.versions.of_answer::<M>(call) {
+            effect.records.push(version.to_write());
+        }
+        let attempt = effect.attempt;
+        let pending = committer.propose(call, effect)?;
+        let decision = reader.pass_on(attempt, changed, staged.states);
+        Ok(Some(ProposedEffect { pending, conditions, decision }))
+    }
+}

@@ -1,0 +1,67 @@
+use bytes::Bytes;
+use catga_core::{Context, CurrentCall, Durable, Failure, Handle, Layer, Offset, Request, Service};
+use catga_engine::IdempotencyKey;
+use catga_host::BoxFuture;
+
+use super::{Execution, UntypedDispatch};
+use crate::base::telemetry::{CommandOrigin, CommandResult};
+use crate::command::commit::{JoinedJob, PayloadHashes};
+use crate::jobs::agenda::catalog::{JoinedError, JoinedHandler};
+
+impl<M, S, E, H> JoinedHandler for UntypedDispatch<M, S, E, H>
+where
+    M: Request,
+    S: Service + Handle<M, Scope = Durable>,
+    E: Layer,
+    H: Layer,
+{
+    fn try_joined<'a>(
+        &'a self,
+        payload: &'a Bytes,
+        context: &'a Context,
+        joined: &'a JoinedJob<'a>,
+        key: Option<(IdempotencyKey, PayloadHashes)>,
+    ) -> BoxFuture<'a, Result<Offset, JoinedError>> {
+        Box::pin(async move {
+            let (dispatch, committer) = (&self.dispatch, &self.dispatch.committer);
+            let mut traced = None;
+            let stopwatch = dispatch.metrics.stopwatch(CommandOrigin::Local, || {
+                &mut **traced.insert(Box::new(context.clone()))
+            });
+            let context = traced.as_deref().unwrap_or(context);
+            let started = committer.host.now();
+            let admitted = committer.admit(M::NAME, payload, PayloadHashes::default(), context);
+            let mut call = admitted.await?;
+            if let Some((key, hashes)) = key {
+                (call.key, call.hashes) = (Some(key), hashes);
+            }
+            call.joined = Some(joined);
+            call.stopwatch = stopwatch.as_deref();
+            let (mut message, watch) = (None, committer.error_texts.watch());
+            let execution =
+                dispatch.run_locally::<M>(&mut message, payload, context, &mut call, false);
+            let (answer, offset) = match CurrentCall::of(context).scope(execution).await {
+                Execution::Completed(answer, offset) => (answer, offset),
+                Execution::Recorded(offset, _) => {
+                    stopwatch.iter().for_each(|stopwatch| stopwatch.finish_recorded(call.id));
+                    return Ok(offset);
+                }
+                Execution::Failed(fault) => {
+                    committer.check_expired(call.id, &fault);
+                    (Err(Failure::Fault(fault)), None)
+                }
+            };
+            let took = committer.host.now().saturating_sub(started);
+            dispatch.metrics.record(CommandResult::of(&answer), took);
+            if let Some(stopwatch) = &stopwatch {
+                stopwatch.finish(&answer, Some(call.id));
+            }
+            let texts = &committer.error_texts;
+            offset.ok_or_else(|| match answer {
+                Err(Failure::Domain(rejection)) => Failure::Domain(texts.clean(watch, rejection)),
+                Err(Failure::Fault(fault)) => Failure::Fault(texts.clean_fault(watch, fault)),
+                Ok(_) => Failure::Domain(String::new()),
+            })
+        })
+    }
+}

@@ -1,0 +1,48 @@
+use catga_core::{DecodeError, Fault, FaultCode, Offset, Outcome, ReadBackError, Request};
+use catga_journal::RecordedOutcome;
+
+use crate::command::commit::AdmittedCommand;
+
+/// A recorded command never gets the outcome `NotExecuted`.
+#[cold]
+pub(super) fn unreadable_outcome(
+    name: &str,
+    outcome: &RecordedOutcome,
+    recorded_at: Option<Offset>,
+    error: &str,
+) -> Fault {
+    let what = if outcome.refused { "rejection" } else { "reply" };
+    let Some(offset) = recorded_at else {
+        let message = format!("the leader's {what} to `{name}` cannot be decoded here: {error}");
+        return Fault::new(FaultCode::Unreadable, message);
+    };
+    let message = format!(
+        "`{name}` is recorded at offset {offset} and is not executed again, but its recorded {what} \
+         cannot be decoded: {error}; check the state before you send a new command"
+    );
+    Fault::new(FaultCode::Unreadable, message).with_outcome(Outcome::Unknown)
+}
+
+/// The payload of a command cannot be decoded. A forwarded command may come from another release.
+#[cold]
+pub(super) fn undecodable<M: Request>(call: &AdmittedCommand<'_>, error: &DecodeError) -> Fault {
+    if call.forwarded.is_none() {
+        // With peers, the command would have been rejected before it ran.
+        let error = ReadBackError::Unreadable(error.clone());
+        return error.fault(format_args!("command `{}` has to run again, and", M::NAME));
+    }
+    let message = format!("the leader cannot decode `{}`: {error}", M::NAME);
+    Fault::new(FaultCode::InvalidMessage, message)
+}
+
+#[cold]
+pub(super) fn emitted_without_load<M: Request>(at: Offset) -> Fault {
+    Fault::new(
+        FaultCode::StreamExists,
+        format!(
+            "the handler of `{}` emits to a stream that exists since offset {at} without loading \
+             it; load it and decide, or use `append`",
+            M::NAME
+        ),
+    )
+}

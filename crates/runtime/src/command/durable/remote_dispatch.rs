@@ -1,0 +1,128 @@
+//! Dispatches a command whose handler is on other nodes.
+
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{self, Poll};
+
+use catga_core::{
+    Answer, Call, CatchPanic, Context, Dispatch, Envelope, Fault, FaultCode, Layer, NO_CONTEXT,
+    Outcome, Report, Request, Slot, check,
+};
+
+use super::command_log::log;
+use super::encoding::payload;
+use super::versions::CommandVersions;
+use crate::base::telemetry::{CommandOrigin, CommandResult, Stage, Stopwatch};
+use crate::command::views::Views;
+use crate::jobs::agenda::Agenda;
+use crate::jobs::saga::call_saga;
+use crate::node::check_incarnation;
+use crate::node::metrics::HandlerMetrics;
+
+pub(crate) struct RemoteDispatch<E> {
+    pub(crate) agenda: Arc<Agenda>,
+    pub(crate) edge: Arc<E>,
+    /// All views of the node, since no local service declares which views the callers read.
+    pub(crate) views: Views,
+    pub(crate) versions: CommandVersions,
+    pub(crate) metrics: HandlerMetrics,
+}
+
+impl<M: Request, E: Layer> Dispatch<M> for RemoteDispatch<E> {
+    fn start<'a>(
+        &'a self,
+        message: M,
+        mut envelope: Option<Box<Envelope>>,
+        slot: Pin<&mut Slot<'a, Answer<M::Reply, M::Error>>>,
+        cx: &mut task::Context<'_>,
+    ) -> Poll<Answer<M::Reply, M::Error>> {
+        slot.start(cx, || async move {
+            let stopwatch = self
+                .metrics
+                .stopwatch(CommandOrigin::Local, || &mut envelope.get_or_insert_default().context);
+            let context = envelope.as_ref().map_or(&NO_CONTEXT, |envelope| &envelope.context);
+            let (committer, mut report) = (&self.agenda.committer, None);
+            let started = committer.host.now();
+            let call = RemoteCall {
+                dispatch: self,
+                message,
+                context,
+                report: &mut report,
+                stopwatch: stopwatch.as_deref(),
+            };
+            let answer = CatchPanic::new(self.edge.around(call)).await;
+            let answer = answer.unwrap_or_else(|panic| {
+                let message = format!("a layer of `{}` panicked: {panic}", M::NAME);
+                let fault = Fault::new(FaultCode::Panicked, message);
+                let outcome =
+                    if report.is_some() { Outcome::Unknown } else { Outcome::NotExecuted };
+                Err(fault.with_outcome(outcome).into())
+            });
+            let took = committer.host.now().saturating_sub(started);
+            self.metrics.record(CommandResult::of(&answer), took);
+            log::<M>(&answer, report.as_ref(), took);
+            if let Some(stopwatch) = stopwatch {
+                stopwatch.finish(&answer, report.map(|report| report.message_id));
+            }
+            if let Some((report, cell)) = report.zip(envelope.and_then(|envelope| envelope.report))
+            {
+                let _ = cell.set(report);
+            }
+            answer
+        })
+    }
+}
+
+/// The call inside the edge layers.
+struct RemoteCall<'a, E, M> {
+    dispatch: &'a RemoteDispatch<E>,
+    message: M,
+    context: &'a Context,
+    report: &'a mut Option<Report>,
+    stopwatch: Option<&'a Stopwatch>,
+}
+
+impl<M: Request, E: Layer> Call for RemoteCall<'_, E, M> {
+    type Message = M;
+    type Outcome = Answer<M::Reply, M::Error>;
+
+    fn message(&self) -> &M {
+        &self.message
+    }
+
+    fn context(&self) -> &Context {
+        self.context
+    }
+
+    async fn proceed(self) -> Self::Outcome {
+        let Self {
+            dispatch: RemoteDispatch { agenda, views, versions, .. },
+            message,
+            context,
+            report,
+            stopwatch,
+        } = self;
+        let committer = &agenda.committer;
+        if committer.balance.as_ref().is_some_and(|balance| balance.directory.is_saga(M::NAME)) {
+            stopwatch.inspect(|stopwatch| stopwatch.set_saga());
+            return call_saga(agenda, views, message, context, report).await;
+        }
+        check(&message)?;
+        if let Some(seen) = context.after {
+            check_incarnation(&*committer.journal, seen)?;
+        }
+        let (payload, hashes) = payload(&mut Some(message), true)?;
+        let mut call = committer.admit_call(M::NAME, &payload, hashes, context).await?;
+        let report = report.insert(Report::new(call.id));
+        call.stopwatch = stopwatch;
+        call.enter(Stage::Forward);
+        let command = (M::NAME, versions.sent::<M>(&payload), &payload, context);
+        let answer = Box::pin(committer.pass_on(&mut call, command)).await;
+        call.enter(Stage::Show);
+        let answer = answer.inspect_err(|fault| committer.check_expired(call.id, fault))?;
+        committer.report_answer(&answer, views, report).await;
+        versions
+            .decode::<M>(&payload, &answer.outcome, answer.offset)
+            .map_err(|failure| call.mark_if_in_doubt(failure))
+    }
+}

@@ -1,0 +1,188 @@
+use std::pin::Pin;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use catga_core::{
+    AggregateSlice, AggregateState, AggregateType, AttemptId, Fault, Offset, SnapshotCodec, Source,
+    Staged, StagedPerson, StreamName, StreamSlice,
+};
+
+use catga_journal::failpoints::Failpoint;
+
+use crate::command::commit::stream_queues::{EffectDecision, StreamPermit, UndecidedEffect};
+use crate::command::commit::{AdmittedCommand, Committer};
+use crate::command::forward::OnConflict;
+
+/// Reads streams for one attempt at a command, in the order of the commands on each stream.
+///
+/// The attempt waits for one permit at most. For other streams it takes a permit only if that is free, so that
+/// commands cannot deadlock.
+pub(super) struct StreamReader {
+    committer: Arc<Committer>,
+    /// The deadline of the command.
+    until: Duration,
+    /// False if the attempt must start from recorded effects only.
+    may_run_ahead: bool,
+    /// False if the queues are at the leader.
+    queues_up: bool,
+    used: Mutex<UsedStreams>,
+}
+
+#[derive(Default)]
+struct UsedStreams {
+    permits: Vec<StreamPermit>,
+    /// The undecided effects from whose states the attempt started.
+    started_from: Vec<UndecidedEffect>,
+}
+
+impl StreamReader {
+    /// A reader for the first attempt at a command.
+    pub(super) fn new(committer: Arc<Committer>, call: &AdmittedCommand<'_>) -> Self {
+        let on_conflict = call.orderer.as_ref().map(|orderer| orderer.on_conflict);
+        Self {
+            committer,
+            until: call.until,
+            // The leader gives each effect of another node a new attempt id, which no condition can name.
+            may_run_ahead: on_conflict.is_none(),
+            queues_up: on_conflict != Some(OnConflict::ToLeader),
+            used: Mutex::default(),
+        }
+    }
+
+    /// A reader for an attempt after a conflict on the stream of `permit`.
+    pub(super) fn after_conflict(
+        committer: Arc<Committer>,
+        until: Duration,
+        permit: Option<StreamPermit>,
+    ) -> Self {
+        let permits = permit.into_iter().collect();
+        let used = UsedStreams { permits, ..UsedStreams::default() };
+        Self { committer, until, may_run_ahead: false, queues_up: true, used: Mutex::new(used) }
+    }
+
+    /// True if the attempt started from undecided effects.
+    pub(super) fn ran_ahead(&self) -> bool {
+        !self.used().started_from.is_empty()
+    }
+
+    /// Releases the permits and waits for the verdicts on the effects from which the attempt started. True if all were
+    /// recorded, so the handler saw valid state.
+    pub(super) async fn start_counted(&self) -> bool {
+        let UsedStreams { permits, started_from } = std::mem::take(&mut *self.used());
+        drop(permits);
+        if Failpoint::UndecidedStateAnswered.is_active() {
+            return true;
+        }
+        for effect in started_from {
+            if !self.committer.has_counted(&effect, self.until).await {
+                return false;
+            }
+        }
+        true
+    }
+
+    /// The streams that `staged` changes and whose permits the attempt holds.
+    pub(super) fn changed(&self, staged: &Staged) -> Vec<StreamName> {
+        let used = self.used();
+        let streams = used.permits.iter().map(StreamPermit::stream);
+        streams.filter(|stream| staged.changes(stream)).cloned().collect()
+    }
+
+    /// Releases the permits after the effect of `attempt` is proposed. The effect appends to the streams `changed` and
+    /// results in `states`.
+    pub(super) fn pass_on(
+        &self,
+        attempt: AttemptId,
+        changed: Vec<StreamName>,
+        states: Vec<(StreamName, AggregateState)>,
+    ) -> Option<EffectDecision> {
+        let permits = std::mem::take(&mut self.used().permits);
+        let decision = (!changed.is_empty())
+            .then(|| EffectDecision::announce(&self.committer.streams, attempt, changed, states));
+        drop(permits);
+        decision
+    }
+
+    /// Takes the permit of `stream`, and waits for it if the attempt has no other. Returns the last effect on the
+    /// stream, unless it is decided.
+    async fn enter(&self, stream: &StreamName) -> Option<UndecidedEffect> {
+        if !self.queues_up {
+            return None;
+        }
+        let Committer { streams, host, deadlines, .. } = &*self.committer;
+        let has_permit = {
+            let used = self.used();
+            // A transaction reads each stream once, so only the permit from a conflict can be held already.
+            if let Some(own) = used.permits.first().filter(|permit| permit.stream() == stream) {
+                return own.undecided();
+            }
+            !used.permits.is_empty()
+        };
+        let permit = match has_permit {
+            true => streams.try_get(stream),
+            false => streams.wait(stream, &**host, deadlines).await,
+        }?;
+        let undecided = permit.undecided();
+        self.used().permits.push(permit);
+        undecided
+    }
+
+    fn used(&self) -> MutexGuard<'_, UsedStreams> {
+        self.used.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Source for StreamReader {
+    fn read_stream<'a>(
+        &'a self,
+        stream: &'a StreamName,
+    ) -> Pin<Box<dyn Future<Output = Result<StreamSlice, Fault>> + Send + 'a>> {
+        self.committer.read_stream(stream)
+    }
+
+    fn read_aggregate<'a>(
+        &'a self,
+        stream: &'a StreamName,
+        aggregate: AggregateType,
+    ) -> Pin<Box<dyn Future<Output = Result<AggregateSlice, Fault>> + Send + 'a>> {
+        Box::pin(async move {
+            if let Some(effect) = self.enter(stream).await {
+                match &effect.state {
+                    Some(state) if self.may_run_ahead && state.is(aggregate.id) => {
+                        let state = state.clone();
+                        self.used().started_from.push(effect);
+                        return Ok(AggregateSlice {
+                            state: Some(state),
+                            ..AggregateSlice::default()
+                        });
+                    }
+                    _ => self.committer.wait_for_decision(&effect, stream, self.until).await,
+                }
+            }
+            self.committer.read_aggregate(stream, aggregate).await
+        })
+    }
+
+    fn read_next<'a>(
+        &'a self,
+        stream: &'a StreamName,
+        after: Offset,
+    ) -> Pin<Box<dyn Future<Output = Result<AggregateSlice, Fault>> + Send + 'a>> {
+        self.committer.read_next(stream, after)
+    }
+
+    fn offer_snapshot(&self, stream: &StreamName, state: AggregateState, codec: SnapshotCodec) {
+        self.committer.offer_snapshot(stream, state, codec);
+    }
+
+    fn cache_state(&self, stream: &StreamName, state: AggregateState) {
+        self.committer.cache_state(stream, state);
+    }
+
+    fn person<'a>(
+        &'a self,
+        id: &'a Arc<str>,
+    ) -> Pin<Box<dyn Future<Output = Result<StagedPerson, Fault>> + Send + 'a>> {
+        self.committer.person(id)
+    }
+}

@@ -1,0 +1,239 @@
+//! Holds back the events of a changed schema while an older node cannot read them.
+
+use std::fmt;
+use std::time::Duration;
+
+use catga_core::{Fault, FaultCode, NewEvent, NodeName, Outcome};
+use catga_host::BoxFuture;
+
+use super::Releases;
+use super::assessment::HeldSchema;
+use super::schema::Schema;
+use crate::base::race::unless;
+use crate::command::commit::{AdmittedCommand, Committer, Orderer};
+use crate::command::forward::Placement;
+
+/// A changed schema of this node that has no registration yet.
+#[derive(Debug)]
+pub(crate) struct Unregistered<'a>(&'a Schema);
+
+/// The source of the events. It decides what happens while their schema is held back.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Writer {
+    /// A command that the leader can run.
+    Command,
+    /// A call that no other node is known to be able to run.
+    Caller,
+    /// A send, a saga or a subscriber, which can wait.
+    Job,
+}
+
+impl Releases {
+    pub(crate) fn unregistered(&self, event: &NewEvent) -> Option<Unregistered<'_>> {
+        let schema = self.own.schemas.iter().find(|it| it.is(&event.name, event.schema))?;
+        (schema.is_changed() && !self.is_registered(schema)).then_some(Unregistered(schema))
+    }
+
+    /// The health warnings for the schemas that this node holds back.
+    pub(crate) fn warnings(&self, term: u64) -> Vec<String> {
+        let assessment =
+            self.assessment(term).filter(|_| self.has_unregistered() && self.outdated().is_none());
+        let Some(assessment) = assessment else { return Vec::new() };
+        let held = assessment.held.iter().filter(|held| !self.is_registered(&held.schema));
+        held.filter_map(|held| match &assessment.failed_transfer {
+            Some(failure) => Some(format!(
+                "{held}, and {failure}: commands that record this event fail; let that node catch up, check its \
+                 disk, or stop it to begin the new schema"
+            )),
+            None if held.is_certain => Some(format!(
+                "{held}: this node records no such event until the upgrade is finished"
+            )),
+            None => None,
+        })
+        .collect()
+    }
+}
+
+impl Committer {
+    /// Ready once the handler of `call` may record events of these schemas.
+    ///
+    /// # Errors
+    /// `NotLeader` if the command runs again at the next leader, `UpgradePending` if it must run on an [older
+    /// node](Self::older_handler). In both cases the command is not executed.
+    pub(crate) fn admit_schemas<'a>(
+        &'a self,
+        call: &AdmittedCommand<'_>,
+        schemas: Vec<Unregistered<'a>>,
+    ) -> BoxFuture<'a, Result<(), Fault>> {
+        let writer = match &call.orderer {
+            _ if call.joined.is_some() => Writer::Job,
+            Some(orderer) if !orderer.head.has_handler => Writer::Caller,
+            _ => Writer::Command,
+        };
+        let (as_leader, until) = (call.orderer.is_none(), call.until);
+        Box::pin(async move { self.pass(&schemas, writer, as_leader, until).await })
+    }
+
+    /// Ready once a subscriber may record `events`.
+    pub(crate) async fn admit_delivered(&self, events: &[NewEvent]) -> Result<(), Fault> {
+        if !self.releases.has_unregistered() {
+            return Ok(());
+        }
+        let schemas: Vec<_> =
+            events.iter().filter_map(|it| self.releases.unregistered(it)).collect();
+        let until = self.host.now().saturating_add(self.limits.deadline);
+        Box::pin(self.pass(&schemas, Writer::Job, self.leads(), until)).await
+    }
+
+    /// Ready once `event` may be published.
+    pub(crate) async fn admit_published(&self, event: &NewEvent) -> Result<(), Fault> {
+        if !self.releases.has_unregistered() {
+            return Ok(());
+        }
+        let schemas = Vec::from_iter(self.releases.unregistered(event));
+        let until = self.host.now().saturating_add(self.limits.deadline);
+        loop {
+            match Box::pin(self.pass(&schemas, Writer::Caller, false, until)).await {
+                Err(fault) if fault.code() == FaultCode::NotLeader && self.host.now() < until => {
+                    self.host.sleep(Duration::from_millis(10)).await;
+                }
+                passed => return passed,
+            }
+        }
+    }
+
+    async fn pass(
+        &self,
+        schemas: &[Unregistered<'_>],
+        writer: Writer,
+        as_leader: bool,
+        until: Duration,
+    ) -> Result<(), Fault> {
+        let releases = &self.releases;
+        let leadership_changes = self.journal.leadership_changes();
+        let (term, leadership) = (self.journal.term(), leadership_changes.get());
+        let since = self.host.now();
+        let may_register = loop {
+            let seen = releases.changes.get();
+            if schemas.iter().all(|it| releases.is_registered(it.0)) {
+                return Ok(());
+            }
+            if as_leader && !self.leads() {
+                return Err(not_leader("this node no longer leads"));
+            }
+            if let Some(why) = self.journal.unavailable() {
+                return Err(Fault::new(FaultCode::LogUnavailable, why));
+            }
+            let assessment = releases.assessment(term);
+            let held = assessment.as_ref().and_then(|assessment| {
+                let unregistered = schemas.iter().filter(|it| !releases.is_registered(it.0));
+                unregistered
+                    .filter_map(|it| assessment.held(it.0))
+                    .max_by_key(|held| held.is_certain)
+            });
+            match (&assessment, held) {
+                (None, _) => {}
+                (Some(assessment), None) if assessment.has_former_leader => break false,
+                (Some(assessment), None) if assessment.asked_at >= since => break true,
+                // An older node may have started since the assessment, and a registration is irreversible.
+                (Some(_), None) => releases.wants_assessment.notify_one(),
+                // The leadership is being transferred.
+                (Some(assessment), Some(_))
+                    if as_leader && assessment.failed_transfer.is_none() => {}
+                // Only jobs wait. Waiting commands would use up `limits.in_flight`.
+                (_, Some(_)) if as_leader && writer == Writer::Job => {}
+                // A build that announces no schemas may already be able to read these events.
+                (_, Some(held)) if !held.is_certain && writer != Writer::Command => break false,
+                (_, Some(_)) if writer == Writer::Job => {}
+                (_, Some(held)) => return Err(held_back(held)),
+            }
+            let changed = releases.changes.reach(seen.next());
+            let changed = unless(leadership_changes.reach(leadership.next()), changed);
+            match (self.deadlines.by(until, changed).await, held) {
+                (Ok(Some(_)), _) => {}
+                (Ok(None), _) => return Err(not_leader("the leadership has changed")),
+                (Err(_), Some(held)) => return Err(held_back(held)),
+                (Err(_), None) => return Err(undecided()),
+            }
+        };
+        if !may_register {
+            return Ok(());
+        }
+        for schema in schemas {
+            // The events are not recorded, even if the outcome of the registration is unknown.
+            match self.deadlines.by(until, self.register(schema.0)).await {
+                Ok(Ok(())) => {}
+                Ok(Err(fault)) if fault.code() == FaultCode::InDoubt => {
+                    return Err(not_leader(fault.message()));
+                }
+                Ok(Err(fault)) => return Err(fault.with_outcome(Outcome::NotExecuted)),
+                Err(_) => return Err(undecided()),
+            }
+        }
+        Ok(())
+    }
+
+    /// The node that runs `command` while this balanced node holds its events back.
+    pub(crate) fn older_handler(
+        &self,
+        command: &str,
+        orderer: &Orderer,
+    ) -> Option<(NodeName, Placement)> {
+        let assessment =
+            self.releases.assessment(orderer.head.term).filter(|it| !it.held.is_empty())?;
+        if orderer.head.has_handler {
+            return Some((orderer.leader.clone(), Placement::Leader));
+        }
+        let handlers = assessment.stand_ins.iter().filter(|peer| {
+            peer.release.as_ref().is_some_and(|it| it.commands.iter().any(|it| it == command))
+        });
+        let peer = handlers.min_by_key(|peer| !self.takes_commands(&peer.name))?;
+        Some((peer.name.clone(), Placement::Any))
+    }
+
+    /// True if `peer` has announced that it also runs commands as a follower.
+    pub(crate) fn takes_commands(&self, peer: &NodeName) -> bool {
+        self.balance.as_ref().is_some_and(|balance| balance.directory.knows(peer))
+    }
+
+    /// As [`check_release`](Self::check_release), but reads new registrations first. Call it between the reads of a
+    /// decision and its commit.
+    pub(crate) async fn confirm_release(&self) -> Result<(), Fault> {
+        self.releases.read_registrations(&*self.journal).await?;
+        self.check_release()
+    }
+
+    /// Rejects a command on an outdated node, which would decide from incomplete state.
+    pub(crate) fn check_release(&self) -> Result<(), Fault> {
+        let Some(fault) = self.releases.outdated() else { return Ok(()) };
+        let assessment = self.releases.assessment(self.journal.term());
+        match self.leads() && assessment.is_some_and(|assessment| assessment.stand_ins.is_empty()) {
+            true => Err(fault.clone()),
+            false => Err(not_leader(fault.message())),
+        }
+    }
+}
+
+impl fmt::Display for HeldSchema {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { schema, by, is_certain } = self;
+        match is_certain {
+            true => write!(f, "{by} runs an older release, which cannot read {schema}"),
+            false => write!(f, "{by} runs an older build, which may be unable to read {schema}"),
+        }
+    }
+}
+
+fn not_leader(why: &str) -> Fault {
+    Fault::new(FaultCode::NotLeader, why.to_owned())
+}
+
+fn held_back(held: &HeldSchema) -> Fault {
+    let message = format!("the event was not recorded: {held}; finish the upgrade of all nodes");
+    Fault::new(FaultCode::UpgradePending, message)
+}
+
+fn undecided() -> Fault {
+    let message = "the deadline passed before it was known that the members can read a changed event; try again";
+    Fault::new(FaultCode::DeadlineBeforeStart, message)
+}

@@ -1,0 +1,157 @@
+//! The agenda: the sends and sagas that are due now or later. Their owner runs them. The owner is the leader, or a
+//! balanced node if the leader lacks the handler.
+//!
+//! Each such job has one record with its state, and [pointers](pointer) that sort by time. Every effect of a job has
+//! the condition that its record is unchanged, so two owners never both proceed. `docs/internals/agenda.md` describes
+//! the records.
+
+mod backlogs;
+pub(crate) mod catalog;
+mod census;
+pub(crate) mod downtime;
+pub(crate) mod failures;
+#[cfg(test)]
+mod fuzz;
+pub(crate) mod listing;
+mod metrics;
+pub(crate) mod owner;
+pub(crate) mod pointer;
+pub(crate) mod prefixes;
+pub(crate) mod restore;
+mod scanner;
+pub(crate) mod schemas;
+mod slots;
+pub(crate) mod stored;
+mod supervision;
+pub(crate) mod time;
+pub(crate) mod workers;
+
+use std::collections::BTreeMap;
+use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use catga_core::{Offset, Timestamp};
+use catga_journal::Watermark;
+
+use self::catalog::{Catalog, JoinedHandlers};
+use self::downtime::LastReading;
+use self::metrics::AgendaMetrics;
+pub(crate) use self::supervision::NO_TIME_LIMIT;
+use crate::Finding;
+use crate::SagaHook;
+use crate::command::commit::Committer;
+use crate::jobs::saga::Handovers;
+use crate::jobs::schedule::{CheckedSchedule, LATE_MAX_MS};
+use crate::node::metrics::Metrics;
+
+/// The value of a watermark that serves as a signal.
+const SIGNALLED: Offset = Offset(1);
+
+/// The shared state with which a node runs sends, schedules and sagas.
+pub(crate) struct Agenda {
+    pub(crate) committer: Arc<Committer>,
+    pub(crate) catalog: Catalog,
+    pub(crate) joined_handlers: JoinedHandlers,
+    pub(crate) schedules: Vec<CheckedSchedule>,
+    pub(crate) metrics: AgendaMetrics,
+    pub(crate) hook: Option<Arc<dyn SagaHook>>,
+    pub(crate) handovers: Handovers,
+    /// True while a stream is scheduled to be forgotten.
+    pub(crate) waits_to_forget: AtomicBool,
+    /// The reading of the clocks before this process, until its first owner has counted the downtime.
+    pub(crate) last_reading: Mutex<Option<LastReading>>,
+    warnings: Mutex<Warnings>,
+    callers_released: Watermark,
+    draining: Watermark,
+    stopped: Watermark,
+}
+
+/// The health warnings of the agenda.
+#[derive(Default)]
+pub(crate) struct Warnings {
+    /// Empty unless this node leads.
+    census: Vec<Finding>,
+    /// The schedules that are due and not sent yet, with the wall time of the occurrence.
+    pub(crate) due_schedules: BTreeMap<String, u64>,
+    /// The schedules whose last occurrence was skipped, since its command could not be made.
+    pub(crate) skipped_schedules: BTreeMap<String, Finding>,
+    pub(crate) rehearsal: Option<String>,
+    /// Why the leader cannot forget events.
+    pub(crate) retention: Option<String>,
+}
+
+impl Agenda {
+    pub(crate) fn new(
+        committer: Arc<Committer>,
+        catalog: Catalog,
+        joined_handlers: JoinedHandlers,
+        schedules: Vec<CheckedSchedule>,
+        hook: Option<Arc<dyn SagaHook>>,
+        metrics: &Metrics,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            committer,
+            catalog,
+            joined_handlers,
+            schedules,
+            hook,
+            metrics: AgendaMetrics::register(metrics),
+            handovers: Handovers::default(),
+            waits_to_forget: AtomicBool::new(false),
+            last_reading: Mutex::default(),
+            warnings: Mutex::default(),
+            callers_released: Watermark::default(),
+            draining: Watermark::default(),
+            stopped: Watermark::default(),
+        })
+    }
+
+    /// Stops starting attempts, and waits until the results of running attempts are recorded.
+    pub(crate) async fn stop(&self) {
+        self.release_callers();
+        self.draining.advance(SIGNALLED);
+        self.stopped.reach(SIGNALLED).await;
+    }
+
+    pub(crate) fn release_callers(&self) {
+        self.callers_released.advance(SIGNALLED);
+    }
+
+    /// Ready once callers must stop waiting for the answers of sagas.
+    pub(crate) async fn callers_released(&self) {
+        self.callers_released.reach(SIGNALLED).await;
+    }
+
+    pub(crate) fn is_draining(&self) -> bool {
+        self.draining.get() >= SIGNALLED
+    }
+
+    /// Ready once the node drains.
+    pub(crate) async fn draining(&self) {
+        self.draining.reach(SIGNALLED).await;
+    }
+
+    pub(crate) fn health_warnings(&self) -> Vec<Finding> {
+        let warnings = self.warnings();
+        let now_ms = self.committer.host.wall_ms();
+        let overdue =
+            warnings.due_schedules.iter().filter(|(_, due_ms)| now_ms > **due_ms + LATE_MAX_MS);
+        let overdue = overdue.map(|(name, due_ms)| {
+            let message = format!(
+                "schedule {name} is due since {}: its former occurrence has not ended, or its command cannot be \
+                 sent; see `sagas list`, `sends list` and the log",
+                Timestamp::from_millis(*due_ms)
+            );
+            Finding::new("schedule-overdue", message).with("schedule", name)
+        });
+        let rehearsal = warnings.rehearsal.iter().map(|why| Finding::new("rehearsal-failed", why));
+        let retention =
+            warnings.retention.iter().map(|why| Finding::new("forgetting-overdue", why));
+        let kept = warnings.census.iter().chain(warnings.skipped_schedules.values());
+        kept.cloned().chain(rehearsal).chain(retention).chain(overdue).collect()
+    }
+
+    pub(crate) fn warnings(&self) -> MutexGuard<'_, Warnings> {
+        self.warnings.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

@@ -1,0 +1,170 @@
+//! The handlers of commands by name, for commands that come from the journal.
+
+use std::collections::BTreeMap;
+use std::future::poll_fn;
+use std::pin::pin;
+use std::sync::{Arc, LazyLock};
+
+use bytes::Bytes;
+use catga_core::saga::{AttemptError, Driver, SagaInfo, StepResult};
+use catga_core::{
+    Context, CurrentCall, Dispatch, EncodedCommand, Envelope, Failure, Fault, Format, Handle,
+    Journalled, Offset, Request, Slot,
+};
+use catga_engine::IdempotencyKey;
+use catga_host::BoxFuture;
+
+use super::schemas::{CommandSchemas, reply_since};
+use super::stored::StoredCommand;
+use crate::command::commit::{JoinedJob, PayloadHashes};
+use crate::command::views::Views;
+
+/// The result of one attempt at a send or a step.
+pub(crate) type AttemptResult = Result<StepResult, AttemptError>;
+
+/// Runs a handler that takes a `Tx`, and commits other writes in the same effect.
+pub(crate) trait JoinedHandler: Send + Sync + 'static {
+    /// Returns the offset of the effect. After an error, the effect may still be recorded.
+    fn try_joined<'a>(
+        &'a self,
+        payload: &'a Bytes,
+        context: &'a Context,
+        joined: &'a JoinedJob<'a>,
+        key: Option<(IdempotencyKey, PayloadHashes)>,
+    ) -> BoxFuture<'a, Result<Offset, JoinedError>>;
+}
+
+/// Why a joined command has no effect: a fault, or the text of a rejection that is not recorded.
+pub(crate) type JoinedError = Failure<String>;
+
+pub(crate) type JoinedHandlers = BTreeMap<&'static str, Box<dyn JoinedHandler>>;
+
+/// Runs a handler once the views of its service have reached the offset.
+type RunPlain = dyn Fn(Bytes, Context, Offset) -> BoxFuture<'static, AttemptResult> + Send + Sync;
+type StartSaga = dyn Fn(Bytes, SagaInfo) -> Driver + Send + Sync;
+
+pub(crate) enum Handler {
+    /// Runs through a [`JoinedHandler`], which is registered once the journal is open.
+    Durable,
+    Plain(Box<RunPlain>),
+    Saga(Box<StartSaga>),
+}
+
+pub(crate) struct CatalogEntry {
+    pub(crate) handler: Handler,
+    pub(crate) schemas: CommandSchemas,
+    /// Caches [`reply_since`], which iterates over all past versions.
+    pub(crate) reply_since: LazyLock<u32>,
+    check: fn(&[u8]) -> Result<(), String>,
+    /// Describes an encoded rejection.
+    pub(crate) rejection: fn(&[u8]) -> String,
+    /// Encodes a command from the JSON of an operator.
+    pub(crate) from_json: fn(&str) -> Result<EncodedCommand, Fault>,
+}
+
+#[derive(Default)]
+pub(crate) struct Catalog(BTreeMap<&'static str, CatalogEntry>);
+
+impl Catalog {
+    pub(crate) fn add_durable<M: Request>(&mut self) {
+        self.add::<M>(Handler::Durable);
+    }
+
+    pub(crate) fn add_plain<M: Request>(&mut self, dispatch: impl Dispatch<M>, views: Views) {
+        let dispatch = Arc::new(dispatch);
+        self.add::<M>(Handler::Plain(Box::new(move |payload, context, offset| {
+            let (dispatch, views) = (Arc::clone(&dispatch), views.clone());
+            Box::pin(async move {
+                views.reach(offset).await;
+                let message = decode::<M>(&payload).map_err(AttemptError::Permanent)?;
+                let current = CurrentCall::of(&context);
+                let envelope = Envelope { context, ..Envelope::default() };
+                let mut call = Some((message, Box::new(envelope)));
+                let mut slot = pin!(Slot::new());
+                let answer = poll_fn(|cx| match call.take() {
+                    Some((message, envelope)) => {
+                        dispatch.start(message, Some(envelope), slot.as_mut(), cx)
+                    }
+                    None => slot.as_mut().poll(cx).expect("a pending call is in its slot"),
+                });
+                StepResult::attempt::<M::Format, _, _>(current.scope(answer)).await
+            })
+        })));
+    }
+
+    pub(crate) fn add_saga<M: Request, F: Format, S: Handle<M, Scope = Journalled<F>>>(
+        &mut self,
+        service: Arc<S>,
+    ) {
+        self.add::<M>(Handler::Saga(Box::new(move |payload, info| {
+            let service = Arc::clone(&service);
+            Driver::new(info, move |saga| async move {
+                let answer = service.handle(decode::<M>(&payload)?, &saga).await;
+                StepResult::of::<M::Format, _, _>(answer)
+            })
+        })));
+    }
+
+    fn add<M: Request>(&mut self, handler: Handler) {
+        let entry = CatalogEntry {
+            handler,
+            schemas: CommandSchemas::of::<M>(),
+            reply_since: LazyLock::new(reply_since::<M>),
+            check: |payload| decode::<M>(payload).map(drop),
+            rejection: |error| match M::Format::decode::<M::Error>(error) {
+                Ok(rejection) => rejection.to_string(),
+                Err(error) => error.to_string(),
+            },
+            from_json: |json| match serde_json::from_str::<M>(json) {
+                Ok(command) => EncodedCommand::of(&command),
+                Err(error) => {
+                    Err(Fault::invalid(format!("cannot decode the JSON as `{}`: {error}", M::NAME)))
+                }
+            },
+        };
+        self.0.insert(M::NAME, entry);
+    }
+
+    pub(crate) fn get(&self, name: &str) -> Result<&CatalogEntry, String> {
+        self.0
+            .get(name)
+            .ok_or_else(|| format!("no service of this node handles the command `{name}`"))
+    }
+
+    /// The entry of a command that this build can decode and run, and its payload in the current schema.
+    pub(crate) fn entry_of(
+        &self,
+        command: &StoredCommand,
+    ) -> Result<(&CatalogEntry, Bytes), String> {
+        let entry = self.get(&command.name)?;
+        let payload = entry.schemas.payload_of(command)?;
+        (entry.check)(&payload).map(|()| (entry, payload))
+    }
+
+    /// Rejects a compensation that this build cannot run.
+    pub(crate) fn check_compensation(&self, command: &StoredCommand) -> Result<(), String> {
+        match self.entry_of(command)?.0.handler {
+            Handler::Saga(_) => Err(format!(
+                "the compensation `{}` is a saga; begin it with `tx.send` in another command",
+                command.name
+            )),
+            Handler::Durable | Handler::Plain(_) => Ok(()),
+        }
+    }
+
+    /// All commands with their handlers, sorted by name.
+    pub(crate) fn handlers(&self) -> impl Iterator<Item = (&'static str, &Handler)> {
+        self.0.iter().map(|(name, entry)| (*name, &entry.handler))
+    }
+
+    /// The names of the commands that are sagas.
+    pub(crate) fn sagas(&self) -> impl Iterator<Item = &'static str> {
+        let sagas = self.0.iter().filter(|(_, entry)| matches!(entry.handler, Handler::Saga(_)));
+        sagas.map(|(name, _)| *name)
+    }
+}
+
+fn decode<M: Request>(payload: &[u8]) -> Result<M, String> {
+    M::Format::decode(payload)
+        .map_err(|error| format!("cannot decode the stored command `{}`: {error}", M::NAME))
+}

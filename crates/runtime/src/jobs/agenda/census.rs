@@ -1,0 +1,185 @@
+//! Counts the open jobs for health, metrics and `limits.sends`.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use catga_core::Fault;
+
+use super::Agenda;
+use super::listing::{RecordScan, ScannedRecord};
+use super::restore::RESUMED;
+use crate::Finding;
+use crate::base::race::unless;
+use crate::command::balance::Workload;
+use crate::jobs::saga;
+use crate::jobs::saga::{SagaRecord, SagaState};
+use crate::jobs::schedule;
+use crate::jobs::schedule::ScheduleRecord;
+use crate::jobs::sends;
+use crate::jobs::sends::SendRecord;
+use crate::jobs::sends::stored::{FAILURES_PREFIX, StoredSend};
+
+const PAUSE_MIN: Duration = Duration::from_secs(1);
+
+/// The pause per counted record, so that counting takes a few percent of a core at most.
+const PAUSE_PER_RECORD: Duration = Duration::from_micros(50);
+
+/// The code of a finding, and the jobs that it counts.
+type Problem = (&'static str, &'static str);
+
+const HELD: Problem = (
+    "restored-jobs-held",
+    "sends, schedules and sagas of a restored backup that are held until `resume`",
+);
+
+#[derive(Default)]
+struct Census {
+    records: u32,
+    sagas: BTreeMap<(String, &'static str), i64>,
+    waiting_sends: usize,
+    dead_sends: usize,
+    /// The number of jobs with each problem, and the first of them.
+    problems: BTreeMap<Problem, (usize, String)>,
+}
+
+/// Recounts the jobs after each change, until a read fails.
+pub(super) async fn run(agenda: &Agenda) -> Result<(), Fault> {
+    let committer = &agenda.committer;
+    let watched = [saga::PREFIX, sends::PREFIX, FAILURES_PREFIX, schedule::PREFIX, RESUMED];
+    let [sagas, sends, failures, schedules, resumed] =
+        watched.map(|key| committer.journal.watch_records(key));
+    if committer.owns(Workload::Sagas) && !committer.supervisor.is_held() {
+        saga::retry_blocked_by_code(agenda).await?;
+    }
+    loop {
+        let estimate = committer.sends.get();
+        let census = Census::take(agenda).await?;
+        committer.sends.correct(estimate, census.waiting_sends + census.dead_sends);
+        census.publish(agenda);
+        let next = committer.host.now() + PAUSE_MIN.max(PAUSE_PER_RECORD * census.records);
+        let sends = unless(sends.changed(), failures.changed());
+        let jobs = unless(sagas.changed(), unless(sends, schedules.changed()));
+        unless(jobs, unless(resumed.changed(), committer.sends.limit_reached())).await;
+        committer.host.sleep(next.saturating_sub(committer.host.now())).await;
+    }
+}
+
+/// Clears the metrics and warnings that this node reported as the leader.
+pub(super) fn clear(agenda: &Agenda) {
+    agenda.metrics.sagas.clear();
+    agenda.metrics.sends.clear();
+    agenda.warnings().census.clear();
+    agenda.warnings().due_schedules.clear();
+    agenda.warnings().skipped_schedules.clear();
+    agenda.committer.sends.correct(agenda.committer.sends.get(), 0);
+}
+
+impl Census {
+    async fn take(agenda: &Agenda) -> Result<Self, Fault> {
+        let (journal, mut census) = (&*agenda.committer.journal, Self::default());
+        let is_resumed = agenda.is_resumed().await?;
+        let is_held = |incarnation| !is_resumed && incarnation != journal.incarnation();
+        let mut scan = RecordScan::new(journal, saga::PREFIX, "");
+        while let Some(ScannedRecord { name, record, .. }) = scan.next::<SagaRecord>().await? {
+            census.add_job(&name, is_held(record.incarnation));
+            census.add_saga(&name, &record);
+        }
+        let mut scan = RecordScan::new(journal, sends::PREFIX, "");
+        while let Some(ScannedRecord { name, offset, record }) = scan.next::<SendRecord>().await? {
+            let record = StoredSend::complete(journal, &name, offset, record).await?.record;
+            census.add_job(&name, is_held(record.incarnation));
+            census.add_send(&name, &record);
+        }
+        let mut scan = RecordScan::new(journal, schedule::PREFIX, "");
+        while let Some(ScannedRecord { name, record, .. }) = scan.next::<ScheduleRecord>().await? {
+            census.add_job(&name, is_held(record.incarnation));
+            if !agenda.schedules.iter().any(|schedule| schedule.name == name) {
+                census.note(
+                    (
+                        "schedules-unknown",
+                        "schedules that the leader does not have (see `schedules remove`)",
+                    ),
+                    &name,
+                    &record.cron,
+                );
+            }
+        }
+        Ok(census)
+    }
+
+    fn add_job(&mut self, name: &str, is_held: bool) {
+        self.records = self.records.saturating_add(1);
+        if is_held {
+            self.note(HELD, name, "");
+        }
+    }
+
+    fn add_saga(&mut self, name: &str, record: &SagaRecord) {
+        let command = name.split('/').next().unwrap_or_default();
+        *self.sagas.entry((command.to_owned(), record.state().as_str())).or_default() += 1;
+        if let Some(block) = &record.block {
+            let is_stuck = record.state() == SagaState::Stuck;
+            self.note(
+                if is_stuck {
+                    ("sagas-stuck", "stuck sagas")
+                } else {
+                    ("sagas-paused", "paused sagas")
+                },
+                name,
+                &block.reason,
+            );
+        } else if let Some(failures) = record.failures.values().find(|failures| failures.are_many())
+        {
+            self.note(
+                ("steps-failing", "sagas with a step that keeps failing"),
+                name,
+                &failures.last_error,
+            );
+        } else if record.is_half_full {
+            self.note(
+                ("sagas-large", "sagas past half of the limits of a run (use `saga.again`)"),
+                name,
+                "",
+            );
+        }
+    }
+
+    fn add_send(&mut self, name: &str, record: &SendRecord) {
+        let problem = if record.is_dead_letter() {
+            self.dead_sends += 1;
+            Some(("sends-dead", "sends that are dead letters"))
+        } else {
+            self.waiting_sends += 1;
+            record.failures.are_many().then_some(("sends-failing", "sends that keep failing"))
+        };
+        if let Some(problem) = problem {
+            self.note(
+                problem,
+                name,
+                &format!("`{}`: {}", record.command.name, record.failures.last_error),
+            );
+        }
+    }
+
+    fn note(&mut self, problem: Problem, job: &str, detail: &str) {
+        let first = || if detail.is_empty() { job.to_owned() } else { format!("{job}: {detail}") };
+        self.problems.entry(problem).or_insert_with(|| (0, first())).0 += 1;
+    }
+
+    fn publish(&self, agenda: &Agenda) {
+        let metrics = &agenda.metrics;
+        metrics.sagas.clear();
+        for ((command, state), count) in &self.sagas {
+            let labels = [("command", command.clone()), ("state", (*state).to_owned())];
+            metrics.sagas.get_or_create(&labels).set(*count);
+        }
+        for (state, count) in [("waiting", self.waiting_sends), ("dead-letter", self.dead_sends)] {
+            metrics.sends.get_or_create(&[("state", state)]).set(count as i64);
+        }
+        let problems = self.problems.iter();
+        let warnings = problems.map(|((code, jobs), (count, first))| {
+            Finding::new(code, format!("{jobs}: {count}, such as {first}"))
+        });
+        agenda.warnings().census = warnings.collect();
+    }
+}

@@ -1,0 +1,170 @@
+//! Lets timers count the time in which no node ran, while journal time stood still.
+//!
+//! Each effect that sets a timer records a reading of both clocks. A node that leads from its start compares the last
+//! reading with its own clocks, and records the difference as a downtime. The timers that were set before that reading
+//! are then due so much earlier. No timer is rewritten, so an older build fires them all by journal time.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use catga_core::{Fault, NO_CONTEXT, Offset, StreamName};
+use catga_host::timeout;
+use catga_journal::Journal;
+use prost::Message;
+
+use super::pointer::JobKind;
+use super::stored::{encode, read};
+use super::time::{Clock, Now, Time};
+use crate::command::commit::{Committer, Writes};
+
+const READING: &str = "catga.agenda/clocks";
+pub(super) const DOWNTIMES: &str = "catga.agenda/downtimes";
+
+/// The most downtimes that are kept. Each costs a new owner one pass over the timers.
+const DOWNTIMES_MAX: usize = 8;
+
+/// A shorter difference may be the skew between two machines.
+const DOWNTIME_MIN_MS: u64 = 1000;
+
+/// Subtracted from a downtime, since all four readings are rounded and a timer must not fire early.
+const ROUNDING_MS: u64 = 4;
+
+/// How long jobs wait for the members to confirm the wall clock.
+const CONFIRMATION_WAIT: Duration = Duration::from_secs(5);
+
+#[derive(Clone, Copy, PartialEq, Message)]
+pub(super) struct Reading {
+    #[prost(uint64, tag = "1")]
+    journal_ms: u64,
+    #[prost(uint64, tag = "2")]
+    wall_ms: u64,
+}
+
+/// The last downtimes, oldest first.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Downtimes {
+    #[prost(message, repeated, tag = "1")]
+    all: Vec<Downtime>,
+}
+
+#[derive(Clone, Copy, PartialEq, Message)]
+struct Downtime {
+    /// The offset of the last reading before it. Exactly the timers that count it were set after a lower offset.
+    #[prost(uint64, tag = "1")]
+    offset: u64,
+    #[prost(uint64, tag = "2")]
+    ms: u64,
+}
+
+/// The timers that were set between two downtimes, and the downtime that they count.
+#[derive(Clone, Debug)]
+pub(super) struct Cohort {
+    pub(super) set_after: Range<u64>,
+    pub(super) downtime_ms: u64,
+}
+
+/// The reading that a node has found at its start.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct LastReading {
+    offset: Offset,
+    reading: Reading,
+    term: u64,
+}
+
+/// Adds a reading of the clocks to an effect, unless it has one.
+pub(crate) fn record_clocks(now: Now, writes: &mut Writes) {
+    if let Some(index) = writes.records.iter().rposition(|write| write.key.as_str() == READING) {
+        // Moved to the end, so that the search for the next timer is short.
+        writes.records[index..].rotate_left(1);
+    } else {
+        let reading = Reading { journal_ms: now.journal_ms, wall_ms: now.wall.as_millis() };
+        writes.put(StreamName::from_stored(READING), encode(&reading));
+    }
+}
+
+impl Downtimes {
+    pub(crate) async fn read(journal: &dyn Journal) -> Result<Self, Fault> {
+        Ok(read(journal, &StreamName::from_stored(DOWNTIMES)).await?.unwrap_or_default().1)
+    }
+
+    /// The journal time at which a timer is due after these downtimes. The result counts only later ones.
+    pub(crate) fn apply(&self, mut time: Time) -> Time {
+        for downtime in &self.all {
+            if time.set_after.is_some_and(|offset| offset < downtime.offset) {
+                let below_zero_ms = downtime.ms.saturating_sub(time.ms);
+                time.below_zero_ms = time.below_zero_ms.saturating_add(below_zero_ms);
+                (time.ms, time.set_after) =
+                    (time.ms.saturating_sub(downtime.ms), Some(downtime.offset));
+            }
+        }
+        time
+    }
+
+    pub(super) fn cohorts(&self) -> Vec<Cohort> {
+        let cohort = |index: usize| Cohort {
+            set_after: self.all[..index].last().map_or(0, |former| former.offset)
+                ..self.all[index].offset,
+            downtime_ms: self.all[index..].iter().fold(0, |sum: u64, it| sum.saturating_add(it.ms)),
+        };
+        (0..self.all.len()).map(cohort).collect()
+    }
+}
+
+impl LastReading {
+    /// Must be called before this node runs handlers, since their timers replace the reading.
+    pub(crate) async fn read(journal: &dyn Journal) -> Option<Self> {
+        journal.time_ms()?;
+        let (offset, reading) = read(journal, &StreamName::from_stored(READING)).await.ok()??;
+        Some(Self { offset, reading, term: journal.term() })
+    }
+
+    /// Records the downtime since the reading, if this node has led since its start. Otherwise another node was running.
+    pub(super) async fn count(self, committer: &Committer) -> Result<(), Fault> {
+        let journal = &*committer.journal;
+        let is_first_leader = committer.runs_here() && journal.term() == self.term;
+        if !is_first_leader || self.downtime_ms(committer).is_none() || !has_jobs(journal).await? {
+            return Ok(());
+        }
+        if timeout(&*committer.host, CONFIRMATION_WAIT, committer.confirm_wall()).await.is_err() {
+            tracing::warn!(
+                "timers do not count the downtime: the members do not confirm the wall clock"
+            );
+            return Ok(());
+        }
+        let key = StreamName::from_stored(DOWNTIMES);
+        let (written, downtimes) = read::<Downtimes>(journal, &key).await?.unzip();
+        let mut all = downtimes.unwrap_or_default().all;
+        // A former try may have been recorded in spite of its fault.
+        let is_new = all.last().is_none_or(|last| last.offset < self.offset.0);
+        let Some(ms) = self.downtime_ms(committer).filter(|_| is_new) else { return Ok(()) };
+        all.push(Downtime { offset: self.offset.0, ms });
+        all.drain(..all.len().saturating_sub(DOWNTIMES_MAX));
+        let mut writes = Writes::default();
+        writes.require(key.clone(), written);
+        writes.put(key, encode(&Downtimes { all }));
+        record_clocks(Now::of(committer), &mut writes);
+        if committer.commit_writes(writes, &NO_CONTEXT).await?.is_some() {
+            tracing::info!(seconds = ms / 1000, "timers count the time in which no node ran");
+        }
+        Ok(())
+    }
+
+    fn downtime_ms(self, committer: &Committer) -> Option<u64> {
+        let now = Now::of(committer);
+        let passed = now.wall.as_millis().saturating_sub(self.reading.wall_ms);
+        let counted = now.journal_ms.saturating_sub(self.reading.journal_ms);
+        Some(passed.saturating_sub(counted + ROUNDING_MS)).filter(|ms| *ms >= DOWNTIME_MIN_MS)
+    }
+}
+
+/// True if a timer may be pending. A saga that runs has only a ready pointer.
+async fn has_jobs(journal: &dyn Journal) -> Result<bool, Fault> {
+    let sagas = Clock::ALL.map(|clock| JobKind::Saga.prefix(clock));
+    for prefix in sagas.iter().chain(&[JobKind::Send.prefix(Clock::Journal)]) {
+        let page = journal.records(prefix, prefix, 1).await?;
+        if !page.records.is_empty() || page.next.is_some() {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}

@@ -1,0 +1,56 @@
+use std::time::Duration;
+
+use prost::Message;
+
+use super::time::{Now, Time};
+use crate::base::supervisor::BACKOFF;
+use crate::command::commit::Committer;
+
+/// The number of failed attempts at which the leader's health warns about a send or a step.
+const WARN_ATTEMPTS: u32 = 10;
+
+/// The most characters of an error that a record keeps.
+const ERROR_CHARS_MAX: usize = 500;
+
+/// The failed attempts at a send or a step. They are recorded, so that waiting for a retry takes no memory.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Failures {
+    #[prost(uint32, tag = "1")]
+    pub(crate) attempts: u32,
+    /// The journal time of the first failure.
+    #[prost(uint64, tag = "2")]
+    since_ms: u64,
+    #[prost(string, tag = "3")]
+    pub(crate) last_error: String,
+    #[prost(message, required, tag = "4")]
+    pub(crate) next_attempt: Time,
+}
+
+impl Failures {
+    /// Adds a failed attempt. Returns false once the attempts have failed for `limits.retry_period`.
+    pub(crate) fn add(&mut self, error: &str, committer: &Committer) -> bool {
+        let now = Now::of(committer);
+        if self.attempts == 0 {
+            self.since_ms = now.journal_ms;
+        }
+        self.next_attempt = now.after(BACKOFF.delay(self.attempts, committer.host.random()));
+        self.attempts = self.attempts.saturating_add(1);
+        self.last_error = shortened(error);
+        let failing = Duration::from_millis(now.journal_ms.saturating_sub(self.since_ms));
+        failing < committer.limits.retry_period
+    }
+
+    /// Schedules the next attempt without counting a failure.
+    pub(crate) fn postpone(&mut self, error: &str, wait: Duration, committer: &Committer) {
+        self.next_attempt = Now::of(committer).after(wait);
+        self.last_error = shortened(error);
+    }
+
+    pub(crate) fn are_many(&self) -> bool {
+        self.attempts >= WARN_ATTEMPTS
+    }
+}
+
+pub(crate) fn shortened(text: &str) -> String {
+    text.chars().take(ERROR_CHARS_MAX).collect()
+}

@@ -1,0 +1,63 @@
+use bytes::Bytes;
+use catga_core::StreamName;
+use catga_fuzz::Choices;
+use prost::Message;
+
+use super::downtime::{Downtimes, Reading};
+use super::pointer::{JobKind, PointerValue, parse};
+use super::stored::{decode, encode};
+use super::time::{Clock, Time};
+use crate::jobs::saga::SagaRecord;
+use crate::jobs::saga::event::SagaEvent;
+use crate::jobs::saga::run_history::RunHistory;
+use crate::jobs::schedule::ScheduleRecord;
+use crate::jobs::sends::SendRecord;
+use crate::jobs::sends::stored::SendFailures;
+
+#[test]
+fn pointers_round_trip_and_sort_by_time() {
+    catga_fuzz::target!(5_000, 256, |input: &[u8]| {
+        let mut choices = Choices::new(input);
+        let [one, other] = [(); 2].map(|()| {
+            let (ms, job) = (choices.number(), choices.text(40));
+            let key = JobKind::Saga.pointer(Time::new(Clock::Journal, ms), choices.number(), &job);
+            assert_eq!(parse(key.as_str()), Some((ms, job.as_str())));
+            (ms, key)
+        });
+        assert!(one.0 == other.0 || one.0.cmp(&other.0) == one.1.cmp(&other.1));
+    });
+}
+
+fn decoded<T: Message + Default + PartialEq>(bytes: &[u8]) -> Option<T> {
+    let key = StreamName::from_stored("key");
+    assert!(decode::<T>(&key, &Bytes::from([&[2], bytes].concat())).is_err(), "a newer format");
+    let value: T = decode(&key, &Bytes::from([&[1], bytes].concat())).ok()?;
+    assert!(decode::<T>(&key, &encode(&value)).is_ok_and(|again| again == value));
+    Some(value)
+}
+
+#[test]
+fn records_and_events_of_the_agenda_round_trip_or_are_rejected() {
+    catga_fuzz::target!(500, 256, |input: &[u8]| {
+        let mut history = RunHistory::default();
+        for bytes in input.chunks(2).chain(input.chunks(6)).chain([input]) {
+            decoded::<SendRecord>(bytes);
+            decoded::<SendFailures>(bytes);
+            decoded::<SagaRecord>(bytes);
+            decoded::<Reading>(bytes);
+            PointerValue::read(&Bytes::copy_from_slice(bytes));
+            if let Some(downtimes) = decoded::<Downtimes>(bytes) {
+                let mut time = Time::new(Clock::Journal, 1000);
+                time.set_after = Some(0);
+                let shortened = downtimes.apply(time);
+                assert!(shortened.ms <= time.ms && downtimes.apply(shortened) == shortened);
+                downtimes.cohorts();
+            }
+            decoded::<ScheduleRecord>(bytes);
+            if let Some(event) = decoded::<SagaEvent>(bytes) {
+                RunHistory::default().apply_remaining(event.clone());
+                history.apply(event);
+            }
+        }
+    });
+}

@@ -1,0 +1,87 @@
+use catga_core::{Fault, Offset, StreamName};
+use catga_engine::RecordHead;
+use catga_journal::Journal;
+use prost::Message;
+use serde::Serialize;
+
+use super::stored::decode;
+use crate::base::race::yield_now;
+
+/// The number of records per read.
+const PAGE: usize = 256;
+
+/// The most items of a [`Listing`].
+const ITEMS_MAX: usize = 1000;
+
+/// A page of sends or sagas, in the order of their names.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+#[non_exhaustive]
+pub struct Listing<T> {
+    /// At most 1,000 items.
+    pub items: Vec<T>,
+    /// Where the next page begins; none after the last page.
+    pub next: Option<String>,
+}
+
+/// Reads the records below a prefix, and lets other tasks run between pages.
+pub(crate) struct RecordScan<'a> {
+    journal: &'a dyn Journal,
+    prefix: &'a str,
+    page: std::vec::IntoIter<(StreamName, RecordHead)>,
+    next: Option<String>,
+    is_first: bool,
+}
+
+/// A decoded record.
+pub(crate) struct ScannedRecord<T> {
+    /// The key without the prefix.
+    pub(crate) name: String,
+    pub(crate) offset: Offset,
+    pub(crate) record: T,
+}
+
+impl<'a> RecordScan<'a> {
+    /// Starts a scan at the name `from`.
+    pub(crate) fn new(journal: &'a dyn Journal, prefix: &'a str, from: &str) -> Self {
+        let next = Some(format!("{prefix}{from}"));
+        Self { journal, prefix, page: Vec::new().into_iter(), next, is_first: true }
+    }
+
+    pub(crate) async fn next<T: Message + Default>(
+        &mut self,
+    ) -> Result<Option<ScannedRecord<T>>, Fault> {
+        loop {
+            if let Some((key, head)) = self.page.next() {
+                let name = key.as_str()[self.prefix.len()..].to_owned();
+                return Ok(Some(ScannedRecord {
+                    name,
+                    offset: head.offset,
+                    record: decode(&key, &head.value)?,
+                }));
+            }
+            let Some(from) = &self.next else { return Ok(None) };
+            if !std::mem::take(&mut self.is_first) {
+                yield_now().await;
+            }
+            let page = self.journal.records(self.prefix, from, PAGE).await?;
+            (self.page, self.next) = (page.records.into_iter(), page.next);
+        }
+    }
+
+    /// Lists the first `limit` records for which `item` returns `Some`.
+    pub(crate) async fn list<T: Message + Default, I>(
+        mut self,
+        limit: usize,
+        item: impl Fn(&str, T) -> Option<I>,
+    ) -> Result<Listing<I>, Fault> {
+        let mut items = Vec::new();
+        while let Some(ScannedRecord { name, record, .. }) = self.next().await? {
+            let Some(item) = item(&name, record) else { continue };
+            if items.len() == limit.clamp(1, ITEMS_MAX) {
+                return Ok(Listing { items, next: Some(name) });
+            }
+            items.push(item);
+        }
+        Ok(Listing { items, next: None })
+    }
+}

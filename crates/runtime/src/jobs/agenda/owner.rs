@@ -1,0 +1,218 @@
+//! The tasks of the agenda, which run while this node owns jobs.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use catga_core::{Fault, NO_CONTEXT};
+use catga_host::BoxFuture;
+use catga_journal::{Survives, Watermark};
+use futures_util::StreamExt;
+use futures_util::future::join;
+use futures_util::stream::FuturesUnordered;
+
+use super::downtime::{DOWNTIMES, Downtimes, record_clocks};
+use super::pointer::JobKind;
+use super::scanner::Scanner;
+use super::time::{Clock, Now};
+use super::workers::{Mailbox, Workers};
+use super::{Agenda, SIGNALLED, census};
+use crate::base::mutex::lock;
+use crate::base::race::unless;
+use crate::base::supervisor::WorkKind;
+use crate::base::supervisor::WorkKind::Task;
+use crate::command::balance::Workload;
+use crate::command::commit::Writes;
+use crate::command::forward::confirmed_head;
+use crate::jobs::saga::EventWaits;
+use crate::jobs::{saga, sends};
+
+/// How often the journal time is recorded while a timer waits. The effect has a reading of both
+/// clocks, so that a step of the wall clock before it does not count as a downtime.
+const RECORD_TIME_INTERVAL: Duration = Duration::from_secs(60);
+
+/// Runs the jobs of this node. It is replaced when their ownership changes.
+pub(crate) struct Owner {
+    pub(crate) agenda: Arc<Agenda>,
+    event_waits: EventWaits,
+    sends: Workers,
+    sagas: Workers,
+    /// Ends the workers.
+    ended: Watermark,
+}
+
+impl Agenda {
+    /// Runs an `Owner` whenever this node owns jobs, until the node drains or is outdated.
+    pub(crate) async fn run(self: Arc<Self>) {
+        let _stopped = SignalOnDrop(&self.stopped);
+        let (committer, journal) = (&self.committer, &self.committer.journal);
+        let changes = committer.ownership_changes();
+        while journal.time_ms().is_some() && !self.is_draining() && !changes.is_closed() {
+            if committer.releases.outdated().is_some() {
+                break;
+            }
+            // Read before the role, so that no change in between is missed.
+            let mut seen = changes.get();
+            let epoch = committer.agenda_epoch();
+            if epoch.is_none() {
+                unless(self.draining(), changes.reach(seen.next())).await;
+                continue;
+            }
+            let deposed = async {
+                while changes.reach(seen.next()).await {
+                    seen = changes.get();
+                    if committer.agenda_epoch() != epoch {
+                        break;
+                    }
+                }
+            };
+            let ended = unless(committer.releases.until_outdated(), deposed);
+            unless(ended, Box::pin(Owner::new(&self).run())).await;
+            census::clear(&self);
+        }
+    }
+}
+
+impl Owner {
+    fn new(agenda: &Arc<Agenda>) -> Arc<Self> {
+        let (limits, supervisor) = (&agenda.committer.limits, &agenda.committer.supervisor);
+        Arc::new(Self {
+            agenda: Arc::clone(agenda),
+            event_waits: EventWaits::default(),
+            sends: Workers::new(supervisor, WorkKind::Send, limits.sends_running),
+            sagas: Workers::new(supervisor, WorkKind::Saga, limits.sagas_running),
+            ended: Watermark::default(),
+        })
+    }
+
+    /// Runs until the node has drained.
+    async fn run(self: Arc<Self>) {
+        let _ended = SignalOnDrop(&self.ended);
+        let (owner, agenda) = (&self, &*self.agenda);
+        let committer = &agenda.committer;
+        if let Some(context) = committer.forward_context().filter(|_| !committer.leads()) {
+            // Catch up first, so that jobs completed by the former owner do not run again.
+            agenda.supervise((Task, "catching up"), || confirmed_head(context)).await;
+        }
+        // The entries just applied may make this node outdated. It must start no job then.
+        agenda.supervise((Task, "registrations"), || committer.confirm_release()).await;
+        let last_reading = lock(&agenda.last_reading).take();
+        if let Some(reading) = last_reading {
+            agenda.supervise((Task, "downtime"), || reading.count(committer)).await;
+        }
+        let runs_jobs = !committer.supervisor.is_held();
+        let owns_sagas = runs_jobs && committer.owns(Workload::Sagas);
+        let _handovers = owns_sagas.then(|| agenda.handovers.open(committer.limits.sagas_running));
+        let kinds = [runs_jobs.then_some(JobKind::Send), owns_sagas.then_some(JobKind::Saga)];
+        let kinds: Vec<_> = kinds.into_iter().flatten().collect();
+        let on_each_clock =
+            |kind: &JobKind| Clock::ALL.map(|clock| Scanner::new(owner, *kind, clock));
+        let scanners: Vec<_> = kinds.iter().flat_map(on_each_clock).collect();
+        let tasks = FuturesUnordered::<BoxFuture<'_, Option<()>>>::new();
+        for scanner in &scanners {
+            tasks.push(Box::pin(agenda.supervise((Task, &scanner.name), || scanner.run())));
+        }
+        let run = || owner.scan_cohorts(&kinds);
+        tasks.push(Box::pin(agenda.supervise((Task, "timers after a downtime"), run)));
+        for schedule in &agenda.schedules {
+            if runs_jobs && committer.owns(Workload::Schedule(&schedule.name)) {
+                let work = (WorkKind::Schedule, schedule.name.as_str());
+                tasks.push(Box::pin(agenda.supervise(work, || schedule.run(agenda))));
+            }
+        }
+        if owns_sagas {
+            let run = || owner.event_waits.run(agenda);
+            tasks.push(Box::pin(agenda.supervise((Task, "waits for events"), run)));
+        }
+        if committer.runs_here() {
+            tasks.push(Box::pin(agenda.supervise((Task, "count of jobs"), || census::run(agenda))));
+        } else if owns_sagas {
+            let run = || saga::retry_blocked_by_code(agenda);
+            tasks.push(Box::pin(agenda.supervise((Task, "blocked sagas"), run)));
+        }
+        let clock = async {
+            while agenda.committer.journal.guarantees().survives != Survives::Nothing {
+                agenda.committer.host.sleep(RECORD_TIME_INTERVAL).await;
+                self.record_time(&scanners).await;
+            }
+        };
+        unless(agenda.draining(), join(tasks.count(), clock)).await;
+        self.sends.idle().await;
+        self.sagas.idle().await;
+        self.record_time(&scanners).await;
+    }
+
+    /// Dispatches the timers that a downtime has brought forward, until a read fails.
+    async fn scan_cohorts(self: &Arc<Self>, kinds: &[JobKind]) -> Result<(), Fault> {
+        let journal = &*self.agenda.committer.journal;
+        let watch = journal.watch_records(DOWNTIMES);
+        loop {
+            let mut scans = FuturesUnordered::<BoxFuture<'_, Result<(), Fault>>>::new();
+            for cohort in Downtimes::read(journal).await?.cohorts() {
+                for kind in kinds {
+                    let scanner = Scanner::of_cohort(self, *kind, cohort.clone());
+                    scans.push(Box::pin(async move { scanner.run().await }));
+                }
+            }
+            // A scan ends only with a fault.
+            if let Some(ended) = unless(watch.changed(), scans.next()).await {
+                ended.transpose()?;
+                watch.changed().await;
+            }
+        }
+    }
+
+    /// Records the journal time with an effect if a timer may be pending, in the journal or in a running saga.
+    /// Streams that are scheduled to be forgotten wait for weeks, so they trigger this only at shutdown.
+    async fn record_time(&self, scanners: &[Scanner<'_>]) {
+        let (agenda, mut writes) = (&self.agenda, Writes::default());
+        if scanners.iter().any(Scanner::has_timers) || !self.sagas.are_idle() {
+            record_clocks(Now::of(&agenda.committer), &mut writes);
+        } else if !(agenda.is_draining() && agenda.waits_to_forget.load(Ordering::Relaxed)) {
+            return;
+        }
+        if let Err(fault) = agenda.committer.commit_writes(writes, &NO_CONTEXT).await {
+            tracing::debug!(%fault, "cannot record the journal time");
+        }
+    }
+
+    pub(super) fn spawn_worker(self: &Arc<Self>, kind: JobKind, mailbox: Arc<Mailbox>) {
+        let owner = Arc::clone(self);
+        let worker = async move {
+            unless(owner.ended.reach(SIGNALLED), owner.work(kind, &mailbox)).await;
+        };
+        drop(self.agenda.committer.host.spawn(kind.name(), Box::pin(worker)));
+    }
+
+    async fn work(&self, kind: JobKind, mailbox: &Mailbox) {
+        let run = || -> BoxFuture<'_, _> {
+            match kind {
+                JobKind::Send => Box::pin(sends::run(&self.agenda, mailbox)),
+                JobKind::Saga => Box::pin(saga::run(&self.agenda, &self.event_waits, mailbox)),
+            }
+        };
+        while !self.workers(kind).release(mailbox) {
+            if self.agenda.is_draining() {
+                // The pointers stay in the journal, for the next owner.
+                mailbox.take();
+            } else {
+                self.agenda.retrying(&mailbox.work, run).await;
+            }
+        }
+    }
+
+    pub(super) fn workers(&self, kind: JobKind) -> &Workers {
+        match kind {
+            JobKind::Send => &self.sends,
+            JobKind::Saga => &self.sagas,
+        }
+    }
+}
+
+struct SignalOnDrop<'a>(&'a Watermark);
+
+impl Drop for SignalOnDrop<'_> {
+    fn drop(&mut self) {
+        self.0.advance(SIGNALLED);
+    }
+}

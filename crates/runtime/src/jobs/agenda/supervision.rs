@@ -1,0 +1,66 @@
+//! Puts the tasks and the commits of the agenda under the supervisor.
+
+use std::future::pending;
+use std::time::Duration;
+
+use catga_core::{CatchPanic, Fault};
+
+use super::Agenda;
+use crate::base::race::unless;
+use crate::base::supervisor::{BACKOFF, Work, WorkKind};
+
+/// The time limit of an attempt whose parts have their own limits.
+pub(crate) const NO_TIME_LIMIT: Duration = Duration::from_hours(365 * 24);
+
+/// The time without a fault after which the outage of a task is over.
+const RECOVERED: Duration = Duration::from_secs(5);
+
+impl Agenda {
+    /// Repeats `operation` until it succeeds or the node drains. Its faults and panics are an outage of `work`.
+    pub(crate) async fn retrying<T, F: Future<Output = Result<T, Fault>>>(
+        &self,
+        work: &Work,
+        mut operation: impl FnMut() -> F,
+    ) -> Option<T> {
+        let (host, mut has_failed) = (&self.committer.host, false);
+        loop {
+            let error = match CatchPanic::new(operation()).await {
+                Ok(Ok(output)) => {
+                    if has_failed {
+                        work.recovered();
+                    }
+                    return Some(output);
+                }
+                Ok(Err(fault)) => fault.to_string(),
+                Err(panic) => format!("panicked: {panic}"),
+            };
+            // One failure is no outage: each leader change fails all effects in flight.
+            let wait = match std::mem::replace(&mut has_failed, true) {
+                true => work.failed(&error),
+                false => BACKOFF.delay(0, host.random()),
+            };
+            unless(self.draining(), host.sleep(wait)).await?;
+        }
+    }
+
+    /// As [`retrying`](Self::retrying), for a task that may never end.
+    pub(crate) async fn supervise<T, F: Future<Output = Result<T, Fault>>>(
+        &self,
+        (kind, name): (WorkKind, &str),
+        mut task: impl FnMut() -> F,
+    ) -> Option<T> {
+        let work = &self.committer.supervisor.work(kind, name);
+        let recovering = || {
+            let recovery = async move {
+                if work.outage().is_some() {
+                    self.committer.host.sleep(RECOVERED).await;
+                    work.recovered();
+                }
+                pending::<()>().await;
+            };
+            let task = unless(recovery, task());
+            async move { task.await.expect("the recovery never ends") }
+        };
+        self.retrying(work, recovering).await
+    }
+}

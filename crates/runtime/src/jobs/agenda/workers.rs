@@ -1,0 +1,145 @@
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+
+use catga_core::StreamName;
+use catga_journal::Journal;
+use tokio::sync::{Notify, Semaphore};
+
+use super::slots::{Slot, Slots};
+use crate::base::mutex::lock;
+use crate::base::supervisor::{Supervisor, Work, WorkKind};
+
+/// The running jobs of one kind: at most one worker for each job, each in a slot of its command.
+#[derive(Debug)]
+pub(super) struct Workers {
+    supervisor: Arc<Supervisor>,
+    kind: WorkKind,
+    mailboxes: Mutex<BTreeMap<String, Arc<Mailbox>>>,
+    emptied: Notify,
+    slots: Mutex<BTreeMap<String, Arc<Slots>>>,
+    shared: Arc<Semaphore>,
+    limit: usize,
+}
+
+/// The due pointers of one job, for its worker.
+#[derive(Debug)]
+pub(crate) struct Mailbox {
+    pub(crate) job: String,
+    /// The jobs of its command.
+    pub(crate) work: Work,
+    pointers: Mutex<Vec<StreamName>>,
+    filled: Notify,
+    _slot: Slot,
+}
+
+impl Workers {
+    pub(super) fn new(supervisor: &Arc<Supervisor>, kind: WorkKind, limit: usize) -> Self {
+        let limit = limit.min(Semaphore::MAX_PERMITS);
+        Self {
+            supervisor: Arc::clone(supervisor),
+            kind,
+            mailboxes: Mutex::default(),
+            emptied: Notify::new(),
+            slots: Mutex::default(),
+            shared: Arc::new(Semaphore::new(limit)),
+            limit,
+        }
+    }
+
+    pub(super) fn slots(&self, command: &str) -> Arc<Slots> {
+        let mut all = lock(&self.slots);
+        if let Some(slots) = all.get(command) {
+            return Arc::clone(slots);
+        }
+        let work = self.supervisor.work(self.kind, command);
+        let slots = Arc::new(Slots::new(work, &self.shared, self.limit));
+        all.insert(command.to_owned(), Arc::clone(&slots));
+        slots
+    }
+
+    /// Posts `pointer` to the worker of `job`. Returns false if it has none.
+    pub(super) fn post(&self, job: &str, pointer: &StreamName) -> bool {
+        lock(&self.mailboxes).get(job).inspect(|mailbox| mailbox.put([pointer.clone()])).is_some()
+    }
+
+    /// Returns the mailbox for a new worker of `job`. None if the job has got a worker meanwhile, which gets `pointer`.
+    pub(super) fn open(
+        &self,
+        job: &str,
+        pointer: &StreamName,
+        work: &Work,
+        slot: Slot,
+    ) -> Option<Arc<Mailbox>> {
+        let mut mailboxes = lock(&self.mailboxes);
+        if let Some(mailbox) = mailboxes.get(job) {
+            mailbox.put([pointer.clone()]);
+            return None;
+        }
+        let (pointers, filled) = (Mutex::new(vec![pointer.clone()]), Notify::new());
+        let mailbox = Arc::new(Mailbox {
+            job: job.to_owned(),
+            work: work.clone(),
+            pointers,
+            filled,
+            _slot: slot,
+        });
+        mailboxes.insert(job.to_owned(), Arc::clone(&mailbox));
+        Some(mailbox)
+    }
+
+    /// Removes the mailbox if it is empty. Returns false if its worker must continue.
+    pub(super) fn release(&self, mailbox: &Mailbox) -> bool {
+        let mut mailboxes = lock(&self.mailboxes);
+        let is_released = mailbox.is_empty() && mailboxes.remove(&mailbox.job).is_some();
+        if mailboxes.is_empty() {
+            self.emptied.notify_one();
+        }
+        is_released
+    }
+
+    pub(super) fn are_idle(&self) -> bool {
+        lock(&self.mailboxes).is_empty()
+    }
+
+    /// Ready when no worker runs.
+    pub(super) async fn idle(&self) {
+        while !self.are_idle() {
+            self.emptied.notified().await;
+        }
+    }
+}
+
+impl Mailbox {
+    pub(crate) fn take(&self) -> Vec<StreamName> {
+        std::mem::take(&mut lock(&self.pointers))
+    }
+
+    pub(crate) fn put(&self, new: impl IntoIterator<Item = StreamName>) {
+        let mut pointers = lock(&self.pointers);
+        pointers.extend(new);
+        // A scanner may pass the same pointer several times.
+        pointers.dedup();
+        drop(pointers);
+        self.filled.notify_one();
+    }
+
+    /// Drops the pointers that were deleted from the journal.
+    pub(crate) async fn forget_removed(&self, journal: &dyn Journal) {
+        for pointer in self.take() {
+            if !matches!(journal.record(&pointer).await, Ok(None)) {
+                self.put([pointer]);
+            }
+        }
+    }
+
+    /// Ready when there is a pointer.
+    pub(crate) async fn filled(&self) {
+        while self.is_empty() {
+            self.filled.notified().await;
+        }
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        lock(&self.pointers).is_empty()
+    }
+}

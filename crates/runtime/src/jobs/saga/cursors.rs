@@ -1,0 +1,202 @@
+//! Says after which event a wait begins, and keeps the cursors that do not fit into the start of a run.
+//!
+//! A saga without a parent and its descendants are a family. Its cursors are the records
+//! `catga.agenda/cursor/FAMILY/NAME/VERSION/SAGA`, with the newest version first. A saga reads its own, and a child also
+//! those that the family wrote before the child began. The first saga of the family removes them before it ends.
+
+use catga_core::{Fault, StreamName, payload_hash};
+use catga_journal::Journal;
+
+use super::event::{EventCursor, Plan, RunStart, SagaChange, StepKind};
+use super::instance::Instance;
+use crate::jobs::agenda::listing::RecordScan;
+use crate::jobs::agenda::pointer::PREFIX;
+use crate::jobs::agenda::stored::{derived_key, encode};
+use crate::jobs::agenda::time::Now;
+use crate::jobs::sends::Cause;
+
+/// The most cursors that the start of a run copies from the former run.
+const COPIED_MAX: usize = 32;
+
+/// The most records that one effect removes.
+const REMOVED_MAX: usize = 1024;
+
+/// What the first saga of a family knows of the family's records.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(super) enum CursorRecords {
+    /// There are none, or another saga removes them.
+    #[default]
+    Absent,
+    Possible,
+    /// The records below this key are removed.
+    RemovedBelow(String),
+}
+
+impl Instance {
+    /// The cursor after which the wait `plan` sees events. A former release may have used any of `names`.
+    pub(super) async fn event_cursor(
+        &self,
+        journal: &dyn Journal,
+        plan: &Plan,
+        names: &[impl AsRef<str> + Sync],
+    ) -> Result<EventCursor, Fault> {
+        let began = &self.history.began;
+        let names: Vec<_> = names.iter().map(|name| plan.cursor_name(name.as_ref())).collect();
+        let mut cursors: Vec<_> =
+            names.iter().filter_map(|name| began.cursors.get(name).copied()).collect();
+        if cursors.is_empty() && (began.family.is_some() || self.history.has_stored_cursors) {
+            for name in &names {
+                cursors.extend(self.stored_cursor(journal, name).await?);
+            }
+        }
+        let first = EventCursor {
+            offset: self.events_from().unwrap_or_default(),
+            version: began.cause.as_ref().map_or(0, |cause| cause.version_in(&plan.target)),
+        };
+        Ok(cursors.into_iter().max_by_key(|cursor| cursor.version).unwrap_or(first))
+    }
+
+    /// The cause of the sends that the handler of a step makes. Their sagas are not of this family, so they count from
+    /// the last event that this saga has got, and from their own send if this saga repeats the command.
+    pub(super) fn cause_of_step(&self, step: u32) -> Cause {
+        let (history, step) = (&self.history, self.history.step(step));
+        let mut cause = history.began.cause.clone().unwrap_or_default();
+        cause.offset = self.events_from();
+        cause.add(&history.began.input.name);
+        cause.add(&step.plan.operation);
+        let is_repeated = history.began.run > 0 || step.repetition > 0 || step.is_next_round;
+        if history.began.cause.is_none() || is_repeated {
+            cause.begin_again(None);
+        } else if let Some(offset) = history.last_event {
+            cause.begin_again(Some(offset + 1));
+        }
+        cause
+    }
+
+    /// The fields by which a child that begins in the next effect gets the events that its family has not got.
+    pub(super) fn start_of_child(&mut self) -> RunStart {
+        let began = &self.history.began;
+        let Some(mut cause) = began.cause.clone() else {
+            // An earlier build began this saga, and has not recorded which events its children have got.
+            return RunStart { cause: Some(Cause::default()), ..RunStart::default() };
+        };
+        cause.offset = self.events_from();
+        cause.add(&began.input.name);
+        let family = Some(self.family().to_owned());
+        if began.family.is_none() {
+            self.cursor_records = CursorRecords::Possible;
+            for name in std::mem::take(&mut self.history.unshared_cursors) {
+                self.store_cursor(&name);
+            }
+        }
+        RunStart { cause: Some(cause), family, ..RunStart::default() }
+    }
+
+    /// Lets later children of the family skip the event that the wait `step` of a child has just got.
+    pub(super) fn share_cursor(&mut self, step: u32) {
+        if self.history.began.family.is_some() {
+            let plan = &self.history.step(step).plan;
+            self.store_cursor(&plan.cursor_name(&plan.operation));
+        }
+    }
+
+    /// Begins the next run. Many cursors become records, so that each run does not copy those of all runs before it.
+    pub(super) fn begin_run(&mut self, now: Now, mut began: RunStart) {
+        let is_full = began.cursors.len() > COPIED_MAX;
+        let has_stored_cursors = is_full || self.history.has_stored_cursors;
+        if is_full {
+            let names = std::mem::take(&mut began.cursors).into_keys();
+            // A child has stored each cursor when it got the event.
+            if began.family.is_none() {
+                self.cursor_records = CursorRecords::Possible;
+                names.for_each(|name| self.store_cursor(&name));
+            }
+        }
+        self.push(now.wall, 0, SagaChange::Began(Box::new(began)));
+        if has_stored_cursors {
+            self.push(now.wall, 0, SagaChange::CursorsStored(()));
+        }
+    }
+
+    /// What a saga that was just loaded knows of the records.
+    pub(super) fn cursor_records_at_load(&self) -> CursorRecords {
+        let (began, mut steps) = (&self.history.began, self.history.steps.iter());
+        let may_exist = began.family.is_none()
+            && !self.has_ended()
+            && (began.run > 0 || steps.any(|step| step.plan.kind() == StepKind::Child));
+        if may_exist { CursorRecords::Possible } else { CursorRecords::Absent }
+    }
+
+    /// Finds out whether the family has records, and removes some once no saga needs them. The ends of children must
+    /// be read before, since a child writes records until it ends.
+    pub(super) async fn tidy_cursors(&mut self, journal: &dyn Journal) -> Result<(), Fault> {
+        let history = &self.history;
+        let is_absent = self.cursor_records == CursorRecords::Absent;
+        if history.began.family.is_some() || (is_absent && history.children.is_empty()) {
+            return Ok(());
+        }
+        let prefix = self.cursor_prefix();
+        if history.answer().is_none() || !history.children.is_empty() {
+            let page = journal.records(&prefix, &prefix, 1).await?;
+            let is_empty = page.records.is_empty() && page.next.is_none();
+            self.cursor_records =
+                if is_empty { CursorRecords::Absent } else { CursorRecords::Possible };
+            return Ok(());
+        }
+        let from = match &self.cursor_records {
+            CursorRecords::RemovedBelow(key) => key,
+            CursorRecords::Absent | CursorRecords::Possible => &prefix,
+        };
+        let page = journal.records(&prefix, from, REMOVED_MAX).await?;
+        page.records.into_iter().for_each(|(key, _)| self.pending.delete(key));
+        self.cursor_records = page.next.map_or(CursorRecords::Absent, CursorRecords::RemovedBelow);
+        Ok(())
+    }
+
+    /// The offset from which waits see events; none before the effect that begins the saga has one.
+    fn events_from(&self) -> Option<u64> {
+        let began = &self.history.began;
+        began.cause.as_ref().and_then(|cause| cause.offset).or(began.events_from)
+    }
+
+    async fn stored_cursor(
+        &self,
+        journal: &dyn Journal,
+        name: &str,
+    ) -> Result<Option<EventCursor>, Fault> {
+        let began = &self.history.began;
+        let inherits_upto = began.events_from.filter(|_| began.family.is_some());
+        let (prefix, own) = (self.prefix_of_cursor(name), self.cursor_suffix());
+        let mut scan = RecordScan::new(journal, &prefix, "");
+        while let Some(found) = scan.next::<EventCursor>().await? {
+            if found.name.ends_with(&own) || inherits_upto.is_some_and(|it| found.offset.0 <= it) {
+                return Ok(Some(found.record));
+            }
+        }
+        Ok(None)
+    }
+
+    fn store_cursor(&mut self, name: &str) {
+        let cursor = self.history.began.cursors[name];
+        let (prefix, own) = (self.prefix_of_cursor(name), self.cursor_suffix());
+        let key = format!("{prefix}{:016x}{own}", !cursor.version);
+        self.pending_bytes += key.len();
+        self.pending.put(StreamName::from_stored(key), encode(&cursor));
+    }
+
+    fn family(&self) -> &str {
+        self.history.began.family.as_deref().unwrap_or(self.id.job())
+    }
+
+    fn cursor_prefix(&self) -> String {
+        format!("{PREFIX}cursor/{}/", derived_key(self.family()))
+    }
+
+    fn prefix_of_cursor(&self, name: &str) -> String {
+        format!("{}{}/", self.cursor_prefix(), derived_key(name))
+    }
+
+    fn cursor_suffix(&self) -> String {
+        format!("/{:016x}", payload_hash(self.id.job().as_bytes()))
+    }
+}

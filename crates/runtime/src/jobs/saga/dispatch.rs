@@ -1,0 +1,342 @@
+//! Begins a saga for a caller, or joins the saga with the same key, and waits for the answer on the called node.
+
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{self, Poll};
+use std::time::Duration;
+
+use catga_core::{
+    Answer, Call, CatchPanic, Context, Dispatch, EncodedCommand, Envelope, Fault, FaultCode, Layer,
+    MessageId, NO_CONTEXT, Outcome, Report, Request, Slot, check,
+};
+use catga_host::BoxFuture;
+
+use super::event::{RunStart, StoredResult};
+use super::handover::{AnswerWithOffset, Offer};
+use super::instance::Instance;
+use super::machine::Machine;
+use super::upcast::decode_answer;
+use super::{SagaId, SagaRecord};
+use crate::base::race::unless;
+use crate::base::telemetry::{CommandOrigin, CommandResult};
+use crate::command::commit::{AdmittedCommand, PayloadHashes};
+use crate::command::durable::command_log::log;
+use crate::command::payload_order::{tuple_order, tuples_differ};
+use crate::command::views::Views;
+use crate::jobs::agenda::Agenda;
+use crate::jobs::agenda::schemas::CommandSchemas;
+use crate::jobs::agenda::stored::{StoredContext, read};
+use crate::jobs::agenda::time::Now;
+use crate::jobs::sends::Cause;
+use crate::node::check_incarnation;
+use crate::node::metrics::HandlerMetrics;
+
+/// The maximum combined size of a saga's key and principal. Each of its events contains both.
+const KEY_BYTES_MAX: usize = 512;
+
+pub(crate) struct SagaDispatch<L> {
+    pub(crate) agenda: Arc<Agenda>,
+    /// The edge layers and the handler layers. Both wrap the call, since the function itself is replayed.
+    pub(crate) layers: Arc<L>,
+    pub(crate) views: Views,
+    pub(crate) metrics: HandlerMetrics,
+}
+
+impl<M: Request, L: Layer> Dispatch<M> for SagaDispatch<L> {
+    fn start<'a>(
+        &'a self,
+        message: M,
+        mut envelope: Option<Box<Envelope>>,
+        slot: Pin<&mut Slot<'a, Answer<M::Reply, M::Error>>>,
+        cx: &mut task::Context<'_>,
+    ) -> Poll<Answer<M::Reply, M::Error>> {
+        slot.start(cx, || async move {
+            let stopwatch = self
+                .metrics
+                .stopwatch(CommandOrigin::Local, || &mut envelope.get_or_insert_default().context);
+            stopwatch.iter().for_each(|stopwatch| stopwatch.set_saga());
+            let context = envelope.as_ref().map_or(&NO_CONTEXT, |envelope| &envelope.context);
+            let (host, mut report) = (&self.agenda.committer.host, None);
+            let started = host.now();
+            let caller = Caller::new::<M>(&self.agenda, &self.views, context, &mut report);
+            let answer = CatchPanic::new(self.layers.around(SagaCall { caller, message })).await;
+            let answer = answer.unwrap_or_else(|panic| {
+                let fault = Fault::new(
+                    FaultCode::Panicked,
+                    format!("a layer of `{}` panicked: {panic}", M::NAME),
+                );
+                Err(fault.with_outcome(Outcome::Unknown).into())
+            });
+            let took = host.now().saturating_sub(started);
+            self.metrics.record(CommandResult::of(&answer), took);
+            log::<M>(&answer, report.as_ref(), took);
+            if let Some(stopwatch) = stopwatch {
+                stopwatch.finish(&answer, report.map(|report| report.message_id));
+            }
+            if let Some((report, cell)) = report.zip(envelope.and_then(|envelope| envelope.report))
+            {
+                let _ = cell.set(report);
+            }
+            answer
+        })
+    }
+}
+
+/// The call inside the layers.
+struct SagaCall<'a, M> {
+    caller: Caller<'a>,
+    message: M,
+}
+
+impl<M: Request> Call for SagaCall<'_, M> {
+    type Message = M;
+    type Outcome = Answer<M::Reply, M::Error>;
+
+    fn message(&self) -> &M {
+        &self.message
+    }
+
+    fn context(&self) -> &Context {
+        self.caller.context
+    }
+
+    async fn proceed(self) -> Self::Outcome {
+        check(&self.message)?;
+        let input = EncodedCommand::of(&self.message)?;
+        decode_answer::<M>(&self.caller.call(input, tuple_order(&self.message)).await?)
+    }
+}
+
+/// Begins or joins a saga whose function is on other nodes.
+pub(crate) async fn call_saga<M: Request>(
+    agenda: &Agenda,
+    views: &Views,
+    message: M,
+    context: &Context,
+    report: &mut Option<Report>,
+) -> Answer<M::Reply, M::Error> {
+    SagaCall { caller: Caller::new::<M>(agenda, views, context, report), message }.proceed().await
+}
+
+struct Caller<'a> {
+    agenda: &'a Agenda,
+    views: &'a Views,
+    context: &'a Context,
+    report: &'a mut Option<Report>,
+    /// The schemas of the caller's command. The catalog of this node may lack them.
+    schemas: CommandSchemas,
+}
+
+/// The input of a call, to compare it with that of a saga under the same key.
+#[derive(Clone, Copy)]
+struct Input<'a> {
+    payload: &'a [u8],
+    digest: u64,
+    tuple_order: u64,
+}
+
+/// A saga as its caller sees it.
+enum Progress {
+    Absent,
+    Open,
+    Answered(AnswerWithOffset),
+}
+
+impl<'a> Caller<'a> {
+    fn new<M: Request>(
+        agenda: &'a Agenda,
+        views: &'a Views,
+        context: &'a Context,
+        report: &'a mut Option<Report>,
+    ) -> Self {
+        Self { agenda, views, context, report, schemas: CommandSchemas::of::<M>() }
+    }
+
+    /// Boxed, so that it is compiled once in this crate and not in each program.
+    fn call(
+        self,
+        input: EncodedCommand,
+        tuple_order: u64,
+    ) -> BoxFuture<'a, Result<StoredResult, Fault>> {
+        Box::pin(async move {
+            let (committer, context) = (&self.agenda.committer, self.context);
+            let digest = (self.schemas.digest)(&input.payload);
+            let asked = Input { payload: &input.payload, digest, tuple_order };
+            self.check_context()?;
+            // The saga's stream deduplicates by key and digest, so the engine does not.
+            let hashes = PayloadHashes::default();
+            if let Some(overload) = committer.overload_of_call(&input.name, hashes, context)
+                && self.is_new(&input.name, asked).await?
+            {
+                return Err(committer.reject(&input.name, overload));
+            }
+            let mut call = committer.admit(&input.name, &input.payload, hashes, context).await?;
+            call.key = None;
+            let (mut report, until) = (Report::new(call.id), call.until);
+            *self.report = Some(report);
+            let id = self.saga_id(&input.name, call.id);
+            let mut offer = None;
+            let is_new = context.key.is_none() && context.message_id.is_none();
+            if is_new || matches!(self.progress(&id, asked).await?, Progress::Absent) {
+                let context = StoredContext::new(context, call.id);
+                let began = RunStart {
+                    input: (&input).into(),
+                    context,
+                    digest,
+                    tuple_order,
+                    cause: Some(Cause::default()),
+                    ..RunStart::default()
+                };
+                offer = self.begin(&id, began, &mut call).await?;
+            }
+            // A waiting caller does not count against `limits.in_flight`, which the steps need.
+            drop(call);
+            let (answer, offset) = self.answer(&id, asked, until, offer).await?;
+            committer.wait_for_leader(offset).await;
+            let until = committer.host.now().saturating_add(committer.limits.visible_wait);
+            report.position = Some(committer.position(offset));
+            report.visible = committer.deadlines.by(until, self.views.reach(offset)).await.is_ok();
+            *self.report = Some(report);
+            Ok(answer)
+        })
+    }
+
+    fn saga_id(&self, name: &str, call: MessageId) -> SagaId {
+        let journal = &self.agenda.committer.journal;
+        let generated = || SagaId::key_of_call(journal.incarnation(), call).into();
+        let key = self.context.key.clone().unwrap_or_else(generated);
+        SagaId::new(name, &key, self.context.owner_of_key())
+    }
+
+    /// True unless the call repeats a saga that runs or has finished.
+    async fn is_new(&self, name: &str, input: Input<'_>) -> Result<bool, Fault> {
+        let Context { key, message_id, .. } = self.context;
+        if key.is_none() && message_id.is_none() {
+            return Ok(true);
+        }
+        let id = self.saga_id(name, message_id.unwrap_or_default());
+        Ok(matches!(self.progress(&id, input).await?, Progress::Absent))
+    }
+
+    fn check_context(&self) -> Result<(), Fault> {
+        let Context { key, after, .. } = self.context;
+        let owner = self.context.owner_of_key();
+        let bytes: usize = key.as_deref().into_iter().chain(owner).map(str::len).sum();
+        if bytes > KEY_BYTES_MAX {
+            return Err(Fault::invalid(format!(
+                "the key and the principal of a saga have {bytes} bytes, and the limit is {KEY_BYTES_MAX}"
+            )));
+        }
+        after.map_or(Ok(()), |seen| check_incarnation(&*self.agenda.committer.journal, seen))
+    }
+
+    async fn begin<'i>(
+        &'i self,
+        id: &'i SagaId,
+        began: RunStart,
+        call: &mut AdmittedCommand<'_>,
+    ) -> Result<Option<Offer<'i>>, Fault> {
+        let committer = &self.agenda.committer;
+        committer.wait_for_agenda(call.until).await;
+        committer.check_agenda()?;
+        let has_function = self.agenda.catalog.get(&began.input.name).is_ok();
+        let (mut saga, mut function) = (Instance::begin(committer, id.clone(), began), None);
+        // Planning the first steps here saves an effect. Only the leader has the journal time for their timers.
+        if committer.runs_here() && has_function {
+            let mut machine = Machine::new(self.agenda, saga);
+            machine.advance();
+            (saga, function) = (machine.saga, machine.function);
+        }
+        if saga.record.block.is_some() {
+            // The worker runs into the same blocker and reports it.
+            saga.unblock(Now::of(committer));
+        }
+        let writes = saga.take_writes();
+        // A retry is not handed over: the former call may have committed the effect and started a worker.
+        let is_offered =
+            self.context.message_id.is_none() && function.is_some() && saga.record.is_running();
+        let offer = is_offered.then(|| self.agenda.handovers.offer(id, call.id, (saga, function)));
+        match committer.append_writes(call, writes, self.context).await {
+            // Another call with the same key has begun the saga.
+            Err(fault) if fault.code() == FaultCode::Contention => Ok(None),
+            appended => appended.map(|()| offer.flatten()),
+        }
+    }
+
+    async fn answer(
+        &self,
+        id: &SagaId,
+        input: Input<'_>,
+        until: Duration,
+        offer: Option<Offer<'_>>,
+    ) -> Result<AnswerWithOffset, Fault> {
+        let committer = &self.agenda.committer;
+        let answered = async {
+            if let Some(mut offer) = offer
+                && let Some(Some(answer)) =
+                    unless(self.agenda.callers_released(), offer.answer()).await
+            {
+                return Ok(Some(answer));
+            }
+            let watch = committer.journal.watch_records(id.stream().as_str());
+            loop {
+                match self.progress(id, input).await? {
+                    Progress::Answered(answer) => return Ok(Some(answer)),
+                    Progress::Absent | Progress::Open => {}
+                }
+                if unless(self.agenda.callers_released(), watch.changed()).await.is_none() {
+                    return Ok(None);
+                }
+            }
+        };
+        if let Ok(Some(answered)) =
+            committer.deadlines.by(until, answered).await.map(Result::transpose)
+        {
+            return answered;
+        }
+        let record = read::<SagaRecord>(&*committer.journal, id.stream()).await.ok().flatten();
+        let state = record.map_or("running", |(_, record)| record.state().as_str());
+        let message =
+            format!("saga {id} is {state} and has not answered yet; a call with its key joins it");
+        Err(Fault::new(FaultCode::SagaRunning, message))
+    }
+
+    async fn progress(&self, id: &SagaId, input: Input<'_>) -> Result<Progress, Fault> {
+        let journal = &*self.agenda.committer.journal;
+        let unknown = |fault: Fault| fault.with_outcome(Outcome::Unknown);
+        let record = read::<SagaRecord>(journal, id.stream()).await.map_err(unknown)?;
+        let is_input =
+            |digest, order| digest == input.digest && !tuples_differ(order, input.tuple_order);
+        if record.is_some_and(|(_, it)| !it.is_compensating && is_input(it.digest, it.tuple_order))
+        {
+            return Ok(Progress::Open);
+        }
+        let Some(saga) = Instance::load(journal, id).await.map_err(unknown)? else {
+            return Ok(Progress::Absent);
+        };
+        if !is_input(saga.history.began.digest, saga.history.began.tuple_order) {
+            // `payload-mismatch` advises a new key, which would begin the saga twice if this call is a retry.
+            if saga.history.is_forgotten {
+                let message = format!(
+                    "cannot compare this call with saga {id}: it has ended, its input is forgotten, and it had another \
+                     payload or another shape of its command; read its answer by its status"
+                );
+                return Err(unknown(Fault::new(FaultCode::Unreadable, message)));
+            }
+            let first = saga.first_input(journal).await.map_err(unknown)?;
+            let is_same = self.schemas.is_same(&first, input.payload).map_err(|why| {
+                let message = format!("cannot compare this call with saga {id}: {why}");
+                unknown(Fault::new(FaultCode::Unreadable, message))
+            })?;
+            if !is_same {
+                let message = format!(
+                    "saga {id} has begun with another payload; use a new key for a new saga"
+                );
+                return Err(Fault::new(FaultCode::PayloadMismatch, message));
+            }
+        }
+        let answered =
+            |answer: &StoredResult| Progress::Answered((answer.clone(), saga.loaded_upto));
+        Ok(saga.history.answer().map_or(Progress::Open, answered))
+    }
+}

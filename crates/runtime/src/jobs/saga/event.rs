@@ -1,0 +1,380 @@
+//! The events in the stream of a saga.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use catga_core::saga::StepResult;
+use catga_core::{
+    EventMeta, Fault, FaultCode, NewEvent, Offset, Position, RecordedEvent, StreamName, Timestamp,
+    payload_hash,
+};
+use prost::{Enumeration, Message, Oneof};
+
+use crate::command::payload_order::PayloadOrder;
+use crate::jobs::agenda::stored::{StoredCommand, StoredContext, encode};
+use crate::jobs::agenda::time::Time;
+use crate::jobs::sends::Cause;
+
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct SagaEvent {
+    /// The wall time.
+    #[prost(uint64, tag = "1")]
+    pub(crate) at_ms: u64,
+    /// The number of the affected step within its run, if there is one.
+    #[prost(uint32, tag = "2")]
+    pub(crate) step: u32,
+    #[prost(
+        oneof = "SagaChange",
+        tags = "3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 24"
+    )]
+    pub(crate) change: Option<SagaChange>,
+    /// Set in the last event, unless it was written by a build without saga retention.
+    #[prost(message, optional, boxed, tag = "19")]
+    pub(crate) summary: Option<Box<RunSummary>>,
+}
+
+/// The name of the event with the answer. Retention keeps the saga's events from this one on.
+pub(crate) const ANSWERED: &str = "catga.saga.answered";
+
+/// The fields of the last run's start that outlive retention.
+#[derive(Clone, Copy, PartialEq, Message)]
+pub(crate) struct RunSummary {
+    /// See [`RunStart::digest`].
+    #[prost(fixed64, tag = "1")]
+    pub(super) digest: u64,
+    #[prost(uint64, tag = "2")]
+    pub(super) began_ms: u64,
+    #[prost(uint64, tag = "3")]
+    pub(super) run: u64,
+    #[prost(fixed64, tag = "4")]
+    pub(super) tuple_order: u64,
+}
+
+#[derive(Clone, PartialEq, Oneof)]
+pub(crate) enum SagaChange {
+    #[prost(message, tag = "3")]
+    Began(Box<RunStart>),
+    /// Adds or reopens a step.
+    #[prost(message, tag = "4")]
+    Planned(Box<Plan>),
+    #[prost(message, tag = "5")]
+    Completed(StoredResult),
+    /// The result of an attempt at a step that the function does not await at the moment.
+    #[prost(message, tag = "17")]
+    Deferred(StoredResult),
+    /// The function has dropped the step.
+    #[prost(message, tag = "6")]
+    Abandoned(()),
+    /// True if the child has replied.
+    #[prost(bool, tag = "7")]
+    ChildEnded(bool),
+    #[prost(message, tag = "8")]
+    Answered(StoredResult),
+    /// The function has ended with the input of the next run.
+    #[prost(message, tag = "9")]
+    Continued(StoredCommand),
+    #[prost(message, tag = "10")]
+    Compensated(()),
+    /// The last event, with the version of the stream before the last run.
+    #[prost(uint64, tag = "11")]
+    Ended(u64),
+    /// Follows the start of a run that lacks cursors which are [records](super::cursors). A build that cannot read those
+    /// rejects this event, instead of delivering events again.
+    #[prost(message, tag = "24")]
+    CursorsStored(()),
+    // The requests of operators.
+    #[prost(message, tag = "12")]
+    Retried(()),
+    #[prost(message, tag = "13")]
+    CompensationSkipped(()),
+    #[prost(message, tag = "14")]
+    CompensationReplaced(StoredCommand),
+    /// An operator accepted changed input; replay matches the step to this digest.
+    #[prost(fixed64, tag = "15")]
+    InputAccepted(u64),
+    /// An operator accepted a rename; replay matches the step to this name.
+    #[prost(string, tag = "18")]
+    RenameAccepted(String),
+    /// An operator skipped this step; replay does not match it to changed input.
+    #[prost(message, tag = "16")]
+    StepSkipped(()),
+}
+
+/// The start of a run.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct RunStart {
+    #[prost(message, required, tag = "1")]
+    pub(super) input: StoredCommand,
+    #[prost(message, required, tag = "2")]
+    pub(super) context: StoredContext,
+    #[prost(uint64, tag = "3")]
+    pub(super) run: u64,
+    /// The digest of the input of the first run.
+    #[prost(fixed64, tag = "4")]
+    pub(super) digest: u64,
+    /// The offset of the send or of the event that began the first run; none for this event.
+    #[prost(uint64, optional, tag = "5")]
+    pub(super) events_from: Option<u64>,
+    /// The last event that `next` has returned, by [`Plan::cursor_name`].
+    #[prost(btree_map = "string, message", tag = "6")]
+    pub(super) cursors: BTreeMap<String, EventCursor>,
+    /// The job of the saga that waits for this one.
+    #[prost(string, optional, tag = "7")]
+    pub(super) parent: Option<String>,
+    /// The [order](crate::command::payload_order::tuple_order) within the input with which a caller began the first run.
+    #[prost(fixed64, tag = "8")]
+    pub(super) tuple_order: u64,
+    /// None if an earlier build began the saga. Without an offset in it, waits see events from `events_from`.
+    #[prost(message, optional, tag = "9")]
+    pub(super) cause: Option<Cause>,
+    /// For a child that shares its [cursors](super::cursors), the job of the first saga of its family.
+    #[prost(string, optional, tag = "10")]
+    pub(super) family: Option<String>,
+}
+
+#[derive(Clone, Copy, PartialEq, Message)]
+pub(super) struct EventCursor {
+    #[prost(uint64, tag = "1")]
+    pub(super) offset: u64,
+    #[prost(uint64, tag = "2")]
+    pub(super) version: u64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Enumeration)]
+pub(super) enum StepKind {
+    Call = 0,
+    /// A command whose handler takes a `Tx`.
+    Command = 1,
+    PlainCommand = 2,
+    Child = 3,
+    Timer = 4,
+    Event = 5,
+    Compensation = 6,
+    Keep = 7,
+    Deadline = 8,
+}
+
+impl StepKind {
+    /// True if the step may have had an effect although no success is recorded.
+    pub(super) fn is_external(self) -> bool {
+        matches!(self, Self::Call | Self::PlainCommand)
+    }
+
+    /// True if the result comes from the journal.
+    pub(super) fn is_wait(self) -> bool {
+        matches!(self, Self::Event | Self::Child)
+    }
+
+    pub(super) fn has_result(self) -> bool {
+        !matches!(self, Self::Compensation | Self::Keep | Self::Deadline)
+    }
+}
+
+/// The record of a step, written before the step begins.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Plan {
+    #[prost(enumeration = "StepKind", tag = "1")]
+    pub(super) kind: i32,
+    #[prost(string, tag = "2")]
+    pub(super) operation: String,
+    #[prost(fixed64, tag = "3")]
+    pub(super) digest: u64,
+    #[prost(string, optional, tag = "4")]
+    pub(super) name: Option<String>,
+    /// The command, if it is small, to show it to operators.
+    #[prost(bytes = "bytes", tag = "5")]
+    pub(super) input: Bytes,
+    #[prost(message, optional, tag = "6")]
+    pub(super) compensation: Option<StoredCommand>,
+    /// When a timer fires, or when another step times out.
+    #[prost(message, optional, tag = "7")]
+    pub(super) due: Option<Time>,
+    /// The stream of the awaited event, or the job of the child.
+    #[prost(string, tag = "8")]
+    pub(super) target: String,
+    /// The steps that `keep` covers.
+    #[prost(uint32, repeated, tag = "9")]
+    pub(super) kept: Vec<u32>,
+    /// The version of the command; zero if the build that planned it did not record versions.
+    #[prost(uint32, tag = "10")]
+    pub(super) schema: u32,
+    /// The hashes of the id names that the function first used since the previous plan.
+    #[prost(fixed32, repeated, tag = "11")]
+    pub(super) ids: Vec<u32>,
+    /// The order within a command that is too large for `input`.
+    #[prost(message, optional, tag = "12")]
+    pub(super) order: Option<PayloadOrder>,
+    /// The build that planned a timer, a deadline or a compensation; zero if it has no id. Earlier builds recorded none.
+    #[prost(fixed64, optional, tag = "13")]
+    pub(super) build: Option<u64>,
+}
+
+impl Plan {
+    pub(super) fn label(&self) -> &str {
+        self.name.as_deref().unwrap_or(&self.operation)
+    }
+
+    /// The name of the command, if the step is one.
+    pub(super) fn command(&self) -> Option<&str> {
+        matches!(self.kind(), StepKind::Command | StepKind::PlainCommand | StepKind::Child)
+            .then_some(&self.operation)
+    }
+
+    /// The version and the payload of the command by which the step is matched, if the plan has them.
+    pub(super) fn kept_input(&self) -> Option<(u32, &Bytes)> {
+        match &self.compensation {
+            Some(command) if self.kind() == StepKind::Compensation => {
+                Some((command.schema, &command.payload))
+            }
+            _ => (!self.input.is_empty()).then_some((self.schema, &self.input)),
+        }
+    }
+
+    /// Equal for the steps with the same name and input.
+    pub(super) fn identity(&self) -> u64 {
+        payload_hash(self.label().as_bytes()) ^ self.digest
+    }
+
+    /// The key of the cursor for events named `event` in the awaited stream.
+    pub(super) fn cursor_name(&self, event: &str) -> String {
+        format!("{event} {}", self.target)
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Enumeration)]
+pub(super) enum ResultKind {
+    Reply = 0,
+    Rejection = 1,
+    Fault = 2,
+    Event = 3,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct StoredResult {
+    #[prost(enumeration = "ResultKind", tag = "1")]
+    pub(super) kind: i32,
+    /// The encoded result, or the message of a fault.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub(super) payload: Bytes,
+    /// The code of a fault, or the name of an event.
+    #[prost(string, tag = "3")]
+    name: String,
+    /// The version of the event, or of the command that replied; zero if it is not recorded.
+    #[prost(uint32, tag = "4")]
+    schema: u32,
+    #[prost(message, optional, tag = "5")]
+    pub(super) event: Option<EventCursor>,
+    /// The lowest command version with this reply schema; zero if the schema has never changed.
+    #[prost(uint32, tag = "6")]
+    pub(super) schema_since: u32,
+}
+
+impl StoredResult {
+    /// For a reply, sets the command's version and the version `since` which its reply schema is unchanged.
+    pub(super) fn set_version(&mut self, version: u32, since: u32) {
+        if self.kind() == ResultKind::Reply {
+            (self.schema, self.schema_since) = (version, since);
+        }
+    }
+
+    pub(super) fn version(&self) -> Option<u32> {
+        (self.schema > 0).then_some(self.schema)
+    }
+
+    pub(super) fn is_success(&self) -> bool {
+        matches!(self.kind(), ResultKind::Reply | ResultKind::Event)
+    }
+
+    pub(super) fn is_timeout(&self) -> bool {
+        self.kind() == ResultKind::Fault && self.name == FaultCode::StepTimedOut.as_str()
+    }
+
+    /// The result as the function receives it. `stream` is used only for an event.
+    pub(super) fn to_result(&self, stream: &str) -> StepResult {
+        let payload = self.payload.clone();
+        match self.kind() {
+            ResultKind::Reply => StepResult::Reply(payload),
+            ResultKind::Rejection => StepResult::Rejection(payload),
+            ResultKind::Fault => {
+                let code = FaultCode::parse(&self.name).unwrap_or(FaultCode::SagaFailed);
+                StepResult::Fault(Fault::new(code, String::from_utf8_lossy(&payload)))
+            }
+            ResultKind::Event => {
+                let EventCursor { offset, version } = self.event.unwrap_or_default();
+                let position = Position { offset: Offset(offset), ..Position::default() };
+                let meta = EventMeta::new(
+                    position,
+                    StreamName::from_stored(stream),
+                    version,
+                    Timestamp::default(),
+                );
+                let (name, schema) = (self.name.as_str().into(), self.schema);
+                StepResult::Event(Box::new(RecordedEvent {
+                    name,
+                    schema,
+                    payload,
+                    tags: [].into(),
+                    meta,
+                }))
+            }
+        }
+    }
+}
+
+impl From<StepResult> for StoredResult {
+    fn from(result: StepResult) -> Self {
+        let of = |kind: ResultKind, payload| Self { kind: kind.into(), payload, ..Self::default() };
+        match result {
+            StepResult::Reply(reply) => of(ResultKind::Reply, reply),
+            StepResult::Rejection(error) => of(ResultKind::Rejection, error),
+            StepResult::Fault(fault) => Self {
+                name: fault.code().as_str().to_owned(),
+                ..of(ResultKind::Fault, fault.message().to_owned().into())
+            },
+            StepResult::Event(event) => Self {
+                name: event.name.to_string(),
+                schema: event.schema,
+                event: Some(EventCursor {
+                    offset: event.meta.position.offset.0,
+                    version: event.meta.version,
+                }),
+                ..of(ResultKind::Event, event.payload)
+            },
+        }
+    }
+}
+
+impl SagaEvent {
+    pub(super) fn new(at: Timestamp, step: u32, change: SagaChange) -> Self {
+        Self { at_ms: at.as_millis(), step, change: Some(change), summary: None }
+    }
+
+    pub(super) fn to_event(&self, stream: &StreamName) -> NewEvent {
+        let name = match self.change.as_ref().expect("a new event has a change") {
+            SagaChange::Began(_) => "catga.saga.began",
+            SagaChange::Planned(_) => "catga.saga.step-planned",
+            SagaChange::Completed(_) => "catga.saga.step-completed",
+            SagaChange::Deferred(_) => "catga.saga.result-deferred",
+            SagaChange::Abandoned(()) => "catga.saga.step-abandoned",
+            SagaChange::ChildEnded(_) => "catga.saga.child-ended",
+            SagaChange::Answered(_) => ANSWERED,
+            SagaChange::Continued(_) => "catga.saga.continued",
+            SagaChange::Compensated(()) => "catga.saga.step-compensated",
+            SagaChange::Ended(_) => "catga.saga.ended",
+            SagaChange::CursorsStored(()) => "catga.saga.cursors-stored",
+            SagaChange::Retried(()) => "catga.saga.retried",
+            SagaChange::CompensationSkipped(()) => "catga.saga.compensation-skipped",
+            SagaChange::CompensationReplaced(_) => "catga.saga.compensation-replaced",
+            SagaChange::InputAccepted(_) => "catga.saga.input-accepted",
+            SagaChange::RenameAccepted(_) => "catga.saga.rename-accepted",
+            SagaChange::StepSkipped(()) => "catga.saga.step-skipped",
+        };
+        NewEvent {
+            stream: stream.clone(),
+            name: name.into(),
+            schema: 1,
+            tags: Vec::new(),
+            payload: encode(self),
+        }
+    }
+}

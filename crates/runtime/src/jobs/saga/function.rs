@@ -1,0 +1,416 @@
+use std::collections::{BTreeMap, BTreeSet};
+
+use catga_core::StreamName;
+use catga_core::saga::{Action, Driver, RequestId, SagaInfo, StepRequest, StepResult};
+use catga_journal::failpoints::Failpoint;
+
+use super::id_names::IdNames;
+use super::instance::Instance;
+use super::record::Blocker;
+use super::run_history::RunHistory;
+use super::stand_ins::{Place, StandIns, changed_input};
+use super::unclaimed::{Likeness, UnclaimedSteps, has_same_kind};
+use super::upcast::current_result;
+use crate::jobs::agenda::catalog::{Catalog, Handler};
+
+/// The running function of a saga, with the recorded step of each of its requests.
+pub(super) struct Function {
+    pub(super) driver: Driver,
+    pub(super) numbers: BTreeMap<RequestId, u32>,
+    /// The planned steps that the function holds and that have no result.
+    pub(super) open: BTreeMap<u32, (RequestId, Box<StepRequest>)>,
+    /// The requests that have no plan yet.
+    pub(super) new: BTreeMap<RequestId, Box<StepRequest>>,
+    /// The open steps that were planned before this function started, until the machine has checked them.
+    pub(super) resumed: Vec<u32>,
+    /// The steps that the function has dropped, until the machine has recorded that.
+    pub(super) dropped: Vec<u32>,
+    /// The steps whose results are not delivered to the function yet, in the order of the results.
+    undelivered: BTreeMap<u32, (RequestId, u32)>,
+    pub(super) ids: IdNames,
+    unclaimed: UnclaimedSteps,
+    stand_ins: StandIns,
+    /// The new requests without a result for which a recorded step may stand in, until the end of the replay.
+    unsettled: Vec<(RequestId, Place)>,
+    /// True if a request may have the result of another step.
+    is_in_doubt: bool,
+    /// A step that the function has asked for with a list in another order.
+    reordered: Option<u32>,
+    stream: StreamName,
+    names: BTreeSet<String>,
+    /// True if this build planned all steps, so a replay must request all of them again.
+    is_same_build: bool,
+}
+
+impl Function {
+    pub(super) fn start(
+        catalog: &Catalog,
+        saga: &Instance,
+        build: Option<u64>,
+    ) -> Result<Self, Blocker> {
+        let is_same_build = build.is_some() && saga.record.build == build;
+        let function = Self::new(catalog, saga.id.stream(), &saga.history, build)?;
+        Ok(Self { is_same_build, ..function })
+    }
+
+    fn new(
+        catalog: &Catalog,
+        stream: &StreamName,
+        history: &RunHistory,
+        build: Option<u64>,
+    ) -> Result<Self, Blocker> {
+        let began = &history.began;
+        let entry = catalog.get(&began.input.name).map_err(Blocker::by_code)?;
+        let Handler::Saga(start) = &entry.handler else {
+            return Err(Blocker::by_code(format!(
+                "the handler of `{}` is no saga any more",
+                began.input.name
+            )));
+        };
+        let context = began.context.to_context();
+        let run = if Failpoint::OneIdForTwoRuns.is_active() { 0 } else { began.run };
+        let info = SagaInfo { stream: stream.clone(), run, began: history.began_at, context };
+        Ok(Self {
+            driver: start(entry.schemas.payload_of(&began.input).map_err(Blocker::by_code)?, info),
+            numbers: BTreeMap::new(),
+            open: BTreeMap::new(),
+            new: BTreeMap::new(),
+            resumed: Vec::new(),
+            dropped: Vec::new(),
+            undelivered: BTreeMap::new(),
+            ids: IdNames::of(history),
+            unclaimed: UnclaimedSteps::of(catalog, history),
+            stand_ins: StandIns::new(build),
+            unsettled: Vec::new(),
+            is_in_doubt: false,
+            reordered: None,
+            stream: stream.clone(),
+            names: BTreeSet::new(),
+            is_same_build: false,
+        })
+    }
+
+    /// Delivers the recorded results that the function requests, one at a time and in order. Returns its answer, if it
+    /// finishes. [`new`](Self::new) holds its unplanned requests, even after an error.
+    pub(super) fn replay(
+        &mut self,
+        catalog: &Catalog,
+        history: &RunHistory,
+    ) -> Result<Option<StepResult>, Blocker> {
+        let answer = self.deliver_results(catalog, history);
+        let has_ended = answer.as_ref().is_ok_and(|answer| self.has_ended(answer.as_ref()));
+        let settled = self.settle(catalog, history, has_ended);
+        let answer = answer?;
+        settled?;
+        let unproven = self.stand_ins.unproven(history).next();
+        if let Some(timer) = unproven {
+            if !has_ended && !self.ends_after_timers(catalog, history) {
+                self.is_in_doubt = true;
+                return Err(self.stand_ins.doubt(timer, history));
+            }
+            self.stand_ins.prove_timers();
+        }
+        self.check_unclaimed(catalog, history).map(|()| answer)
+    }
+
+    fn deliver_results(
+        &mut self,
+        catalog: &Catalog,
+        history: &RunHistory,
+    ) -> Result<Option<StepResult>, Blocker> {
+        loop {
+            let end = self.driver.poll().cloned().transpose();
+            for id in self.driver.take_dropped() {
+                self.new.remove(&id);
+                let number = self.numbers.get(&id);
+                self.dropped.extend(number.filter(|number| self.open.remove(number).is_some()));
+            }
+            self.ids.ask(self.driver.take_ids());
+            let matched = self.match_requests(catalog, history);
+            let answer = end.map_err(Blocker::by_code)?;
+            matched?;
+            let Some((_, (id, number))) = self.undelivered.pop_first().filter(|_| answer.is_none())
+            else {
+                return Ok(answer);
+            };
+            let step = history.step(number);
+            let completion = step.completion.as_ref().expect("an undelivered step has a result");
+            let result = current_result(catalog, &step.plan, &completion.result)
+                .map_err(Blocker::by_code)?;
+            self.driver.deliver(id, result, completion.at);
+            self.stand_ins.delivered(number);
+        }
+    }
+
+    fn has_ended(&self, answer: Option<&StepResult>) -> bool {
+        answer.is_some() || self.new.values().any(|it| matches!(it.action, Action::Again(_)))
+    }
+
+    /// Fires the unproven timers in another replay. True if the function then ends without asking for their times.
+    fn ends_after_timers(&self, catalog: &Catalog, history: &RunHistory) -> bool {
+        let Ok(mut trial) = Self::new(catalog, &self.stream, history, self.stand_ins.build())
+        else {
+            return false;
+        };
+        while let Ok(answer) = trial.deliver_results(catalog, history) {
+            if trial.has_ended(answer.as_ref()) {
+                return true;
+            }
+            let timer = trial.stand_ins.unproven(history).find_map(|it| trial.open.remove(&it));
+            let Some((id, _)) = timer else { break };
+            trial.driver.deliver(id, StepResult::Reply(Default::default()), history.began_at);
+        }
+        false
+    }
+
+    /// True if the function has asked for each recorded step.
+    pub(super) fn has_claimed_all(&self) -> bool {
+        self.unclaimed.first().is_none() && !self.is_in_doubt
+    }
+
+    /// Connects a request with the step `number`.
+    pub(super) fn bind(
+        &mut self,
+        id: RequestId,
+        request: Box<StepRequest>,
+        number: u32,
+        history: &RunHistory,
+    ) {
+        self.numbers.insert(id, number);
+        if history.step(number).plan.kind().has_result() {
+            self.open.insert(number, (id, request));
+            self.queue_result(number, history);
+        }
+    }
+
+    /// Queues the result of an open step for the next replay, if the history has one.
+    pub(super) fn queue_result(&mut self, number: u32, history: &RunHistory) {
+        if let Some(completion) = &history.step(number).completion
+            && let Some((id, _)) = self.open.remove(&number)
+        {
+            self.undelivered.insert(completion.order, (id, number));
+        }
+    }
+
+    /// True if the function awaits the step now.
+    pub(super) fn probe(&mut self, number: u32) -> bool {
+        self.open.get(&number).is_some_and(|(id, _)| self.driver.probe(*id))
+    }
+
+    /// False if the function is known to hold the step without awaiting it.
+    pub(super) fn awaits(&self, number: u32) -> bool {
+        self.open.get(&number).is_some_and(|(id, _)| self.driver.is_awaited(*id))
+    }
+
+    /// Describes suspected renames after a replay. They are only warnings: an added or removed step or id looks the
+    /// same.
+    pub(super) fn suspected_renames(&self, history: &RunHistory) -> Vec<String> {
+        let steps = self.new.values().filter_map(|request| {
+            let name = request.name.as_ref().filter(|_| matches!(request.action, Action::Call | Action::Command(_)))?;
+            let recorded = history.step(self.unclaimed.named_like(request, history)?).plan.label();
+            Some(format!(
+                "the function asks for the new step `{name}` and has not asked for the recorded step `{recorded}`; \
+                 if that was renamed, it runs again"
+            ))
+        });
+        let mut claimed = history
+            .steps
+            .iter()
+            .zip(0..)
+            .filter(|(step, number)| !self.unclaimed.contains(*number, &step.plan));
+        let id = claimed.find_map(|(step, _)| {
+            let (name, step) = (self.ids.in_place_of(&step.plan.ids)?, step.plan.label());
+            Some(format!(
+                "the function calls `saga.id` with the new name `{name}` and omits a name recorded at step `{step}`; if \
+                 the name was changed, external systems get another key: restore the former name"
+            ))
+        });
+        let reordered = self.reordered.map(|number| {
+            format!(
+                "the function asks for the step `{}` with a list in another order, and gets the recorded result",
+                history.step(number).plan.label()
+            )
+        });
+        steps.chain(id).chain(reordered).collect()
+    }
+
+    /// Matches all requests, and returns the first failure.
+    fn match_requests(&mut self, catalog: &Catalog, history: &RunHistory) -> Result<(), Blocker> {
+        let (mut others, mut matched) = (Vec::new(), Ok(()));
+        let requests: Vec<_> = self.driver.take_boxed_requests().collect();
+        let events = requests.iter().filter(|(_, it)| matches!(it.action, Action::Event(_)));
+        let waits: Vec<_> =
+            events.map(|(_, it)| Some(self.unclaimed.find(catalog, history, it)?.0)).collect();
+        for (id, request) in requests {
+            if let Some(name) =
+                request.name.as_ref().filter(|name| !self.names.insert((*name).clone()))
+            {
+                matched = matched.and(Err(Blocker::by_code(format!(
+                    "two steps are called `{name}`; give each its own name: `saga.run(&(\"{name}\", number), …)`"
+                ))));
+                continue;
+            }
+            let same = match self.same_step(&request, &waits, catalog, history) {
+                Ok(same) => same,
+                Err(block) => {
+                    (matched, self.is_in_doubt) = (matched.and(Err(block)), true);
+                    continue;
+                }
+            };
+            // A `keep` is recorded only if the compensations that it covers are.
+            let is_unsettled = matches!(request.action, Action::Keep(_))
+                && !(self.unsettled.is_empty() && others.is_empty());
+            match same.filter(|_| !is_unsettled) {
+                Some(number) => {
+                    self.stand_ins.claimed(number, history);
+                    matched = matched.and(self.claim(id, request, number, history));
+                }
+                None => others.push((id, request, self.stand_ins.place)),
+            }
+        }
+        for (id, request, place) in others {
+            let stand_in = match &request.action {
+                Action::Command(_) => {
+                    let found = self.unclaimed.find(catalog, history, &request).map(|it| it.0);
+                    self.reordered = self.reordered.or(found);
+                    found
+                }
+                Action::Timer(_) if request.name.is_none() => {
+                    self.stand_ins.time_for(&request, place, &self.unclaimed, history)
+                }
+                Action::Compensation(_) | Action::Deadline(_) | Action::Keep(_) => {
+                    let may_be_recorded = self.unclaimed.all_similar(&request).next().is_some();
+                    self.unsettled.extend(may_be_recorded.then_some((id, place)));
+                    None
+                }
+                _ => None,
+            };
+            match stand_in {
+                Some(number) => {
+                    self.stand_ins.add(number, &request, history);
+                    matched = matched.and(self.claim(id, request, number, history));
+                }
+                None => _ = self.new.insert(id, request),
+            }
+        }
+        matched
+    }
+
+    /// The recorded step with the name or the input of `request`. Fails if the request may be another step.
+    fn same_step(
+        &self,
+        request: &StepRequest,
+        waits: &[Option<u32>],
+        catalog: &Catalog,
+        history: &RunHistory,
+    ) -> Result<Option<u32>, Blocker> {
+        let same = if matches!(request.action, Action::Timer(_)) && request.name.is_none() {
+            self.stand_ins.same_timer(request, waits, &self.unclaimed, history)?
+        } else {
+            let found = self.unclaimed.find(catalog, history, request);
+            found.filter(|(_, likeness)| *likeness == Likeness::Same).map(|(number, _)| number)
+        };
+        self.stand_ins.check(request, same.is_some(), (catalog, &self.unclaimed, history))?;
+        Ok(same)
+    }
+
+    /// Matches the [unsettled](Self::unsettled) requests, and returns the first failure. A request in doubt is dropped,
+    /// so that it is not recorded before the pause.
+    fn settle(
+        &mut self,
+        catalog: &Catalog,
+        history: &RunHistory,
+        has_ended: bool,
+    ) -> Result<(), Blocker> {
+        let mut settled = Ok(());
+        for (id, place) in std::mem::take(&mut self.unsettled) {
+            let Some(request) = self.new.remove(&id) else { continue };
+            let found = self.unclaimed.find(catalog, history, &request);
+            let stand_in = match (found, &request.action) {
+                (Some((number, _)), _) => Ok(Some(number)),
+                (None, Action::Keep(_)) => Ok(None),
+                (None, _) => {
+                    self.stand_ins.settle((&request, place), has_ended, &self.unclaimed, history)
+                }
+            };
+            match stand_in {
+                Ok(Some(number)) => {
+                    if !matches!(request.action, Action::Keep(_)) {
+                        self.stand_ins.add(number, &request, history);
+                    }
+                    settled = settled.and(self.claim(id, request, number, history));
+                }
+                Ok(None) => _ = self.new.insert(id, request),
+                Err(block) => settled = settled.and(Err(block)),
+            }
+        }
+        settled
+    }
+
+    fn claim(
+        &mut self,
+        id: RequestId,
+        request: Box<StepRequest>,
+        number: u32,
+        history: &RunHistory,
+    ) -> Result<(), Blocker> {
+        let plan = &history.step(number).plan;
+        if !has_same_kind(&request, plan) {
+            let (label, recorded, asked) = (plan.label(), &plan.operation, request.operation);
+            return Err(Blocker::by_code(format!(
+                "step `{label}` is recorded as `{recorded}`, and the function asks for `{asked}`; give it another name"
+            )));
+        }
+        self.unclaimed.remove(number, plan);
+        let is_kept = |id| {
+            self.numbers.get(id).is_some_and(|step| history.step(*step).compensation.is_some())
+        };
+        if matches!(&request.action, Action::Keep(kept) if !kept.iter().all(is_kept)) {
+            // A release has added steps before it.
+            self.new.insert(id, request);
+            return Ok(());
+        }
+        self.bind(id, request, number, history);
+        self.resumed.extend(self.open.contains_key(&number).then_some(number));
+        Ok(())
+    }
+
+    /// Rejects a function that would repeat a recorded step with another input or name, or that is not deterministic.
+    fn check_unclaimed(&self, catalog: &Catalog, history: &RunHistory) -> Result<(), Blocker> {
+        for request in self.new.values() {
+            if let Some(name) = &request.name
+                && let Some(number) = self.unclaimed.with_compensation(catalog, request, history)
+            {
+                let reason = format!(
+                    "the new step `{name}` has the same compensation as the recorded step `{}`, so compensating \
+                     that step could also revert the new one; run `sagas accept` if the step was renamed, \
+                     or `sagas skip` to run it as a separate step",
+                    history.step(number).plan.label()
+                );
+                return Err(Blocker {
+                    step: Some(number),
+                    name: Some(name.clone()),
+                    ..Blocker::by_code(reason)
+                });
+            }
+            if matches!(request.action, Action::Command(_))
+                && let Some(number) = self.unclaimed.all_similar(request).next()
+            {
+                return Err(changed_input(number, &history.step(number).plan, request));
+            }
+        }
+        if self.is_same_build
+            && let Some(number) = self.unclaimed.first()
+        {
+            let asked = self.new.values().next().map(|request| format!("`{}`", request.label()));
+            return Err(Blocker::by_code(format!(
+                "the function is not deterministic: step `{}` is recorded, but a replay by the same build requests \
+                 {}; the function must not read clocks, random numbers, \
+                 views or settings outside of `saga.run(…)`",
+                history.step(number).plan.label(),
+                asked.as_deref().unwrap_or("no such step"),
+            )));
+        }
+        Ok(())
+    }
+}

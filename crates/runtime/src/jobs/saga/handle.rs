@@ -1,0 +1,154 @@
+use catga_core::{Command, Context, Fault, FaultCode, MessageId};
+
+use super::instance::Instance;
+use super::{PREFIX, SagaId, SagaRecord, SagaState, SagaStatus, SagaSummary};
+use crate::command::commit::Writes;
+use crate::jobs::agenda::failures::shortened;
+use crate::jobs::agenda::listing::RecordScan;
+use crate::jobs::agenda::time::Now;
+use crate::{Listing, Node};
+
+/// All sagas, from [`Node::sagas`]. It works on any node, and its reads are linearizable.
+///
+/// ```
+/// # async fn example(node: catga::Node) -> Result<(), catga::Fault> {
+/// for saga in node.sagas().list(Some(catga::SagaState::Paused), "", 100).await?.items {
+///     node.sagas().get(&saga.command, &saga.key, saga.principal.as_deref()).retry().await?;
+/// }
+/// # Ok(()) }
+/// ```
+#[derive(Clone, Copy, Debug)]
+pub struct Sagas<'n>(&'n Node);
+
+/// One saga, from [`Node::saga`]. Its methods fail with `not-found` if the saga does not exist.
+///
+/// ```
+/// # async fn example<PlaceOrder: catga::Command>(node: catga::Node) -> Result<(), catga::Fault> {
+/// let order = node.saga::<PlaceOrder>("o-17").principal("ann");
+/// if order.status().await?.answer.is_none() {
+///     order.cancel("the customer has called").await?;
+/// }
+/// # Ok(()) }
+/// ```
+#[derive(Clone, Debug)]
+pub struct SagaHandle<'n> {
+    pub(super) node: &'n Node,
+    pub(super) id: SagaId,
+}
+
+impl Node {
+    /// The saga that the command `C` has begun under the idempotency key `key`.
+    pub fn saga<C: Command>(&self, key: &str) -> SagaHandle<'_> {
+        self.sagas().get(C::NAME, key, None)
+    }
+
+    /// Lists the open sagas, and finds one by the name of its command.
+    pub fn sagas(&self) -> Sagas<'_> {
+        Sagas(self)
+    }
+}
+
+impl<'n> Sagas<'n> {
+    /// The saga that `principal` has begun with `command` under `key`.
+    pub fn get(self, command: &str, key: &str, principal: Option<&str>) -> SagaHandle<'n> {
+        SagaHandle { node: self.0, id: SagaId::new(command, key, principal) }
+    }
+
+    /// The key of the saga that a call without a key has begun, by the id in its [report](crate::Sending::reported).
+    pub fn key_of_call(self, id: MessageId) -> String {
+        SagaId::key_of_call(self.0.0.journal.incarnation(), id)
+    }
+
+    /// Makes callers fail with `saga-running` instead of waiting for an answer. A draining server calls this, and so
+    /// does [`Node::shutdown`].
+    pub fn release_callers(self) {
+        self.0.0.agenda.release_callers();
+    }
+
+    /// The names of the commands that are sagas on this node.
+    pub fn commands(self) -> Vec<&'static str> {
+        self.0.0.agenda.catalog.sagas().collect()
+    }
+
+    /// Lists at most `limit` sagas that have not ended, all or those in `state`. `from` is empty, or the `next` of the
+    /// former page.
+    ///
+    /// # Errors
+    /// When the journal cannot be read, or `state` is `Ended`.
+    pub async fn list(
+        self,
+        state: Option<SagaState>,
+        from: &str,
+        limit: usize,
+    ) -> Result<Listing<SagaSummary>, Fault> {
+        if state == Some(SagaState::Ended) {
+            return Err(Fault::invalid(
+                "sagas that have ended are not listed; ask for one by its key",
+            ));
+        }
+        let journal = self.0.0.current_journal().await?;
+        let is_resumed = self.0.0.agenda.is_resumed().await?;
+        let summary = |job: &str, record: SagaRecord| {
+            let is_wanted = state.is_none_or(|state| state == record.state());
+            let is_held = !is_resumed && record.incarnation != journal.incarnation();
+            is_wanted.then(|| SagaSummary::of(&SagaId::of_job(job), &record, is_held))
+        };
+        RecordScan::new(journal, PREFIX, from).list(limit, summary).await
+    }
+}
+
+impl SagaHandle<'_> {
+    /// Selects the saga of this principal. Each principal has its own keys.
+    #[must_use]
+    pub fn principal(self, principal: &str) -> Self {
+        let (command, key, _) = self.id.parts();
+        self.node.sagas().get(&command, &key, Some(principal))
+    }
+
+    /// Selects the saga that this authenticated caller has begun over HTTP, such as the caller of
+    /// [`Context::current`]. Callers with the same id in different tenants have different sagas.
+    #[must_use]
+    pub fn of(self, caller: &Context) -> Self {
+        let (command, key, _) = self.id.parts();
+        self.node.sagas().get(&command, &key, caller.qualified_principal().as_deref())
+    }
+
+    /// Reads the state, the steps and the answer.
+    ///
+    /// # Errors
+    /// When the journal cannot be read.
+    pub async fn status(&self) -> Result<SagaStatus, Fault> {
+        let saga = self.load().await?;
+        let is_held =
+            !saga.has_ended() && self.node.0.agenda.holds(saga.record.incarnation).await?;
+        Ok(SagaStatus::of(&saga, is_held, Now::of(&self.node.0.committer)))
+    }
+
+    /// Requests that the saga stops and compensates its steps. The request is durable when this returns.
+    ///
+    /// The saga first waits for its running attempts. If its function then needs no other step, its answer stands.
+    ///
+    /// # Errors
+    /// `wrong-state` if the saga has answered.
+    pub async fn cancel(&self, reason: &str) -> Result<(), Fault> {
+        if let Some(answer) = self.status().await?.answer {
+            let answer = shortened(&serde_json::to_string(&answer).unwrap_or_default());
+            return Err(self.wrong_state("cancel", &format!("it has answered {answer}")));
+        }
+        let (committer, mut writes) = (&self.node.0.committer, Writes::default());
+        self.id.cancel(&shortened(reason), committer, &mut writes);
+        committer.request_writes(writes).await
+    }
+
+    pub(super) async fn load(&self) -> Result<Instance, Fault> {
+        let saga = Instance::load(self.node.0.current_journal().await?, &self.id).await?;
+        saga.ok_or_else(|| Fault::new(FaultCode::NotFound, format!("there is no saga {}", self.id)))
+    }
+
+    pub(super) fn wrong_state(&self, request: &str, why: &str) -> Fault {
+        Fault::new(
+            FaultCode::WrongState,
+            format!("`{request}` does not apply to saga {}: {why}", self.id),
+        )
+    }
+}

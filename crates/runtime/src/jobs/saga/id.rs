@@ -1,0 +1,87 @@
+use std::fmt;
+
+use bytes::Bytes;
+use catga_core::saga::CATEGORY;
+use catga_core::{MessageId, StreamName};
+use catga_journal::failpoints::Failpoint;
+
+use crate::command::commit::{Committer, Writes};
+use crate::jobs::agenda::pointer::JobKind;
+use crate::jobs::agenda::stored::derived_key;
+use crate::jobs::agenda::time::{Now, Time};
+
+pub(crate) const PREFIX: &str = "catga.saga/";
+
+/// The prefix of cancel requests. They are separate records, so that writing one needs no condition.
+pub(crate) const CANCEL_PREFIX: &str = "catga.saga-cancel/";
+
+/// The name of the stream and of the record of a saga: `catga.saga/COMMAND/KEY[/PRINCIPAL]`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct SagaId(StreamName);
+
+impl SagaId {
+    pub(crate) fn new(command: &str, key: &str, principal: Option<&str>) -> Self {
+        Self(match principal.filter(|principal| !principal.is_empty()) {
+            Some(principal) => StreamName::new(CATEGORY, &(command, key, principal)),
+            None => StreamName::new(CATEGORY, &(command, key)),
+        })
+    }
+
+    pub(super) fn of_job(job: &str) -> Self {
+        Self(StreamName::from_stored([PREFIX, job].concat()))
+    }
+
+    /// The key for a call without one. It includes the incarnation, since a restored journal repeats message ids.
+    pub(super) fn key_of_call(incarnation: u64, id: MessageId) -> String {
+        derived_key(&format!("{incarnation}/{id}"))
+    }
+
+    /// The child that the step with this [origin](super::instance::Instance::origin) begins.
+    pub(super) fn child(&self, command: &str, origin: &str) -> Self {
+        let (_, _, principal) = self.parts();
+        Self::new(command, &derived_key(origin), principal.as_deref())
+    }
+
+    pub(crate) fn stream(&self) -> &StreamName {
+        &self.0
+    }
+
+    /// The name without the prefix.
+    pub(super) fn job(&self) -> &str {
+        &self.0.as_str()[PREFIX.len()..]
+    }
+
+    /// The command, the key and the principal.
+    pub(super) fn parts(&self) -> (String, String, Option<String>) {
+        let mut parts =
+            self.job().split('/').map(|part| part.replace("%2F", "/").replace("%25", "%"));
+        (parts.next().unwrap_or_default(), parts.next().unwrap_or_default(), parts.next())
+    }
+
+    pub(super) fn cancel_key(&self) -> StreamName {
+        StreamName::from_stored([CANCEL_PREFIX, self.job()].concat())
+    }
+
+    /// Adds a pointer that is due at once. Its key is unique, so that removing one wake-up never removes another.
+    pub(super) fn wake(&self, committer: &Committer, writes: &mut Writes) {
+        if Failpoint::WakeUpsMerged.is_active() {
+            return writes.put(JobKind::Saga.pointer(Time::default(), 1, self.job()), Bytes::new());
+        }
+        let nonce = committer.host.random().max(1);
+        writes.put(
+            JobKind::Saga.pointer(Now::of(committer).ready(), nonce, self.job()),
+            Bytes::new(),
+        );
+    }
+
+    pub(super) fn cancel(&self, reason: &str, committer: &Committer, writes: &mut Writes) {
+        writes.put(self.cancel_key(), Bytes::copy_from_slice(reason.as_bytes()));
+        self.wake(committer, writes);
+    }
+}
+
+impl fmt::Display for SagaId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.job())
+    }
+}

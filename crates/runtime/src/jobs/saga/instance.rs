@@ -1,0 +1,286 @@
+use catga_core::{Condition, Fault, Offset, StreamName, Timestamp};
+use catga_journal::Journal;
+
+use super::cursors::CursorRecords;
+use super::event::{RunStart, RunSummary, SagaChange, SagaEvent};
+use super::run_history::RunHistory;
+use super::{SagaId, SagaRecord};
+use crate::command::commit::{Committer, Writes, changed_meanwhile};
+use crate::jobs::agenda::downtime::Downtimes;
+use crate::jobs::agenda::pointer::{JobKind, PointerValue};
+use crate::jobs::agenda::stored::{StoredCommand, decode, read, unreadable};
+use crate::jobs::agenda::time::{Clock, Now, Time};
+use crate::jobs::sends::SendRecord;
+
+/// The maximum number of steps in a run.
+pub(super) const STEPS_MAX: usize = 10_000;
+
+/// The maximum total size of the events of a run.
+pub(super) const RUN_BYTES_MAX: usize = 16 << 20;
+
+/// A loaded saga, with the pending changes for its next effect.
+#[derive(Debug)]
+pub(super) struct Instance {
+    pub(super) id: SagaId,
+    pub(super) history: RunHistory,
+    pub(super) record: SagaRecord,
+    /// The record in the journal; none before the saga begins and after it ends.
+    stored: Option<(Offset, SagaRecord)>,
+    /// The offset of the last event that was loaded.
+    pub(super) loaded_upto: Offset,
+    pub(super) pending: Writes,
+    pub(super) pending_bytes: usize,
+    /// The pointers that the worker has received. The next effect removes them.
+    pub(super) pointers: Vec<StreamName>,
+    pub(super) cursor_records: CursorRecords,
+    /// True if the saga may have waits that another build has recorded.
+    pub(super) has_former_waits: bool,
+}
+
+/// The writes that begin the saga of a send, which was made at the offset `sent_at`.
+pub(crate) async fn begin_by_send(
+    committer: &Committer,
+    send: &SendRecord,
+    sent_at: Option<u64>,
+    digest: u64,
+) -> Result<Writes, Fault> {
+    let (input, context) = (send.command.clone(), send.context.clone());
+    let id = SagaId::new(&input.name, &send.id, context.principal.as_deref());
+    // A schedule repeats an occurrence if its clock is set far back.
+    if Instance::load(&*committer.journal, &id).await?.is_some() {
+        return Ok(Writes::default());
+    }
+    let cause = Some(send.cause_of_handler());
+    let began =
+        RunStart { input, context, digest, events_from: sent_at, cause, ..RunStart::default() };
+    Ok(Instance::begin(committer, id, began).take_writes())
+}
+
+impl Instance {
+    /// A saga whose history is not loaded.
+    pub(super) fn of_record(id: SagaId, stored: Option<(Offset, SagaRecord)>) -> Self {
+        Self {
+            id,
+            history: RunHistory::default(),
+            record: stored.clone().unwrap_or_default().1,
+            stored,
+            loaded_upto: Offset::ZERO,
+            pending: Writes::default(),
+            pending_bytes: 0,
+            pointers: Vec::new(),
+            cursor_records: CursorRecords::Absent,
+            has_former_waits: false,
+        }
+    }
+
+    /// A new saga that is due at once.
+    pub(super) fn begin(committer: &Committer, id: SagaId, began: RunStart) -> Self {
+        let (mut saga, now) = (Self::of_record(id, None), Now::of(committer));
+        saga.pending.conditions.push(Condition::StreamAbsent { stream: saga.id.stream().clone() });
+        saga.record.incarnation = committer.journal.incarnation();
+        saga.record.alarms = vec![now.ready()];
+        saga.push(now.wall, 0, SagaChange::Began(Box::new(began)));
+        saga
+    }
+
+    /// Reads the current run of a saga; none if the saga does not exist.
+    pub(super) async fn load(journal: &dyn Journal, id: &SagaId) -> Result<Option<Self>, Fault> {
+        let stream = id.stream();
+        let mut stored = read::<SagaRecord>(journal, stream).await?;
+        if let Some((_, record)) = &mut stored {
+            record.load_failures(journal, id).await?;
+        }
+        let mut saga = Self::of_record(id.clone(), stored);
+        if saga.stored.is_none() {
+            let page = journal.stream_page_before(stream, Offset(u64::MAX), 1).await?;
+            let Some(last) = page.events.first() else { return Ok(None) };
+            let Some(SagaChange::Ended(run_start)) =
+                decode::<SagaEvent>(stream, &last.payload)?.change
+            else {
+                // The saga began between the two reads, so it did not exist at the first.
+                return Ok(None);
+            };
+            (saga.record.run_start, saga.record.version) = (run_start, last.meta.version);
+        }
+        let events = journal.stream_after(stream, saga.record.run_start).await?.events;
+        let is_forgotten =
+            events.first().is_some_and(|it| it.meta.version > saga.record.run_start + 1);
+        let apply = if is_forgotten { RunHistory::apply_remaining } else { RunHistory::apply };
+        for event in events.iter().take_while(|event| event.meta.version <= saga.record.version) {
+            let unknown =
+                || unreadable(stream, format!("unknown event `{}`; upgrade this node", event.name));
+            apply(&mut saga.history, decode(stream, &event.payload)?).ok_or_else(unknown)?;
+            saga.loaded_upto = event.meta.position.offset;
+            saga.history.began.events_from.get_or_insert(saga.loaded_upto.0);
+        }
+        (saga.cursor_records, saga.has_former_waits) = (saga.cursor_records_at_load(), true);
+        if saga.history.counts_downtimes() {
+            saga.history.apply_downtimes(&Downtimes::read(journal).await?);
+        }
+        Ok(Some(saga))
+    }
+
+    /// Reads the input of the first run.
+    pub(super) async fn first_input(&self, journal: &dyn Journal) -> Result<StoredCommand, Fault> {
+        if self.history.began.run == 0 {
+            return Ok(self.history.began.input.clone());
+        }
+        let stream = self.id.stream();
+        let page = journal.stream_page(stream, Offset::ZERO, 1).await?;
+        let first = page.events.first().map(|event| decode::<SagaEvent>(stream, &event.payload));
+        match first.transpose()?.and_then(|event| event.change) {
+            Some(SagaChange::Began(began)) => Ok(began.input),
+            _ => Err(unreadable(
+                stream,
+                "the stream does not start with the event that begins the saga",
+            )),
+        }
+    }
+
+    pub(super) fn has_ended(&self) -> bool {
+        self.history.ended_at.is_some()
+    }
+
+    /// Identifies a step or its compensation for the jobs that it creates. It is not the number of the step, which
+    /// depends on the order in which parallel steps end.
+    pub(super) fn origin(&self, step: u32, identity: u64) -> String {
+        let RunHistory { began, outcome, .. } = &self.history;
+        let equal_ones = self.history.repetition(step, identity);
+        format!(
+            "{}/{}/{identity:x}/{equal_ones}/{}",
+            self.id.stream(),
+            began.run,
+            outcome.is_some()
+        )
+    }
+
+    /// Adds an event to the history and to the next effect.
+    pub(super) fn push(&mut self, at: Timestamp, step: u32, change: SagaChange) {
+        if let SagaChange::Began(began) = &change {
+            let record = &mut self.record;
+            (record.run_start, record.digest, record.began_ms) =
+                (record.version, began.digest, at.as_millis());
+            record.tuple_order = began.tuple_order;
+        }
+        let summary = matches!(change, SagaChange::Ended(_)).then(|| {
+            let RunHistory { began, began_at, .. } = &self.history;
+            Box::new(RunSummary {
+                digest: began.digest,
+                began_ms: began_at.as_millis(),
+                run: began.run,
+                tuple_order: began.tuple_order,
+            })
+        });
+        let has_event = matches!(&change, SagaChange::Completed(result) if result.event.is_some());
+        let event = SagaEvent { summary, ..SagaEvent::new(at, step, change) };
+        self.append(&event);
+        let history = &mut self.history;
+        history.apply(event).expect("a new event is about a planned step");
+        self.record.is_compensating = history.outcome.is_some();
+        self.record.is_half_full =
+            history.steps.len() > STEPS_MAX / 2 || history.bytes > RUN_BYTES_MAX / 2;
+        if has_event {
+            self.share_cursor(step);
+        }
+    }
+
+    fn append(&mut self, event: &SagaEvent) {
+        let event = event.to_event(self.id.stream());
+        self.pending_bytes += event.payload.len() + event.stream.as_str().len();
+        self.pending.events.push(event);
+        self.record.version += 1;
+    }
+
+    /// Resumes a paused or stuck saga.
+    pub(super) fn unblock(&mut self, now: Now) {
+        self.record.failures.clear();
+        (self.record.block, self.record.alarms) = (None, vec![now.ready()]);
+    }
+
+    /// True if an effect must be committed before the saga continues or waits.
+    pub(super) fn has_changes(&self) -> bool {
+        let is_changed = self.stored.as_ref().is_some_and(|(_, stored)| *stored != self.record);
+        is_changed
+            || !self.pending.records.is_empty()
+            || !(self.pointers.is_empty() || self.record.is_running())
+    }
+
+    /// Takes the next effect. The saga must be loaded again unless that is [`committed`](Self::committed).
+    pub(super) fn take_writes(&mut self) -> Writes {
+        let (mut writes, key) = (std::mem::take(&mut self.pending), self.id.stream());
+        self.pending_bytes = 0;
+        writes.require(key.clone(), self.stored.as_ref().map(|(offset, _)| *offset));
+        if self.has_ended() {
+            self.record.failures.clear();
+        }
+        let stored = self.stored.as_ref().map(|(_, stored)| stored);
+        self.record.write_failures(stored, &self.id, &mut writes);
+        if self.has_ended() {
+            self.record.alarms.clear();
+            writes.delete(key.clone());
+        } else {
+            writes.put(key.clone(), self.record.encoded());
+        }
+        let former = self.stored.as_ref().map_or(&[][..], |(_, stored)| &stored.alarms);
+        let mut removed = std::mem::take(&mut self.pointers);
+        if removed.is_empty() && *former == self.record.alarms {
+            return writes;
+        }
+        let pointer = |alarm: &Time| JobKind::Saga.pointer(*alarm, 0, self.id.job());
+        for alarm in &self.record.alarms {
+            let key = pointer(alarm);
+            // Rewrites a timer that the scanner has passed but that is not due, as after a clock is set back.
+            let is_passed = alarm.clock() != Clock::Ready && removed.contains(&key);
+            removed.retain(|other| *other != key);
+            if is_passed || !former.contains(alarm) {
+                writes.put(key, PointerValue::of(*alarm, ""));
+            }
+        }
+        let is_kept = |former: &Time| {
+            self.record.alarms.iter().any(|it| (it.clock(), it.ms) == (former.clock(), former.ms))
+        };
+        removed.extend(former.iter().filter(|alarm| !is_kept(alarm)).map(pointer));
+        removed.sort();
+        removed.dedup();
+        removed.into_iter().for_each(|key| writes.delete(key));
+        writes
+    }
+
+    pub(super) fn committed(&mut self, offset: Offset) {
+        let was_blocked = self.stored.as_ref().is_some_and(|(_, stored)| stored.block.is_some());
+        if let Some(block) = self.record.block.as_ref().filter(|_| !was_blocked) {
+            let state = self.record.state().as_str();
+            tracing::error!(saga = %self.id, state, reason = block.reason, "a saga is blocked; see `sagas status`");
+        }
+        self.stored = (!self.has_ended()).then(|| (offset, self.record.clone()));
+    }
+
+    /// Notes that the first effect was committed, and sets what [`load`](Self::load) would read from it.
+    pub(super) fn begun(&mut self, offset: Offset) {
+        self.committed(offset);
+        self.loaded_upto = offset;
+        self.history.began.events_from.get_or_insert(offset.0);
+    }
+
+    /// The effect that adds only `event` to the stored saga. Dropping it leaves the instance unchanged.
+    pub(super) fn draft(&self, event: Option<&SagaEvent>) -> Writes {
+        let mut draft = Self::of_record(self.id.clone(), self.stored.clone());
+        event.into_iter().for_each(|event| draft.append(event));
+        draft.take_writes()
+    }
+
+    /// Notes that a [`draft`](Self::draft) was committed and its event pushed. Fails if the number of pushed events
+    /// differs from the draft's: the record's version would not match the stream, so the saga must be reloaded.
+    pub(super) fn draft_committed(&mut self, offset: Offset, has_event: bool) -> Result<(), Fault> {
+        if self.pending.events.len() != usize::from(has_event) {
+            return Err(changed_meanwhile());
+        }
+        self.pending.events.clear();
+        self.pending_bytes = 0;
+        if let Some((at, stored)) = &mut self.stored {
+            (*at, stored.version) = (offset, self.record.version);
+            stored.place_failures();
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,291 @@
+//! Decides what a saga records and runs next. A step begins only after the worker has committed its plan.
+
+mod attempts;
+mod ending;
+mod injection;
+mod open_steps;
+mod planning;
+mod runnable;
+mod signals;
+mod step_span;
+
+use std::collections::{BTreeMap, VecDeque};
+
+use catga_core::saga::StepResult;
+use catga_core::{Context, Fault, FaultCode, StreamName, Timestamp};
+
+use self::attempts::Attempt;
+use self::open_steps::{Group, OpenSteps};
+use super::event::{SagaChange, StepKind};
+use super::function::Function;
+use super::instance::Instance;
+use super::record::Blocker;
+use crate::base::supervisor::Interrupted;
+use crate::jobs::agenda::Agenda;
+use crate::jobs::agenda::catalog::AttemptResult;
+use crate::jobs::agenda::downtime::record_clocks;
+use crate::jobs::agenda::time::{Clock, Now, Time};
+use crate::upkeep::people::ErrorWatch;
+
+/// The size of pending events above which an effect is committed before the saga continues.
+const BATCH_BYTES: usize = 1 << 20;
+
+pub(super) struct Machine<'a> {
+    agenda: &'a Agenda,
+    pub(super) saga: Instance,
+    context: Context,
+    /// None before the function starts and after it ends. Boxed, since it is moved for each result.
+    pub(super) function: Option<Box<Function>>,
+    open: OpenSteps,
+    /// Why the saga is cancelled.
+    cancel: Option<String>,
+    /// The key of the cancel request, cached at the first read.
+    cancel_key: Option<StreamName>,
+    /// The running attempts at calls and at commands without a `Tx`, by step.
+    attempts: BTreeMap<u32, Attempt>,
+    /// The results that are not recorded yet.
+    results: VecDeque<(u32, AttemptResult)>,
+    /// The time at which the stream ended, for each wait in `results` that failed for that reason.
+    stream_ends: BTreeMap<u32, Timestamp>,
+    /// True if an awaited event or the end of a child may have arrived. No timer fires before they are read.
+    pub(super) has_unread_signals: bool,
+    /// True if several steps waited for the same events at the last read of signals.
+    shared_waits: bool,
+    /// The waits that the function did not await at that read.
+    held_waits: Vec<u32>,
+    /// The time of that read.
+    signals_read: Now,
+    /// True if the function of a cancelled saga has failed, so that the saga ends without it.
+    has_lost_function: bool,
+    /// True if a call was polled since the last [`advance`](Self::advance).
+    is_woken: bool,
+    /// True if [`advance`](Self::advance) must continue after the next effect.
+    pub(super) has_more: bool,
+    /// The time for all decisions of one call of `advance`.
+    pub(super) now: Now,
+    /// Began before all running attempts.
+    error_watch: ErrorWatch,
+}
+
+impl<'a> Machine<'a> {
+    pub(super) fn new(agenda: &'a Agenda, saga: Instance) -> Self {
+        let now = Now::of(&agenda.committer);
+        Self {
+            error_watch: agenda.committer.error_texts.watch(),
+            agenda,
+            context: saga.history.began.context.to_context(),
+            open: OpenSteps::of(&saga.history),
+            saga,
+            function: None,
+            cancel: None,
+            cancel_key: None,
+            attempts: BTreeMap::new(),
+            results: VecDeque::new(),
+            stream_ends: BTreeMap::new(),
+            has_unread_signals: false,
+            shared_waits: false,
+            is_woken: false,
+            has_more: false,
+            held_waits: Vec::new(),
+            signals_read: now,
+            has_lost_function: false,
+            now,
+        }
+    }
+
+    /// Applies new results, and runs the function as far as possible without an effect.
+    pub(super) fn advance(&mut self) {
+        (self.now, self.has_more, self.is_woken) = (Now::of(&self.agenda.committer), false, false);
+        loop {
+            match self.advance_once() {
+                Ok(true) => {}
+                Ok(false) => break,
+                Err(block) => self.block(block),
+            }
+        }
+        self.set_alarms();
+    }
+
+    /// Returns false if there is nothing to do.
+    fn advance_once(&mut self) -> Result<bool, Blocker> {
+        let has_outcome = self.saga.history.outcome.is_some();
+        self.check_signals();
+        if self.cancel.is_none()
+            && self.results.is_empty()
+            && self.deadline().is_some_and(|due| self.has_fired(due))
+        {
+            self.cancel = Some("its deadline has passed".to_owned());
+        }
+        if self.cancel.is_some() && !has_outcome {
+            self.has_lost_function |= self.saga.record.block.take().is_some();
+        }
+        if self.saga.has_ended() || self.saga.record.block.is_some() || self.has_more {
+            return Ok(false);
+        }
+        let has_advanced = match &self.cancel {
+            _ if has_outcome => self.end_if_compensated()?,
+            Some(_) if self.has_lost_function => self.cancel_if_idle(),
+            // The function gets the results of running steps, since `keep` or its answer may follow them.
+            Some(_) => self.run_function()? || self.cancel_if_idle(),
+            None => self.run_function()?,
+        };
+        if has_advanced {
+            return Ok(true);
+        }
+        self.check_signals();
+        self.has_more = self.saga.pending_bytes > BATCH_BYTES;
+        let next = if self.has_more { None } else { self.next_result() };
+        let Some((step, attempted)) = next else { return Ok(false) };
+        self.finish(step, attempted);
+        Ok(true)
+    }
+
+    /// Replays the function and plans what it asks for. Returns true if it has ended.
+    fn run_function(&mut self) -> Result<bool, Blocker> {
+        let has_run = self.function.is_some();
+        let mut function = match self.function.take() {
+            Some(function) => function,
+            None => {
+                let build = self.agenda.committer.host.build_id();
+                Box::new(Function::start(&self.agenda.catalog, &self.saga, build)?)
+            }
+        };
+        let replayed = function.replay(&self.agenda.catalog, &self.saga.history);
+        // Plan nothing if the function failed amid recorded steps: its release can be rolled back, a `keep` cannot.
+        let is_mismatch = replayed.as_ref().is_err_and(|block| block.step.is_some());
+        let fits_history =
+            has_run && !is_mismatch || replayed.is_ok() || function.has_claimed_all();
+        let planned = replayed.and_then(|answer| Ok((answer, self.plan_requests(&mut function)?)));
+        if planned.is_err() && fits_history {
+            self.plan_before_pause(&mut function);
+        }
+        let (answer, next_run) = planned?;
+        self.function = Some(function);
+        match (answer, next_run) {
+            (Some(answer), _) => self.answer(answer)?,
+            (None, Some(input)) => self.close(SagaChange::Continued(input)),
+            (None, None) => return Ok(false),
+        }
+        Ok(true)
+    }
+
+    fn is_same_build(&self) -> bool {
+        self.saga.record.build.is_some()
+            && self.saga.record.build == self.agenda.committer.host.build_id()
+    }
+
+    fn push(&mut self, step: u32, change: SagaChange) {
+        use SagaChange::{Abandoned, Completed, Deferred, Planned};
+        if matches!(&change, Planned(plan) if plan.due.is_some()) {
+            record_clocks(self.now, &mut self.saga.pending);
+        }
+        let moves_step = matches!(change, Planned(_) | Completed(_) | Deferred(_) | Abandoned(()));
+        if moves_step && let Some(former) = self.saga.history.steps.get(step as usize) {
+            self.open.remove(step, former);
+        }
+        self.saga.push(self.now.wall, step, change);
+        if moves_step && self.saga.history.step(step).is_open() {
+            self.open.insert(step, self.saga.history.step(step));
+        }
+    }
+
+    /// Pauses a saga whose worker has panicked or has ended the process.
+    pub(super) fn block_after(&mut self, why: &Interrupted) {
+        if self.saga.has_ended() {
+            return;
+        }
+        let (history, is_by_crash) = (&self.saga.history, matches!(why, Interrupted::Crashed(_)));
+        let steps = self.open.steps(Group::Command).chain(self.open.steps(Group::External));
+        let steps: Vec<_> = steps.filter(|step| history.step(*step).is_open()).take(2).collect();
+        // Of several open steps, it is not known which one an operator should skip.
+        let step = match history.outcome {
+            Some(_) => history.next_compensation().map(|(step, _)| step),
+            None => steps.first().copied().filter(|_| steps.len() == 1),
+        };
+        // A new owner retries what another release may run, but it must not crash again.
+        let is_by_code = !is_by_crash;
+        self.block(Blocker { step, is_by_code, is_by_crash, ..Blocker::by_code(why.to_string()) });
+    }
+
+    fn block(&mut self, mut block: Blocker) {
+        block.reason = self.agenda.committer.error_texts.clean(self.error_watch, &block.reason);
+        (self.function, self.saga.record.block) = (None, Some(block));
+        self.attempts.clear();
+        self.results.clear();
+        self.stream_ends.clear();
+    }
+
+    /// The next result to record. Timers come last, unless they were due before the next event or end of a stream.
+    fn next_result(&mut self) -> Option<(u32, AttemptResult)> {
+        let earlier = match self.results.front() {
+            Some((_, Ok(StepResult::Event(event)))) => self.next_timer(Some(event.meta.at)),
+            Some((step, _)) => self.stream_ends.get(step).and_then(|at| self.next_timer(Some(*at))),
+            None => None,
+        };
+        earlier.or_else(|| self.next_attempted()).or_else(|| self.next_timer(None))
+    }
+
+    /// The result of the earliest expired timer or timeout. With `before`, it must be due before that wall time.
+    fn next_timer(&self, before: Option<Timestamp>) -> Option<(u32, AttemptResult)> {
+        let fired = self.timers().filter(|(_, due)| match before {
+            Some(before) => self.signals_read.has_reached(*due) && self.now.wall_at(*due) < before,
+            None => self.has_fired(*due),
+        });
+        let (step, _) = fired.min_by_key(|(step, due)| (self.now.wall_at(*due), *step))?;
+        let plan = &self.saga.history.step(step).plan;
+        if plan.kind() == StepKind::Timer {
+            return Some((step, Ok(StepResult::Reply(Default::default()))));
+        }
+        let mut message = format!("step `{}` had no result in time", plan.label());
+        if let Some(failures) = self.saga.record.failures.get(&step) {
+            message = format!("{message}; the last error was: {}", failures.last_error);
+        }
+        Some((step, Ok(StepResult::Fault(Fault::new(FaultCode::StepTimedOut, message)))))
+    }
+
+    /// On each clock, the awaited step that is due first.
+    fn timers(&self) -> impl Iterator<Item = (u32, Time)> {
+        Clock::ALL.into_iter().filter_map(|clock| {
+            let step = self.awaited_in(Group::Timer(clock)).next()?;
+            Some((step, self.saga.history.step(step).plan.due?))
+        })
+    }
+
+    fn deadline(&self) -> Option<Time> {
+        self.saga.history.deadline.filter(|_| self.saga.history.outcome.is_none())
+    }
+
+    fn has_fired(&self, due: Time) -> bool {
+        !self.has_unread_signals && self.now.has_reached(due)
+    }
+
+    /// The next time on each clock at which there is something to do.
+    pub(super) fn next_times(&self) -> Vec<Time> {
+        let record = &self.saga.record;
+        let retries = record.failures.values().filter(|_| record.block.is_none());
+        let times = self.timers().map(|(_, due)| due).chain(self.deadline());
+        let times = times
+            .chain(retries.map(|failures| failures.next_attempt))
+            .chain(self.attempt_timeouts());
+        let times: Vec<_> = times.filter(|time| !self.now.has_reached(*time)).collect();
+        let first = |clock| {
+            times.iter().copied().filter(|time| time.clock() == clock).min_by_key(|time| time.ms)
+        };
+        [Clock::Journal, Clock::Wall].into_iter().filter_map(first).collect()
+    }
+
+    fn set_alarms(&mut self) {
+        if self.saga.has_ended() {
+            return self.saga.record.alarms.clear();
+        }
+        let has_work = self.has_more
+            || self.has_unread_signals
+            || self.is_calling()
+            || self.runnable().next().is_some();
+        self.saga.record.alarms = match has_work {
+            true if self.saga.record.is_running() => return,
+            true => vec![self.now.ready()],
+            false => self.next_times(),
+        };
+    }
+}

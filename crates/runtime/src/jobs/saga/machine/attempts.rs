@@ -1,0 +1,356 @@
+//! The attempts at calls, commands and compensations.
+
+use std::task::{Context, Poll};
+
+use catga_core::saga::{Action, AttemptError, StepResult};
+use catga_core::{Fault, FaultCode};
+use catga_host::BoxFuture;
+use tracing::Span;
+
+use super::Machine;
+use super::open_steps::Group;
+use crate::base::supervisor::Interrupted;
+use crate::jobs::agenda::catalog::{AttemptResult, Handler};
+use crate::jobs::agenda::failures::shortened;
+use crate::jobs::agenda::stored::StoredCommand;
+use crate::jobs::agenda::time::Time;
+use crate::jobs::saga::StepState;
+use crate::jobs::saga::event::{SagaChange, StoredResult};
+use crate::jobs::saga::record::Blocker;
+use crate::jobs::saga::upcast::{current_result, stored_result};
+
+pub(super) struct Attempt {
+    /// None if the step has a `within` limit.
+    timeout: Option<Time>,
+    /// None for a call, which runs within the function.
+    handler: Option<BoxFuture<'static, AttemptResult>>,
+    span: Span,
+    /// The start time on the host's clock; none without telemetry.
+    pub(super) started: Option<std::time::Duration>,
+}
+
+impl Machine<'_> {
+    /// Starts the attempts that are due. Returns the first command whose handler takes a `Tx`, for the worker.
+    pub(in crate::jobs::saga) fn start_attempts(&mut self) -> Option<(u32, StoredCommand)> {
+        let (agenda, mut durable) = (self.agenda, None);
+        if self.attempts.is_empty() {
+            self.error_watch = agenda.committer.error_texts.watch();
+        }
+        for step in self.runnable().collect::<Vec<_>>() {
+            if let Some(function) = &mut self.function {
+                self.is_woken = true;
+                if !function.probe(step) {
+                    continue;
+                }
+            }
+            let injected = agenda.hook.as_ref().and_then(|hook| self.injected(&**hook, step));
+            let handler = match self.command_of(step) {
+                _ if injected.is_some() => injected,
+                Some(command) => {
+                    match agenda.catalog.get(&command.name).map(|entry| &entry.handler) {
+                        Ok(Handler::Plain(run)) => Some(run(
+                            command.payload,
+                            self.context.clone(),
+                            agenda.committer.journal.applied().get(),
+                        )),
+                        _ => {
+                            durable.get_or_insert((step, command));
+                            continue;
+                        }
+                    }
+                }
+                None => {
+                    let function = self.function.as_mut().expect("a call has a function");
+                    function.driver.start_call(function.open[&step].0);
+                    None
+                }
+            };
+            let timeout = (!self.has_own_time(step))
+                .then(|| self.now.after(agenda.committer.limits.attempt_timeout));
+            let started = agenda.committer.tracer.as_ref().map(|tracer| tracer.host().now());
+            self.attempts
+                .insert(step, Attempt { timeout, handler, span: self.span(step), started });
+            self.dequeue(step);
+        }
+        self.queue_unstarted(durable.as_ref().map(|(step, _)| *step));
+        // The new times of dequeued steps are committed first, since the command's effect may have no other event.
+        durable.filter(|_| self.saga.pending.events.is_empty())
+    }
+
+    pub(in crate::jobs::saga) fn span(&self, step: u32) -> Span {
+        let (history, failures) = (&self.saga.history, self.saga.record.failures.get(&step));
+        let (step, compensation) = (history.step(step).plan.label(), history.outcome.is_some());
+        let attempt = failures.map_or(0, |failures| failures.attempts) + 1;
+        tracing::debug_span!("saga_step", step, compensation, attempt)
+    }
+
+    /// Polls the attempts. Ready if [`advance`](Self::advance) may have a result to apply.
+    pub(in crate::jobs::saga) fn poll_attempts(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        for (step, attempt) in &mut self.attempts {
+            if let Some(handler) = &mut attempt.handler
+                && let Poll::Ready(attempted) = attempt.span.in_scope(|| handler.as_mut().poll(cx))
+            {
+                attempt.handler = None;
+                self.results.push_back((*step, attempted));
+            }
+        }
+        if let Some(function) = &mut self.function
+            && function.driver.poll_woken(cx).is_ready()
+        {
+            function.driver.poll();
+            self.is_woken = true;
+            if function.driver.poll_woken(cx).is_ready() {
+                cx.waker().wake_by_ref();
+            }
+        }
+        if self.is_woken || !self.results.is_empty() { Poll::Ready(()) } else { Poll::Pending }
+    }
+
+    /// True while an awaited attempt is running.
+    pub(in crate::jobs::saga) fn is_calling(&self) -> bool {
+        self.running().next().is_some()
+    }
+
+    /// True if dropping the machine would repeat no attempt.
+    pub(in crate::jobs::saga) fn is_idle(&self) -> bool {
+        self.attempts.is_empty()
+    }
+
+    pub(super) fn attempt_timeouts(&self) -> impl Iterator<Item = Time> {
+        self.running().filter_map(|step| self.attempts[&step].timeout)
+    }
+
+    pub(super) fn running(&self) -> impl Iterator<Item = u32> {
+        self.awaited(self.attempts.keys())
+    }
+
+    /// Leaves out the steps that the function holds without awaiting them.
+    fn awaited<'s>(&'s self, steps: impl Iterator<Item = &'s u32>) -> impl Iterator<Item = u32> {
+        steps
+            .copied()
+            .filter(|step| self.function.as_ref().is_none_or(|function| function.awaits(*step)))
+    }
+
+    /// The next attempt that has ended or timed out.
+    pub(super) fn next_attempted(&mut self) -> Option<(u32, AttemptResult)> {
+        if let Some(function) = &mut self.function
+            && let Some((id, attempted)) = function.driver.take_ended_call()
+        {
+            return Some((function.numbers[&id], attempted));
+        }
+        if let Some((step, result)) = self.next_deferred() {
+            return Some((step, self.recorded(step, result)));
+        }
+        self.results.pop_front().or_else(|| {
+            let is_late =
+                |step: &u32| self.attempts[step].timeout.is_some_and(|at| self.now.has_reached(at));
+            let step = self.running().find(is_late)?;
+            let why = Interrupted::TimedOut(self.agenda.committer.limits.attempt_timeout);
+            Some((step, Err(AttemptError::Transient(why.to_string()))))
+        })
+    }
+
+    /// The first deferred result that the function awaits.
+    pub(super) fn next_deferred(&self) -> Option<(u32, &StoredResult)> {
+        let step = self.awaited_in(Group::Deferred).next()?;
+        Some((step, self.saga.history.step(step).deferred.as_ref()?))
+    }
+
+    /// Records how an attempt has ended, unless the function has dropped its step.
+    pub(in crate::jobs::saga) fn finish(&mut self, step: u32, attempted: AttemptResult) {
+        let (texts, watch) = (&self.agenda.committer.error_texts, self.error_watch);
+        let attempted = match attempted {
+            // Other faults are recorded already, or have been cleaned.
+            Ok(StepResult::Fault(fault)) if self.attempts.contains_key(&step) => {
+                Ok(StepResult::Fault(texts.clean_fault(watch, fault)))
+            }
+            attempted => attempted.map_err(|error| texts.clean_attempt(watch, error)),
+        };
+        self.export_attempt(step, &attempted);
+        if let Some(function) = &mut self.function {
+            let Some(&(id, _)) = function.open.get(&step) else { return };
+            if !function.probe(step)
+                && let Ok(result) = attempted
+            {
+                return self.defer(step, result);
+            }
+            function.driver.abort_call(id);
+        }
+        self.attempts.remove(&step);
+        if attempted.is_err() {
+            self.dequeue(step);
+        }
+        let finished = match attempted {
+            Ok(result) => self.change_for(step, result).map(|change| self.complete(step, change)),
+            Err(AttemptError::Transient(error)) => self.fail(step, &error),
+            Err(AttemptError::Postponed { error, wait }) => {
+                self.agenda.metrics.count_step("postponed");
+                let failures = self.saga.record.failures.entry(step).or_default();
+                failures.postpone(&error, wait, &self.agenda.committer);
+                Ok(())
+            }
+            Err(AttemptError::Permanent(error)) => Err(self.unrecordable(step, &error)),
+        };
+        if let Err(block) = finished {
+            self.block(block);
+        }
+    }
+
+    /// Records the answer of a command with a `Tx`. Its effect applies even if the function has dropped the step
+    /// meanwhile, for example by panicking.
+    pub(in crate::jobs::saga) fn finish_command(&mut self, step: u32, answer: StepResult) {
+        match self.change_for(step, answer) {
+            Ok(change) => self.complete(step, change),
+            Err(block) => self.block(block),
+        }
+    }
+
+    /// Withholds the result of a step that the function does not await: an unseen success must be compensated, and an
+    /// event must not be consumed. Only the answer of an attempt is recorded; other results are read again later.
+    fn defer(&mut self, step: u32, result: StepResult) {
+        self.has_unread_signals |= self.saga.history.step(step).plan.kind().is_wait();
+        let is_timeout =
+            matches!(&result, StepResult::Fault(it) if it.code() == FaultCode::StepTimedOut);
+        if !is_timeout && self.attempts.remove(&step).is_some() {
+            self.saga.record.failures.remove(&step);
+            match self.checked(self.saga.history.step(step).plan.command(), result) {
+                Ok(result) => self.push(step, SagaChange::Deferred(result)),
+                Err(why) => self.block(self.unrecordable(step, &why)),
+            }
+        }
+    }
+
+    /// True if `within` limits the attempts at a step, in place of the limits of the node.
+    fn has_own_time(&self, step: u32) -> bool {
+        self.function.is_some() && self.saga.history.step(step).plan.due.is_some()
+    }
+
+    /// The event that records `result`.
+    pub(in crate::jobs::saga) fn change_for(
+        &self,
+        step: u32,
+        result: StepResult,
+    ) -> Result<SagaChange, Blocker> {
+        let result = match result {
+            StepResult::Fault(fault) if self.saga.history.outcome.is_some() => {
+                return Err(Blocker::by_step(
+                    step,
+                    &format!("{} has failed: {fault}", self.describe(step)),
+                ));
+            }
+            StepResult::Fault(fault) if fault.is_permanent() => {
+                StepResult::Fault(Fault::new(fault.code(), shortened(fault.message())))
+            }
+            result => result,
+        };
+        if self.saga.history.outcome.is_none() {
+            let result = self.checked(self.saga.history.step(step).plan.command(), result);
+            return result.map(SagaChange::Completed).map_err(|why| self.unrecordable(step, &why));
+        }
+        let (StepResult::Rejection(error), Some(command)) = (result, self.command_of(step)) else {
+            return Ok(SagaChange::Compensated(()));
+        };
+        let error = self.agenda.catalog.get(&command.name).map(|entry| (entry.rejection)(&error));
+        Err(Blocker::by_step(
+            step,
+            &format!("{} was rejected: {}", self.describe(step), error.unwrap_or_default()),
+        ))
+    }
+
+    /// Upcasts an already recorded result for `step`: a deferred result, or the answer of a child.
+    pub(super) fn recorded(&self, step: u32, result: &StoredResult) -> AttemptResult {
+        current_result(&self.agenda.catalog, &self.saga.history.step(step).plan, result)
+            .map_err(AttemptError::Permanent)
+    }
+
+    /// Encodes the result of a `command` or of another step, unless it is too large.
+    pub(super) fn checked(
+        &self,
+        command: Option<&str>,
+        result: StepResult,
+    ) -> Result<StoredResult, String> {
+        let result = stored_result(&self.agenda.catalog, command, result);
+        let (bytes, limit) = (result.payload.len(), self.agenda.committer.limits.answer_bytes);
+        if bytes <= limit {
+            return Ok(result);
+        }
+        Err(format!(
+            "the answer has {bytes} bytes, and the limit is {limit} (`limits.answer_bytes`)"
+        ))
+    }
+
+    fn complete(&mut self, step: u32, change: SagaChange) {
+        let outcome = match &change {
+            SagaChange::Completed(result) => {
+                // Except for a timeout, the result of a child is its answer.
+                if self.saga.history.children.contains(&step) && !result.is_timeout() {
+                    self.push(step, SagaChange::ChildEnded(result.is_success()));
+                }
+                self.release(step);
+                StepState::of(result).as_str()
+            }
+            _ => {
+                self.saga.record.failures.remove(&step);
+                self.repeat_compensation_later(step);
+                "compensated"
+            }
+        };
+        self.agenda.metrics.count_step(outcome);
+        tracing::debug!(saga = %self.saga.id, step = self.saga.history.step(step).plan.label(), outcome, "step ended");
+        self.push(step, change);
+        if let Some(function) = &mut self.function {
+            function.queue_result(step, &self.saga.history);
+        }
+    }
+
+    fn fail(&mut self, step: u32, error: &str) -> Result<(), Blocker> {
+        self.agenda.metrics.count_step("failed");
+        let what = self.describe(step);
+        let failures = self.saga.record.failures.entry(step).or_default();
+        let (is_retried, attempts) =
+            (failures.add(error, &self.agenda.committer), failures.attempts);
+        if !is_retried && !self.has_own_time(step) {
+            return Err(Blocker::by_step(
+                step,
+                &format!("{what} has failed {attempts} times: {error}"),
+            ));
+        }
+        tracing::warn!(saga = %self.saga.id, what, attempts, error, "a step of a saga failed; trying again");
+        Ok(())
+    }
+
+    fn unrecordable(&self, step: u32, why: &str) -> Blocker {
+        Blocker {
+            step: Some(step),
+            ..Blocker::by_code(format!("cannot record {}: {why}", self.describe(step)))
+        }
+    }
+
+    fn describe(&self, step: u32) -> String {
+        let plan = &self.saga.history.step(step).plan;
+        match plan.compensation.as_ref().filter(|_| self.saga.history.outcome.is_some()) {
+            Some(command) => {
+                format!("the compensation `{}` of step `{}`", command.name, plan.label())
+            }
+            None => format!("step `{}`", plan.label()),
+        }
+    }
+
+    /// The command of an open step, or the compensation once the function has ended; none for a call.
+    pub(super) fn command_of(&self, step: u32) -> Option<StoredCommand> {
+        let Some(function) = &self.function else {
+            let stored = self.saga.history.step(step).plan.compensation.clone()?;
+            return Some(match self.agenda.catalog.entry_of(&stored) {
+                Ok((entry, payload)) => {
+                    StoredCommand { schema: entry.schemas.version, payload, ..stored }
+                }
+                // The saga is stuck, and runs nothing.
+                Err(_) => stored,
+            });
+        };
+        match &function.open.get(&step)?.1.action {
+            Action::Command(command) => Some(command.into()),
+            _ => None,
+        }
+    }
+}

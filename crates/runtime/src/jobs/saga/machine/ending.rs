@@ -1,0 +1,154 @@
+//! The answer of a saga, its compensation and its end.
+
+use std::time::Duration;
+
+use catga_core::saga::StepResult;
+use catga_core::{Fault, FaultCode};
+use catga_journal::failpoints::Failpoint;
+
+use super::Machine;
+use super::open_steps::OpenSteps;
+use crate::jobs::agenda::catalog::Handler;
+use crate::jobs::agenda::failures::shortened;
+use crate::jobs::saga::SagaId;
+use crate::jobs::saga::cursors::CursorRecords;
+use crate::jobs::saga::event::{RunStart, SagaChange, StepKind};
+use crate::jobs::saga::record::Blocker;
+use crate::jobs::saga::run_history::RunOutcome;
+use crate::jobs::sends::SendRecord;
+use crate::upkeep::retention::RetentionQueue;
+
+/// The delay before the compensation of an external step that did not succeed is sent once more.
+const REPEAT_AFTER: Duration = Duration::from_hours(24);
+
+impl Machine<'_> {
+    /// Records the answer of the function.
+    pub(super) fn answer(&mut self, mut answer: StepResult) -> Result<(), Blocker> {
+        if let StepResult::Fault(fault) = &mut answer {
+            let text = self.agenda.committer.error_texts.clean(self.error_watch, &*fault);
+            // The original code could wrongly claim that nothing was executed, or that a retry helps.
+            *fault = Fault::new(
+                FaultCode::SagaFailed,
+                format!("saga {} has failed: {}", self.saga.id, shortened(&text)),
+            );
+        }
+        let answer = self
+            .checked(Some(&self.saga.history.began.input.name), answer)
+            .map_err(Blocker::by_code)?;
+        self.close(SagaChange::Answered(answer));
+        Ok(())
+    }
+
+    /// Answers a cancelled saga once its running attempts have ended, and the function has the results that it awaits.
+    pub(super) fn cancel_if_idle(&mut self) -> bool {
+        if self.is_calling() || self.next_deferred().is_some() {
+            return false;
+        }
+        let message = format!(
+            "saga {} was cancelled: {}",
+            self.saga.id,
+            self.cancel.as_deref().unwrap_or_default()
+        );
+        let fault = Fault::new(FaultCode::SagaCancelled, message);
+        self.close(SagaChange::Answered(StepResult::Fault(fault).into()));
+        true
+    }
+
+    /// Drops the function and records the `outcome` of the run.
+    pub(super) fn close(&mut self, outcome: SagaChange) {
+        self.function = None;
+        self.results.clear();
+        self.stream_ends.clear();
+        self.saga.record.failures.clear();
+        for step in 0..self.saga.history.steps.len() as u32 {
+            if self.saga.history.step(step).is_open() {
+                self.release(step);
+            }
+        }
+        self.has_unread_signals = !self.saga.history.children.is_empty();
+        self.push(0, outcome);
+    }
+
+    /// Ends the saga or begins its next run, if no child and no compensation is left.
+    pub(super) fn end_if_compensated(&mut self) -> Result<bool, Blocker> {
+        let history = &self.saga.history;
+        if let Some((step, command)) = history.next_compensation() {
+            let checked = self.agenda.catalog.check_compensation(command);
+            return checked
+                .map(|()| false)
+                .map_err(|why| Blocker { step: Some(step), ..Blocker::by_code(why) });
+        }
+        if !history.children.is_empty() {
+            return Ok(false);
+        }
+        if let Some(RunOutcome::Continued(input)) = &history.outcome {
+            let began = RunStart {
+                input: input.clone(),
+                run: history.began.run + 1,
+                ..history.began.clone()
+            };
+            self.saga.begin_run(self.now, began);
+            self.open = OpenSteps::default();
+            // Otherwise `advance` would loop forever for a function without steps.
+            self.has_more = true;
+            return Ok(true);
+        }
+        if self.saga.cursor_records != CursorRecords::Absent {
+            // The next read of signals removes them.
+            self.has_unread_signals = true;
+            return Ok(false);
+        }
+        if let Some(parent) = &history.began.parent {
+            SagaId::of_job(parent).wake(&self.agenda.committer, &mut self.saga.pending);
+        }
+        if self.cancel.is_some() {
+            self.saga.pending.delete(self.saga.id.cancel_key());
+        }
+        self.push(0, SagaChange::Ended(self.saga.record.run_start));
+        if self.agenda.committer.limits.ended_sagas != Duration::MAX {
+            let saga = &mut self.saga;
+            RetentionQueue::Sagas.push(
+                self.now.journal_ms,
+                saga.id.stream(),
+                saga.record.version,
+                &mut saga.pending,
+            );
+        }
+        Ok(true)
+    }
+
+    /// Schedules a second compensation for an external step that did not succeed, since its request may arrive after
+    /// the first. A compensation with a `Tx` is not repeated, since it takes effect exactly once.
+    pub(super) fn repeat_compensation_later(&mut self, step: u32) {
+        let (committer, history) = (&self.agenda.committer, &self.saga.history);
+        let origin = self.saga.origin(step, history.step(step).identity);
+        let step = history.step(step);
+        if Failpoint::TxCompensatedTwice.is_active()
+            && step.plan.kind() == StepKind::Command
+            && let Some(command) = step.plan.compensation.clone()
+        {
+            let send = SendRecord::new(committer, &origin, command, history.began.context.clone());
+            let name = send.id.clone();
+            send.write(committer, &name, Some(self.now.ready()), &mut self.saga.pending);
+        }
+        if step.plan.kind().is_external()
+            && !step.has_succeeded()
+            && let Some(command) = &step.plan.compensation
+            && self
+                .agenda
+                .catalog
+                .get(&command.name)
+                .is_ok_and(|entry| matches!(entry.handler, Handler::Plain(_)))
+        {
+            let send =
+                SendRecord::new(committer, &origin, command.clone(), history.began.context.clone());
+            let name = send.id.clone();
+            send.write(
+                committer,
+                &name,
+                Some(self.now.after(REPEAT_AFTER)),
+                &mut self.saga.pending,
+            );
+        }
+    }
+}

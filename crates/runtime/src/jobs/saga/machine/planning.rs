@@ -1,0 +1,243 @@
+use catga_core::Due;
+use catga_core::saga::{Action, RequestId, StepRequest};
+use catga_journal::failpoints::Failpoint;
+
+use super::Machine;
+use crate::jobs::agenda::catalog::Handler;
+use crate::jobs::agenda::stored::StoredCommand;
+use crate::jobs::agenda::time::{Clock, Time};
+use crate::jobs::saga::SagaId;
+use crate::jobs::saga::event::{Plan, RunStart, SagaChange, StepKind};
+use crate::jobs::saga::event_waits::{wait_key, wait_value};
+use crate::jobs::saga::function::Function;
+use crate::jobs::saga::instance::{Instance, RUN_BYTES_MAX, STEPS_MAX};
+use crate::jobs::saga::record::Blocker;
+use crate::jobs::saga::unclaimed::kind_of;
+
+/// The maximum size of a command that its plan keeps for operators.
+const INPUT_BYTES_MAX: usize = 512;
+
+/// The effect size at which planning stops. The log accepts entries of up to 16 MiB.
+const EFFECT_BYTES_MAX: usize = 7 << 20;
+
+impl Machine<'_> {
+    /// Records the steps that the function has dropped and asked for. Returns the input of the next run, if it has
+    /// asked for one.
+    pub(super) fn plan_requests(
+        &mut self,
+        function: &mut Function,
+    ) -> Result<Option<StoredCommand>, Blocker> {
+        for step in std::mem::take(&mut function.dropped) {
+            if self.saga.history.step(step).is_open() {
+                self.release(step);
+                self.push(step, SagaChange::Abandoned(()));
+            }
+        }
+        if self.cancel.is_some() {
+            function.resumed.clear();
+            function.new.retain(|_, request| {
+                matches!(request.action, Action::Keep(_) | Action::Compensation(_))
+            });
+        }
+        for step in std::mem::take(&mut function.resumed) {
+            if let Some((_, request)) = function.open.get(&step) {
+                self.resume(step, request).map_err(Blocker::by_code)?;
+            }
+        }
+        while let Some((id, request)) = function.new.pop_first() {
+            if let Action::Again(input) = &request.action {
+                return self.next_input(input.into()).map(Some).map_err(Blocker::by_code);
+            }
+            self.plan_request(function, id, request).map_err(Blocker::by_code)?;
+        }
+        Ok(None)
+    }
+
+    /// Records the `keep`, compensation and deadline requests of a function that is about to pause. A paused saga is
+    /// cancelled without its function, so its history must say what to compensate.
+    pub(super) fn plan_before_pause(&mut self, function: &mut Function) {
+        while let Some((id, request)) = function.new.pop_first() {
+            if kind_of(&request).is_some_and(|kind| !kind.has_result()) {
+                let is_partial = matches!(&request.action, Action::Keep(kept)
+                    if kept.iter().any(|id| !function.numbers.contains_key(id)));
+                // The saga pauses with the first error. The next replay finds this error again.
+                let _ = self.plan_request(function, id, request);
+                if is_partial {
+                    // The next replay records it again with all its steps. That must not count as nondeterminism.
+                    self.saga.record.build = None;
+                }
+            }
+        }
+    }
+
+    fn plan_request(
+        &mut self,
+        function: &mut Function,
+        id: RequestId,
+        request: Box<StepRequest>,
+    ) -> Result<(), String> {
+        let mut plan = self.new_plan(&request, function)?;
+        plan.ids = function.ids.take_new();
+        let step = self.saga.history.steps.len() as u32;
+        let build = self.agenda.committer.host.build_id();
+        self.saga.record.build = build.filter(|_| step == 0 || self.is_same_build());
+        self.record_plan(step, plan, &request);
+        function.bind(id, request, step, &self.saga.history);
+        Ok(())
+    }
+
+    /// Drops the attempt and the wait of an open step, and cancels its child.
+    pub(super) fn release(&mut self, step: u32) {
+        self.attempts.remove(&step);
+        let Instance { id, history, record, pending, .. } = &mut self.saga;
+        record.failures.remove(&step);
+        let plan = &history.step(step).plan;
+        if plan.kind() == StepKind::Event {
+            pending.delete(wait_key(&plan.target, step, id));
+            // Another step may wait behind this one.
+            self.has_unread_signals |= self.shared_waits;
+        } else if history.children.contains(&step) && !Failpoint::ChildOutlivesParent.is_active() {
+            let reason = "its parent does not wait for it any more";
+            SagaId::of_job(&plan.target).cancel(reason, &self.agenda.committer, pending);
+        }
+    }
+
+    fn new_plan(&self, request: &StepRequest, function: &Function) -> Result<Plan, String> {
+        let may_be_compensated = |step: &u32| {
+            let step = self.saga.history.step(*step);
+            step.plan.compensation.is_some() && step.compensation.is_none()
+        };
+        // A `keep` that removes a compensation is exempt from the limits. There is at most one per compensation.
+        let removes_compensation = matches!(&request.action, Action::Keep(kept)
+            if kept.iter().filter_map(|id| function.numbers.get(id)).any(may_be_compensated));
+        if !removes_compensation {
+            self.check_room()?;
+        }
+        let mut plan = Plan {
+            kind: self.kind_of(request)?.into(),
+            operation: request.operation.to_owned(),
+            digest: request.digest,
+            name: request.name.clone(),
+            compensation: request.compensation.as_ref().map(Into::into),
+            due: request.within.map(|within| self.now.time_of(Due::After(within))),
+            ..Plan::default()
+        };
+        match &request.action {
+            Action::Command(command) => {
+                plan.schema = command.schema;
+                if command.payload.len() <= INPUT_BYTES_MAX {
+                    plan.input = command.payload.clone();
+                } else {
+                    plan.order =
+                        (self.agenda.catalog.get(&command.name)?.schemas.order)(&command.payload);
+                }
+            }
+            // A past date is stored unchanged, so that later events are ordered after it.
+            Action::Timer(Due::At(at)) => plan.due = Some(Time::new(Clock::Wall, at.as_millis())),
+            Action::Timer(due) | Action::Deadline(due) => plan.due = Some(self.now.time_of(*due)),
+            Action::Event(matcher) => plan.target = matcher.stream.to_string(),
+            Action::Compensation(command) => plan.compensation = Some(command.into()),
+            Action::Keep(kept) => {
+                plan.kept.extend(kept.iter().filter_map(|id| function.numbers.get(id)))
+            }
+            Action::Call | Action::Again(_) => {}
+        }
+        if matches!(plan.kind(), StepKind::Timer | StepKind::Deadline | StepKind::Compensation) {
+            plan.build = Some(self.agenda.committer.host.build_id().unwrap_or_default());
+        }
+        if let Some(command) = &plan.compensation {
+            // Checked before the step runs, since it could not be compensated otherwise.
+            self.agenda.catalog.check_compensation(command)?;
+            self.agenda.committer.check_size(command)?;
+        }
+        Ok(plan)
+    }
+
+    /// Replans an open step if a new release awaits it after it was abandoned, or has another kind of handler for it.
+    fn resume(&mut self, step: u32, request: &StepRequest) -> Result<(), String> {
+        let recorded = self.saga.history.step(step);
+        let kind = match recorded.plan.kind() {
+            StepKind::Child => StepKind::Child,
+            // An attempt may have had its effect, so the step is still compensated as an external one.
+            StepKind::PlainCommand if self.kind_of(request)? == StepKind::Command => {
+                StepKind::PlainCommand
+            }
+            _ => self.kind_of(request)?,
+        };
+        self.has_unread_signals |= kind.is_wait();
+        if recorded.is_abandoned || kind != recorded.plan.kind() {
+            self.record_plan(step, Plan { kind: kind.into(), ..recorded.plan.clone() }, request);
+        }
+        self.saga.has_former_waits |= kind == StepKind::Event;
+        Ok(())
+    }
+
+    /// Records a plan together with the wait for its event, or the start of its child.
+    fn record_plan(&mut self, step: u32, mut plan: Plan, request: &StepRequest) {
+        let (committer, saga) = (&self.agenda.committer, &mut self.saga);
+        match &request.action {
+            Action::Event(matcher) => {
+                saga.pending
+                    .put(wait_key(&plan.target, step, &saga.id), wait_value(committer, matcher));
+                self.has_unread_signals = true;
+            }
+            Action::Command(input) if plan.kind() == StepKind::Child && plan.target.is_empty() => {
+                let child = saga.id.child(&input.name, &saga.origin(step, plan.identity()));
+                child.job().clone_into(&mut plan.target);
+                let inherited = saga.start_of_child();
+                let began = RunStart {
+                    input: input.into(),
+                    context: saga.history.began.context.clone(),
+                    digest: request.digest,
+                    parent: Some(saga.id.job().to_owned()),
+                    ..inherited
+                };
+                let mut child = Instance::begin(committer, child, began);
+                // Its name is in an event, a record, a pointer and two conditions.
+                saga.pending_bytes += child.pending_bytes + 5 * child.id.job().len();
+                saga.pending.append(child.take_writes());
+            }
+            _ => {}
+        }
+        self.push(step, SagaChange::Planned(Box::new(plan)));
+    }
+
+    fn kind_of(&self, request: &StepRequest) -> Result<StepKind, String> {
+        let Action::Command(command) = &request.action else {
+            return Ok(kind_of(request).expect("`again` is no step"));
+        };
+        self.agenda.committer.check_size(&command.into())?;
+        Ok(match self.agenda.catalog.get(&command.name)?.handler {
+            Handler::Durable => StepKind::Command,
+            Handler::Plain(_) => StepKind::PlainCommand,
+            Handler::Saga(_) => StepKind::Child,
+        })
+    }
+
+    fn next_input(&self, input: StoredCommand) -> Result<StoredCommand, String> {
+        let own = &self.saga.history.began.input.name;
+        if input.name != *own {
+            return Err(format!(
+                "`saga.again` takes the saga's own command `{own}`, not `{}`",
+                input.name
+            ));
+        }
+        self.agenda.committer.check_size(&input).map(|()| input)
+    }
+
+    fn check_room(&self) -> Result<(), String> {
+        let (steps, bytes) = (self.saga.history.steps.len(), self.saga.history.bytes);
+        if steps >= STEPS_MAX || bytes >= RUN_BYTES_MAX {
+            return Err(format!(
+                "the run has {steps} steps of {bytes} bytes, and the limits are {STEPS_MAX} and {RUN_BYTES_MAX}; \
+                 begin another run with `saga.again(…)`"
+            ));
+        }
+        if self.saga.pending_bytes >= EFFECT_BYTES_MAX {
+            return Err(format!(
+                "the function begins steps of more than {EFFECT_BYTES_MAX} bytes at once; begin fewer at a time"
+            ));
+        }
+        Ok(())
+    }
+}

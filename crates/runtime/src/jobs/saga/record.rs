@@ -1,0 +1,126 @@
+use std::collections::BTreeMap;
+
+use prost::Message;
+use serde::{Deserialize, Serialize};
+
+use crate::jobs::agenda::failures::{Failures, shortened};
+use crate::jobs::agenda::time::{Clock, Time};
+
+/// The record of an open saga. Each of its effects writes it, on condition that it is unchanged.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct SagaRecord {
+    /// The version of the stream.
+    #[prost(uint64, tag = "1")]
+    pub(super) version: u64,
+    /// Its version before the current run.
+    #[prost(uint64, tag = "2")]
+    pub(super) run_start: u64,
+    /// The times of the saga's own pointers: a ready pointer while it runs, else the next due time of each clock.
+    #[prost(message, repeated, tag = "3")]
+    pub(super) alarms: Vec<Time>,
+    /// The failed attempts, by step.
+    #[prost(btree_map = "uint32, message", tag = "4")]
+    pub(crate) failures: BTreeMap<u32, Failures>,
+    #[prost(message, optional, tag = "5")]
+    pub(crate) block: Option<Blocker>,
+    #[prost(fixed64, tag = "6")]
+    pub(crate) incarnation: u64,
+    /// The build that has planned all steps of the run; none if there are several.
+    #[prost(fixed64, optional, tag = "7")]
+    pub(super) build: Option<u64>,
+    // Copies from the history, for callers and listings.
+    #[prost(fixed64, tag = "8")]
+    pub(super) digest: u64,
+    #[prost(uint64, tag = "9")]
+    pub(super) began_ms: u64,
+    #[prost(bool, tag = "10")]
+    pub(super) is_compensating: bool,
+    #[prost(bool, tag = "11")]
+    pub(crate) is_half_full: bool,
+    /// True if the failures have [records of their own](super::failure_records).
+    #[prost(bool, tag = "14")]
+    pub(super) has_failure_records: bool,
+    #[prost(fixed64, tag = "15")]
+    pub(super) tuple_order: u64,
+}
+
+/// Why a saga is paused or stuck.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Blocker {
+    #[prost(string, tag = "1")]
+    pub(crate) reason: String,
+    /// True if another release may be able to continue. Each new owner retries such a saga.
+    #[prost(bool, tag = "2")]
+    pub(super) is_by_code: bool,
+    /// The step that an operator may skip.
+    #[prost(uint32, optional, tag = "3")]
+    pub(super) step: Option<u32>,
+    /// The digest of the request, if that step has another input.
+    #[prost(fixed64, optional, tag = "4")]
+    pub(super) digest: Option<u64>,
+    /// The name of the request, if that step has another name.
+    #[prost(string, optional, tag = "5")]
+    pub(super) name: Option<String>,
+    /// True if the saga has ended the process several times. It is not rehearsed then.
+    #[prost(bool, tag = "15")]
+    pub(super) is_by_crash: bool,
+}
+
+impl Blocker {
+    pub(super) fn by_code(reason: impl AsRef<str>) -> Self {
+        Self { reason: shortened(reason.as_ref()), is_by_code: true, ..Self::default() }
+    }
+
+    pub(super) fn by_step(step: u32, reason: &str) -> Self {
+        Self { reason: shortened(reason), step: Some(step), ..Self::default() }
+    }
+}
+
+impl SagaRecord {
+    pub(super) fn is_running(&self) -> bool {
+        self.alarms.iter().any(|alarm| alarm.clock() == Clock::Ready)
+    }
+
+    pub(crate) fn state(&self) -> SagaState {
+        match (self.block.is_some(), self.is_compensating) {
+            (true, true) => SagaState::Stuck,
+            (true, false) => SagaState::Paused,
+            (false, true) => SagaState::Compensating,
+            (false, false) if self.is_running() => SagaState::Running,
+            (false, false) => SagaState::Waiting,
+        }
+    }
+}
+
+/// The state of a saga.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum SagaState {
+    /// A step runs or is due.
+    Running,
+    /// It waits for a timer, an event, a child or a retry.
+    Waiting,
+    /// Its function is blocked until an operator intervenes or a new release is deployed.
+    Paused,
+    /// Its function has ended, and children or compensations are left.
+    Compensating,
+    /// A compensation is blocked until an operator intervenes.
+    Stuck,
+    /// Nothing is left to do.
+    Ended,
+}
+
+impl SagaState {
+    /// The state in metrics, logs and JSON.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Running => "running",
+            Self::Waiting => "waiting",
+            Self::Paused => "paused",
+            Self::Compensating => "compensating",
+            Self::Stuck => "stuck",
+            Self::Ended => "ended",
+        }
+    }
+}

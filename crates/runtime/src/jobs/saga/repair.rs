@@ -1,0 +1,135 @@
+//! Unblocks paused and stuck sagas. Workers do not change such a saga, so any node may write to it.
+
+use catga_core::saga::StepResult;
+use catga_core::{Command, EncodedCommand, Fault, FaultCode, NO_CONTEXT};
+use futures_util::future::try_join_all;
+
+use super::event::SagaChange;
+use super::instance::Instance;
+use super::record::Blocker;
+use super::{PREFIX, SagaHandle, SagaId, SagaRecord};
+use crate::jobs::agenda::Agenda;
+use crate::jobs::agenda::listing::{RecordScan, ScannedRecord};
+use crate::jobs::agenda::time::Now;
+
+/// The sagas that a new owner unblocks at once.
+const BATCH: usize = 256;
+
+impl SagaHandle<'_> {
+    /// Lets a paused or stuck saga try again.
+    ///
+    /// # Errors
+    /// `wrong-state` if it is neither.
+    pub async fn retry(&self) -> Result<(), Fault> {
+        self.repair("retry", |_, _| Ok(SagaChange::Retried(()))).await
+    }
+
+    /// Skips the step or the compensation that blocks the saga.
+    ///
+    /// A stuck compensation never runs. A failing step ends with the fault `step-timed-out`. A recorded command with
+    /// another input stays as it is, and the command that the function asks for runs as another step.
+    ///
+    /// # Errors
+    /// `wrong-state` if no step blocks the saga.
+    pub async fn skip(&self) -> Result<(), Fault> {
+        let change = |block: &Blocker, is_stuck| match (
+            block.step,
+            block.digest.is_some() || block.name.is_some(),
+        ) {
+            (None, _) => Err("no step blocks it"),
+            _ if is_stuck => Ok(SagaChange::CompensationSkipped(())),
+            (_, true) => Ok(SagaChange::StepSkipped(())),
+            (_, false) => {
+                let message = format!("an operator has skipped the step: {}", block.reason);
+                Ok(SagaChange::Completed(
+                    StepResult::Fault(Fault::new(FaultCode::StepTimedOut, message)).into(),
+                ))
+            }
+        };
+        self.repair("skip", change).await
+    }
+
+    /// Accepts a new release's changed input or name as a match for the recorded step.
+    ///
+    /// # Errors
+    /// `wrong-state` if the saga is not paused for that reason.
+    pub async fn accept(&self) -> Result<(), Fault> {
+        let change = |block: &Blocker, _| {
+            let renamed = block.name.clone().map(SagaChange::RenameAccepted);
+            renamed
+                .or(block.digest.map(SagaChange::InputAccepted))
+                .ok_or("no changed input blocks it")
+        };
+        self.repair("accept", change).await
+    }
+
+    /// Runs `command` in place of the compensation at which the saga is stuck.
+    ///
+    /// # Errors
+    /// `wrong-state` if it is not stuck, and `invalid-message` if this node cannot run the command.
+    pub async fn replace<C: Command>(&self, command: C) -> Result<(), Fault> {
+        self.replace_by(EncodedCommand::of(&command)).await
+    }
+
+    /// As [`replace`](Self::replace), with the name of the command and its JSON.
+    ///
+    /// # Errors
+    /// The same as for `replace`.
+    pub async fn replace_json(&self, command: &str, json: &str) -> Result<(), Fault> {
+        let entry = self.node.0.agenda.catalog.get(command).map_err(Fault::invalid)?;
+        self.replace_by((entry.from_json)(json)).await
+    }
+
+    async fn replace_by(&self, command: Result<EncodedCommand, Fault>) -> Result<(), Fault> {
+        let command = (&command.map_err(|fault| Fault::invalid(fault.message()))?).into();
+        let agenda = &self.node.0.agenda;
+        let checked = agenda.catalog.check_compensation(&command);
+        checked.and(agenda.committer.check_size(&command)).map_err(Fault::invalid)?;
+        let change = |_: &Blocker, is_stuck: bool| {
+            is_stuck.then_some(SagaChange::CompensationReplaced(command)).ok_or("it is not stuck")
+        };
+        self.repair("replace", change).await
+    }
+
+    /// Records a `change`, which gets the blocker and whether the saga is stuck.
+    async fn repair(
+        &self,
+        request: &str,
+        change: impl FnOnce(&Blocker, bool) -> Result<SagaChange, &'static str>,
+    ) -> Result<(), Fault> {
+        let (committer, mut saga) = (&self.node.0.committer, self.load().await?);
+        let block = saga.record.block.take();
+        let block =
+            block.ok_or_else(|| self.wrong_state(request, "it is neither paused nor stuck"))?;
+        let change = change(&block, saga.record.is_compensating)
+            .map_err(|why| self.wrong_state(request, why))?;
+        let now = Now::of(committer);
+        saga.push(now.wall, block.step.unwrap_or_default(), change);
+        saga.unblock(now);
+        // The operator accepts that the function asks for other steps than it has recorded.
+        saga.record.build.take_if(|_| block.is_by_code);
+        committer.request_writes(saga.take_writes()).await?;
+        tracing::info!(saga = %self.id, request, "an operator has unblocked a saga");
+        Ok(())
+    }
+}
+
+/// Unblocks the sagas that the code of a former leader could not run.
+pub(crate) async fn retry_blocked_by_code(agenda: &Agenda) -> Result<(), Fault> {
+    let committer = &agenda.committer;
+    let (mut scan, mut commits) = (RecordScan::new(&*committer.journal, PREFIX, ""), Vec::new());
+    while let Some(ScannedRecord { name, offset, mut record }) = scan.next::<SagaRecord>().await? {
+        if record.block.as_ref().is_some_and(|block| block.is_by_code) {
+            let id = SagaId::of_job(&name);
+            // So that the effect removes them.
+            record.load_failures(&*committer.journal, &id).await?;
+            let mut saga = Instance::of_record(id, Some((offset, record)));
+            saga.unblock(Now::of(committer));
+            commits.push(committer.commit_writes(saga.take_writes(), &NO_CONTEXT));
+        }
+        if commits.len() == BATCH {
+            try_join_all(std::mem::take(&mut commits)).await?;
+        }
+    }
+    try_join_all(commits).await.map(drop)
+}

@@ -1,0 +1,307 @@
+//! Folds the events of a saga into the state of its current run.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use catga_core::{Timestamp, payload_hash};
+use catga_journal::failpoints::Failpoint;
+use prost::Message;
+use serde::Serialize;
+
+use super::event::{Plan, ResultKind, RunStart, SagaChange, SagaEvent, StepKind, StoredResult};
+use crate::jobs::agenda::downtime::Downtimes;
+use crate::jobs::agenda::stored::StoredCommand;
+use crate::jobs::agenda::time::Time;
+
+/// The current run of a saga, folded from its events.
+#[derive(Debug, Default)]
+pub(crate) struct RunHistory {
+    /// The start of the run. Its cursors advance as the run receives events.
+    pub(super) began: RunStart,
+    pub(super) began_at: Timestamp,
+    pub(super) steps: Vec<RecordedStep>,
+    /// Some once the function has ended or was cancelled.
+    pub(super) outcome: Option<RunOutcome>,
+    pub(super) ended_at: Option<Timestamp>,
+    /// The steps whose children have not ended.
+    pub(super) children: BTreeSet<u32>,
+    /// The earliest deadline.
+    pub(super) deadline: Option<Time>,
+    /// The size of the events.
+    pub(super) bytes: usize,
+    /// True if the input and the steps are forgotten.
+    pub(super) is_forgotten: bool,
+    /// True if earlier runs have left cursors that the start of this run does not have.
+    pub(super) has_stored_cursors: bool,
+    /// The names of the cursors that have changed since the run began its last child.
+    pub(super) unshared_cursors: BTreeSet<String>,
+    /// The highest offset of the events that the run has got.
+    pub(super) last_event: Option<u64>,
+    /// The number of steps with each identity.
+    identities: BTreeMap<u64, u32>,
+    /// The last step of each command, by the hash of its name, with the [`last_event`](Self::last_event) at its plan.
+    last_commands: BTreeMap<u64, (u32, Option<u64>)>,
+    /// The step that got a result last.
+    last_result: Option<u32>,
+    results: u32,
+    /// The step that was compensated or skipped last. Compensations run in reverse order, so no later one is left.
+    last_compensated: Option<usize>,
+}
+
+#[derive(Debug)]
+pub(super) enum RunOutcome {
+    Answered(StoredResult),
+    Continued(StoredCommand),
+}
+
+#[derive(Debug, Default)]
+pub(super) struct RecordedStep {
+    pub(super) plan: Plan,
+    /// The [`Plan::identity`] of its first plan. Operator requests do not change it.
+    pub(super) identity: u64,
+    /// The number of earlier steps with that identity.
+    pub(super) repetition: u32,
+    /// True if the run has sent its command before, and has got a result and no event since.
+    pub(super) is_next_round: bool,
+    pub(super) planned_at: Timestamp,
+    /// The step that had got a result last when this one was planned.
+    pub(super) after: Option<u32>,
+    pub(super) completion: Option<Completion>,
+    /// The result that completes the step once the function awaits it.
+    pub(super) deferred: Option<StoredResult>,
+    pub(super) is_abandoned: bool,
+    /// True if an operator skipped this step; replay does not match it to changed input.
+    pub(super) is_skipped: bool,
+    /// True if an operator accepted changed input, so the plan's digest no longer matches its stored input.
+    pub(super) is_input_accepted: bool,
+    /// None while the compensation may still run.
+    pub(super) compensation: Option<CompensationState>,
+    has_child_replied: bool,
+}
+
+#[derive(Debug)]
+pub(super) struct Completion {
+    pub(super) result: StoredResult,
+    pub(super) at: Timestamp,
+    /// The index among the results of the run.
+    pub(super) order: u32,
+}
+
+impl RunHistory {
+    /// Folds an event. None if it is unknown, or about a step that does not exist.
+    pub(crate) fn apply(&mut self, event: SagaEvent) -> Option<()> {
+        self.bytes += event.encoded_len();
+        let (at, number) = (Timestamp::from_millis(event.at_ms), event.step);
+        let step = self.steps.get_mut(number as usize);
+        if let Some(SagaChange::Compensated(()) | SagaChange::CompensationSkipped(())) =
+            event.change
+        {
+            self.last_compensated = Some(number as usize).filter(|_| step.is_some());
+        }
+        match event.change? {
+            SagaChange::Began(began) => {
+                let unshared_cursors = began.cursors.keys().cloned().collect();
+                *self = Self { began: *began, began_at: at, unshared_cursors, ..Self::default() }
+            }
+            SagaChange::Planned(plan) => self.plan(number, *plan, at)?,
+            SagaChange::Completed(result) => {
+                let step = step?;
+                if let Some(cursor) = result.event {
+                    let name = step.plan.cursor_name(&step.plan.operation);
+                    self.unshared_cursors.insert(name.clone());
+                    self.began.cursors.insert(name, cursor);
+                    self.last_event = self.last_event.max(Some(cursor.offset));
+                }
+                step.completion = Some(Completion { result, at, order: self.results });
+                (self.results, self.last_result) = (self.results + 1, Some(number));
+            }
+            SagaChange::Deferred(result) => step?.deferred = Some(result),
+            SagaChange::Abandoned(()) => step?.is_abandoned = true,
+            SagaChange::ChildEnded(has_replied) => {
+                step?.has_child_replied = has_replied;
+                self.children.remove(&number);
+            }
+            SagaChange::Answered(answer) => self.outcome = Some(RunOutcome::Answered(answer)),
+            SagaChange::Continued(input) => self.outcome = Some(RunOutcome::Continued(input)),
+            SagaChange::Compensated(()) => step?.compensation = Some(CompensationState::Done),
+            SagaChange::Ended(_) => self.ended_at = Some(at),
+            SagaChange::CursorsStored(()) => self.has_stored_cursors = true,
+            SagaChange::Retried(()) => {}
+            SagaChange::CompensationSkipped(()) => {
+                step?.compensation = Some(CompensationState::Skipped)
+            }
+            SagaChange::CompensationReplaced(command) => step?.plan.compensation = Some(command),
+            SagaChange::InputAccepted(digest) => {
+                let step = step?;
+                (step.plan.digest, step.is_input_accepted) = (digest, true);
+            }
+            SagaChange::RenameAccepted(name) => step?.plan.name = Some(name),
+            SagaChange::StepSkipped(()) => step?.is_skipped = true,
+        }
+        if Failpoint::ChildOutlivesParent.is_active() && self.outcome.is_some() {
+            self.children.clear();
+        }
+        Some(())
+    }
+
+    /// Folds a remaining event of a forgotten saga. Only the answer and the end are applied.
+    pub(crate) fn apply_remaining(&mut self, event: SagaEvent) -> Option<()> {
+        self.is_forgotten = true;
+        if let Some(summary) = &event.summary {
+            (self.began.digest, self.began.run) = (summary.digest, summary.run);
+            self.began.tuple_order = summary.tuple_order;
+            self.began_at = Timestamp::from_millis(summary.began_ms);
+        }
+        match event.change {
+            Some(SagaChange::Answered(_) | SagaChange::Ended(_)) => self.apply(event),
+            _ => Some(()),
+        }
+    }
+
+    fn plan(&mut self, number: u32, plan: Plan, at: Timestamp) -> Option<()> {
+        for kept in &plan.kept {
+            self.steps.get_mut(*kept as usize)?.compensation = Some(CompensationState::NotNeeded);
+        }
+        if number as usize == self.steps.len() {
+            let (identity, is_next_round) = (plan.identity(), self.add_round(number, &plan));
+            let count = self.identities.entry(identity).or_default();
+            self.steps.push(RecordedStep {
+                identity,
+                repetition: std::mem::replace(count, *count + 1),
+                is_next_round,
+                planned_at: at,
+                after: self.last_result,
+                ..RecordedStep::default()
+            });
+        }
+        let step = self.steps.get_mut(number as usize)?;
+        match plan.kind() {
+            StepKind::Child => {
+                self.children.insert(number);
+                self.unshared_cursors.clear();
+            }
+            StepKind::Deadline => {
+                self.deadline = self.deadline.into_iter().chain(plan.due).min_by_key(|due| due.ms)
+            }
+            _ => {}
+        }
+        (step.plan, step.is_abandoned) = (plan, false);
+        Some(())
+    }
+
+    /// Notes the new step `number`, and returns its [`RecordedStep::is_next_round`].
+    fn add_round(&mut self, number: u32, plan: &Plan) -> bool {
+        let Some(command) = plan.command() else { return false };
+        let former =
+            self.last_commands.insert(payload_hash(command.as_bytes()), (number, self.last_event));
+        let Some((former, last_event)) = former else { return false };
+        match self.step(former) {
+            parallel if parallel.after == self.last_result => parallel.is_next_round,
+            _ => last_event == self.last_event,
+        }
+    }
+
+    pub(super) fn step(&self, number: u32) -> &RecordedStep {
+        &self.steps[number as usize]
+    }
+
+    /// The number of steps before `number` that have this identity.
+    pub(super) fn repetition(&self, number: u32, identity: u64) -> u32 {
+        match self.steps.get(number as usize) {
+            None => self.identities.get(&identity).copied().unwrap_or_default(),
+            Some(step) if step.identity == identity => step.repetition,
+            Some(_) => {
+                self.steps[..number as usize].iter().filter(|it| it.identity == identity).count()
+                    as u32
+            }
+        }
+    }
+
+    /// True if a downtime may bring a timer of the run forward.
+    pub(super) fn counts_downtimes(&self) -> bool {
+        let is_pending = |step: &&RecordedStep| step.completion.is_none();
+        let mut times = self.steps.iter().filter(is_pending).filter_map(|step| step.plan.due);
+        self.outcome.is_none() && times.any(|due| due.set_after.is_some())
+    }
+
+    pub(super) fn apply_downtimes(&mut self, downtimes: &Downtimes) {
+        for step in &mut self.steps {
+            step.plan.due = step.plan.due.map(|due| downtimes.apply(due));
+        }
+        let deadlines = self.steps.iter().filter(|step| step.plan.kind() == StepKind::Deadline);
+        self.deadline = deadlines.filter_map(|step| step.plan.due).min_by_key(|due| due.ms);
+    }
+
+    pub(super) fn answer(&self) -> Option<&StoredResult> {
+        match &self.outcome {
+            Some(RunOutcome::Answered(answer)) => Some(answer),
+            _ => None,
+        }
+    }
+
+    /// The step to compensate next, once the function and all children have ended.
+    pub(super) fn next_compensation(&self) -> Option<(u32, &StoredCommand)> {
+        if self.outcome.is_none() || !self.children.is_empty() {
+            return None;
+        }
+        let is_due = |step| self.needs_compensation(step);
+        let number = match Failpoint::CompensationInOrder.is_active() {
+            true => self.steps.iter().position(is_due)?,
+            false => self.steps[..self.last_compensated.unwrap_or(self.steps.len())]
+                .iter()
+                .rposition(is_due)?,
+        };
+        Some((number as u32, self.steps[number].plan.compensation.as_ref()?))
+    }
+
+    /// True if the outcome of the run requires the compensation of `step`, and it has not run.
+    pub(super) fn needs_compensation(&self, step: &RecordedStep) -> bool {
+        let result = step.completion.as_ref().map(|completion| &completion.result);
+        if Failpoint::RejectedStepStands.is_active()
+            && result.is_some_and(|result| result.kind() == ResultKind::Rejection)
+        {
+            return false;
+        }
+        let kind = step.plan.kind();
+        let has_succeeded = step.has_succeeded()
+            || kind == StepKind::Compensation
+            || (Failpoint::TimedOutStepStands.is_active()
+                && result.is_some_and(StoredResult::is_timeout));
+        let may_have_effect = has_succeeded
+            || kind.is_external()
+            || step.has_child_replied
+            || (Failpoint::UncountedTxCompensated.is_active() && kind == StepKind::Command);
+        let is_wanted = has_succeeded && self.answer().is_none_or(StoredResult::is_success);
+        step.plan.compensation.is_some()
+            && step.compensation.is_none()
+            && may_have_effect
+            && !is_wanted
+    }
+}
+
+impl RecordedStep {
+    pub(super) fn has_succeeded(&self) -> bool {
+        self.completion.as_ref().is_some_and(|completion| completion.result.is_success())
+    }
+
+    /// True until the step has a result or is abandoned.
+    pub(super) fn is_open(&self) -> bool {
+        self.plan.kind().has_result() && self.completion.is_none() && !self.is_abandoned
+    }
+}
+
+/// The state of the compensation of a step.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum CompensationState {
+    /// The outcome of the saga decides whether it runs.
+    Recorded,
+    /// It has to run.
+    Due,
+    /// It has run.
+    Done,
+    /// An operator has skipped it.
+    Skipped,
+    /// It never runs.
+    NotNeeded,
+}

@@ -1,0 +1,89 @@
+//! Finds the sagas that wait for an already recorded event, so that retention keeps the event.
+
+use std::collections::BTreeMap;
+
+use catga_core::{Fault, Offset, StreamName};
+use catga_journal::{Journal, KeptFrom};
+
+use super::SagaId;
+use super::event::EventCursor;
+use super::event_waits::{WaitRecord, waits_of};
+use super::instance::Instance;
+use crate::base::race::yield_now;
+use crate::command::commit::Committer;
+use crate::jobs::agenda::listing::{RecordScan, ScannedRecord};
+
+/// The number of events in one read.
+const PAGE: usize = 1000;
+
+/// The name of a saga with a recorded wait that may need an event of `stream` before `kept`.
+pub(crate) async fn saga_needing(
+    committer: &Committer,
+    stream: &StreamName,
+    kept: KeptFrom,
+) -> Result<Option<String>, Fault> {
+    let (journal, prefix) = (&*committer.journal, waits_of(stream.as_str()));
+    let mut waits = RecordScan::new(journal, &prefix, "");
+    let mut next = waits.next::<WaitRecord>().await?;
+    if next.is_none() {
+        return Ok(None);
+    }
+    let newest = newest_by_name(journal, stream, kept).await?;
+    while let Some(ScannedRecord { name, record, .. }) = next {
+        let event = newest
+            .iter()
+            .filter(|(name, _)| record.may_await(name, committer.host.build_id()))
+            .map(|(_, event)| *event)
+            .max_by_key(|event| event.version);
+        if let Some(event) = event
+            && let Some((step, job)) = name.split_once('/')
+            && let Ok(step) = step.parse::<usize>()
+        {
+            let id = SagaId::of_job(job);
+            if is_unread(journal, &id, (step, &record), event).await? {
+                return Ok(Some(id.to_string()));
+            }
+            yield_now().await;
+        }
+        next = waits.next::<WaitRecord>().await?;
+    }
+    Ok(None)
+}
+
+/// True if the wait of `step` may still receive `event`.
+async fn is_unread(
+    journal: &dyn Journal,
+    id: &SagaId,
+    (step, wait): (usize, &WaitRecord),
+    event: EventCursor,
+) -> Result<bool, Fault> {
+    let saga = Instance::load(journal, id).await?;
+    let Some(saga) = saga.filter(|saga| !saga.has_ended()) else { return Ok(false) };
+    // The saga has advanced since its wait was read, and the scan may miss its next wait.
+    let Some(step) = saga.history.steps.get(step).filter(|step| step.is_open()) else {
+        return Ok(true);
+    };
+    let cursor = saga.event_cursor(journal, &step.plan, &wait.names).await?;
+    Ok(event.offset >= cursor.offset && event.version > cursor.version)
+}
+
+/// The last event of each name in `stream` before `kept`.
+async fn newest_by_name(
+    journal: &dyn Journal,
+    stream: &StreamName,
+    kept: KeptFrom,
+) -> Result<BTreeMap<String, EventCursor>, Fault> {
+    let (mut newest, mut after) = (BTreeMap::new(), Offset::ZERO);
+    loop {
+        let page = journal.stream_page(stream, after, PAGE).await?;
+        for event in page.events.iter().filter(|event| event.meta.version < kept.version) {
+            let (offset, version) = (event.meta.position.offset.0, event.meta.version);
+            newest.insert(event.name.to_string(), EventCursor { offset, version });
+        }
+        if page.upto >= kept.offset || page.upto <= after {
+            return Ok(newest);
+        }
+        after = page.upto;
+        yield_now().await;
+    }
+}

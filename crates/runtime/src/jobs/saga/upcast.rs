@@ -1,0 +1,98 @@
+//! Reads what a saga has recorded under a past version of a command. A [`StepResult`] has the current schema.
+
+use catga_core::saga::StepResult;
+use catga_core::{Answer, EncodedCommand, Fault, FaultCode, Outcome, Request};
+
+use super::event::{Plan, StoredResult};
+use super::run_history::RecordedStep;
+use crate::command::payload_order::PayloadOrder;
+use crate::jobs::agenda::catalog::Catalog;
+use crate::jobs::agenda::schemas::CommandSchemas;
+use crate::jobs::agenda::stored::StoredCommand;
+
+/// Encodes the result of the command `name`, or of a step that is no command.
+pub(super) fn stored_result(
+    catalog: &Catalog,
+    name: Option<&str>,
+    result: StepResult,
+) -> StoredResult {
+    let mut result = StoredResult::from(result);
+    if let Some(Ok(entry)) = name.map(|name| catalog.get(name)) {
+        result.set_version(entry.schemas.version, *entry.reply_since);
+    }
+    result
+}
+
+/// The recorded result of a step, as the function gets it.
+pub(super) fn current_result(
+    catalog: &Catalog,
+    plan: &Plan,
+    recorded: &StoredResult,
+) -> Result<StepResult, String> {
+    match (recorded.to_result(&plan.target), plan.command().map(|name| catalog.get(name))) {
+        (StepResult::Reply(reply), Some(Ok(entry))) => entry
+            .schemas
+            .reply_of(&plan.operation, recorded.version(), &reply)
+            .map(StepResult::Reply),
+        (result, _) => Ok(result),
+    }
+}
+
+/// The possible digests of a step's input in the current schema, or the recorded digest if the plan lacks the input.
+/// There are several only if the plan has no version.
+pub(super) fn current_digests(catalog: &Catalog, step: &RecordedStep) -> Vec<u64> {
+    let plan = &step.plan;
+    let kept = plan.kept_input().filter(|_| !step.is_input_accepted);
+    let Some(((schema, input), Ok(entry))) = kept.map(|kept| (kept, catalog.get(&plan.operation)))
+    else {
+        return vec![plan.digest];
+    };
+    let upcast = |version| entry.schemas.upcast_digest(version, input);
+    match schema {
+        0 => (1..entry.schemas.version).filter_map(upcast).chain([plan.digest]).collect(),
+        version => vec![upcast(version).unwrap_or(plan.digest)],
+    }
+}
+
+/// The order within the input of a step whose digest in the current schema is `digest`; none if it is not known.
+pub(super) fn current_order(catalog: &Catalog, plan: &Plan, digest: u64) -> Option<PayloadOrder> {
+    let Some((schema, payload)) = plan.kept_input() else { return plan.order };
+    let schemas = catalog.get(&plan.operation).ok()?.schemas;
+    let stored = StoredCommand { name: plan.operation.clone(), schema, payload: payload.clone() };
+    // A plan without a version may have been matched by an upcast that this does not repeat.
+    let payload = schemas.payload_of(&stored).ok().filter(|it| (schemas.digest)(it) == digest)?;
+    (schemas.order)(&payload)
+}
+
+/// False only if `stored` is known to be another command than `command`.
+pub(super) fn may_be_same(
+    catalog: &Catalog,
+    stored: &StoredCommand,
+    command: &EncodedCommand,
+) -> bool {
+    let is_same = || {
+        let schemas = catalog.get(&stored.name)?.schemas;
+        schemas.is_same(stored, &command.payload)
+    };
+    stored.name == command.name && is_same() != Ok(false)
+}
+
+/// Decodes the answer of a saga, whose leader may have a newer release than the caller.
+pub(super) fn decode_answer<M: Request>(answer: &StoredResult) -> Answer<M::Reply, M::Error> {
+    let current = match answer.to_result("") {
+        StepResult::Reply(_) if answer.schema_since > M::VERSION => Err(format!(
+            "its reply has another schema since version {}, and this release has version {}",
+            answer.schema_since,
+            M::VERSION
+        )),
+        StepResult::Reply(reply) => {
+            let version = answer.version().map(|version| version.min(M::VERSION));
+            CommandSchemas::of::<M>().reply_of(M::NAME, version, &reply).map(StepResult::Reply)
+        }
+        other => Ok(other),
+    };
+    current.and_then(StepResult::answer::<M::Format, _, _>).map_err(|why| {
+        let message = format!("cannot decode the recorded answer of saga `{}`: {why}", M::NAME);
+        Fault::new(FaultCode::Unreadable, message).with_outcome(Outcome::Unknown)
+    })?
+}

@@ -1,0 +1,319 @@
+//! Runs a saga until it waits or ends: commits the machine's plans, and then starts their steps.
+
+use std::future::{pending, poll_fn};
+use std::pin::{Pin, pin};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, PoisonError};
+use std::task::Poll;
+use std::time::Duration;
+
+use catga_core::saga::{AttemptError, StepResult};
+use catga_core::{Context, Failure, Fault, Offset, StreamName};
+use catga_host::timeout;
+use catga_journal::failpoints::Failpoint;
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
+use tokio::sync::oneshot;
+use tracing::Instrument;
+
+use super::event::SagaEvent;
+use super::handover::AnswerWithOffset;
+use super::hook::Moment;
+use super::instance::Instance;
+use super::machine::Machine;
+use super::{EventWaits, SagaId};
+use crate::base::mutex::lock;
+use crate::base::race::{unless, yield_now};
+use crate::base::supervisor::Interrupted;
+use crate::command::commit::{JoinedJob, changed_meanwhile};
+use crate::jobs::agenda::stored::{StoredCommand, unreadable};
+use crate::jobs::agenda::time::Now;
+use crate::jobs::agenda::workers::Mailbox;
+use crate::jobs::agenda::{Agenda, NO_TIME_LIMIT};
+
+/// How long a waiting saga stays in memory if a replay would be long.
+const LINGER: Duration = Duration::from_secs(1);
+
+/// The number of steps from which a replay counts as long.
+const LONG_REPLAY_STEPS: usize = 32;
+
+/// Runs the saga of `mailbox`.
+pub(crate) async fn run(
+    agenda: &Agenda,
+    event_waits: &EventWaits,
+    mailbox: &Mailbox,
+) -> Result<(), Fault> {
+    let id = SagaId::of_job(&mailbox.job);
+    let (journal, mut may_run_ahead) = (&*agenda.committer.journal, true);
+    let mut interrupted = None;
+    loop {
+        let (saga, function, caller) = match agenda.handovers.take(&id, journal).await? {
+            Some(handover) => (handover.saga, handover.function, Some(handover.answer)),
+            None => {
+                let missing = || unreadable(id.stream(), "it has a pointer and no record");
+                (Instance::load(journal, &id).await?.ok_or_else(missing)?, None, None)
+            }
+        };
+        if !saga.has_ended() && agenda.holds(saga.record.incarnation).await? {
+            // Check again after taking the pointers, so that a concurrent resume is not lost.
+            let pointers = mailbox.take();
+            if matches!(agenda.is_resumed().await, Ok(false)) {
+                return Ok(());
+            }
+            mailbox.put(pointers);
+            continue;
+        }
+        let context = saga.history.began.context.to_context();
+        let trace_id = context.trace.map(|trace| format!("{:032x}", trace.trace_id));
+        let span = tracing::debug_span!("saga", saga = %id, trace_id);
+        let mut machine = Machine::new(agenda, saga);
+        machine.function = function;
+        if let Some(why) = &interrupted {
+            machine.block_after(why);
+        }
+        let machine = Mutex::new(machine);
+        let mut worker = Worker {
+            agenda,
+            event_waits,
+            mailbox,
+            machine,
+            context,
+            may_run_ahead,
+            pointers: Vec::new(),
+            caller,
+        };
+        let ran = pin!(worker.run()).instrument(span).await;
+        match ran {
+            Ok(()) => {
+                // The saga's own pointer may arrive during the effect that removes it.
+                mailbox.forget_removed(journal).await;
+                return Ok(());
+            }
+            Err(stop) => {
+                mailbox.put(worker.pointers);
+                match stop {
+                    Stop::RanAhead => may_run_ahead = false,
+                    Stop::Interrupted(
+                        why @ (Interrupted::Crashed(_) | Interrupted::Panicked(_)),
+                    ) if interrupted.is_none() => interrupted = Some(why),
+                    Stop::Interrupted(why) => {
+                        return Err(Fault::internal(format!("saga {id}: {why}")));
+                    }
+                    Stop::Failed(fault) => return Err(fault),
+                }
+            }
+        }
+    }
+}
+
+/// Why a saga must be loaded again.
+enum Stop {
+    /// The function has seen the answer of a command whose effect failed to commit.
+    RanAhead,
+    Interrupted(Interrupted),
+    Failed(Fault),
+}
+
+impl From<Fault> for Stop {
+    fn from(fault: Fault) -> Self {
+        Self::Failed(fault)
+    }
+}
+
+struct Worker<'a> {
+    agenda: &'a Agenda,
+    event_waits: &'a EventWaits,
+    mailbox: &'a Mailbox,
+    /// Shared by the futures of one task, so the lock is never contended.
+    machine: Mutex<Machine<'a>>,
+    context: Context,
+    may_run_ahead: bool,
+    /// The pointers from the mailbox since the last effect.
+    pointers: Vec<StreamName>,
+    /// The caller that has handed the saga over, until it has the answer.
+    caller: Option<oneshot::Sender<AnswerWithOffset>>,
+}
+
+impl<'a> Worker<'a> {
+    async fn run(&mut self) -> Result<(), Stop> {
+        let mailbox = self.mailbox;
+        self.machine().has_unread_signals = true;
+        loop {
+            // With the version, a saga that advances between crashes is not suspected of them.
+            let item = (mailbox.job.as_str(), self.machine().saga.record.version);
+            let attempted = mailbox.work.attempt(item, NO_TIME_LIMIT, pin!(self.run_steps())).await;
+            let is_waiting = attempted.map_err(Stop::Interrupted)??;
+            if !is_waiting || !self.linger().await {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Runs the function and its steps. Returns true once the saga waits, and false if it ends or the node drains.
+    async fn run_steps(&mut self) -> Result<bool, Stop> {
+        let (agenda, event_waits) = (self.agenda, self.event_waits);
+        loop {
+            let pointers = self.mailbox.take();
+            self.pointers.extend_from_slice(&pointers);
+            let machine = self.machine();
+            machine.wake(&pointers).await?;
+            machine.advance();
+            if machine.has_unread_signals
+                && (machine.saga.pending.events.is_empty() || Failpoint::WaitAfterRead.is_active())
+            {
+                machine.read_signals(event_waits).await?;
+                machine.advance();
+            }
+            if machine.saga.has_changes() {
+                if Failpoint::StepBeforePlan.is_active() {
+                    machine.start_attempts();
+                }
+                self.call_hook(Moment::BeforeEffect).await?;
+                self.commit().await?;
+                self.call_hook(Moment::AfterEffect).await?;
+            }
+            let has_mail = !self.mailbox.is_empty();
+            let machine = self.machine();
+            if machine.saga.has_ended() || (agenda.is_draining() && !machine.is_calling()) {
+                return Ok(false);
+            }
+            if has_mail || machine.has_more || machine.has_unread_signals {
+                yield_now().await;
+            } else if !machine.saga.record.is_running() {
+                return Ok(true);
+            } else if !agenda.is_draining()
+                && let Some((step, command)) = machine.start_attempts()
+            {
+                self.call_hook(Moment::BeforeEffect).await?;
+                self.run_command(step, &command).await?;
+                self.call_hook(Moment::AfterEffect).await?;
+            } else {
+                self.wait_for_attempts().await;
+            }
+        }
+    }
+
+    async fn call_hook(&self, moment: Moment) -> Result<(), Fault> {
+        let Some(hook) = &self.agenda.hook else { return Ok(()) };
+        self.while_calling(pin!(hook.at(moment))).await
+    }
+
+    /// Commits the next effect. Faults are retried here, since loading the saga again would repeat its calls.
+    async fn commit(&mut self) -> Result<(), Fault> {
+        let (agenda, writes) = (self.agenda, self.machine().saga.take_writes());
+        let commit = || agenda.committer.commit_writes(writes.clone(), &self.context);
+        let committed = self.while_calling(pin!(agenda.retrying(&self.mailbox.work, commit))).await;
+        self.committed(committed.flatten().ok_or_else(changed_meanwhile)?);
+        Ok(())
+    }
+
+    fn committed(&mut self, offset: Offset) {
+        self.pointers.clear();
+        self.mailbox.work.advanced();
+        let saga = &mut self.machine.get_mut().unwrap_or_else(PoisonError::into_inner).saga;
+        saga.committed(offset);
+        if let Some(answer) = saga.history.answer()
+            && let Some(caller) = self.caller.take()
+        {
+            // The caller may be gone.
+            let _ = caller.send((answer.clone(), offset));
+        }
+    }
+
+    /// Runs a command whose handler takes a `Tx`, in one effect with its result.
+    ///
+    /// If no other attempt runs, the function gets the answer before the commit, so that the same effect has the next
+    /// plans.
+    async fn run_command(&mut self, step: u32, command: &StoredCommand) -> Result<(), Stop> {
+        let agenda = self.agenda;
+        let (runs_ahead, span) =
+            (self.may_run_ahead && self.machine().is_idle(), self.machine().span(step));
+        let saga = &self.machine().saga;
+        let origin = saga.origin(step, saga.history.step(step).identity);
+        let cause = saga.cause_of_step(step);
+        let (last, has_event) = (Mutex::new(None), AtomicBool::new(false));
+        let joined = |answer: StepResult| {
+            let is_rerun = lock(&last).replace(answer.clone()).is_some();
+            let mut machine = lock(&self.machine);
+            machine.now = Now::of(&agenda.committer);
+            if !runs_ahead {
+                let change = machine.change_for(step, answer).ok();
+                let event = change.map(|change| SagaEvent::new(machine.now.wall, step, change));
+                has_event.store(event.is_some(), Ordering::Relaxed);
+                return Ok(machine.saga.draft(event.as_ref()));
+            }
+            if is_rerun {
+                return Err(changed_meanwhile());
+            }
+            machine.finish_command(step, answer);
+            machine.advance();
+            Ok(machine.saga.take_writes())
+        };
+        let handler = &agenda.joined_handlers[command.name.as_str()];
+        let joined = JoinedJob { origin: &origin, cause: Some(&cause), writes: &joined };
+        let run = handler.try_joined(&command.payload, &self.context, &joined, None);
+        let committed = self.while_calling(pin!(run.instrument(span))).await;
+        match (committed, last.into_inner().unwrap_or_else(PoisonError::into_inner)) {
+            (Ok(offset), Some(_)) if runs_ahead => self.committed(offset),
+            (Ok(offset), Some(answer)) => {
+                self.mailbox.work.advanced();
+                self.machine().finish_command(step, answer);
+                self.machine().saga.draft_committed(offset, has_event.load(Ordering::Relaxed))?;
+            }
+            (Err(_), Some(_)) if runs_ahead => return Err(Stop::RanAhead),
+            // If the command's effect is still in flight, either it or the record of this failure conflicts.
+            (Err(error), _) => {
+                let attempted = match error {
+                    Failure::Fault(fault) if fault.is_permanent() => Ok(StepResult::Fault(fault)),
+                    error => Err(AttemptError::Transient(error.to_string())),
+                };
+                self.machine().finish(step, attempted);
+            }
+            (Ok(_), None) => return Err(changed_meanwhile().into()),
+        }
+        Ok(())
+    }
+
+    /// Runs `future` while polling the attempts. It is passed pinned, since it is too large to store twice.
+    async fn while_calling<F: Future>(&self, future: Pin<&mut F>) -> F::Output {
+        let attempts = poll_fn(|cx| {
+            let _ = lock(&self.machine).poll_attempts(cx);
+            Poll::<()>::Pending
+        });
+        unless(attempts, future).await.expect("the attempts are always pending")
+    }
+
+    async fn wait_for_attempts(&self) {
+        let committer = &self.agenda.committer;
+        let timer = async {
+            let times = lock(&self.machine).next_times();
+            let mut waits: FuturesUnordered<_> =
+                times.into_iter().map(|time| time.wait(committer)).collect();
+            if waits.next().await.is_none() {
+                pending().await
+            }
+        };
+        let attempts = poll_fn(|cx| lock(&self.machine).poll_attempts(cx));
+        unless(attempts, unless(self.mailbox.filled(), timer)).await;
+        // A call that wakes itself must not starve other tasks.
+        tokio::task::coop::consume_budget().await;
+    }
+
+    /// Keeps a waiting saga in memory for a moment, if that saves work. Returns true if it was woken meanwhile.
+    async fn linger(&mut self) -> bool {
+        let (agenda, machine) = (self.agenda, self.machine());
+        let time = match machine.is_idle() {
+            true if machine.saga.history.steps.len() < LONG_REPLAY_STEPS => return false,
+            true => LINGER,
+            // The function holds running steps that it may await later.
+            false => agenda.committer.limits.attempt_timeout,
+        };
+        let attempts = poll_fn(|cx| lock(&self.machine).poll_attempts(cx));
+        let woken = timeout(&*agenda.committer.host, time, unless(attempts, self.mailbox.filled()));
+        unless(agenda.draining(), woken).await.is_some_and(|woken| woken.is_ok())
+    }
+
+    fn machine(&mut self) -> &mut Machine<'a> {
+        self.machine.get_mut().unwrap_or_else(PoisonError::into_inner)
+    }
+}

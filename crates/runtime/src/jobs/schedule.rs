@@ -1,0 +1,149 @@
+//! Schedules: commands that the leader sends at the times of a cron expression.
+
+mod cron;
+mod dialect;
+mod firing;
+#[cfg(test)]
+mod fuzz;
+mod status;
+
+use std::fmt;
+
+use catga_core::{Command, EncodedCommand, Fault, StreamName, Timestamp};
+use prost::Message;
+
+use self::cron::Cron;
+pub use self::status::ScheduleStatus;
+use crate::StartFault;
+use crate::jobs::agenda::catalog::Catalog;
+
+pub(crate) const PREFIX: &str = "catga.schedule/";
+
+/// The maximum delay of an occurrence with [`Missed::None`]. A longer delay also causes a health warning.
+pub(crate) const LATE_MAX_MS: u64 = 60_000;
+
+const NAME_BYTES_MAX: usize = 128;
+
+type MakeCommand = Box<dyn Fn(Timestamp) -> Result<EncodedCommand, Fault> + Send + Sync>;
+
+/// A command that is sent once at each time of a cron expression, whichever node leads.
+///
+/// ```
+/// # use catga::prelude::*;
+/// use catga::{Missed, Schedule};
+///
+/// #[derive(Command, Serialize, Deserialize)]
+/// #[command(name = "books.close")]
+/// struct CloseBooks { day: Timestamp }
+///
+/// let nightly = Schedule::new("close-books", "0 3 * * * Europe/Berlin", |day| CloseBooks { day });
+/// let builder = Catga::builder().schedule_with(nightly.missed(Missed::All));
+/// ```
+pub struct Schedule {
+    name: String,
+    text: String,
+    cron: Result<Cron, String>,
+    missed: Missed,
+    command: &'static str,
+    make: MakeCommand,
+}
+
+/// Which occurrences of a [`Schedule`] run late, after a time without a leader or a slow previous occurrence.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Missed {
+    /// The latest one.
+    #[default]
+    One,
+    /// The latest 100, oldest first.
+    All,
+    /// The latest one, if it can be sent at most a minute late.
+    None,
+}
+
+/// A valid schedule.
+pub(crate) struct CheckedSchedule {
+    pub(crate) name: String,
+    cron: Cron,
+    missed: Missed,
+    command: &'static str,
+    make: MakeCommand,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct ScheduleRecord {
+    #[prost(string, tag = "1")]
+    pub(crate) cron: String,
+    /// The occurrences up to this wall time are sent or skipped.
+    #[prost(uint64, tag = "2")]
+    upto_ms: u64,
+    /// The last occurrence that was sent.
+    #[prost(uint64, optional, tag = "3")]
+    last_ms: Option<u64>,
+    /// The id of its send.
+    #[prost(string, tag = "4")]
+    send: String,
+    #[prost(fixed64, tag = "5")]
+    pub(crate) incarnation: u64,
+    /// The name of the command of the last send.
+    #[prost(string, tag = "6")]
+    command: String,
+}
+
+fn key(name: &str) -> StreamName {
+    StreamName::from_stored(format!("{PREFIX}{name}"))
+}
+
+impl Schedule {
+    /// A schedule whose `command` gets the time of each occurrence.
+    ///
+    /// `cron` has five fields, or six with the seconds first, and then an optional IANA time zone; the default is UTC.
+    /// The node does not start if it is invalid.
+    pub fn new<C: Command>(
+        name: impl Into<String>,
+        cron: &str,
+        command: impl Fn(Timestamp) -> C + Send + Sync + 'static,
+    ) -> Self {
+        Self {
+            name: name.into(),
+            text: cron.to_owned(),
+            cron: Cron::parse(cron),
+            missed: Missed::default(),
+            command: C::NAME,
+            make: Box::new(move |at| EncodedCommand::of(&command(at))),
+        }
+    }
+
+    /// Sets which missed occurrences run, by default [`Missed::One`].
+    #[must_use]
+    pub fn missed(self, missed: Missed) -> Self {
+        Self { missed, ..self }
+    }
+
+    pub(crate) fn check(
+        self,
+        catalog: &Catalog,
+        others: &[CheckedSchedule],
+    ) -> Result<CheckedSchedule, StartFault> {
+        let Self { name, text, cron, missed, command, make } = self;
+        let value = format!("{name:?} at {text:?}");
+        let invalid = |why| StartFault::BadOption { option: "schedule", value: value.clone(), why };
+        if name.trim().is_empty() || name.len() > NAME_BYTES_MAX {
+            return Err(invalid(format!("its name must have 1 to {NAME_BYTES_MAX} bytes")));
+        }
+        if others.iter().any(|other| other.name == name) {
+            return Err(invalid("another schedule has this name".to_owned()));
+        }
+        catalog.get(command).map_err(invalid)?;
+        Ok(CheckedSchedule { name, cron: cron.map_err(invalid)?, missed, command, make })
+    }
+}
+
+impl fmt::Debug for Schedule {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Schedule")
+            .field("name", &self.name)
+            .field("cron", &self.text)
+            .finish_non_exhaustive()
+    }
+}

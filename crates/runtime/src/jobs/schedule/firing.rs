@@ -1,0 +1,168 @@
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use catga_core::{Fault, NO_CONTEXT, Timestamp, panic_message};
+
+use super::cron::Cron;
+use super::{CheckedSchedule, LATE_MAX_MS, Missed, ScheduleRecord, key};
+use crate::Finding;
+use crate::base::supervisor::{Work, WorkKind};
+use crate::command::commit::{Committer, Writes};
+use crate::jobs::agenda::Agenda;
+use crate::jobs::agenda::restore::RESUMED;
+use crate::jobs::agenda::stored::{StoredCommand, StoredContext, encode, read};
+use crate::jobs::agenda::time::{Clock, Now, Time};
+use crate::jobs::saga::SagaId;
+use crate::jobs::sends;
+use crate::jobs::sends::SendRecord;
+
+const MISSED_MAX: usize = 100;
+
+/// A record more than this ahead of the leader's clock was written by a wrong clock.
+const AHEAD_MAX_MS: u64 = 3_600_000;
+
+impl CheckedSchedule {
+    /// Sends the command at each occurrence, until the journal fails. The send and the record are one effect.
+    pub(crate) async fn run(&self, agenda: &Agenda) -> Result<(), Fault> {
+        let (committer, journal) = (&agenda.committer, &*agenda.committer.journal);
+        let (key, resumed) = (key(&self.name), journal.watch_records(RESUMED));
+        let (work, mut started) = (committer.supervisor.work(WorkKind::Schedule, &self.name), None);
+        committer.agenda_activated().await;
+        loop {
+            let (offset, record) = read::<ScheduleRecord>(journal, &key).await?.unzip();
+            let new =
+                || ScheduleRecord { incarnation: journal.incarnation(), ..Default::default() };
+            let mut record = record.unwrap_or_else(new);
+            if agenda.holds(record.incarnation).await? {
+                resumed.changed().await;
+                continue;
+            }
+            let (now, mut writes) = (Now::of(committer), Writes::default());
+            if !now.is_wall_confirmed {
+                committer.confirm_wall().await;
+                continue;
+            }
+            let now_ms = now.wall.as_millis();
+            // A recorded expression holds until this one takes effect, so that an edit loses no occurrence.
+            let (upto, edited) = (
+                Timestamp::from_millis(record.upto_ms),
+                now.wall.min(*started.get_or_insert(now.wall)),
+            );
+            let former =
+                (record.cron != self.cron.text).then(|| Cron::parse(&record.cron).ok()).flatten();
+            let former = former.filter(|cron| cron.after(upto).is_some_and(|next| next <= edited));
+            if record.upto_ms > now_ms + AHEAD_MAX_MS {
+                let recorded = Timestamp::from_millis(record.upto_ms);
+                tracing::warn!(schedule = self.name, %recorded, "a schedule is ahead of this clock; it continues from now");
+                record.upto_ms = now_ms;
+            } else if record.cron != self.cron.text && former.is_none() {
+                (record.cron, record.upto_ms) =
+                    (self.cron.text.clone(), edited.max(upto).as_millis());
+            } else {
+                let cron = former.as_ref().unwrap_or(&self.cron);
+                let next = cron.after(upto);
+                let next = Time::new(Clock::Wall, next.map_or(u64::MAX, Timestamp::as_millis));
+                if !now.has_reached(next) {
+                    work.set_waiting(false);
+                    agenda.warnings().due_schedules.remove(&self.name);
+                    next.wait(committer).await;
+                    continue;
+                }
+                agenda.warnings().due_schedules.insert(self.name.clone(), next.ms);
+                work.set_waiting(true);
+                self.wait_for_former(agenda, &record).await?;
+                committer.confirm_wall().await;
+                let until = if former.is_some() { edited } else { Now::of(committer).wall };
+                self.fire(agenda, &work, (cron, until), &mut record, &mut writes)?;
+            }
+            writes.require(key.clone(), offset);
+            writes.put(key.clone(), encode(&record));
+            committer.commit_writes(writes, &NO_CONTEXT).await?;
+            work.advanced();
+            agenda.warnings().due_schedules.remove(&self.name);
+        }
+    }
+
+    /// Waits until the former occurrence has run or is a dead letter, and until its saga has ended.
+    async fn wait_for_former(&self, agenda: &Agenda, record: &ScheduleRecord) -> Result<(), Fault> {
+        let journal = &*agenda.committer.journal;
+        let (saga, send) =
+            (SagaId::new(&record.command, &record.send, None), sends::key(&record.send));
+        let watch = journal.watch_records(send.as_str());
+        while read::<SendRecord>(journal, &send)
+            .await?
+            .is_some_and(|(_, send)| !send.is_dead_letter())
+        {
+            watch.changed().await;
+        }
+        let watch = journal.watch_records(saga.stream().as_str());
+        if journal.record(saga.stream()).await?.is_some() {
+            tracing::info!(schedule = self.name, %saga, "a schedule is due and waits for its former saga");
+        }
+        while journal.record(saga.stream()).await?.is_some() {
+            watch.changed().await;
+        }
+        Ok(())
+    }
+
+    /// Moves the record past the next occurrence of `cron` up to `until` that is not skipped, and sends its command.
+    fn fire(
+        &self,
+        agenda: &Agenda,
+        work: &Work,
+        (cron, until): (&Cron, Timestamp),
+        record: &mut ScheduleRecord,
+        writes: &mut Writes,
+    ) -> Result<(), Fault> {
+        let committer = &agenda.committer;
+        let (now, upto) = (Now::of(committer), Timestamp::from_millis(record.upto_ms));
+        let count = if self.missed == Missed::All { MISSED_MAX } else { 1 };
+        let Some(&at) = cron.last_between(upto, until, count).first() else { return Ok(()) };
+        record.upto_ms = at.as_millis();
+        let is_skipped =
+            self.missed == Missed::None && now.wall.as_millis() > at.as_millis() + LATE_MAX_MS;
+        if let Some(from) = cron.after(upto).filter(|first| is_skipped || *first != at) {
+            tracing::warn!(schedule = self.name, %from, "a schedule skips missed occurrences");
+        }
+        if is_skipped {
+            return Ok(());
+        }
+        let command =
+            match work.begin(at.as_millis()).map(|_attempt| self.command_at(at, committer)) {
+                Ok(Ok(command)) => Ok(command),
+                // It is tried again until the next occurrence is due.
+                Ok(Err(fault)) if cron.after(at).is_none_or(|next| next > now.wall) => {
+                    return Err(fault);
+                }
+                Ok(Err(fault)) => Err(fault.to_string()),
+                Err(crashed) => Err(crashed.to_string()),
+            };
+        match command {
+            Ok(command) => {
+                let origin = format!("{}/{}", key(&self.name), at.as_millis());
+                let send = SendRecord::new(committer, &origin, command, StoredContext::default());
+                (record.last_ms, record.send) = (Some(at.as_millis()), send.id.clone());
+                self.command.clone_into(&mut record.command);
+                send.write(committer, &record.send, Some(now.ready()), writes);
+                agenda.warnings().skipped_schedules.remove(&self.name);
+            }
+            Err(error) => {
+                tracing::error!(schedule = self.name, %at, error, "a schedule skips an occurrence: its command cannot be made");
+                let name = &self.name;
+                let message =
+                    format!("schedule {name} has skipped {at}; send its command by hand: {error}");
+                let finding = Finding::new("schedule-skipped", message).with("schedule", name);
+                agenda.warnings().skipped_schedules.insert(name.clone(), finding);
+            }
+        }
+        Ok(())
+    }
+
+    fn command_at(&self, at: Timestamp, committer: &Committer) -> Result<StoredCommand, Fault> {
+        let made = catch_unwind(AssertUnwindSafe(|| (self.make)(at))).map_err(|panic| {
+            Fault::internal(format!("making its command panicked: {}", panic_message(&*panic)))
+        });
+        let command = (&made??).into();
+        committer.check_size(&command).map_err(Fault::internal)?;
+        Ok(command)
+    }
+}

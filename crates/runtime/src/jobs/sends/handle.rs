@@ -1,0 +1,156 @@
+use catga_core::{Fault, FaultCode, Timestamp};
+use serde::Serialize;
+
+use super::stored::StoredSend;
+use super::{PREFIX, SendRecord};
+use crate::jobs::agenda::downtime::Downtimes;
+use crate::jobs::agenda::failures::Failures;
+use crate::jobs::agenda::listing::RecordScan;
+use crate::jobs::agenda::time::{Now, Time};
+use crate::{Listing, Node, payload_json};
+
+/// The sends that have not run, from [`Node::sends`]. It works on any node, and its reads are linearizable.
+///
+/// ```
+/// # async fn example(node: catga::Node) -> Result<(), catga::Fault> {
+/// for send in node.sends().dead_letters("", 100).await?.items {
+///     node.sends().retry(&send.name).await?;
+/// }
+/// # Ok(()) }
+/// ```
+#[derive(Clone, Copy, Debug)]
+pub struct Sends<'n>(&'n Node);
+
+/// A send that waits or is a dead letter.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct SendStatus {
+    /// The parts of its name, joined by `/`; a UUID if the program has chosen none.
+    pub name: String,
+    /// The name of its command.
+    pub command: String,
+    /// The command; none in a listing.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub payload: Option<serde_json::Value>,
+    /// When the next attempt is due; none for a dead letter.
+    pub due: Option<Timestamp>,
+    /// The number of failed attempts.
+    pub attempts: u32,
+    /// The error of the last of them.
+    pub last_error: Option<String>,
+}
+
+impl Node {
+    /// Shows the sends that have not run, and retries or discards them.
+    pub fn sends(&self) -> Sends<'_> {
+        Sends(self)
+    }
+}
+
+impl Sends<'_> {
+    /// Lists at most `limit` sends, from the name `from` on.
+    ///
+    /// # Errors
+    /// When the journal cannot be read.
+    pub async fn list(self, from: &str, limit: usize) -> Result<Listing<SendStatus>, Fault> {
+        self.list_where(from, limit, |_| true).await
+    }
+
+    /// As [`list`](Self::list), but only the sends that are no longer retried.
+    ///
+    /// # Errors
+    /// When the journal cannot be read.
+    pub async fn dead_letters(
+        self,
+        from: &str,
+        limit: usize,
+    ) -> Result<Listing<SendStatus>, Fault> {
+        self.list_where(from, limit, SendRecord::is_dead_letter).await
+    }
+
+    /// Returns the send `name` with its payload.
+    ///
+    /// # Errors
+    /// `not-found` if it has run or never existed.
+    pub async fn get(self, name: &str) -> Result<SendStatus, Fault> {
+        let send = self.read(name).await?;
+        let (payload, due) = (Some(payload_json(&send.record.command.payload)), send.due());
+        let downtimes = Downtimes::read(&*self.0.0.journal).await?;
+        Ok(SendStatus { payload, ..self.status(name, send.record, due, &downtimes) })
+    }
+
+    /// Retries a failed send immediately, and then for another `limits.retry_period`.
+    ///
+    /// # Errors
+    /// `not-found`, or `wrong-state` if no attempt has failed.
+    pub async fn retry(self, name: &str) -> Result<(), Fault> {
+        let (committer, mut send) = (&self.0.0.committer, self.read(name).await?);
+        if send.record.failures.attempts == 0 {
+            let message = format!("cannot retry send {name}: no attempt has failed");
+            return Err(Fault::new(FaultCode::WrongState, message));
+        }
+        send.record.failures = Failures::default();
+        committer.request_writes(send.rewrite(committer, Some(Now::of(committer).ready()))).await
+    }
+
+    /// Removes a send without running it.
+    ///
+    /// # Errors
+    /// `not-found` if it has run or never existed.
+    pub async fn discard(self, name: &str) -> Result<(), Fault> {
+        let mut send = self.read(name).await?;
+        self.0.0.committer.request_writes(send.removal()).await?;
+        tracing::info!(send = name, command = send.record.command.name, "discarded a send");
+        Ok(())
+    }
+
+    async fn list_where(
+        self,
+        from: &str,
+        limit: usize,
+        wanted: fn(&SendRecord) -> bool,
+    ) -> Result<Listing<SendStatus>, Fault> {
+        let journal = self.0.0.current_journal().await?;
+        let downtimes = &Downtimes::read(journal).await?;
+        let item = |name: &str, record: SendRecord| {
+            let (is_large, due) = (record.is_large(), record.due);
+            wanted(&record).then(|| (self.status(name, record, due, downtimes), is_large))
+        };
+        let listed = RecordScan::new(journal, PREFIX, from).list(limit, item).await?;
+        let mut items = Vec::new();
+        for (mut status, is_large) in listed.items {
+            if is_large && let Some(send) = StoredSend::read(journal, &status.name).await? {
+                let due = send.due();
+                status = self.status(&status.name, send.record, due, downtimes);
+            }
+            items.push(status);
+        }
+        Ok(Listing { items, next: listed.next })
+    }
+
+    async fn read(self, name: &str) -> Result<StoredSend, Fault> {
+        let found = StoredSend::read(self.0.0.current_journal().await?, name).await?;
+        found.ok_or_else(|| {
+            Fault::new(FaultCode::NotFound, format!("there is no send {name}; it may have run"))
+        })
+    }
+
+    fn status(
+        self,
+        name: &str,
+        record: SendRecord,
+        due: Option<Time>,
+        downtimes: &Downtimes,
+    ) -> SendStatus {
+        let Failures { attempts, last_error, .. } = record.failures;
+        SendStatus {
+            name: name.to_owned(),
+            command: record.command.name,
+            payload: None,
+            due: due.map(|due| Now::of(&self.0.0.committer).wall_at(downtimes.apply(due))),
+            attempts,
+            last_error: (attempts > 0).then_some(last_error),
+        }
+    }
+}

@@ -1,0 +1,113 @@
+use catga_core::{Offset, StreamName};
+use catga_journal::failpoints::Failpoint;
+use prost::Message;
+
+use super::Cause;
+use crate::command::commit::{Committer, Writes};
+use crate::jobs::agenda::downtime::record_clocks;
+use crate::jobs::agenda::failures::Failures;
+use crate::jobs::agenda::pointer::{JobKind, PointerValue};
+use crate::jobs::agenda::stored::{StoredCommand, StoredContext, derived_key, encode};
+use crate::jobs::agenda::time::{Now, Time};
+
+pub(crate) const PREFIX: &str = "catga.send/";
+
+pub(crate) fn key(name: &str) -> StreamName {
+    StreamName::from_stored(format!("{PREFIX}{name}"))
+}
+
+/// A send that has not run. A handler replaces or removes it without reading it, so the former pointer stays until it
+/// is due.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct SendRecord {
+    #[prost(message, required, tag = "1")]
+    pub(crate) command: StoredCommand,
+    #[prost(message, required, tag = "2")]
+    pub(crate) context: StoredContext,
+    /// A UUID: the name of an unnamed send, and the key of the saga that the send begins.
+    #[prost(string, tag = "3")]
+    pub(crate) id: String,
+    /// None for a dead letter.
+    #[prost(message, optional, tag = "4")]
+    pub(super) due: Option<Time>,
+    /// The nonce of its pointer.
+    #[prost(fixed64, tag = "5")]
+    nonce: u64,
+    #[prost(message, required, tag = "6")]
+    pub(crate) failures: Failures,
+    #[prost(fixed64, tag = "7")]
+    pub(crate) incarnation: u64,
+    /// The offset of the effect that created the send; none until a later effect rewrites the record.
+    #[prost(uint64, optional, tag = "8")]
+    pub(super) sent_at: Option<u64>,
+    /// None unless a transaction has made the send, in a build that records causes. Also none for a round of a series.
+    #[prost(message, optional, tag = "15")]
+    pub(super) cause: Option<Cause>,
+}
+
+impl SendRecord {
+    pub(crate) fn new(
+        committer: &Committer,
+        origin: &str,
+        command: StoredCommand,
+        context: StoredContext,
+    ) -> Self {
+        let id = derived_key(origin);
+        committer.sends.add(1);
+        Self {
+            command,
+            context,
+            id,
+            incarnation: committer.journal.incarnation(),
+            ..Self::default()
+        }
+    }
+
+    /// The cause of the saga that the send begins, or of the sends that its handler makes.
+    pub(crate) fn cause_of_handler(&self) -> Cause {
+        let mut cause = self.cause.clone().unwrap_or_default();
+        if cause.add(&self.command.name) && self.cause.is_some() {
+            cause.offset = cause.offset.or(self.sent_at);
+        } else {
+            cause.begin_again(None);
+        }
+        cause
+    }
+
+    pub(crate) fn is_dead_letter(&self) -> bool {
+        self.due.is_none()
+    }
+
+    pub(super) fn pointer(&self, name: &str) -> Option<StreamName> {
+        Some(JobKind::Send.pointer(self.due?, self.nonce, name))
+    }
+
+    /// Writes the record with a new pointer, or as a dead letter if `due` is none.
+    pub(crate) fn write(
+        mut self,
+        committer: &Committer,
+        name: &str,
+        due: Option<Time>,
+        writes: &mut Writes,
+    ) {
+        (self.due, self.nonce) = (due, committer.host.random());
+        writes.put(key(name), encode(&self));
+        if let Some((pointer, due)) = self.pointer(name).zip(due) {
+            writes.put(pointer, PointerValue::of(due, &self.command.name));
+            if due.set_after.is_some() {
+                record_clocks(Now::of(committer), writes);
+            }
+        }
+    }
+
+    /// The writes that remove the send, on condition that its record is still at `offset`.
+    pub(super) fn removal(&mut self, name: &str, offset: Offset) -> Writes {
+        self.sent_at.get_or_insert(offset.0);
+        let mut writes = Writes::default();
+        if !Failpoint::ReplacedSendRuns.is_active() {
+            writes.require(key(name), Some(offset));
+        }
+        self.pointer(name).into_iter().chain([key(name)]).for_each(|key| writes.delete(key));
+        writes
+    }
+}

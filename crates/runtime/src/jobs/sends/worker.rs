@@ -1,0 +1,206 @@
+use std::pin::pin;
+use std::sync::Mutex;
+
+use bytes::Bytes;
+use catga_core::saga::{AttemptError, StepResult};
+use catga_core::{Context, Failure, Fault, NO_CONTEXT, StreamName};
+use tracing::Instrument;
+
+use super::stored::{StoredSend, failures_key};
+use crate::base::mutex::lock;
+use crate::base::supervisor::{Interrupted, Work};
+use crate::command::balance::Workload;
+use crate::command::commit::{JoinedJob, Writes, changed_meanwhile};
+use crate::jobs::agenda::catalog::{AttemptResult, Handler};
+use crate::jobs::agenda::workers::Mailbox;
+use crate::jobs::agenda::{Agenda, NO_TIME_LIMIT};
+use crate::jobs::saga;
+
+/// Runs the send of `mailbox` if the mailbox has its due pointer, and removes stale pointers.
+pub(crate) async fn run(agenda: &Agenda, mailbox: &Mailbox) -> Result<(), Fault> {
+    let pointers = mailbox.take();
+    handle(agenda, mailbox, &pointers).await.inspect_err(|_| mailbox.put(pointers))
+}
+
+async fn handle(agenda: &Agenda, mailbox: &Mailbox, pointers: &[StreamName]) -> Result<(), Fault> {
+    let (committer, name) = (&agenda.committer, mailbox.job.as_str());
+    if let Some(mut send) = StoredSend::read(&*committer.journal, name).await?
+        && send.is_due(&*committer.journal, pointers).await?
+    {
+        // The send's owner receives the same pointers.
+        if !committer.owns(Workload::Sends(&send.record.command.name))
+            || agenda.holds(send.record.incarnation).await?
+        {
+            return Ok(());
+        }
+        let span = tracing::debug_span!("send", name, command = send.record.command.name);
+        let (removal, context) = (send.removal(), send.record.context.to_context());
+        let work = &mailbox.work;
+        DueSend { agenda, work, name, send, context, removal }.run().instrument(span).await?;
+        work.advanced();
+    }
+    remove_stale(agenda, name, pointers).await
+}
+
+/// Removes the pointers and the failures of a send that was replaced or removed.
+async fn remove_stale(agenda: &Agenda, name: &str, pointers: &[StreamName]) -> Result<(), Fault> {
+    let (journal, mut stale) = (&*agenda.committer.journal, Writes::default());
+    for pointer in pointers {
+        if journal.record(pointer).await?.is_some() {
+            stale.delete(pointer.clone());
+        }
+    }
+    if stale.records.is_empty() {
+        return Ok(());
+    }
+    let failures = journal.record(&failures_key(name)).await?;
+    let send = StoredSend::read(journal, name).await?;
+    stale.records.retain(|write| !send.as_ref().is_some_and(|send| send.has_pointer(&write.key)));
+    if let Some(failures) = failures
+        && !send.is_some_and(|send| send.has_separate_failures())
+    {
+        stale.require(failures_key(name), Some(failures.offset));
+        stale.delete(failures_key(name));
+    }
+    if !stale.records.is_empty() {
+        agenda.committer.commit_writes(stale, &NO_CONTEXT).await?.ok_or_else(changed_meanwhile)?;
+    }
+    Ok(())
+}
+
+struct DueSend<'a> {
+    agenda: &'a Agenda,
+    work: &'a Work,
+    name: &'a str,
+    send: StoredSend,
+    context: Context,
+    removal: Writes,
+}
+
+/// How the program's code has handled a send.
+struct Handled {
+    rejection: Option<String>,
+    /// The effect that removes the send; none if the handler's effect did.
+    uncommitted: Option<Writes>,
+}
+
+impl DueSend<'_> {
+    /// Makes one attempt, and records its success or its failure.
+    async fn run(mut self) -> Result<(), Fault> {
+        let texts = &self.agenda.committer.error_texts;
+        let watch = texts.watch();
+        let attempted = self.attempt().await.map_err(|error| texts.clean_attempt(watch, error));
+        let (agenda, send, command) =
+            (self.agenda, self.name, self.send.record.command.name.clone());
+        let (committer, failures) = (&agenda.committer, &mut self.send.record.failures);
+        let (error, is_retried) = match attempted {
+            Ok(rejection) => {
+                committer.sends.add(-1);
+                agenda.metrics.count_send(if rejection.is_some() { "rejected" } else { "done" });
+                if let Some(rejection) = rejection {
+                    tracing::info!(send, command, rejection, "the handler rejected a send");
+                }
+                return Ok(());
+            }
+            Err(AttemptError::Postponed { error, wait }) => {
+                failures.postpone(&error, wait, committer);
+                agenda.metrics.count_send("postponed");
+                let writes = self.send.retry_later(committer);
+                return committer.commit_writes(writes, &self.context).await.map(drop);
+            }
+            Err(AttemptError::Transient(error)) => (error, true),
+            Err(AttemptError::Permanent(error)) => (error, false),
+        };
+        let (is_retried, attempts) =
+            (failures.add(&error, committer) && is_retried, failures.attempts);
+        let writes = match is_retried {
+            true => self.send.retry_later(committer),
+            false => self.send.rewrite(committer, None),
+        };
+        // A conflict means that the attempt did commit, or that the send was replaced or removed.
+        if committer.commit_writes(writes, &self.context).await?.is_some() {
+            agenda.metrics.count_send("failed");
+            if is_retried {
+                tracing::warn!(send, command, attempts, error, "a send failed; trying again");
+            } else {
+                tracing::error!(
+                    send,
+                    command,
+                    attempts,
+                    error,
+                    "a send gave up: it is a dead letter"
+                );
+            }
+        }
+        Ok(())
+    }
+
+    /// Runs the command and removes the send. Returns the rejection, if there is one.
+    async fn attempt(&self) -> Result<Option<String>, AttemptError> {
+        let (agenda, record) = (self.agenda, &self.send.record);
+        let time_limit = match agenda.catalog.get(&record.command.name).map(|it| &it.handler) {
+            Ok(Handler::Plain(_)) => agenda.committer.limits.attempt_timeout,
+            // `limits.deadline` bounds a handler with a `Tx`.
+            _ => NO_TIME_LIMIT,
+        };
+        // With the offset, a send that an operator retries is a new item.
+        let item = (record.id.as_str(), self.send.offset.0);
+        let attempted = self.work.attempt(item, time_limit, pin!(self.call_handler())).await;
+        let Handled { rejection, uncommitted } = attempted.map_err(|why| match why {
+            Interrupted::Crashed(_) => AttemptError::Permanent(why.to_string()),
+            _ => AttemptError::Transient(why.to_string()),
+        })??;
+        if let Some(writes) = uncommitted {
+            // Only the commit is retried, so that a full disk does not rerun the handler.
+            let commit = || agenda.committer.commit_writes(writes.clone(), &self.context);
+            let committed = agenda.retrying(self.work, commit).await.flatten();
+            committed.ok_or_else(|| AttemptError::Transient(changed_meanwhile().to_string()))?;
+        }
+        Ok(rejection)
+    }
+
+    async fn call_handler(&self) -> Result<Handled, AttemptError> {
+        let (Self { agenda, context, removal, .. }, record) = (self, &self.send.record);
+        let (committer, command) = (&agenda.committer, &record.command);
+        // Another release may decode the command.
+        let (entry, payload) = agenda.catalog.entry_of(command).map_err(AttemptError::Transient)?;
+        let (answer, uncommitted): (AttemptResult, _) = match &entry.handler {
+            Handler::Durable => {
+                let last = Mutex::new(StepResult::Reply(Bytes::new()));
+                let joined = |answer| {
+                    *lock(&last) = answer;
+                    Ok(removal.clone())
+                };
+                let cause = record.cause_of_handler();
+                let joined = JoinedJob { origin: &record.id, cause: Some(&cause), writes: &joined };
+                let handler = &agenda.joined_handlers[command.name.as_str()];
+                match handler.try_joined(&payload, context, &joined, None).await {
+                    Ok(_) => (Ok(lock(&last).clone()), None),
+                    Err(Failure::Fault(fault)) if fault.is_permanent() => {
+                        (Ok(StepResult::Fault(fault)), None)
+                    }
+                    Err(error) => (Err(AttemptError::Transient(error.to_string())), None),
+                }
+            }
+            Handler::Plain(run) => {
+                let answer = run(payload, context.clone(), committer.journal.applied().get()).await;
+                (answer, Some(removal.clone()))
+            }
+            Handler::Saga(_) => {
+                let mut writes = removal.clone();
+                let digest = (entry.schemas.digest)(&command.payload);
+                let begin = saga::begin_by_send(committer, record, record.sent_at, digest).await;
+                writes.append(begin.map_err(|fault| AttemptError::Transient(fault.to_string()))?);
+                (Ok(StepResult::Reply(Bytes::new())), Some(writes))
+            }
+        };
+        let rejection = match answer {
+            Ok(StepResult::Fault(fault)) => return Err(AttemptError::Permanent(fault.to_string())),
+            Ok(StepResult::Rejection(error)) => Some((entry.rejection)(&error)),
+            // The latter is an answer that cannot be recorded, and a send does not record its answer.
+            Ok(_) | Err(AttemptError::Permanent(_)) => None,
+            Err(error) => return Err(error),
+        };
+        Ok(Handled { rejection, uncommitted })
+    }
+}

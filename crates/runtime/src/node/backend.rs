@@ -1,0 +1,144 @@
+mod open_listener;
+
+use std::fmt;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use catga_core::{Fault, NodeName};
+use catga_host::{BoxFuture, Files, Host};
+use catga_journal::{Journal, LogLimits, MemoryLog, Replica, ReplicaOptions};
+
+pub use self::open_listener::OpenListener;
+pub use crate::base::peers::{PeerCalls, PeerRequests};
+use crate::{CursorStore, ViewStore};
+
+/// Opens the journal of a node.
+///
+/// The crate `catga` adds backends on disk and in a cluster to the builder, as `.data_dir(…)` and
+/// `.cluster(…)`.
+pub trait Backend: fmt::Debug + Send + 'static {
+    /// Adds a fault for each invalid option, before anything is opened.
+    fn check(&self, faults: &mut Vec<crate::StartFault>) {
+        let _ = faults;
+    }
+
+    /// Passes the limits of the node to the backend. Called before `check`.
+    fn set_limits(&mut self, limits: &crate::Limits) {
+        let _ = limits;
+    }
+
+    /// Opens the journal of `node`.
+    fn open(
+        self,
+        host: Arc<dyn Host>,
+        node: NodeName,
+    ) -> impl Future<Output = Result<Parts, Fault>> + Send;
+}
+
+/// The parts of a node that its backend provides.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Parts {
+    /// The node's journal.
+    pub journal: Arc<dyn Journal>,
+    /// Stores the checkpoints of projections; none if the journal is in memory.
+    pub views: Option<ViewStore>,
+    /// Stores the cursors of subscribers with `each = "node"`; none if the journal is in memory.
+    pub cursors: Option<CursorStore>,
+    /// The node's data directory, if it has one.
+    pub data_dir: Option<PathBuf>,
+    /// Sends requests to the other nodes; none for a single process.
+    pub peers: Option<Arc<dyn PeerCalls>>,
+    /// True if the node is [balanced](crate::Builder::balanced), regardless of the builder's setting.
+    pub is_balanced: bool,
+    /// The listener that is open while the node starts, if peers must reach it before it serves.
+    pub listener: Option<Arc<dyn OpenListener>>,
+}
+
+impl Parts {
+    /// The parts of a node that runs on `journal`.
+    pub fn new(journal: Arc<dyn Journal>) -> Self {
+        Self {
+            journal,
+            views: None,
+            cursors: None,
+            data_dir: None,
+            peers: None,
+            is_balanced: false,
+            listener: None,
+        }
+    }
+
+    /// Sets the directory for the checkpoints of the node's projections.
+    ///
+    /// The journal must then apply the same effects again after a restart, or change its
+    /// [`incarnation`](Journal::incarnation).
+    #[must_use]
+    pub fn with_views(mut self, files: Arc<dyn Files>, dir: impl Into<PathBuf>) -> Self {
+        self.views = Some(ViewStore::new(files, dir));
+        self
+    }
+
+    /// Sets the directory for the cursors of subscribers with `each = "node"`. The journal must survive a
+    /// restart too.
+    #[must_use]
+    pub fn with_cursors(mut self, files: Arc<dyn Files>, dir: impl Into<PathBuf>) -> Self {
+        self.cursors = Some(CursorStore::new(files, dir));
+        self
+    }
+
+    /// Sets the data directory, where the node's server keeps its admin token.
+    #[must_use]
+    pub fn with_data_dir(mut self, dir: impl Into<PathBuf>) -> Self {
+        self.data_dir = Some(dir.into());
+        self
+    }
+
+    /// Sets the connection to the other nodes. Durable commands then run on the leader.
+    ///
+    /// The journal must report an unknown outcome immediately, like a [`Replica`] that keeps no effects in doubt
+    /// ([`ReplicaOptions::with_doubtful_max`]). The node then retries at the next leader while it waits for its own
+    /// journal.
+    #[must_use]
+    pub fn with_peers(mut self, peers: Arc<dyn PeerCalls>) -> Self {
+        self.peers = Some(peers);
+        self
+    }
+
+    /// Makes the node [balanced](crate::Builder::balanced).
+    #[must_use]
+    pub fn balanced(mut self) -> Self {
+        self.is_balanced = true;
+        self
+    }
+
+    /// Sets a listener that is open already. The node's server takes it over, and the node closes it when it
+    /// stops.
+    #[must_use]
+    pub fn with_listener(mut self, listener: Arc<dyn OpenListener>) -> Self {
+        self.listener = Some(listener);
+        self
+    }
+}
+
+/// Keeps the journal in memory, in a single process.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Memory;
+
+impl Backend for Memory {
+    async fn open(self, host: Arc<dyn Host>, node: NodeName) -> Result<Parts, Fault> {
+        open_in_memory(host, node).await
+    }
+}
+
+fn open_in_memory(host: Arc<dyn Host>, node: NodeName) -> BoxFuture<'static, Result<Parts, Fault>> {
+    // Boxed, so that this crate compiles it, and not each program again.
+    Box::pin(async move {
+        let options = ReplicaOptions::new(node.clone());
+        let replica = Replica::open(host, options, async move |applier| {
+            Ok(MemoryLog::open(node, applier, LogLimits::default()))
+        })
+        .await?;
+        Ok(Parts::new(replica))
+    })
+}

@@ -1,0 +1,370 @@
+use std::any::{TypeId, type_name};
+use std::collections::{HashMap, HashSet};
+use std::fmt;
+use std::sync::{Arc, Mutex, OnceLock};
+
+use catga_core::{
+    Durable, Each, Event, Format, Handle, Journalled, Kind, Layer, Message, NodeName, Offset,
+    PersonCipher, Plain, PlainDispatch, Registrar, Registry, Request, Scope, Service, Stack,
+    Subscriber,
+};
+use catga_host::{Environment, Host, Task};
+
+use crate::base::status::checks::Checks;
+use crate::base::status::modules::ModuleParts;
+use crate::command::balance::Announcement;
+use crate::command::commit::{Committer, EngineUpgrade, SingleNodeUpgrade};
+use crate::command::durable::{CommandVersions, DurableDispatch, RemoteDispatch, UntypedDispatch};
+use crate::command::forward::{PeerRequestHandler, RemoteHandlers};
+use crate::command::releases::Release;
+use crate::command::views::Views;
+use crate::jobs::agenda::Agenda;
+use crate::jobs::agenda::catalog::{Catalog, Handler, JoinedHandlers};
+use crate::jobs::saga::SagaDispatch;
+use crate::jobs::schedule::CheckedSchedule;
+use crate::node::NodeInner;
+use crate::node::lifecycle::Lifecycle;
+use crate::node::metrics::Metrics;
+use crate::read::projector::Projections;
+use crate::read::subscription::{Subscription, Subscriptions};
+use crate::read::tables::{TableProjector, Tables};
+use crate::{Limits, Node, OpenListener, SagaHook, StartFault, Wiring};
+
+/// The parts of a node before its journal is open.
+pub(super) struct Assembly {
+    pub(super) wiring: Wiring,
+    /// The service that handles each message type.
+    pub(super) handled: HashMap<TypeId, &'static str>,
+    /// The views that the service of each message type reads.
+    views: HashMap<TypeId, Views>,
+    pub(super) modules: Vec<ModuleParts>,
+    pub(super) variables: Option<Environment>,
+    pub(super) subscribers: HashSet<&'static str>,
+    pub(super) subscriptions: Subscriptions,
+    registry: Registry,
+    /// Handlers that are registered once the journal is open.
+    durable: Vec<RegisterDurable>,
+    sagas: Vec<RegisterSaga>,
+    /// The commands whose handlers are on other nodes.
+    pub(super) remote: Vec<&'static str>,
+    pub(super) catalog: Catalog,
+    pub(super) schedules: Vec<CheckedSchedule>,
+    pub(super) saga_hook: Option<Arc<dyn SagaHook>>,
+    /// Set once the databases of the tables are open.
+    pub(super) table_projectors: Vec<TableProjector>,
+    pub(super) person_cipher: Option<Arc<dyn PersonCipher>>,
+}
+
+/// Registers a durable handler.
+type RegisterDurable = Box<
+    dyn FnOnce(&mut Registry, &mut RemoteHandlers, &mut JoinedHandlers, &Arc<Committer>, &Metrics)
+        + Send,
+>;
+
+/// Registers a saga or a remote command. A remote command may be a saga.
+type RegisterSaga = Box<dyn FnOnce(&mut Registry, &Arc<Agenda>, &Metrics) + Send>;
+
+impl Assembly {
+    pub(super) fn new() -> Self {
+        Self {
+            wiring: Wiring::new(),
+            handled: HashMap::new(),
+            views: HashMap::new(),
+            modules: Vec::new(),
+            variables: None,
+            subscribers: HashSet::new(),
+            subscriptions: Subscriptions::default(),
+            registry: Registry::default(),
+            durable: Vec::new(),
+            sagas: Vec::new(),
+            remote: Vec::new(),
+            catalog: Catalog::default(),
+            schedules: Vec::new(),
+            table_projectors: Vec::new(),
+            person_cipher: None,
+            saga_hook: None,
+        }
+    }
+
+    pub(super) fn add_service<S: Service, X: fmt::Display, E: Layer, H: Layer>(
+        &mut self,
+        make: impl FnOnce(&mut Wiring) -> Result<Arc<S>, X>,
+        edge: Arc<E>,
+        handlers: Arc<H>,
+    ) {
+        let made = make(&mut self.wiring);
+        self.wiring.dependencies.check(&mut self.wiring.faults);
+        let views = self.wiring.views.take_views();
+        match made {
+            Ok(service) => S::register(&mut ServiceRegistrar {
+                assembly: self,
+                service,
+                layers: Arc::new(Stack::new(edge.clone(), handlers.clone())),
+                edge,
+                handlers,
+                views,
+            }),
+            Err(error) => self.wiring.faults.push(StartFault::ServiceFailed {
+                service: type_name::<S>(),
+                reason: error.to_string(),
+            }),
+        }
+    }
+
+    pub(super) fn add_subscriber<T: Subscriber, L: Layer>(
+        &mut self,
+        subscriber: T,
+        layers: Arc<L>,
+        views: Views,
+    ) {
+        const {
+            assert!(
+                matches!(T::EACH, Each::Cluster) || !T::Scope::RECORDS,
+                "only an `Each::Cluster` subscriber takes a `Tx`: with `Each::Node` every node \
+                 gets the event, and each would record its own effect"
+            );
+        }
+        self.wiring.name::<T::Event>();
+        self.wiring.schemas.add::<T::Event>();
+        if !self.subscribers.insert(T::NAME) {
+            self.wiring.faults.push(StartFault::TwoSubscribers { name: T::NAME });
+        }
+        match (<T::Event as Event>::EPHEMERAL, T::EACH) {
+            (true, Each::Cluster) => self.wiring.faults.push(StartFault::EphemeralInCluster {
+                name: T::NAME,
+                event: <T::Event as Message>::NAME,
+            }),
+            (true, _) => self.registry.subscribe(subscriber, layers),
+            (false, _) => {
+                self.subscriptions.push(Subscription::new(subscriber, layers, views));
+            }
+        }
+    }
+
+    /// Adds a command whose handler is on other nodes, after all services.
+    pub(super) fn add_remote<M: Request, E: Layer>(&mut self, edge: Arc<E>) {
+        if self.handled.contains_key(&TypeId::of::<M>()) {
+            return;
+        }
+        self.wiring.name::<M>();
+        self.handled.insert(TypeId::of::<M>(), "another node");
+        self.remote.push(M::NAME);
+        let views = self.wiring.all_views();
+        self.sagas.push(Box::new(move |registry, agenda, metrics| {
+            let (agenda, metrics) = (agenda.clone(), metrics.handler(M::NAME));
+            let versions = CommandVersions::of::<M>();
+            registry.insert::<M>(RemoteDispatch { agenda, edge, views, versions, metrics });
+        }));
+    }
+
+    /// Lists the commands, schedules and subscribers that the node can run.
+    pub(super) fn announcement(&self) -> Announcement {
+        let mut own = Announcement::default();
+        for (name, handler) in self.catalog.handlers() {
+            let names = match handler {
+                Handler::Durable => &mut own.durable,
+                Handler::Plain(_) => &mut own.plain,
+                Handler::Saga(_) => &mut own.sagas,
+            };
+            names.push(name.to_owned());
+        }
+        own.schedules.extend(self.schedules.iter().map(|schedule| schedule.name.clone()));
+        own.schedules.sort();
+        own.subscribers.extend(self.subscriptions.cluster_wide_names().map(ToOwned::to_owned));
+        own.subscribers.sort();
+        own
+    }
+
+    /// The event types of the node.
+    pub(super) fn release(&self) -> Release {
+        self.wiring.schemas.release(self.announcement().durable)
+    }
+
+    /// Starts the node, once the journal is open at `now`.
+    pub(super) fn launch(
+        self,
+        name: NodeName,
+        (host, now): (Arc<dyn Host>, Offset),
+        limits: Limits,
+        committer: Arc<Committer>,
+        deadlines: Task,
+        listener: Option<Arc<dyn OpenListener>>,
+    ) -> Node {
+        let journal = committer.journal.clone();
+        self.wiring.views.link(&self.views);
+        let metrics = Metrics::new(committer.tracer.clone());
+        metrics.register(|registry| committer.misses.register(registry));
+        self.wiring.dependencies.start(&host, &metrics);
+        let mut registry = self.registry;
+        let mut remote_handlers = RemoteHandlers::new();
+        let mut joined = JoinedHandlers::new();
+        for register in self.durable {
+            register(&mut registry, &mut remote_handlers, &mut joined, &committer, &metrics);
+        }
+        let agenda = Agenda::new(
+            committer.clone(),
+            self.catalog,
+            joined,
+            self.schedules,
+            self.saga_hook,
+            &metrics,
+        );
+        for register in self.sagas {
+            register(&mut registry, &agenda, &metrics);
+        }
+        let session = host.spawn("session", Box::pin(committer.clone().keep_session_open()));
+        let compaction =
+            host.spawn("compaction", Box::pin(committer.clone().request_compactions()));
+        let mut tasks = vec![deadlines, session, compaction];
+        if committer.peers.is_some() {
+            let upgrade = EngineUpgrade(committer.clone()).run();
+            tasks.push(host.spawn("engine-upgrade", Box::pin(upgrade)));
+            tasks.push(host.spawn("releases", Box::pin(committer.clone().compare_releases())));
+        }
+        if committer.balance.is_some() {
+            tasks.push(host.spawn("directory", Box::pin(committer.clone().keep_directory())));
+        }
+        if let Some(upgrade) = SingleNodeUpgrade::of(&committer) {
+            tasks.push(host.spawn("engine-upgrade", Box::pin(upgrade.run())));
+        }
+        for projector in self.wiring.projectors.clone() {
+            tasks.push(host.spawn("projection", Box::pin(projector.run(committer.clone()))));
+        }
+        for projector in self.table_projectors {
+            tasks.push(host.spawn_thread("table", Box::pin(projector.run(committer.clone()))));
+        }
+        tasks.extend(self.subscriptions.start(&committer, now));
+        tracing::info!(node = %name, log = journal.guarantees().log, "started");
+        let node = Arc::new(NodeInner {
+            name,
+            host,
+            limits,
+            journal,
+            registry,
+            remote_handlers,
+            remote_commands: self.remote,
+            views: self.views,
+            committer,
+            projections: Projections(self.wiring.projectors),
+            tables: Tables(self.wiring.tables),
+            dependencies: self.wiring.dependencies,
+            modules: self.modules,
+            variables: self.variables,
+            subscriptions: self.subscriptions,
+            agenda,
+            metrics,
+            checks: Checks::default(),
+            lifecycle: Lifecycle::running(),
+            tasks: Mutex::new(tasks),
+            endpoint: OnceLock::new(),
+            data_dir: OnceLock::new(),
+            listener,
+            signals: Mutex::default(),
+        });
+        self.wiring.node.set(Arc::downgrade(&node)).expect("a builder starts one node");
+        if let Some(peers) = &node.committer.peers {
+            peers.serve(Arc::new(PeerRequestHandler(Arc::downgrade(&node))));
+        }
+        Node(node)
+    }
+}
+
+/// Registers the handlers and subscribers of one service.
+struct ServiceRegistrar<'a, S, E, H> {
+    assembly: &'a mut Assembly,
+    service: Arc<S>,
+    edge: Arc<E>,
+    handlers: Arc<H>,
+    /// The edge and handler layers combined, for handlers that run once per call.
+    layers: Arc<Stack<Arc<E>, Arc<H>>>,
+    views: Views,
+}
+
+impl<S: Service, E: Layer, H: Layer> ServiceRegistrar<'_, S, E, H> {
+    /// Claims `M` for this service. Returns false if another service handles it.
+    fn claim<M: Request>(&mut self) -> bool {
+        let assembly = &mut *self.assembly;
+        assembly.wiring.name::<M>();
+        if let Some(first) = assembly.handled.insert(TypeId::of::<M>(), S::NAME) {
+            let services = [first, S::NAME];
+            let fault = StartFault::TwoHandlers { message: <M as Message>::NAME, services };
+            assembly.wiring.faults.push(fault);
+            return false;
+        }
+        assembly.views.insert(TypeId::of::<M>(), self.views.clone());
+        true
+    }
+}
+
+impl<S: Service, E: Layer, H: Layer> Registrar<S> for ServiceRegistrar<'_, S, E, H> {
+    fn durable<M>(&mut self)
+    where
+        M: Request,
+        S: Handle<M, Scope = Durable>,
+    {
+        if !self.claim::<M>() {
+            return;
+        }
+        let (service, edge) = (self.service.clone(), self.edge.clone());
+        let (handlers, views) = (self.handlers.clone(), self.views.clone());
+        self.assembly.catalog.add_durable::<M>();
+        self.assembly.durable.push(Box::new(
+            move |registry, remote_handlers, joined_handlers, committer, metrics| {
+                let dispatch = || DurableDispatch {
+                    service: service.clone(),
+                    edge: edge.clone(),
+                    handlers: handlers.clone(),
+                    committer: committer.clone(),
+                    views: views.clone(),
+                    versions: CommandVersions::of::<M>(),
+                    metrics: metrics.handler(M::NAME),
+                };
+                if committer.peers.is_some() {
+                    remote_handlers
+                        .insert(M::NAME, Box::new(UntypedDispatch::<M, _, _, _>::new(dispatch())));
+                }
+                joined_handlers
+                    .insert(M::NAME, Box::new(UntypedDispatch::<M, _, _, _>::new(dispatch())));
+                registry.insert::<M>(dispatch());
+            },
+        ));
+    }
+
+    fn plain<M>(&mut self)
+    where
+        M: Request,
+        S: Handle<M, Scope = Plain>,
+    {
+        if self.claim::<M>() {
+            let handler = PlainDispatch::new(self.service.clone(), self.layers.clone());
+            self.assembly.registry.insert::<M>(handler);
+            // Constant, so that no such code is generated for queries.
+            if const { matches!(M::Kind::WORD.as_bytes(), b"command") } {
+                let handler = PlainDispatch::new(self.service.clone(), self.handlers.clone());
+                self.assembly.catalog.add_plain::<M>(handler, self.views.clone());
+            }
+        }
+    }
+
+    fn saga<M, F>(&mut self)
+    where
+        M: Request,
+        F: Format,
+        S: Handle<M, Scope = Journalled<F>>,
+    {
+        if !self.claim::<M>() {
+            return;
+        }
+        self.assembly.catalog.add_saga::<M, F, S>(self.service.clone());
+        let (layers, views) = (self.layers.clone(), self.views.clone());
+        self.assembly.sagas.push(Box::new(move |registry, agenda, metrics| {
+            let (agenda, metrics) = (agenda.clone(), metrics.handler(M::NAME));
+            registry.insert::<M>(SagaDispatch { agenda, layers, views, metrics });
+        }));
+    }
+
+    fn subscriber<T: Subscriber>(&mut self, make: fn(Arc<S>) -> T) {
+        let subscriber = make(self.service.clone());
+        self.assembly.add_subscriber(subscriber, self.handlers.clone(), self.views.clone());
+    }
+}

@@ -1,0 +1,124 @@
+use std::fmt;
+use std::sync::Arc;
+
+use catga_core::{Command, Contract, Identity, Layer, Service, Stack, Subscriber};
+
+use super::assembly::Assembly;
+use super::{Builder, Options};
+use crate::base::status::modules::ModuleParts;
+use crate::{Backend, Memory, Schedule, StartFault, Wiring};
+
+/// Collects the services, subscribers, schedules and layers of one [module](Builder::module).
+#[must_use = "a module has only what its function returns"]
+pub struct Module<E = Identity, H = Identity>(Builder<Memory, E, H>);
+
+impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
+    /// Adds a named part of the program. Layers added earlier wrap the module. Its own layers apply only inside it.
+    /// [`Node::modules`](crate::Node::modules) and the health of the node say which module has a problem.
+    ///
+    /// ```
+    /// # use catga::prelude::*;
+    /// # #[derive(Command, Serialize, Deserialize)]
+    /// # #[command(name = "books.close")]
+    /// # struct CloseBooks {}
+    /// # struct Payments;
+    /// # #[service]
+    /// # impl Payments { async fn close(&self, _cmd: CloseBooks) -> Answer<()> { Ok(()) } }
+    /// let builder = Catga::builder().module("payments", |m| {
+    ///     m.service(|_| Payments).schedule("close-books", "0 3 * * *", || CloseBooks {})
+    /// });
+    /// ```
+    #[must_use]
+    pub fn module<F: Layer, I: Layer>(
+        mut self,
+        name: &'static str,
+        add: impl FnOnce(Module<E, H>) -> Module<F, I>,
+    ) -> Self {
+        let (edge, handlers) = (self.edge.clone(), self.handlers.clone());
+        let empty = Builder {
+            options: Options::default(),
+            backend: Memory,
+            edge,
+            handlers,
+            steps: Vec::new(),
+        };
+        let Module(Builder { options, steps, .. }) = add(Module(empty));
+        self.options.schedules.extend(options.schedules);
+        self.steps.push(Box::new(move |assembly| {
+            let before = ModuleParts::of(name, &assembly.subscribers, &mut assembly.wiring);
+            steps.into_iter().for_each(|step| step(assembly));
+            let parts = ModuleParts::of(name, &assembly.subscribers, &mut assembly.wiring);
+            add_module(assembly, parts.without(&before));
+        }));
+        self
+    }
+}
+
+fn add_module(assembly: &mut Assembly, parts: ModuleParts) {
+    let mut invalid = |why: &str| {
+        let (value, why) = (format!("{:?}", parts.name), why.to_owned());
+        assembly.wiring.faults.push(StartFault::BadOption { option: "module", value, why });
+    };
+    if parts.name.trim().is_empty() {
+        invalid("a module needs a name");
+    } else if assembly.modules.iter().any(|module| module.name == parts.name) {
+        invalid("two modules have this name");
+    }
+    assembly.modules.push(parts);
+}
+
+impl<E: Layer, H: Layer> Module<E, H> {
+    /// As [`Builder::service`].
+    pub fn service<S: Service>(self, make: impl FnOnce(&mut Wiring) -> S + Send + 'static) -> Self {
+        Self(self.0.service(make))
+    }
+
+    /// As [`Builder::try_service`].
+    pub fn try_service<S: Service, X: fmt::Display>(
+        self,
+        make: impl FnOnce(&mut Wiring) -> Result<S, X> + Send + 'static,
+    ) -> Self {
+        Self(self.0.try_service(make))
+    }
+
+    /// As [`Builder::subscriber`].
+    pub fn subscriber<T: Subscriber>(self, subscriber: T) -> Self {
+        Self(self.0.subscriber(subscriber))
+    }
+
+    /// As [`Builder::schedule`].
+    pub fn schedule<C: Command>(
+        self,
+        name: impl Into<String>,
+        cron: &str,
+        command: impl Fn() -> C + Send + Sync + 'static,
+    ) -> Self {
+        Self(self.0.schedule(name, cron, command))
+    }
+
+    /// As [`Builder::schedule_with`].
+    pub fn schedule_with(self, schedule: Schedule) -> Self {
+        Self(self.0.schedule_with(schedule))
+    }
+
+    /// As [`Builder::requires`]: the node starts only with a module that handles the messages of `C`.
+    pub fn requires<C: Contract>(self) -> Self {
+        Self(self.0.requires::<C>())
+    }
+
+    /// As [`Builder::edge`], for the rest of this module.
+    pub fn edge<L: Layer>(self, layer: L) -> Module<Stack<Arc<E>, L>, H> {
+        Module(self.0.edge(layer))
+    }
+
+    /// As [`Builder::layer`], for the rest of this module.
+    pub fn layer<L: Layer>(self, layer: L) -> Module<E, Stack<Arc<H>, L>> {
+        Module(self.0.layer(layer))
+    }
+}
+
+impl<E, H> fmt::Debug for Module<E, H> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Module").finish_non_exhaustive()
+    }
+}

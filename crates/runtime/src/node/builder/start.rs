@@ -1,0 +1,285 @@
+//! Validates the builder's configuration, opens the journal and starts the node.
+
+use std::pin::pin;
+use std::sync::{Arc, PoisonError};
+
+use catga_core::{Layer, NodeName, ReadLevel};
+use catga_host::{BoxFuture, Deadlines, Environment, Host, StopSignals, TokioHost};
+use futures_util::future::{Either, select};
+
+use super::assembly::Assembly;
+use super::{Builder, DEFAULT_NAME, Options, balancing};
+use crate::base::mutex::lock;
+use crate::base::status::health::keep_checking;
+use crate::base::supervisor::{Supervisor, is_hold_requested};
+use crate::command::commit::Committer;
+use crate::command::snapshots::Snapshots;
+use crate::jobs::agenda::downtime::LastReading;
+use crate::jobs::saga::{rehearse, rehearse_at_start};
+use crate::read::projector::resume;
+use crate::read::tables::open as open_tables;
+use crate::upkeep::people::{check_root_keys, erase_again};
+use crate::upkeep::retention::{Readers, Retention, withdraw_report};
+use crate::{Backend, Limits, Node, Parts, Rehearsal, StartError, StartFault};
+
+impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
+    /// Opens the journal and starts the node. Returns once all projections and tables have caught up.
+    ///
+    /// # Errors
+    /// All configuration errors, before anything is opened. Later, an error of the journal or a stop
+    /// [signal](Self::signals).
+    ///
+    /// # Cancel safety
+    /// Dropping the future stops the node. A session may have been opened in the journal.
+    pub async fn start(mut self) -> Result<Node, StartError> {
+        let custom = self.options.signals.take();
+        let is_custom = custom.is_some();
+        let signals = custom.or_else(StopSignals::listen_as_first_process);
+        let start = Box::pin(async { start_on(self.overridden().open().await?).await });
+        let Some(mut signals) = signals else { return start.await };
+        let started = match select(start, pin!(signals.next())).await {
+            Either::Left((started, _)) => started,
+            Either::Right(_) => {
+                tracing::info!("stopping: the process got a signal before the node had started");
+                if is_custom {
+                    return Err(StartError::new(vec![StartFault::Stopped]));
+                }
+                // Emulates the default action of the signal, which PID 1 of a container lacks.
+                std::process::exit(0);
+            }
+        };
+        started.inspect(|node| node.keep_signals(signals))
+    }
+
+    /// Opens the journal and replays its open sagas with the services of this builder, without starting a node. No
+    /// step, send, schedule or subscriber runs.
+    ///
+    /// ```
+    /// # async fn example(builder: catga::Builder) -> catga::Result<()> {
+    /// # use catga::prelude::*;
+    /// let rehearsal = builder.data_dir("restored-backup").rehearse().await?;
+    /// assert_eq!(rehearsal.failed, 0, "{:#?}", rehearsal.findings);
+    /// # Ok(()) }
+    /// ```
+    ///
+    /// # Errors
+    /// As [`start`](Self::start).
+    pub async fn rehearse(self) -> Result<Rehearsal, StartError> {
+        let OpenedNode { assembly, parts: Parts { journal, .. }, .. } = self.open().await?;
+        let rehearsal = async {
+            journal.head(ReadLevel::Linearizable).await?;
+            rehearse(&assembly.catalog, &*journal).await
+        };
+        let rehearsal = Box::pin(rehearsal).await;
+        journal.shutdown().await;
+        rehearsal.map_err(journal_fault)
+    }
+
+    /// The errors that a start finds in the name, the limits and the backend, with the settings applied. It opens
+    /// nothing, and constructs no service.
+    #[doc(hidden)]
+    pub fn option_faults(mut self) -> Vec<StartFault> {
+        self.steps.clear();
+        let (mut builder, mut assembly) = (self.overridden(), Assembly::new());
+        builder.check_options(&mut assembly.wiring.faults);
+        // The only step adds the errors of the settings.
+        for step in builder.steps {
+            step(&mut assembly);
+        }
+        std::mem::take(&mut assembly.wiring.faults)
+    }
+
+    fn check_options(&mut self, faults: &mut Vec<StartFault>) {
+        self.options.limits.check(faults);
+        if let Some(name) = &self.options.name
+            && name.as_str().trim().is_empty()
+        {
+            faults.push(StartFault::BadOption {
+                option: "name",
+                value: format!("{:?}", name.as_str()),
+                why: "a node needs a name".to_owned(),
+            });
+        }
+        self.backend.set_limits(&self.options.limits);
+        self.backend.check(faults);
+    }
+
+    async fn open(mut self) -> Result<OpenedNode, StartError> {
+        let mut assembly = Assembly::new();
+        self.check_options(&mut assembly.wiring.faults);
+        let Options {
+            name,
+            host,
+            limits,
+            tables,
+            person_cipher,
+            schedules,
+            is_balanced,
+            remote_steps,
+            inboxes,
+            ..
+        } = self.options;
+        let name = name.unwrap_or_else(|| NodeName::new(DEFAULT_NAME));
+        assembly.wiring.table_backend = tables;
+        assembly.person_cipher = person_cipher;
+        for step in self.steps.into_iter().chain(remote_steps) {
+            step(&mut assembly);
+        }
+        inboxes.into_iter().for_each(|inbox| assembly.add_inbox(inbox));
+        for schedule in schedules {
+            match schedule.check(&assembly.catalog, &assembly.schedules) {
+                Ok(schedule) => assembly.schedules.push(schedule),
+                Err(fault) => assembly.wiring.faults.push(fault),
+            }
+        }
+        let handled = std::mem::take(&mut assembly.handled);
+        assembly.wiring.check_contracts(|message| handled.contains_key(&message));
+        let is_held = is_hold_requested(&Environment::of_process()).unwrap_or_else(|fault| {
+            assembly.wiring.faults.push(fault);
+            false
+        });
+        let faults = std::mem::take(&mut assembly.wiring.faults);
+        if !faults.is_empty() {
+            return Err(StartError::new(faults));
+        }
+        let host = host.unwrap_or_else(|| Arc::new(TokioHost::current()));
+        // Boxed, since the future is large.
+        let opened = Box::pin(self.backend.open(host.clone(), name.clone())).await;
+        let mut parts = opened.map_err(journal_fault)?;
+        parts.is_balanced |= is_balanced;
+        Ok(OpenedNode { name, host, limits, is_held, assembly, parts })
+    }
+}
+
+/// A valid configuration with its open journal.
+struct OpenedNode {
+    name: NodeName,
+    host: Arc<dyn Host>,
+    limits: Limits,
+    is_held: bool,
+    assembly: Assembly,
+    parts: Parts,
+}
+
+fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> {
+    // Boxed, so that this crate compiles it, instead of every program.
+    Box::pin(async move {
+        let OpenedNode { name, host, limits, is_held, mut assembly, parts } = opened;
+        let Parts { journal, views, cursors, data_dir, peers, is_balanced, listener } = parts;
+        if let Some(command) = assembly.remote.first().copied().filter(|_| peers.is_none()) {
+            journal.shutdown().await;
+            return Err(balancing::without_peers(command));
+        }
+        let supervisor =
+            Supervisor::start(host.clone(), data_dir.as_deref(), limits.stall_wait, is_held);
+        if let Some(backend) = &assembly.wiring.table_backend
+            && !assembly.wiring.tables.is_empty()
+        {
+            let place = (data_dir.as_deref(), journal.incarnation());
+            match open_tables(
+                &assembly.wiring.tables,
+                backend,
+                (&host, &supervisor),
+                &limits,
+                place,
+            )
+            .await
+            {
+                Ok(projectors) => assembly.table_projectors = projectors,
+                Err(faults) => {
+                    journal.shutdown().await;
+                    return Err(StartError::new(faults));
+                }
+            }
+        }
+        let deadlines = Deadlines::new(host.clone());
+        let deadlines_task = host.spawn("deadlines", Box::pin(deadlines.clone().watch()));
+        let opened = Committer::open(
+            host.clone(),
+            journal.clone(),
+            (peers, is_balanced.then(|| assembly.announcement()), assembly.release()),
+            (deadlines, supervisor),
+            limits.clone(),
+            name.clone(),
+            assembly.person_cipher.take(),
+        );
+        let committer = match opened.await {
+            Ok(committer) => committer,
+            Err(fault) => {
+                deadlines_task.abort();
+                journal.shutdown().await;
+                return Err(journal_fault(fault));
+            }
+        };
+        let people = async {
+            check_root_keys(&committer).await?;
+            match &data_dir {
+                Some(dir) => erase_again(&committer, &*host.files(), dir).await,
+                None => Ok(()),
+            }
+        };
+        if let Err(fault) = people.await {
+            deadlines_task.abort();
+            journal.shutdown().await;
+            return Err(journal_fault(fault));
+        }
+        let last_reading = LastReading::read(&*journal).await;
+        for projector in &mut assembly.table_projectors {
+            if let Err(fault) = projector.resume(&*journal).await {
+                deadlines_task.abort();
+                journal.shutdown().await;
+                return Err(StartError::new(vec![fault]));
+            }
+        }
+        Box::pin(withdraw_report(&committer)).await;
+        let mut hashing = None;
+        if let Some(views) = views {
+            let projectors = &assembly.wiring.projectors;
+            resume(projectors, &host, &views, &journal).await;
+            if host.build_id().is_some() {
+                let files = views.snapshot_files();
+                let snapshots = Arc::new(Snapshots::new(files, host.clone(), journal.clone()));
+                hashing = snapshots.prepare();
+                let _ = committer.snapshots.set(snapshots);
+            }
+        }
+        let now = journal.applied().get();
+        if let Some(cursors) = cursors {
+            assembly.subscriptions.resume_cursors(&host, &cursors, (&journal, now)).await;
+        }
+        let node = assembly.launch(name, (host, now), limits, committer, deadlines_task, listener);
+        *lock(&node.0.agenda.last_reading) = last_reading;
+        if let Some(dir) = data_dir {
+            let _ = node.0.data_dir.set(dir);
+        }
+        // Views must catch up, so that no read returns older state than before the restart.
+        node.0.projections.reach(node.position().offset).await;
+        node.0.tables.reach(node.position().offset, &node.0.host).await;
+        balancing::join_peers(&node).await?;
+        node.0.subscriptions.wait_for_cursors(&node.0.committer).await;
+        if let Some(hashing) = hashing {
+            // So that the first load can use its snapshot.
+            let _ = hashing.await;
+        }
+        // Last, since the handlers that the agenda runs read views and call the node.
+        let rehearsals = rehearse_at_start(&node.0.agenda).await;
+        node.0.subscriptions.start_inboxes(&node.0.agenda);
+        let agenda = node.0.host.spawn("agenda", Box::pin(node.0.agenda.clone().run()));
+        let readers = Readers {
+            projectors: node.0.projections.0.clone(),
+            tables: node.0.tables.0.clone(),
+            subscriptions: node.0.subscriptions.all().to_vec(),
+        };
+        let retention = Retention { agenda: node.0.agenda.clone(), readers };
+        let retention = node.0.host.spawn("retention", Box::pin(retention.run()));
+        let checks = keep_checking(node.0.host.clone(), Arc::downgrade(&node.0));
+        let checks = node.0.host.spawn("health", Box::pin(checks));
+        let tasks = rehearsals.into_iter().chain([agenda, retention, checks]);
+        node.0.tasks.lock().unwrap_or_else(PoisonError::into_inner).extend(tasks);
+        Ok(node)
+    })
+}
+
+fn journal_fault(fault: catga_core::Fault) -> StartError {
+    StartError::new(vec![StartFault::Journal(fault)])
+}

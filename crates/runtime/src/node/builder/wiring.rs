@@ -1,0 +1,211 @@
+use std::any::{TypeId, type_name};
+use std::collections::BTreeMap;
+use std::fmt;
+use std::marker::PhantomData;
+use std::sync::{Arc, OnceLock, Weak};
+
+use catga_core::{
+    Aggregate, Contract, ContractList, Message, Projection, Table, TableBackend, TableProjection,
+    TypeMap, View, ViewCell,
+};
+use catga_journal::Watermark;
+
+use crate::command::releases::EventSchemas;
+use crate::command::views::{ViewReach, Views};
+use crate::jobs::outside::Dependencies;
+use crate::node::NodeInner;
+use crate::read::projector::Projector;
+use crate::read::tables::TableState;
+use crate::{Client, NodeHandle, People, StartFault};
+
+/// Gives a service its dependencies while it is built: views of projections, tables, and clients of other
+/// services.
+///
+/// The node folds each projection once, for all services that read it.
+pub struct Wiring {
+    cells: TypeMap,
+    pub(crate) projectors: Vec<Projector>,
+    pub(crate) tables: Vec<Arc<TableState>>,
+    /// Stores the tables; none if the program has chosen no database.
+    pub(crate) table_backend: Option<Arc<dyn TableBackend>>,
+    pub(crate) dependencies: Dependencies,
+    /// The event types that the node reads.
+    pub(crate) schemas: EventSchemas,
+    /// The Rust type of each message name.
+    names: BTreeMap<&'static str, (TypeId, &'static str)>,
+    /// The contracts of all clients.
+    contracts: Vec<(&'static str, ContractList)>,
+    pub(crate) views: ViewReach,
+    pub(crate) node: Arc<OnceLock<Weak<NodeInner>>>,
+    pub(crate) faults: Vec<StartFault>,
+}
+
+impl Wiring {
+    pub(crate) fn new() -> Self {
+        Self {
+            cells: TypeMap::default(),
+            projectors: Vec::new(),
+            tables: Vec::new(),
+            table_backend: None,
+            dependencies: Dependencies::default(),
+            schemas: EventSchemas::default(),
+            names: BTreeMap::new(),
+            contracts: Vec::new(),
+            views: ViewReach::default(),
+            node: Arc::default(),
+            faults: Vec::new(),
+        }
+    }
+
+    /// Returns a view of the projection `P`.
+    ///
+    /// The service's commands run once the view holds everything that was committed before, and are
+    /// answered once it holds their own events.
+    pub fn projection<P: Projection>(&mut self) -> View<P> {
+        if let Some((cell, folded)) = self.cells.get::<P, (Arc<ViewCell<P>>, Arc<Watermark>)>() {
+            return View::over(cell.clone()).noted_as(self.views.add_view(folded));
+        }
+        if self.has_projection(P::NAME) {
+            self.faults.push(StartFault::TwoProjections { name: P::NAME });
+        }
+        P::visit_events(&mut self.schemas);
+        let cell = Arc::new(ViewCell::new(P::default()));
+        let projector = Projector::new(cell.clone());
+        let folded = projector.folded.clone();
+        self.projectors.push(projector);
+        self.cells.insert::<P, _>((cell.clone(), folded.clone()));
+        View::over(cell).noted_as(self.views.add_view(&folded))
+    }
+
+    /// Returns the table `T`: a projection into SQL.
+    ///
+    /// As with a [`projection`](Self::projection), the service's commands run once the table holds everything
+    /// that was committed before, and are answered once it holds their own events.
+    pub fn table<T: TableProjection>(&mut self) -> Table<T> {
+        let table = match self.cells.get::<TableOf<T>, Arc<TableState>>() {
+            Some(table) => table.clone(),
+            None => {
+                if self.has_projection(T::NAME) {
+                    self.faults.push(StartFault::TwoProjections { name: T::NAME });
+                }
+                if self.table_backend.is_none() {
+                    self.faults.push(StartFault::Missing {
+                        option: "tables",
+                        why: format!(
+                            "the table `{}` needs a database: enable the feature `sqlite` of `catga`, or set another one \
+                             with `.tables(…)`",
+                            T::NAME
+                        ),
+                    });
+                }
+                T::visit_events(&mut self.schemas);
+                let table = Arc::new(TableState::of::<T>());
+                self.tables.push(table.clone());
+                self.cells.insert::<TableOf<T>, _>(table.clone());
+                table
+            }
+        };
+        let set = self.views.add_view(&table.folded);
+        Table::over(table).noted_as(set)
+    }
+
+    /// Declares that handlers load the aggregate `A`, so that its events can change in a rolling upgrade.
+    ///
+    /// A node does not record an event while a member with an older release cannot read it. It detects the events of
+    /// its projections, tables and subscribers automatically. The events of an aggregate must be declared with this
+    /// call.
+    ///
+    /// ```
+    /// # use catga::prelude::*;
+    /// # #[derive(Event, Serialize, Deserialize)]
+    /// # #[event(name = "order.placed", stream = Order, key = id)]
+    /// # struct Placed { id: u64 }
+    /// # #[derive(Clone, Default)]
+    /// # struct Order;
+    /// # #[aggregate(name = "order")]
+    /// # impl Order { fn placed(&mut self, _event: &Placed) {} }
+    /// # fn example(wiring: &mut catga::Wiring) {
+    /// wiring.aggregate::<Order>();
+    /// # }
+    /// let builder = Catga::builder().aggregate::<Order>(); // the same
+    /// ```
+    pub fn aggregate<A: Aggregate>(&mut self) {
+        A::visit_events(&mut self.schemas);
+    }
+
+    fn has_projection(&self, name: &str) -> bool {
+        self.projectors.iter().any(|projector| projector.name() == name)
+            || self.tables.iter().any(|table| table.definition.name == name)
+    }
+
+    /// Returns a client of the contract `C`. It works once the node runs.
+    pub fn client<C: Contract>(&mut self) -> Client<C> {
+        self.refer_to::<C>();
+        self.views.add_client(ContractList::of::<C>().iter().map(|(message, _)| message));
+        Client::wired(NodeHandle::new(self.node.clone()))
+    }
+
+    /// Returns a handle that decrypts personal data and erases people. It works once the node runs.
+    pub fn people(&self) -> People {
+        People::wired(NodeHandle::new(self.node.clone()))
+    }
+
+    /// Returns a handle to the node that is being built. It works once the node runs.
+    pub fn node_handle(&self) -> NodeHandle {
+        self.views.add_node_handle();
+        NodeHandle::new(self.node.clone())
+    }
+
+    /// The former name of [`node_handle`](Self::node_handle).
+    #[deprecated(note = "renamed to `node_handle`")]
+    pub fn own_node(&self) -> NodeHandle {
+        self.node_handle()
+    }
+
+    pub(crate) fn refer_to<C: Contract>(&mut self) {
+        self.contracts.push((C::NAME, ContractList::of::<C>()));
+    }
+
+    /// Registers the name of a message; another type with the same name is a fault.
+    pub(crate) fn name<M: Message>(&mut self) {
+        let this = (TypeId::of::<M>(), type_name::<M>());
+        let known = *self.names.entry(M::NAME).or_insert(this);
+        if known.0 != this.0 {
+            let types = [known.1, this.1];
+            self.faults.push(StartFault::SharedName { name: M::NAME, types });
+        }
+    }
+
+    /// The views of all services.
+    pub(crate) fn all_views(&self) -> Views {
+        let projections = self.projectors.iter().map(|projector| projector.folded.clone());
+        Views::new(
+            projections.chain(self.tables.iter().map(|table| table.folded.clone())).collect(),
+        )
+    }
+
+    /// Adds a fault for each message of a contract that has no handler.
+    pub(crate) fn check_contracts(&mut self, handles: impl Fn(TypeId) -> bool) {
+        for (referred_by, list) in &self.contracts {
+            for (message_type, message) in list.iter() {
+                let fault = StartFault::NoHandler { message, referred_by };
+                if !handles(message_type) && !self.faults.contains(&fault) {
+                    self.faults.push(fault);
+                }
+            }
+        }
+    }
+}
+
+/// The `TypeMap` key of a table. It differs from `T`, which may also be a projection.
+struct TableOf<T>(PhantomData<T>);
+
+impl fmt::Debug for Wiring {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Wiring")
+            .field("projectors", &self.projectors)
+            .field("tables", &self.tables)
+            .field("faults", &self.faults)
+            .finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,62 @@
+use std::fmt;
+use std::pin::Pin;
+use std::task::{self, Poll};
+
+use catga_core::{Answer, Context, Query, ReadLevel};
+
+use crate::CallOptions;
+use crate::node::NodeInner;
+use crate::node::call::future::CallFuture;
+
+pin_project_lite::pin_project! {
+    /// A query that is not sent yet: set [options](CallOptions) and await it for the answer.
+    #[must_use = "a query that is not awaited is not asked"]
+    pub struct Asking<'a, M: Query> {
+        level: ReadLevel,
+        #[pin]
+        call: CallFuture<'a, M>,
+    }
+}
+
+impl<'a, M: Query> Asking<'a, M> {
+    #[inline]
+    pub(crate) fn new(node: &'a NodeInner, message: M) -> Self {
+        Self { level: M::LEVEL, call: CallFuture::new(node, message, None) }
+    }
+
+    /// Overrides the read level of the query.
+    pub fn level(mut self, level: ReadLevel) -> Self {
+        self.level = level;
+        self
+    }
+}
+
+impl<M: Query> CallOptions for Asking<'_, M> {
+    fn context_mut(&mut self) -> &mut Context {
+        &mut self.call.envelope_mut().context
+    }
+
+    fn context(mut self, context: Context) -> Self {
+        self.call.set_context(context);
+        self
+    }
+}
+
+impl<M: Query> Future for Asking<'_, M> {
+    type Output = Answer<M::Reply, M::Error>;
+
+    #[inline]
+    fn poll(self: Pin<&mut Self>, cx: &mut task::Context<'_>) -> Poll<Self::Output> {
+        let this = self.project();
+        this.call.poll_at(cx, *this.level)
+    }
+}
+
+impl<M: Query> fmt::Debug for Asking<'_, M> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Asking")
+            .field("message", &M::NAME)
+            .field("level", &self.level)
+            .finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,66 @@
+use std::fmt;
+use std::pin::Pin;
+use std::sync::{Arc, OnceLock};
+use std::task::{self, Poll};
+
+use catga_core::{Answer, Command, Context, Replied};
+
+use crate::CallOptions;
+use crate::node::NodeInner;
+use crate::node::call::future::CallFuture;
+
+pin_project_lite::pin_project! {
+    /// A command that is not sent yet: set [options](CallOptions) and await it for the answer.
+    ///
+    /// It is sent at the first poll. Dropping the future later does not cancel the command; retry it with the
+    /// same id to get its outcome.
+    #[must_use = "a command that is not awaited is not sent"]
+    pub struct Sending<'a, M: Command> {
+        #[pin]
+        call: CallFuture<'a, M>,
+    }
+}
+
+impl<'a, M: Command> Sending<'a, M> {
+    #[inline]
+    pub(crate) fn new(node: &'a NodeInner, message: M) -> Self {
+        Self { call: CallFuture::new(node, message, None) }
+    }
+
+    /// Returns the answer together with the id and position of the command.
+    ///
+    /// # Cancel safety
+    /// Dropping the future does not cancel the command.
+    pub async fn reported(mut self) -> Replied<M::Reply, M::Error> {
+        let cell = Arc::new(OnceLock::new());
+        self.call.envelope_mut().report = Some(cell.clone());
+        let answer = self.await;
+        Replied { answer, report: cell.get().copied() }
+    }
+}
+
+impl<M: Command> CallOptions for Sending<'_, M> {
+    fn context_mut(&mut self) -> &mut Context {
+        &mut self.call.envelope_mut().context
+    }
+
+    fn context(mut self, context: Context) -> Self {
+        self.call.set_context(context);
+        self
+    }
+}
+
+impl<M: Command> Future for Sending<'_, M> {
+    type Output = Answer<M::Reply, M::Error>;
+
+    #[inline]
+    fn poll(self: Pin<&mut Self>, cx: &mut task::Context<'_>) -> Poll<Self::Output> {
+        self.project().call.poll(cx)
+    }
+}
+
+impl<M: Command> fmt::Debug for Sending<'_, M> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Sending").field("message", &M::NAME).finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,80 @@
+use catga_core::saga::StepResult;
+use catga_core::{Context, Due, EncodedCommand, Fault, Offset, StagedSend};
+use catga_engine::{IdempotencyKey, RecordedAnswer, Verdict};
+
+use crate::command::commit::{JoinedJob, PayloadHashes, Writes, changed_meanwhile, invalid_effect};
+use crate::jobs::agenda::Agenda;
+use crate::jobs::agenda::catalog::{Handler, JoinedError};
+use crate::jobs::sends::SendOrigin;
+
+/// Commits the single effect of a broker message.
+pub(crate) struct MessageEffect<'a> {
+    pub(crate) agenda: &'a Agenda,
+    pub(crate) context: &'a Context,
+    /// The seed for the ids of the command's sends.
+    pub(crate) origin: &'a str,
+    /// The idempotency key of the message, and the hash of its body.
+    pub(crate) key: Option<(IdempotencyKey, PayloadHashes)>,
+    /// Additional writes of the effect, such as the offset of the message.
+    pub(crate) writes: Writes,
+}
+
+impl MessageEffect<'_> {
+    /// Makes one attempt at `command`. A command whose handler takes no `Tx` is recorded as a send.
+    pub(crate) async fn run(self, command: &EncodedCommand) -> Result<Offset, JoinedError> {
+        let entry = self.agenda.catalog.get(&command.name).map_err(Fault::invalid)?;
+        if !matches!(entry.handler, Handler::Durable) {
+            return Ok(self.commit(Some(command)).await?);
+        }
+        let Self { agenda, context, origin, key, writes } = self;
+        let writes = |answer| {
+            if let StepResult::Rejection(error) = answer {
+                let (command, rejection) = (&*command.name, (entry.rejection)(&error));
+                tracing::info!(origin, command, rejection, "the handler rejected a message");
+            }
+            Ok(writes.clone())
+        };
+        let job = JoinedJob { origin, cause: None, writes: &writes };
+        agenda.joined_handlers[&*command.name]
+            .try_joined(&command.payload, context, &job, key)
+            .await
+    }
+
+    /// Commits the writes, with a send of `command` if there is one.
+    pub(super) async fn commit(self, command: Option<&EncodedCommand>) -> Result<Offset, Fault> {
+        let Self { agenda, context, origin, key, mut writes } = self;
+        let committer = &agenda.committer;
+        let (key, hashes) = key.map_or_else(Default::default, |(key, hashes)| (Some(key), hashes));
+        // Committed as a job, since its id is never retried: the key or the conditions reject a duplicate.
+        let job = JoinedJob { origin, cause: None, writes: &|_| Ok(Writes::default()) };
+        let mut call = committer.admit("a message", &[], hashes, context).await?;
+        (call.key, call.joined) = (key, Some(&job));
+        if committer.is_balanced_follower() {
+            committer.find_orderer(&mut call).await?;
+        }
+        if let Some(command) = command {
+            let send = StagedSend::Send { command: command.clone(), due: Due::NOW, name: None };
+            let sender = SendOrigin {
+                context,
+                id: call.id,
+                origin: origin.to_owned(),
+                is_job: false,
+                cause: None,
+            };
+            writes.append(committer.send_writes(&[send], &sender)?);
+        }
+        let mut effect =
+            committer.effect(&call, context, RecordedAnswer::None, Vec::new(), Vec::new());
+        writes.join(&mut effect);
+        let pending = committer.propose(&mut call, effect)?;
+        match committer.wait_for_verdict(&mut call, pending).await?.verdict {
+            Verdict::Counted { offset } | Verdict::Duplicate { of: offset } => Ok(offset),
+            Verdict::Conflict { .. } => Err(changed_meanwhile()),
+            Verdict::Invalid(why) => {
+                let fault = invalid_effect(call.id, call.key.as_ref(), why);
+                committer.check_expired(call.id, &fault);
+                Err(fault)
+            }
+        }
+    }
+}

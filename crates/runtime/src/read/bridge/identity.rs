@@ -1,0 +1,121 @@
+//! Tells a message that is delivered again from another message with the same id.
+//!
+//! The journal stores the keys and the hashes, so neither may change.
+
+use catga_broker::{BrokerMessage, bytes_of};
+use catga_core::MessageId;
+use catga_engine::{IdempotencyKey, Lookup};
+use catga_journal::Journal;
+use serde_json::Value;
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
+
+use super::cloud_event::{is_from_outbox, type_of};
+use crate::command::commit::PayloadHashes;
+use crate::jobs::agenda::stored::derived_key;
+
+/// A number with more digits may be rounded in a [`Value`].
+const EXACT_DIGITS: usize = 15;
+
+/// The idempotency key of a message, and the hash of its content.
+pub(super) struct MessageKey {
+    key: IdempotencyKey,
+    hash: u64,
+}
+
+/// What the journal knows of a [`MessageKey`].
+pub(super) enum Seen {
+    Never,
+    Before,
+    /// An earlier message had the id. The key has changed, so that redeliveries of this one make one dead letter.
+    WithOtherContent,
+}
+
+impl MessageKey {
+    /// None if `message` has no id. `command` is the name of its command, if it has one.
+    ///
+    /// Source and id together identify a CloudEvent. The content is the type, the key and the body. Without a type,
+    /// the route and the command stand for it. Headers do not count, since brokers change them.
+    pub(super) fn of(
+        scope: String,
+        message: &BrokerMessage,
+        command: Option<&str>,
+    ) -> Option<Self> {
+        let key =
+            key_of(scope, message.attribute("source").unwrap_or_default(), message.id.as_ref()?);
+        let kind =
+            type_of(message).map_or([message.route.as_deref(), command], |it| [Some(it), None]);
+        let texts = kind.into_iter().chain([message.key.as_deref()]).map(Option::unwrap_or_default);
+        // The id of an outbox's event proves its content, whose sets change their order after a failover.
+        let body = body_hash(&message.body, !is_from_outbox(message));
+        let body = body.wrapping_add(long_numbers_hash(&message.body));
+        Some(Self {
+            key,
+            hash: texts.fold(body, |hash, it| xxh3_64_with_seed(it.as_bytes(), hash)),
+        })
+    }
+
+    /// True if an earlier release has recorded `message`. It kept only the valid bytes of an id, and of the content
+    /// only the body without any order.
+    pub(super) fn is_recorded_earlier(
+        journal: &dyn Journal,
+        scope: String,
+        message: &BrokerMessage,
+    ) -> bool {
+        let Some(id) = &message.id else { return false };
+        let lossy = |text: &str| String::from_utf8_lossy(&bytes_of(text)).into_owned();
+        let key =
+            key_of(scope, &lossy(message.attribute("source").unwrap_or_default()), &lossy(id));
+        let mut earlier = Self { key, hash: body_hash(&message.body, false) };
+        match earlier.look_up(journal) {
+            Seen::WithOtherContent => matches!(earlier.look_up(journal), Seen::Before),
+            seen => matches!(seen, Seen::Before),
+        }
+    }
+
+    pub(super) fn look_up(&mut self, journal: &dyn Journal) -> Seen {
+        match journal.lookup(MessageId::default(), Some(&self.key), self.hash) {
+            Lookup::New | Lookup::Expired => Seen::Never,
+            Lookup::Known { .. } => Seen::Before,
+            Lookup::PayloadMismatch => {
+                self.key.key = derived_key(&format!("{}/{:x}", self.key.key, self.hash));
+                Seen::WithOtherContent
+            }
+        }
+    }
+
+    pub(super) fn as_str(&self) -> &str {
+        &self.key.key
+    }
+
+    pub(super) fn for_effect(&self) -> (IdempotencyKey, PayloadHashes) {
+        (self.key.clone(), PayloadHashes { exact: self.hash, digest: self.hash.max(1) })
+    }
+}
+
+/// The scope cannot collide with a caller's, which always contains a line break.
+fn key_of(scope: String, source: &str, id: &str) -> IdempotencyKey {
+    IdempotencyKey { scope, key: derived_key(&format!("{}/{source}/{id}", source.len())) }
+}
+
+/// Ignores the blanks of JSON and the order of its fields, and that of its lists unless `has_order`.
+fn body_hash(body: &[u8], has_order: bool) -> u64 {
+    serde_json::from_slice(body).map_or_else(|_| xxh3_64(body), |it| value_hash(&it, has_order))
+}
+
+/// The recursion is bounded, since serde_json limits the depth.
+fn value_hash(value: &Value, has_order: bool) -> u64 {
+    let hash = |value: &Value| value_hash(value, has_order);
+    let mix = |seed, hash: u64| xxh3_64_with_seed(&hash.to_le_bytes(), seed);
+    let field = |(name, value): (&String, _)| xxh3_64_with_seed(name.as_bytes(), hash(value));
+    match value {
+        Value::Array(values) if has_order => values.iter().map(hash).fold(3, mix),
+        Value::Array(values) => mix(1, values.iter().map(hash).fold(0, u64::wrapping_add)),
+        Value::Object(fields) => mix(2, fields.iter().map(field).fold(0, u64::wrapping_add)),
+        scalar => xxh3_64(scalar.to_string().as_bytes()),
+    }
+}
+
+fn long_numbers_hash(body: &[u8]) -> u64 {
+    let numbers = body.split(|byte| !byte.is_ascii_digit() && *byte != b'.');
+    numbers.filter(|it| it.len() > EXACT_DIGITS).map(xxh3_64).fold(0, u64::wrapping_add)
+}

@@ -1,0 +1,204 @@
+use std::fmt;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+use std::time::Duration;
+
+use catga_broker::{BrokerMessage, Source};
+use catga_core::{Command, Context, EncodedCommand, StreamName, panic_message};
+
+use super::MapError;
+use super::cloud_event::{context_of, type_of};
+use crate::command::commit::check_key_retention;
+use crate::jobs::agenda::catalog::Catalog;
+use crate::{StartFault, Wiring};
+
+/// The reserved category of the offsets of inboxes, and of the streams of their failed messages.
+const CATEGORY: &str = "catga.inbox";
+
+/// Turns the messages of a queue or a topic into commands, each of which takes effect once.
+///
+/// ```
+/// # use catga::prelude::*;
+/// use catga::bridges::{Inbox, MemoryBroker};
+/// # #[derive(Command, Serialize, Deserialize)]
+/// # #[command(name = "order.place")]
+/// # struct Place { id: u64 }
+///
+/// let queue = MemoryBroker::new().queue("orders");
+/// let builder = Catga::builder().take(Inbox::new("orders-in", queue).command::<Place>());
+/// ```
+#[must_use = "an inbox takes messages once it is passed to `Builder::take`"]
+pub struct Inbox {
+    pub(crate) name: &'static str,
+    pub(super) source: Source,
+    mappings: Vec<CommandMapping>,
+    ignores_others: bool,
+    /// True if ids are idempotency keys.
+    pub(super) deduplicates: bool,
+    pub(super) allows_missing_ids: bool,
+    key_retention: Option<Duration>,
+    principal: Option<Arc<str>>,
+}
+
+/// Turns some messages into commands of one type.
+struct CommandMapping {
+    command: &'static str,
+    register: fn(&mut Wiring),
+    /// True if it applies only to messages whose type is the name of the command.
+    is_by_type: bool,
+    map: Box<Map>,
+}
+
+type Map = dyn Fn(&BrokerMessage) -> Result<Option<EncodedCommand>, MapError> + Send + Sync;
+
+impl Inbox {
+    /// An inbox without commands. The journal stores its offsets and dead letters under `name`, which no subscriber
+    /// may have.
+    pub fn new(name: &'static str, source: impl Into<Source>) -> Self {
+        let source = source.into();
+        Self {
+            name,
+            deduplicates: matches!(source, Source::Queue(_)),
+            source,
+            mappings: Vec::new(),
+            ignores_others: false,
+            allows_missing_ids: false,
+            key_retention: None,
+            principal: None,
+        }
+    }
+
+    /// Decodes the JSON body of each message whose type is the name of `C`. If the inbox has no other command, it
+    /// also decodes messages without a type.
+    pub fn command<C: Command>(self) -> Self {
+        self.add::<C>(true, |message| Ok(Some(message.json()?)))
+    }
+
+    /// Sends the command that `map` returns. A message for which it returns none goes to the next
+    /// [`command`](Self::command) or `map`. After an error the message is a dead letter.
+    pub fn map<C: Command>(
+        self,
+        map: impl Fn(&BrokerMessage) -> Result<Option<C>, MapError> + Send + Sync + 'static,
+    ) -> Self {
+        self.add(false, map)
+    }
+
+    /// Skips the messages for which it has no command. By default they are dead letters.
+    pub fn ignore_others(self) -> Self {
+        Self { ignores_others: true, ..self }
+    }
+
+    /// Uses the id of each message of a topic as an idempotency key, as an inbox of a queue always does. A message
+    /// that was published twice then takes effect once.
+    pub fn deduplicate(self) -> Self {
+        Self { deduplicates: true, ..self }
+    }
+
+    /// Remembers the id of each message for `time`: a day by default, and 30 days at most. Set it to the longest
+    /// redelivery delay of the broker or the producer. It implies [`deduplicate`](Self::deduplicate).
+    pub fn remembered(self, time: Duration) -> Self {
+        Self { key_retention: Some(time), deduplicates: true, ..self }
+    }
+
+    /// Accepts messages without an id. Such a message takes effect again if it is redelivered. By default, an inbox
+    /// that deduplicates makes it a dead letter.
+    pub fn allow_missing_ids(self) -> Self {
+        Self { allows_missing_ids: true, ..self }
+    }
+
+    /// Sets the principal of its commands. By default they have none, since message headers are not trusted.
+    pub fn principal(self, principal: impl Into<Arc<str>>) -> Self {
+        Self { principal: Some(principal.into()), ..self }
+    }
+
+    fn add<C: Command>(
+        mut self,
+        is_by_type: bool,
+        map: impl Fn(&BrokerMessage) -> Result<Option<C>, MapError> + Send + Sync + 'static,
+    ) -> Self {
+        let map = Box::new(move |message: &BrokerMessage| {
+            let encoded = map(message)?.as_ref().map(EncodedCommand::of).transpose();
+            encoded.map_err(|fault| fault.message().into())
+        });
+        let register = Wiring::name::<C>;
+        self.mappings.push(CommandMapping { command: C::NAME, register, is_by_type, map });
+        self
+    }
+
+    /// Adds the configuration errors to `wiring`.
+    pub(crate) fn check(&self, wiring: &mut Wiring, catalog: &Catalog) {
+        let mut reasons = Vec::from_iter(self.source.check().err());
+        reasons.extend(self.key_retention.and_then(|time| check_key_retention(time).err()));
+        if self.mappings.is_empty() {
+            reasons.push("it has no commands: add some with `.command::<C>()`".to_owned());
+        }
+        for mapping in &self.mappings {
+            (mapping.register)(wiring);
+            reasons.extend(catalog.get(mapping.command).err());
+        }
+        let name = self.name;
+        wiring.faults.extend(reasons.into_iter().map(|reason| StartFault::Bridge { name, reason }));
+    }
+
+    /// The command of `message`; none if the message is ignored.
+    pub(crate) fn command_of(
+        &self,
+        message: &BrokerMessage,
+    ) -> Result<Option<EncodedCommand>, String> {
+        // Fails even with `ignore_others`, since the type of the message is unknown.
+        if message.is_structured() {
+            return Err(
+                "it is a structured CloudEvent, but not a single valid one in JSON".to_owned()
+            );
+        }
+        // Otherwise the envelope of an event of any type could be decoded as the only command.
+        let event = type_of(message).is_none().then(|| message.to_binary_mode_by_body()).flatten();
+        let typed = event.as_ref().unwrap_or(message);
+        let name = type_of(typed);
+        for CommandMapping { command, is_by_type, map, .. } in &self.mappings {
+            let has_type = name.map_or(self.mappings.len() == 1, |name| name == *command);
+            if *is_by_type && !has_type {
+                continue;
+            }
+            let message = if *is_by_type { typed } else { message };
+            let mapped = catch_unwind(AssertUnwindSafe(|| map(message))).unwrap_or_else(|panic| {
+                Err(format!("panicked: {}", panic_message(&*panic)).into())
+            });
+            match mapped {
+                Ok(None) => {}
+                Ok(command) => return Ok(command),
+                Err(error) => return Err(format!("cannot read it as `{command}`: {error}")),
+            }
+        }
+        match name {
+            _ if self.ignores_others => Ok(None),
+            Some(name) => Err(format!("the inbox has no command for the type `{name}`")),
+            None => {
+                Err("it has no type, and the inbox has no command for such messages".to_owned())
+            }
+        }
+    }
+
+    pub(crate) fn context_of(&self, message: &BrokerMessage) -> Context {
+        let mut context = context_of(message);
+        context.principal.clone_from(&self.principal);
+        context.key_retention = self.key_retention;
+        context
+    }
+
+    /// The stream of its failed messages.
+    pub(crate) fn stream(&self) -> StreamName {
+        StreamName::new(CATEGORY, self.name)
+    }
+
+    /// The record of its bookmark in `partition`.
+    pub(super) fn partition_key(&self, partition: &str) -> StreamName {
+        StreamName::new(CATEGORY, &(self.name, partition))
+    }
+}
+
+impl fmt::Debug for Inbox {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Inbox({} from {})", self.name, self.source)
+    }
+}

@@ -1,0 +1,276 @@
+use std::borrow::Cow;
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use catga_broker::{BrokerMessage, Source};
+use catga_core::{FaultCode, FaultKind, Offset, StreamName};
+use catga_host::Host;
+use catga_journal::Watermark;
+use tokio::sync::SetOnce;
+
+use super::connection::Interruption;
+use super::identity::{MessageKey, Seen};
+use super::monitor::Lane;
+use super::partition::moved;
+use super::{BridgeMonitor, FailedMessage, Inbox, MessageEffect};
+use crate::base::race::unless;
+use crate::base::supervisor::{BACKOFF, Interrupted, Work, WorkKind};
+use crate::command::commit::Writes;
+use crate::jobs::agenda::Agenda;
+use crate::jobs::agenda::catalog::JoinedError;
+
+/// How often a full dead letter queue is checked for room.
+const PAUSE_INTERVAL: Duration = Duration::from_millis(200);
+
+/// An inbox of a running node.
+pub(crate) struct InboxTarget {
+    pub(crate) inbox: Inbox,
+    /// Set once the node has started, since handlers read views and call the node.
+    pub(crate) agenda: SetOnce<Arc<Agenda>>,
+    pub(crate) monitor: BridgeMonitor,
+}
+
+/// Takes the messages of an inbox while this node owns it.
+pub(crate) struct Intake<'a> {
+    pub(crate) target: &'a InboxTarget,
+    pub(crate) agenda: &'a Agenda,
+    /// Advanced when this node no longer owns the inbox. A running command is completed.
+    pub(crate) released: &'a Watermark,
+    /// True while the inbox has no room for dead letters.
+    pub(crate) is_paused: &'a (dyn Fn() -> bool + Sync),
+}
+
+/// Where a message comes from.
+pub(super) struct MessageOrigin<'a> {
+    /// The work of the queue or the partition.
+    pub(super) work: &'a Work,
+    /// Names the message in errors, and is the same in each delivery.
+    pub(super) name: String,
+    /// How often its partition has begun again. It keeps the ids of the sends of two messages with one offset apart.
+    pub(super) halts: u32,
+    /// The record of the partition, and the offset of its last write.
+    pub(super) fence: Option<(&'a StreamName, Option<Offset>)>,
+    /// Committed with the effect of the message.
+    pub(super) writes: Writes,
+}
+
+pub(super) enum MessageOutcome {
+    /// The effect at this offset records the command or the failed message.
+    Recorded(Offset),
+    /// An earlier message had the same id.
+    Duplicate,
+    Ignored,
+}
+
+/// Why an attempt has recorded nothing.
+enum AttemptError {
+    /// Every message may fail now.
+    Outage(String),
+    Failed(String),
+    /// Another attempt would fail in the same way.
+    Permanent(String),
+}
+
+impl InboxTarget {
+    pub(crate) fn new(inbox: Inbox) -> Self {
+        Self { inbox, agenda: SetOnce::new(), monitor: BridgeMonitor::default() }
+    }
+}
+
+impl Intake<'_> {
+    pub(crate) async fn run(&self) {
+        // A queue would count a message that waits here as delivered.
+        if self.agenda.committer.supervisor.is_held() {
+            return;
+        }
+        match &self.target.inbox.source {
+            Source::Queue(queue) => self.take_queue(&**queue).await,
+            Source::Topic(topic) => self.take_topic(&**topic).await,
+        }
+    }
+
+    /// Runs the command of `received`, or records the message as failed. Waits while the journal accepts neither.
+    pub(super) async fn take(
+        &self,
+        received: &BrokerMessage,
+        origin: MessageOrigin<'_>,
+    ) -> Result<MessageOutcome, Interruption> {
+        let (inbox, committer, work) = (&self.target.inbox, &self.agenda.committer, origin.work);
+        let (journal, limits) = (&*committer.journal, &committer.limits);
+        let binary = received.to_binary_mode().map_or(Cow::Borrowed(received), Cow::Owned);
+        let completed = binary.with_attributes_of_other_bindings();
+        let message = completed.as_ref().unwrap_or(&binary);
+        let item = |stage: &'static str| (stage, &origin.name, &message.body[..]);
+        let mapped = match work.begin(item("map")) {
+            Ok(_attempt) => inbox.command_of(message),
+            Err(crashed) => Err(crashed.to_string()),
+        };
+        let Some(mut command) = mapped.transpose() else { return Ok(MessageOutcome::Ignored) };
+        let scope = || inbox.stream().to_string();
+        let name = command.as_ref().ok().map(|command| &*command.name);
+        let mut key = inbox.deduplicates.then(|| MessageKey::of(scope(), message, name)).flatten();
+        if inbox.deduplicates && key.is_none() && !inbox.allows_missing_ids {
+            command = command.and(Err(NO_ID.to_owned()));
+        }
+        let mut context = inbox.context_of(message);
+        if let Some(tracer) = &committer.tracer {
+            context.trace = context.trace.map(|trace| tracer.admit(trace));
+        }
+        let context = &context;
+        let unique = match (&key, origin.fence) {
+            (Some(key), _) => format!("inbox/{}/{}", inbox.name, key.as_str()),
+            (None, Some(_)) => match origin.halts {
+                0 => format!("inbox/{}/{}", inbox.name, origin.name),
+                halts => format!("inbox/{}/{}/{halts}", inbox.name, origin.name),
+            },
+            (None, None) => format!("inbox/{}/{:x}", inbox.name, self.host().random()),
+        };
+        let (mut attempts, mut outage_since) = (0, None);
+        loop {
+            while (self.is_paused)() {
+                self.sleep(PAUSE_INTERVAL).await?;
+            }
+            if let Some(key) = &mut key {
+                if MessageKey::is_recorded_earlier(journal, scope(), &binary) {
+                    return Ok(MessageOutcome::Duplicate);
+                }
+                match key.look_up(journal) {
+                    Seen::Before => return Ok(MessageOutcome::Duplicate),
+                    Seen::WithOtherContent => {
+                        command = Err(OTHER_CONTENT.to_owned());
+                        continue;
+                    }
+                    Seen::Never if !journal.keys().have_room(limits.keys) => {
+                        self.wait_after(work, &NO_KEYS).await?;
+                        continue;
+                    }
+                    Seen::Never => {}
+                }
+            }
+            let (key, writes) = (key.as_ref().map(MessageKey::for_effect), origin.writes.clone());
+            let mut effect =
+                MessageEffect { agenda: self.agenda, context, origin: &unique, key, writes };
+            let executed = match &command {
+                Ok(command) => {
+                    let run =
+                        work.attempt(item("run"), limits.attempt_timeout, effect.run(command));
+                    run.await.map_err(AttemptError::from).and_then(|ran| Ok(ran?))
+                }
+                Err(error) => {
+                    let (message, error) =
+                        (Some(message.clone()), format!("{}: {error}", origin.name));
+                    let failed = FailedMessage {
+                        message,
+                        attempts: attempts.max(1),
+                        error,
+                        partition: None,
+                    };
+                    effect.writes.events.push(failed.into_event(inbox.stream()));
+                    effect
+                        .commit(None)
+                        .await
+                        .map_err(|fault| AttemptError::Outage(fault.to_string()))
+                }
+            };
+            let now = self.host().now();
+            match executed {
+                Ok(offset) => return Ok(MessageOutcome::Recorded(offset)),
+                Err(AttemptError::Outage(error)) => {
+                    self.wait_after(work, &error).await?;
+                    // The handler may have a retryable fault for this message alone.
+                    let lasted = now.saturating_sub(*outage_since.get_or_insert(now));
+                    if lasted >= limits.retry_period {
+                        command = command.and(Err(error));
+                    }
+                }
+                Err(AttemptError::Failed(error)) if attempts + 1 < limits.delivery_attempts => {
+                    let (bridge, name, wait) =
+                        (inbox.name, &origin.name, BACKOFF.delay(attempts, self.host().random()));
+                    attempts += 1;
+                    tracing::warn!(bridge, attempts, error, "the command of {name} failed");
+                    self.sleep(wait).await?;
+                }
+                Err(AttemptError::Failed(error) | AttemptError::Permanent(error)) => {
+                    (attempts, command) = (attempts + 1, Err(error));
+                }
+            }
+            self.check_fence(&origin).await?;
+        }
+    }
+
+    /// Fails if another owner, or an attempt whose outcome was unknown, has moved the offset.
+    async fn check_fence(&self, origin: &MessageOrigin<'_>) -> Result<(), Interruption> {
+        let Some((key, written)) = origin.fence else { return Ok(()) };
+        let record = self.agenda.committer.journal.record(key).await?;
+        match record.map(|record| record.offset) == written {
+            true => Ok(()),
+            false => Err(moved().into()),
+        }
+    }
+
+    /// The work of a partition, or else of the queue or the whole topic.
+    pub(super) fn lane(&self, partition: Option<&str>) -> Lane {
+        let inbox = self.target.inbox.name;
+        let name = partition.map_or_else(|| inbox.to_owned(), |it| format!("{inbox}/{it}"));
+        self.target.monitor.lane(&self.agenda.committer.supervisor, WorkKind::Inbox, &name)
+    }
+
+    /// Reports an outage, and waits for its backoff.
+    pub(super) async fn wait_after(
+        &self,
+        work: &Work,
+        error: &(dyn fmt::Display + Sync),
+    ) -> Result<(), Interruption> {
+        let wait = work.failed(&format_args!("{}: {error}", self.target.inbox.source));
+        self.sleep(wait).await
+    }
+
+    pub(super) async fn sleep(&self, duration: Duration) -> Result<(), Interruption> {
+        self.while_owned(self.host().sleep(duration)).await
+    }
+
+    pub(super) async fn while_owned<T>(
+        &self,
+        future: impl Future<Output = T>,
+    ) -> Result<T, Interruption> {
+        unless(self.released.reach(Offset(1)), future).await.ok_or(Interruption::Stopped)
+    }
+
+    pub(super) fn host(&self) -> &dyn Host {
+        &*self.agenda.committer.host
+    }
+}
+
+const NO_ID: &str = "it has no id, so it could take effect twice; let its producer set one, or use \
+                     `Inbox::allow_missing_ids`";
+
+const NO_KEYS: &str = "all idempotency keys are in use; the inbox waits until some expire, or until \
+                       `limits.keys` is raised on every node";
+
+const OTHER_CONTENT: &str = "an earlier message had its id and another body, type or key";
+
+impl From<JoinedError> for AttemptError {
+    fn from(error: JoinedError) -> Self {
+        let text = error.to_string();
+        let JoinedError::Fault(fault) = error else { return Self::Failed(text) };
+        match (fault.code(), fault.kind()) {
+            // A handler that misses its deadline is not an outage.
+            (FaultCode::DeadlineBeforeStart, _) => Self::Failed(text),
+            (code, _) if code == FaultCode::Expired || fault.is_retryable() => Self::Outage(text),
+            (_, FaultKind::Invalid | FaultKind::Denied | FaultKind::TooLarge) => {
+                Self::Permanent(text)
+            }
+            _ => Self::Failed(text),
+        }
+    }
+}
+
+impl From<Interrupted> for AttemptError {
+    fn from(why: Interrupted) -> Self {
+        match why {
+            Interrupted::Crashed(_) => Self::Permanent(why.to_string()),
+            _ => Self::Failed(why.to_string()),
+        }
+    }
+}

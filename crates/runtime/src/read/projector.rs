@@ -1,0 +1,333 @@
+mod checkpoint_schedule;
+mod checkpointer;
+mod durable_offset;
+mod erased;
+mod forced_pace;
+mod restoring;
+
+use std::fmt;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use catga_core::{
+    Fault, FaultCode, Offset, Position, Projection, Quarantined, RecordedEvent, ViewCell,
+    panic_message,
+};
+use catga_host::{Host, Task, timeout};
+use catga_journal::{Journal, Watermark};
+
+use self::checkpointer::Checkpointer;
+use self::erased::ErasedProjection;
+use crate::base::supervisor::{Work, WorkKind};
+use crate::command::commit::Committer;
+use crate::read::provenance::Provenance;
+use crate::{Finding, ProjectionStatus, ViewStore};
+
+/// The most events of one read from the journal.
+const PAGE: usize = 512;
+
+/// The number of events that are folded under one lock. It bounds the wait of readers.
+const CHUNK: usize = 64;
+
+/// How long a stopping node waits for the last checkpoints, enough for some gigabytes.
+const FINAL_WRITE_WAIT: Duration = Duration::from_secs(10);
+
+/// The wait before a failed read of the history [is retried](is_retried_read).
+pub(crate) const HISTORY_RETRY_WAIT: Duration = Duration::from_millis(100);
+
+/// True if a read of the history that ended in `fault` is retried: a damaged segment is being repaired
+/// from another node, or too many files are open.
+pub(crate) fn is_retried_read(fault: &Fault) -> bool {
+    matches!(fault.code(), FaultCode::HistoryDamaged | FaultCode::Overloaded)
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Projections(pub(crate) Vec<Projector>);
+
+/// Folds events into the view of one projection.
+#[derive(Clone)]
+pub(crate) struct Projector {
+    cell: Arc<dyn ErasedProjection>,
+    /// Everything up to here is folded. Closed when the projection is quarantined.
+    pub(crate) folded: Arc<Watermark>,
+    provenance: Arc<Provenance>,
+    /// Set before it runs, if the node stores checkpoints.
+    checkpointer: Arc<OnceLock<Arc<Checkpointer>>>,
+}
+
+impl Projector {
+    pub(crate) fn new<P: Projection>(cell: Arc<ViewCell<P>>) -> Self {
+        let provenance = Arc::new(Provenance::of_projection::<P>());
+        Self { cell, folded: Arc::default(), provenance, checkpointer: Arc::default() }
+    }
+
+    pub(crate) fn name(&self) -> &'static str {
+        self.cell.name()
+    }
+
+    /// Restores the last checkpoint from `store`, which also gets the new ones. Called before
+    /// [`run`](Self::run). Blocks.
+    async fn resume(&self, store: ViewStore, journal: Arc<dyn Journal>) {
+        let (cell, provenance) = (Arc::clone(&self.cell), Arc::clone(&self.provenance));
+        let opened = Arc::new(Checkpointer::open(cell, store, provenance, journal).await);
+        let checkpointer = self.checkpointer.get_or_init(|| opened);
+        if let Some(offset) = checkpointer.checkpointed() {
+            self.folded.advance(offset);
+        }
+    }
+
+    /// Folds all events until the projection is quarantined or the journal closes.
+    pub(crate) async fn run(self, committer: Arc<Committer>) {
+        let Committer { host, journal, releases, .. } = &*committer;
+        let work = committer.supervisor.work(WorkKind::Projection, self.name());
+        let filter = self.cell.filter();
+        let wants = |event: &RecordedEvent| filter.wants(&event.name);
+        let mut check = committer.misses.check_of("projection", self.name());
+        let mut has_failed = false;
+        loop {
+            let folded = self.folded.get();
+            if !self.wait_for(folded.next(), host, journal).await {
+                return;
+            }
+            let read = async {
+                let page = releases.page(&**journal, folded, &filter, PAGE).await?;
+                self.provenance.check_page(&**journal, (folded, page.upto), &wants).await?;
+                Ok::<_, Fault>(page)
+            };
+            match read.await {
+                Ok(page) => {
+                    if std::mem::take(&mut has_failed) {
+                        work.advanced();
+                    }
+                    check.page(&**journal, (folded, page.upto), &filter).await;
+                    if let Some(checkpointer) = self.checkpointer.get() {
+                        checkpointer.folded(&page.events, page.upto.0 - folded.0);
+                    }
+                    for (events, upto) in chunks(&page.events, page.upto) {
+                        if !self.fold(events, upto, &work) {
+                            return;
+                        }
+                    }
+                }
+                Err(fault) if is_retried_read(&fault) => {
+                    has_failed = true;
+                    host.sleep(work.failed(&fault)).await;
+                }
+                Err(fault) => {
+                    let position = Position {
+                        incarnation: journal.incarnation(),
+                        partition: 0,
+                        offset: folded.next(),
+                    };
+                    return self.quarantine(position, fault.to_string());
+                }
+            }
+        }
+    }
+
+    /// Waits until the journal has applied `offset`, and writes a checkpoint when one is due. Returns false
+    /// if the journal has closed.
+    async fn wait_for(
+        &self,
+        offset: Offset,
+        host: &Arc<dyn Host>,
+        journal: &Arc<dyn Journal>,
+    ) -> bool {
+        if let Some(checkpointer) = self.checkpointer.get() {
+            while let Some(wait) = checkpointer.wait(host.now()) {
+                let more = journal.applied().reach(offset);
+                if !wait.is_zero()
+                    && let Ok(is_open) = timeout(&**host, wait, more).await
+                {
+                    return is_open;
+                }
+                checkpointer.save(host).await;
+            }
+        }
+        journal.applied().reach(offset).await
+    }
+
+    /// Folds one chunk. Returns false if that failed and the projection is quarantined.
+    fn fold(&self, events: &[RecordedEvent], upto: Offset, work: &Work) -> bool {
+        let first = events.first().map(|event| event.meta.position);
+        // While the attempt runs, the supervisor reports a fold that hangs.
+        let _attempt = match first.map(|first| work.begin(first.offset.0)).transpose() {
+            Ok(attempt) => attempt,
+            Err(crashed) => {
+                self.quarantine(first.unwrap_or_default(), format!("in its fold, {crashed}"));
+                return false;
+            }
+        };
+        // Unwind safe, since a quarantined view is never read again.
+        let folded = catch_unwind(AssertUnwindSafe(|| self.cell.fold(events, upto)));
+        match folded {
+            Ok(Ok(())) => {
+                self.folded.advance(upto);
+                return true;
+            }
+            Ok(Err((position, reason))) => self.quarantine(position, reason),
+            Err(panic) => {
+                let reason = format!("its fold panicked: {}", panic_message(&*panic));
+                self.quarantine(first.unwrap_or_default(), reason);
+            }
+        }
+        false
+    }
+
+    fn quarantine(&self, position: Position, reason: String) {
+        tracing::error!(projection = self.name(), %position, reason, "projection quarantined");
+        self.cell.quarantine(Quarantined { projection: self.name(), position, reason });
+        self.folded.close();
+    }
+}
+
+/// Splits a page into chunks of about [`CHUNK`] events, each with the offset that it reaches. An effect is
+/// never split.
+fn chunks(events: &[RecordedEvent], upto: Offset) -> Vec<(&[RecordedEvent], Offset)> {
+    let mut chunks = Vec::new();
+    let mut rest = events;
+    while rest.len() > CHUNK {
+        let last = rest[CHUNK - 1].meta.position.offset;
+        let cut =
+            CHUNK + rest[CHUNK..].iter().take_while(|e| e.meta.position.offset == last).count();
+        let (chunk, tail) = rest.split_at(cut);
+        chunks.push((chunk, last));
+        rest = tail;
+    }
+    chunks.push((rest, upto));
+    chunks
+}
+
+/// Restores all `projectors` from their checkpoints in `store`, each on a thread of its own, since reading
+/// blocks.
+pub(crate) async fn resume(
+    projectors: &[Projector],
+    host: &Arc<dyn Host>,
+    store: &ViewStore,
+    journal: &Arc<dyn Journal>,
+) {
+    let mut tasks = Vec::new();
+    for projector in projectors {
+        let (projector, store, journal) = (projector.clone(), store.clone(), journal.clone());
+        let task = async move { projector.resume(store, journal).await };
+        tasks.push(host.spawn_thread("resume", Box::pin(task)));
+    }
+    let names: Vec<_> = projectors.iter().map(Projector::name).collect();
+    let others = store.clone();
+    let list = async move {
+        // Kept, since another release of the program may use them.
+        for file in others.others(&names) {
+            tracing::debug!(file, "ignoring the checkpoint of an unknown projection");
+        }
+    };
+    tasks.push(host.spawn_thread("resume", Box::pin(list)));
+    for task in tasks {
+        task.await;
+    }
+}
+
+impl Projections {
+    /// Waits until all have folded everything up to `offset`, except those that are quarantined.
+    pub(crate) async fn reach(&self, offset: Offset) {
+        for projector in &self.0 {
+            let _ = projector.folded.reach(offset).await;
+        }
+    }
+
+    /// Writes the last checkpoints, once the projections have stopped.
+    pub(crate) async fn finish(&self, host: &Arc<dyn Host>) {
+        let checkpointers = self.0.iter().filter_map(|projector| projector.checkpointer.get());
+        let mut tasks: Vec<_> =
+            checkpointers.filter_map(|checkpointer| checkpointer.finish(host)).collect();
+        let written = async {
+            for task in &mut tasks {
+                task.await;
+            }
+        };
+        if timeout(&**host, FINAL_WRITE_WAIT, written).await.is_ok() {
+            return;
+        }
+        tracing::warn!(
+            "the last checkpoints were not written within {FINAL_WRITE_WAIT:?}; the next start \
+             folds more events"
+        );
+        // A write in progress continues, which is safe, since it replaces the old file atomically.
+        tasks.iter().for_each(Task::abort);
+    }
+
+    pub(crate) fn status(&self, journal: &dyn Journal) -> Vec<ProjectionStatus> {
+        let applied = journal.applied().get();
+        let status = |projector: &Projector| {
+            let offset = projector.folded.get();
+            ProjectionStatus {
+                name: projector.cell.name(),
+                version: projector.cell.version(),
+                position: Position { incarnation: journal.incarnation(), partition: 0, offset },
+                behind: applied.0.saturating_sub(offset.0),
+                checkpointed: projector
+                    .checkpointer
+                    .get()
+                    .and_then(|checkpointer| checkpointer.checkpointed()),
+                quarantined: projector.cell.quarantined().cloned(),
+            }
+        };
+        self.0.iter().map(status).collect()
+    }
+
+    pub(crate) fn warnings(&self) -> impl Iterator<Item = Finding> {
+        let failing = self.0.iter().filter_map(|projector| match projector.cell.quarantined() {
+            Some(why) => {
+                let (name, position) = (why.projection, why.position);
+                let message = format!("projection `{name}` stopped at {position}: {}; correct the fold and restart the node", why.reason);
+                Some(Finding::new("projection-stopped", message).with("projection", name))
+            }
+            None => projector.checkpointer.get().and_then(|checkpointer| checkpointer.warning()),
+        });
+        failing.chain(self.0.iter().flat_map(|projector| projector.provenance.findings()))
+    }
+}
+
+impl fmt::Debug for Projector {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Projector")
+            .field("name", &self.name())
+            .field("folded", &self.folded)
+            .finish_non_exhaustive()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use catga_core::{EventMeta, StreamName, Timestamp};
+
+    use super::*;
+
+    fn event(offset: u64) -> RecordedEvent {
+        let position = Position { offset: Offset(offset), ..Position::default() };
+        let stream = StreamName::new("s", "1");
+        RecordedEvent {
+            name: "e".into(),
+            schema: 1,
+            payload: Default::default(),
+            tags: [].into(),
+            meta: EventMeta::new(position, stream, offset, Timestamp::default()),
+        }
+    }
+
+    #[test]
+    fn an_effect_is_never_split() {
+        // 60 effects of one event, then one of ten, then one more.
+        let mut events: Vec<_> = (1..=60).map(event).collect();
+        events.extend((0..10).map(|_| event(61)));
+        events.push(event(62));
+        let chunks = chunks(&events, Offset(70));
+        let lens: Vec<_> = chunks.iter().map(|(events, upto)| (events.len(), upto.0)).collect();
+        assert_eq!(lens, [(70, 61), (1, 70)]);
+    }
+
+    #[test]
+    fn a_page_without_events_still_has_an_offset() {
+        assert_eq!(chunks(&[], Offset(9)), [(&[][..], Offset(9))]);
+    }
+}

@@ -1,0 +1,306 @@
+use std::fmt;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use catga_core::{Offset, RecordedEvent, panic_message};
+use catga_host::{Host, Task};
+use catga_journal::Journal;
+use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard, oneshot};
+
+use super::checkpoint_schedule::CheckpointSchedule;
+use super::forced_pace::ForcedPace;
+use super::restoring::restore;
+use super::{ErasedProjection, PAGE};
+use crate::Finding;
+use crate::read::provenance::Provenance;
+use crate::read::view_store::{CheckpointKey, ViewStore};
+
+/// A state of this size takes some milliseconds to encode. Folding, and all commands that wait for the
+/// view, would stop meanwhile.
+const LARGE: u64 = 1 << 20;
+
+/// Writes the checkpoints of one projection.
+pub(super) struct Checkpointer {
+    cell: Arc<dyn ErasedProjection>,
+    store: ViewStore,
+    key: CheckpointKey,
+    provenance: Arc<Provenance>,
+    journal: Arc<dyn Journal>,
+    /// Held while a checkpoint is written, so that an older one never replaces a newer one.
+    write_lock: Arc<AsyncMutex<()>>,
+    /// The offset of the last checkpoint on disk; zero if there is none.
+    checkpointed: AtomicU64,
+    schedule: Mutex<CheckpointSchedule>,
+    forced: Mutex<ForcedPace>,
+    /// True once the projection turned out to have no checkpoints.
+    unsupported: AtomicBool,
+    /// True if the last attempt failed, which was logged.
+    failing: AtomicBool,
+    /// Why the state cannot be encoded.
+    save_error: Mutex<Option<String>>,
+}
+
+impl Checkpointer {
+    /// Restores the last checkpoint of the projection, if it is usable. Blocks.
+    pub(super) async fn open(
+        cell: Arc<dyn ErasedProjection>,
+        store: ViewStore,
+        provenance: Arc<Provenance>,
+        journal: Arc<dyn Journal>,
+    ) -> Self {
+        let incarnation = journal.incarnation();
+        let key = CheckpointKey { projection: cell.name(), version: cell.version(), incarnation };
+        let (offset, len) =
+            restore(&*cell, (&store, &key), &provenance, &*journal).await.unwrap_or_default();
+        Self {
+            cell,
+            store,
+            key,
+            provenance,
+            journal,
+            write_lock: Arc::default(),
+            checkpointed: AtomicU64::new(offset.0),
+            schedule: Mutex::new(CheckpointSchedule::new(len)),
+            forced: Mutex::default(),
+            unsupported: AtomicBool::new(false),
+            failing: AtomicBool::new(false),
+            save_error: Mutex::default(),
+        }
+    }
+
+    /// The offset of the last checkpoint on disk.
+    pub(super) fn checkpointed(&self) -> Option<Offset> {
+        let offset = self.checkpointed.load(Ordering::Acquire);
+        (offset > 0).then_some(Offset(offset))
+    }
+
+    /// Why the state cannot be encoded, for the health of the node.
+    pub(super) fn warning(&self) -> Option<Finding> {
+        let why = self.save_error().clone()?;
+        let since = match self.checkpointed() {
+            Some(offset) => format!("everything after offset {offset}"),
+            None => "everything".to_owned(),
+        };
+        let name = self.key.projection;
+        let message = format!(
+            "projection `{name}` has no new checkpoint, so the next start folds {since}: {why}"
+        );
+        Some(Finding::new("checkpoint-failing", message).with("projection", name))
+    }
+
+    /// Counts the folded `events` of the next `effects` effects.
+    pub(super) fn folded(&self, events: &[RecordedEvent], effects: u64) {
+        self.schedule().folded(events, effects);
+    }
+
+    /// The time until a checkpoint is due; none while more events must be folded first.
+    pub(super) fn wait(&self, now: Duration) -> Option<Duration> {
+        if self.unsupported.load(Ordering::Relaxed) { None } else { self.schedule().wait(now) }
+    }
+
+    /// Begins a checkpoint and returns once folding may continue.
+    ///
+    /// A small state is encoded before this returns, since a fold that waits for the lock would block a runtime thread
+    /// and all readers. A [large](LARGE) state is not locked: its last checkpoint is restored into a copy, which folds
+    /// the events since. That takes longer and doubles the memory use.
+    pub(super) async fn save(self: &Arc<Self>, host: &Arc<dyn Host>) {
+        let len = {
+            let mut schedule = self.schedule();
+            let len = schedule.estimated_len();
+            schedule.begin(host.now());
+            len
+        };
+        // The last checkpoint may still be being written.
+        let Ok(lock) = Arc::clone(&self.write_lock).try_lock_owned() else { return };
+        if len >= LARGE {
+            let task = Arc::clone(self).save_copy(lock);
+            drop(host.spawn_behind("checkpoint", Box::pin(task)));
+            return;
+        }
+        let (encoded, is_encoded) = oneshot::channel();
+        let task = Arc::clone(self).save_live(lock, Some(encoded));
+        drop(host.spawn_thread("checkpoint", Box::pin(task)));
+        let _ = is_encoded.await;
+    }
+
+    /// False if the projection has no checkpoints.
+    pub(super) fn is_supported(&self) -> bool {
+        let has_none = || matches!(self.cell.empty().save(), Ok(None));
+        self.checkpointed().is_some() || !catch_unwind(AssertUnwindSafe(has_none)).unwrap_or(false)
+    }
+
+    /// Writes a checkpoint from a copy of the last one, while the projection goes on folding. Does nothing during the
+    /// [pause](ForcedPace) after the last call.
+    pub(super) async fn force(self: &Arc<Self>, host: &Arc<dyn Host>) {
+        if !self.forced().allows(host.now()) {
+            return;
+        }
+        let lock = Arc::clone(&self.write_lock).lock_owned().await;
+        let began = host.now();
+        let task = Arc::clone(self).save_copy(lock);
+        host.spawn_behind("checkpoint", Box::pin(task)).await;
+        let bytes = (!self.failing.load(Ordering::Relaxed)).then(|| self.schedule().saved_len());
+        self.forced().attempted(began, host.now(), bytes);
+    }
+
+    /// Writes a last checkpoint, if it is useful, once the projection has stopped.
+    pub(super) fn finish(self: &Arc<Self>, host: &Arc<dyn Host>) -> Option<Task> {
+        if self.unsupported.load(Ordering::Relaxed) || self.cell.quarantined().is_some() {
+            return None;
+        }
+        let this = Arc::clone(self);
+        let task = async move {
+            let lock = Arc::clone(&this.write_lock).lock_owned().await;
+            let checkpointed = Offset(this.checkpointed.load(Ordering::Acquire));
+            let is_useful = this.schedule().is_useful(this.cell.offset(), checkpointed);
+            if is_useful {
+                this.save_live(lock, None).await;
+            }
+        };
+        Some(host.spawn_thread("checkpoint", Box::pin(task)))
+    }
+
+    /// Encodes the live state, signals `encoded` and writes it. Blocks.
+    async fn save_live(
+        self: Arc<Self>,
+        lock: OwnedMutexGuard<()>,
+        encoded: Option<oneshot::Sender<()>>,
+    ) {
+        let state = self.encode(&*self.cell);
+        let _ = encoded.map(|encoded| encoded.send(()));
+        self.write(state).await;
+        drop(lock);
+    }
+
+    /// Folds the events since the last checkpoint into a copy of it and writes that. Blocks.
+    async fn save_copy(self: Arc<Self>, lock: OwnedMutexGuard<()>) {
+        let upto = self.cell.offset();
+        let copy = match self.checkpointed() {
+            Some(_) => restored_copy(&*self.cell, &self.store, &self.key),
+            None => Ok(Some(self.cell.empty())),
+        };
+        let state = match copy {
+            Err(error) => {
+                self.schedule().checkpoint_lost();
+                Err(error)
+            }
+            Ok(None) => Ok(None),
+            Ok(Some(copy)) => {
+                fold(&*copy, upto, &*self.journal).await.and_then(|()| self.encode(&*copy))
+            }
+        };
+        self.write(state).await;
+        drop(lock);
+    }
+
+    /// Encodes the state of `cell`; none if the projection has no checkpoints.
+    fn encode(&self, cell: &dyn ErasedProjection) -> Result<Option<(Offset, Vec<u8>)>, String> {
+        let state = match catch_unwind(AssertUnwindSafe(|| cell.save())) {
+            Ok(state) => state.map_err(|error| error.to_string()),
+            Err(panic) => Err(format!("its `save` panicked: {}", panic_message(&*panic))),
+        };
+        *self.save_error() = state.as_ref().err().cloned();
+        if state.is_err() {
+            self.schedule().save_failed();
+        }
+        state
+    }
+
+    async fn write(&self, state: Result<Option<(Offset, Vec<u8>)>, String>) {
+        let (offset, state) = match state {
+            Ok(Some(state)) => state,
+            Ok(None) => return self.unsupported.store(true, Ordering::Relaxed),
+            Err(error) => return self.log_failure(&error),
+        };
+        self.schedule().saved(state.len() as u64);
+        let written = async {
+            self.store.write(&self.key, offset, &state).await?;
+            let proof = self.provenance.proof(&*self.journal, offset).await;
+            self.store.write_proof(&self.key, &proof).await
+        };
+        match written.await {
+            Ok(()) => {
+                self.checkpointed.store(offset.0, Ordering::Release);
+                let projection = self.key.projection;
+                if self.failing.swap(false, Ordering::Relaxed) {
+                    tracing::info!(projection, %offset, "checkpoints are written again");
+                } else {
+                    tracing::debug!(projection, %offset, bytes = state.len(), "checkpoint written");
+                }
+            }
+            Err(error) => self.log_failure(&error),
+        }
+    }
+
+    fn log_failure(&self, error: &dyn fmt::Display) {
+        let projection = self.key.projection;
+        if self.failing.swap(true, Ordering::Relaxed) {
+            tracing::debug!(projection, %error, "still cannot write a checkpoint");
+        } else {
+            tracing::warn!(
+                projection, %error,
+                "cannot write a checkpoint; the node continues, and the next start folds more \
+                 events"
+            );
+        }
+    }
+
+    fn forced(&self) -> MutexGuard<'_, ForcedPace> {
+        self.forced.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn save_error(&self) -> MutexGuard<'_, Option<String>> {
+        self.save_error.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn schedule(&self) -> MutexGuard<'_, CheckpointSchedule> {
+        self.schedule.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Restores the last checkpoint into a new cell.
+fn restored_copy(
+    cell: &dyn ErasedProjection,
+    store: &ViewStore,
+    key: &CheckpointKey,
+) -> Result<Option<Box<dyn ErasedProjection>>, String> {
+    let unreadable =
+        |error: &dyn fmt::Display| format!("cannot read the previous checkpoint: {error}");
+    let found = store.read(key).map_err(|error| unreadable(&error))?;
+    let (offset, state) = found.ok_or_else(|| unreadable(&"the file is missing"))?;
+    match catch_unwind(AssertUnwindSafe(|| cell.restored(offset, &state))) {
+        Ok(restored) => restored.map_err(|error| unreadable(&error)),
+        Err(panic) => {
+            Err(format!("the projection's `restore` panicked: {}", panic_message(&*panic)))
+        }
+    }
+}
+
+/// Folds the events of the journal up to `upto` into `copy`.
+async fn fold(
+    copy: &dyn ErasedProjection,
+    upto: Offset,
+    journal: &dyn Journal,
+) -> Result<(), String> {
+    let filter = copy.filter();
+    while copy.offset() < upto {
+        let page = journal.page(copy.offset(), &filter, PAGE).await;
+        let page = page.map_err(|fault| fault.to_string())?;
+        match catch_unwind(AssertUnwindSafe(|| copy.fold(&page.events, page.upto))) {
+            Ok(folded) => folded.map_err(|(position, error)| format!("{position}: {error}"))?,
+            Err(panic) => return Err(format!("a fold panicked: {}", panic_message(&*panic))),
+        }
+    }
+    Ok(())
+}
+
+impl fmt::Debug for Checkpointer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Checkpointer")
+            .field("key", &self.key)
+            .field("checkpointed", &self.checkpointed())
+            .finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,32 @@
+use std::sync::Arc;
+
+use catga_core::{Fault, Offset};
+use catga_host::Host;
+use catga_journal::Journal;
+
+use super::Projector;
+use crate::upkeep::retention::read_upto;
+
+impl Projector {
+    /// The offset up to which a restart needs no events. Forces a checkpoint if that helps to reach `needed`.
+    ///
+    /// For a projection without checkpoints it is based on the offset that this process has folded.
+    pub(crate) async fn checkpoint_upto(
+        &self,
+        needed: Offset,
+        host: &Arc<dyn Host>,
+        journal: &Arc<dyn Journal>,
+    ) -> Result<Offset, Fault> {
+        let filter = self.cell.filter();
+        let upto = |stored| read_upto(&**journal, (stored, needed), &filter, |_| false);
+        let Some(checkpointer) = self.checkpointer.get().filter(|it| it.is_supported()) else {
+            return upto(self.folded.get()).await;
+        };
+        let stored = upto(checkpointer.checkpointed().unwrap_or_default()).await?;
+        if stored >= needed || self.folded.get() <= stored || self.cell.quarantined().is_some() {
+            return Ok(stored);
+        }
+        checkpointer.force(host).await;
+        upto(checkpointer.checkpointed().unwrap_or_default()).await
+    }
+}

@@ -1,0 +1,103 @@
+//! Decides at the start whether a projection continues from its checkpoint.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use catga_core::{Offset, RecordedEvent, panic_message};
+use catga_journal::Journal;
+
+use super::ErasedProjection;
+use crate::base::named_files::ReadError;
+use crate::read::provenance::{Origin, Provenance};
+use crate::read::view_store::{CheckpointKey, ViewStore};
+
+/// Restores the last checkpoint into `cell`, and returns its offset and size. If it is not usable, logs why and returns
+/// none. The journal must have applied everything that was committed before this process started. Blocks.
+///
+/// A checkpoint of other folds is still used if a rebuild would lack forgotten events. That is a finding.
+pub(super) async fn restore(
+    cell: &dyn ErasedProjection,
+    (store, key): (&ViewStore, &CheckpointKey),
+    provenance: &Provenance,
+    journal: &dyn Journal,
+) -> Option<(Offset, u64)> {
+    let projection = key.projection;
+    let (offset, state) = match store.read(key) {
+        Ok(found) => found?,
+        Err(error @ (ReadError::OtherVersion(_) | ReadError::OtherIncarnation(_))) => {
+            let version = key.version;
+            tracing::info!(projection, version, %error, "folding all events: the checkpoint is not used");
+            return None;
+        }
+        Err(error) => {
+            tracing::warn!(projection, %error, "folding all events: cannot read the checkpoint");
+            return None;
+        }
+    };
+    let (proof, mut doubt) = match store.read_proof(key) {
+        Ok(proof) => (proof, None),
+        Err(error) => (None, Some(format!("the proof of its checkpoint cannot be read: {error}"))),
+    };
+    let origin = provenance.origin(journal, offset, proof.as_ref()).await;
+    match &origin {
+        Origin::Same => doubt = doubt.or_else(|| unsaved_field(cell, &state)),
+        Origin::OtherJournal => {
+            tracing::warn!(projection, %offset, "folding all events: the journal has lost effects that the checkpoint has");
+            return None;
+        }
+        Origin::OtherEvents(_) | Origin::OtherFolds => {
+            doubt = Some("its folds have changed, and its version has not".to_owned());
+        }
+    }
+    if let Some(why) = &doubt {
+        let filter = cell.filter();
+        let wants = |event: &RecordedEvent| filter.wants(&event.name);
+        if provenance.needs_forgotten(journal, (Offset::ZERO, offset), &wants).await == Ok(false) {
+            tracing::warn!(projection, "folding all events: {why}");
+            return None;
+        }
+    }
+    decode_into(cell, offset, &state)?;
+    proof.iter().for_each(|proof| provenance.adopt(proof));
+    const KEPT: &str = "its checkpoint is used, since a rebuild would lack forgotten events";
+    match (origin, doubt) {
+        (Origin::OtherEvents(name), _) => {
+            provenance.set_lacks(format!(
+                "what its changed folds make of earlier events `{name}`; {KEPT}"
+            ));
+        }
+        (_, Some(why)) => provenance.set_doubt(format!("{why}; {KEPT}")),
+        (_, None) => {}
+    }
+    if !proof.is_some_and(|proof| provenance.has_folds_of(&proof))
+        && let Err(error) = store.write_proof(key, &provenance.proof(journal, offset).await).await
+    {
+        tracing::warn!(projection, %error, "cannot write the proof of a checkpoint");
+    }
+    Some((offset, state.len() as u64))
+}
+
+/// Says so if `state` lacks a field of the projection.
+fn unsaved_field(cell: &dyn ErasedProjection, state: &[u8]) -> Option<String> {
+    let name = catch_unwind(AssertUnwindSafe(|| cell.unsaved_struct(state))).ok()??;
+    Some(format!("`{name}` has a field that serde skips, which its checkpoint lacks"))
+}
+
+fn decode_into(cell: &dyn ErasedProjection, offset: Offset, state: &[u8]) -> Option<()> {
+    let projection = cell.name();
+    // Unwind safe, since `restore` changes the cell last.
+    match catch_unwind(AssertUnwindSafe(|| cell.restore(offset, state))) {
+        Ok(Ok(true)) => {
+            tracing::info!(projection, %offset, "restored from its checkpoint");
+            return Some(());
+        }
+        Ok(Ok(false)) => tracing::debug!(projection, "the projection no longer has checkpoints"),
+        Ok(Err(error)) => {
+            tracing::warn!(projection, %error, "folding all events: cannot decode the checkpoint");
+        }
+        Err(panic) => {
+            let panic = panic_message(&*panic);
+            tracing::warn!(projection, panic, "folding all events: `restore` panicked");
+        }
+    }
+    None
+}

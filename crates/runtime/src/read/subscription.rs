@@ -1,0 +1,357 @@
+mod attempt;
+mod bridges;
+mod cause;
+mod cursor;
+mod cursor_store;
+mod dead_letter_queue;
+mod dead_letters;
+mod delivery;
+mod delivery_target;
+mod durable_offset;
+mod handover;
+mod inbox;
+mod node_cursor;
+mod node_cursors;
+mod node_subscriber;
+mod outage;
+mod outbox;
+mod outcome;
+mod owner;
+mod ownerless;
+mod ownerless_files;
+mod ownership_epoch;
+mod pause;
+mod processing;
+mod progress;
+mod recording;
+mod records;
+mod requests;
+mod retries;
+
+#[cfg(test)]
+mod fuzz;
+
+pub use self::cursor_store::CursorStore;
+pub use self::dead_letters::DeadLetter;
+pub(crate) use self::durable_offset::streams_with_dead_letters;
+pub(crate) use self::inbox::is_settled;
+pub use self::ownerless::OwnerlessSubscriber;
+pub(crate) use self::ownerless::recorded_subscribers;
+pub(crate) use self::records::is_of_subscriber;
+
+use std::fmt;
+use std::pin::pin;
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::Duration;
+
+use catga_core::{
+    Each, Event, Layer, Offset, OnFailure, RecordedEvent, StartFrom, Subscriber, SubscriberError,
+};
+use catga_host::{Host, Task, timeout};
+use catga_journal::{Journal, Watermark};
+use futures_util::future::select;
+use tokio::sync::Notify;
+
+use self::delivery_target::{LayeredSubscriber, SubscriptionTarget};
+use self::node_cursor::NodeCursor;
+use self::node_cursors::NodeCursors;
+use self::ownerless::ForeignCursors;
+use self::ownerless_files::OwnerlessFiles;
+use self::pause::Skip;
+use crate::Finding;
+use crate::base::supervisor::{Work, WorkKind};
+use crate::command::balance::Workload;
+use crate::command::commit::Committer;
+use crate::command::views::Views;
+use crate::{SubscriberState, SubscriberStatus};
+
+/// The maximum number of events in one read from the journal.
+const PAGE: usize = 128;
+
+/// The maximum number of events between the cursor of an outbox and its last message in flight.
+const WINDOW: usize = 256;
+
+/// How long a start waits for the cursors of new subscribers.
+const CURSOR_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The value of a subscription's watermarks once they are signalled.
+const SIGNALLED: Offset = Offset(1);
+
+/// All subscribers to recorded events: cluster-wide ones (`each = "cluster"`), which the leader owns, and
+/// node subscribers (`each = "node"`).
+#[derive(Debug, Default)]
+pub(crate) struct Subscriptions {
+    all: Vec<Arc<Subscription>>,
+    cursors: NodeCursors,
+    foreign: Arc<ForeignCursors>,
+    /// None if the node stores no cursors.
+    ownerless_files: Option<Arc<OwnerlessFiles>>,
+}
+
+pub(crate) struct Subscription {
+    name: &'static str,
+    events: &'static [&'static str],
+    each: Each,
+    from: StartFrom,
+    on_failure: OnFailure,
+    /// Replaces `limits.attempt_timeout`.
+    attempt_timeout: Option<Duration>,
+    target: SubscriptionTarget,
+    /// The views that its service reads.
+    views: Views,
+    status: Mutex<SubscriberStatus>,
+    /// The stored cursor of a node subscriber; set before it runs, if the node stores cursors.
+    node_cursor: OnceLock<Arc<NodeCursor>>,
+    resumed: Notify,
+    skip: Mutex<Skip>,
+    /// Signalled when the subscriber must stop.
+    draining: Watermark,
+    /// Signalled once the journal has a cursor of the subscriber.
+    cursor_recorded: Watermark,
+    /// Signalled when the subscriber has stopped.
+    ended: Watermark,
+}
+
+impl Subscription {
+    pub(crate) fn new<H: Subscriber, L: Layer>(
+        subscriber: H,
+        layers: Arc<L>,
+        views: Views,
+    ) -> Self {
+        let target =
+            SubscriptionTarget::Subscriber(Box::new(LayeredSubscriber { subscriber, layers }));
+        let events = <H::Event as Event>::NAMES;
+        let (from, on_failure, attempt_timeout) = (H::FROM, H::ON_FAILURE, H::ATTEMPT_TIMEOUT);
+        Self {
+            from,
+            on_failure,
+            attempt_timeout,
+            views,
+            ..Self::of(H::NAME, H::EACH, events, target)
+        }
+    }
+
+    fn of(
+        name: &'static str,
+        each: Each,
+        events: &'static [&'static str],
+        target: SubscriptionTarget,
+    ) -> Self {
+        Self {
+            name,
+            events,
+            each,
+            from: StartFrom::Now,
+            on_failure: OnFailure::Park,
+            attempt_timeout: None,
+            target,
+            views: Views::default(),
+            status: Mutex::new(SubscriberStatus::new(name, each)),
+            node_cursor: OnceLock::new(),
+            resumed: Notify::new(),
+            skip: Mutex::new(Skip::Impossible),
+            draining: Watermark::default(),
+            cursor_recorded: Watermark::default(),
+            ended: Watermark::default(),
+        }
+    }
+
+    /// Delivers events until the node drains or the journal closes. `now` is the head of the journal when
+    /// the node started.
+    async fn run(self: Arc<Self>, committer: Arc<Committer>, now: Offset) {
+        match self.each {
+            Each::Cluster => self.run_owned(committer, now).await,
+            // `Each` is non-exhaustive, but core and runtime have the same version.
+            _ => self.run_node_subscriber(committer, now).await,
+        }
+    }
+
+    fn status(&self, applied: Offset) -> SubscriberStatus {
+        let mut status = self.lock().clone();
+        status.behind = match &self.target {
+            SubscriptionTarget::Inbox(target) => target.monitor.behind(),
+            _ if status.is_owner => applied.0.saturating_sub(status.cursor.0),
+            _ => 0,
+        };
+        if let Some(monitor) = self.target.monitor() {
+            monitor.add_to(&mut status);
+        }
+        status
+    }
+
+    pub(crate) fn name(&self) -> &'static str {
+        self.name
+    }
+
+    pub(crate) fn is_cluster_wide(&self) -> bool {
+        self.each == Each::Cluster
+    }
+
+    /// The supervisor's handle. The intake of an inbox has its own, so that its dead letters hide no stall.
+    fn work(&self, committer: &Committer) -> Work {
+        let kind = match self.target {
+            SubscriptionTarget::Outbox(_) => WorkKind::Outbox,
+            _ => WorkKind::Subscriber,
+        };
+        committer.supervisor.work(kind, self.name)
+    }
+
+    fn running(&self) {
+        self.set(|status| status.state = SubscriberState::Running);
+    }
+
+    fn retrying(&self, event: &RecordedEvent, attempt: u32, error: &str) {
+        let position = event.meta.position;
+        tracing::warn!(subscriber = self.name, %position, attempt, error, "delivery failed");
+        let error = error.to_owned();
+        self.set(|status| {
+            status.state = SubscriberState::Retrying { attempts: attempt, error };
+        });
+    }
+
+    fn postponed(&self, attempt: u32, error: &SubscriberError, wait: Duration) {
+        let error = error.to_string();
+        tracing::debug!(subscriber = self.name, error, "delivery postponed for {wait:?}");
+        self.set(|status| {
+            status.state = SubscriberState::Retrying { attempts: attempt - 1, error }
+        });
+    }
+
+    fn set(&self, change: impl FnOnce(&mut SubscriberStatus)) {
+        change(&mut self.lock());
+    }
+
+    fn lock(&self) -> MutexGuard<'_, SubscriberStatus> {
+        self.status.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Subscriptions {
+    pub(crate) fn push(&mut self, subscription: Subscription) {
+        self.all.push(Arc::new(subscription));
+    }
+
+    pub(crate) fn all(&self) -> &[Arc<Subscription>] {
+        &self.all
+    }
+
+    /// Reads the cursors of node subscribers from `store`, which also gets the new ones. Called before
+    /// [`start`](Self::start), with the journal at `now`.
+    pub(crate) async fn resume_cursors(
+        &mut self,
+        host: &Arc<dyn Host>,
+        store: &CursorStore,
+        (journal, now): (&Arc<dyn Journal>, Offset),
+    ) {
+        let node_subscribers =
+            self.all.iter().filter(|subscription| !subscription.is_cluster_wide());
+        let names: Vec<_> = node_subscribers.clone().map(|it| it.name).collect();
+        self.ownerless_files = Some(Arc::new(OwnerlessFiles::find(store, &names)));
+        self.cursors = NodeCursors::open(node_subscribers, host, store, (journal, now)).await;
+    }
+
+    /// Spawns the tasks that deliver events, with the journal at `now`.
+    pub(crate) fn start(&self, committer: &Arc<Committer>, now: Offset) -> Vec<Task> {
+        let host = &committer.host;
+        let run = |subscription: &Arc<Subscription>| {
+            let run = subscription.clone().run(committer.clone(), now);
+            host.spawn("subscriber", Box::pin(run))
+        };
+        let mut tasks: Vec<_> = self.all.iter().map(run).collect();
+        let own = self.cluster_wide_names().map(ToOwned::to_owned).collect();
+        let follow = self.foreign.clone().follow(committer.clone(), own);
+        tasks.push(host.spawn("foreign-cursors", Box::pin(follow)));
+        if !self.cursors.is_empty() {
+            let run = self.cursors.clone().run(host.clone());
+            tasks.push(host.spawn_thread("cursors", Box::pin(run)));
+        }
+        tasks
+    }
+
+    /// The status of each subscriber, with the journal at `applied`.
+    pub(crate) fn status(&self, applied: Offset) -> Vec<SubscriberStatus> {
+        self.all.iter().map(|subscription| subscription.status(applied)).collect()
+    }
+
+    pub(crate) fn warnings(&self) -> Vec<Finding> {
+        let warnings = self.all.iter().flat_map(|subscription| subscription.lock().warnings());
+        warnings.chain(self.cursors.warnings()).collect()
+    }
+
+    pub(crate) fn resume(&self, name: &str) -> bool {
+        let paused = self.get(name).filter(|subscription| subscription.is_paused());
+        paused.inspect(|subscription| subscription.resumed.notify_one()).is_some()
+    }
+
+    fn get(&self, name: &str) -> Option<&Arc<Subscription>> {
+        self.all.iter().find(|subscription| subscription.name == name)
+    }
+
+    /// The names of the cluster-wide subscribers.
+    pub(crate) fn cluster_wide_names(&self) -> impl Iterator<Item = &str> {
+        self.cluster_wide().map(|subscription| subscription.name)
+    }
+
+    pub(crate) fn has_cluster_wide(&self, name: &str) -> bool {
+        self.cluster_wide().any(|subscription| subscription.name == name)
+    }
+
+    /// Waits until the journal has a cursor of each cluster-wide subscriber that this node owns. So a new
+    /// subscriber gets the events of all commands that are sent after the start, even if this node fails.
+    pub(crate) async fn wait_for_cursors(&self, committer: &Committer) {
+        let changes = committer.ownership_changes().get();
+        // Without a session, the journal is full and accepts no commands.
+        if !committer.has_session() {
+            return;
+        }
+        let recorded = async {
+            for subscription in
+                self.cluster_wide().filter(|it| committer.owns(Workload::Subscriber(it.name)))
+            {
+                subscription.cursor_recorded.reach(SIGNALLED).await;
+            }
+        };
+        let leader_changed = committer.ownership_changes().reach(changes.next());
+        let recorded = pin!(recorded);
+        let either = select(recorded, leader_changed);
+        if timeout(&*committer.host, committer.limits.start_wait.min(CURSOR_TIMEOUT), either)
+            .await
+            .is_err()
+        {
+            tracing::warn!("the cursors of new subscribers are not recorded yet");
+        }
+    }
+
+    /// Stops the cluster-wide subscribers after their current delivery and waits until their cursors are
+    /// recorded.
+    pub(crate) async fn stop_owned(&self) {
+        stop(self.cluster_wide()).await;
+    }
+
+    /// Stops the node subscribers after their current delivery.
+    pub(crate) async fn stop_node_subscribers(&self) {
+        stop(self.all.iter().filter(|subscription| !subscription.is_cluster_wide())).await;
+    }
+
+    /// Makes the cursors of the stopped node subscribers durable.
+    pub(crate) async fn finish(&self, host: &Arc<dyn Host>) {
+        self.cursors.finish(host).await;
+    }
+
+    fn cluster_wide(&self) -> impl Iterator<Item = &Arc<Subscription>> + Clone {
+        self.all.iter().filter(|subscription| subscription.is_cluster_wide())
+    }
+}
+
+async fn stop<'a>(subscriptions: impl Iterator<Item = &'a Arc<Subscription>> + Clone) {
+    subscriptions.clone().for_each(|subscription| subscription.draining.advance(SIGNALLED));
+    for subscription in subscriptions {
+        subscription.ended.reach(SIGNALLED).await;
+    }
+}
+
+impl fmt::Debug for Subscription {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Subscription").field(&*self.lock()).finish()
+    }
+}

@@ -1,0 +1,189 @@
+#[cfg(test)]
+mod fuzz;
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use bytes::{Buf, BufMut, Bytes};
+use catga_core::{Offset, payload_hash};
+use catga_host::Files;
+use catga_journal::segment::{FileKind, SlotFile};
+
+use super::cursor::Cursor;
+use crate::base::named_files::{NamedFiles, ReadError, WriteError, check_layout};
+
+const EXTENSION: &str = ".cursor";
+
+/// The layout of a cursor within its file.
+const LAYOUT: u32 = 1;
+
+/// Stores the cursors of subscribers with `each = "node"` in a directory, one file for each subscriber.
+///
+/// After a clean shutdown, no event is redelivered. A process crash redelivers the events of the last milliseconds,
+/// and a power loss those of the last second or two.
+#[derive(Clone, Debug)]
+pub struct CursorStore(NamedFiles);
+
+/// Identifies the subscriber and the journal of a cursor.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct CursorKey {
+    pub(super) subscriber: &'static str,
+    /// The incarnation of the journal.
+    pub(super) incarnation: u64,
+}
+
+#[derive(Debug)]
+pub(super) struct CursorFile {
+    key: CursorKey,
+    slots: SlotFile,
+    /// The journal's stamp at the cursor that the file had when it was opened; none in files of earlier releases.
+    pub(super) stamp: Option<u64>,
+}
+
+impl CursorStore {
+    /// A store in the directory `dir`, which is created with the first cursor.
+    pub fn new(files: Arc<dyn Files>, dir: impl Into<PathBuf>) -> Self {
+        Self(NamedFiles::new(files, dir, EXTENSION))
+    }
+
+    /// Opens the file of `key`; none if it does not exist. Blocks.
+    pub(super) async fn open(
+        &self,
+        key: CursorKey,
+    ) -> Result<Option<(CursorFile, Cursor)>, ReadError> {
+        let opened = SlotFile::open(&*self.0.files, &self.path(key), FileKind::Cursor).await?;
+        let Some((slots, record)) = opened else { return Ok(None) };
+        let (cursor, stamp) = decode(record, key)?;
+        Ok(Some((CursorFile { key, slots, stamp }, cursor)))
+    }
+
+    /// Creates or replaces the file of `key`. The cursor is durable when this returns. Blocks.
+    pub(super) async fn create(
+        &self,
+        key: CursorKey,
+        cursor: Cursor,
+        stamp: Option<u64>,
+    ) -> Result<CursorFile, WriteError> {
+        self.0.create_dir().await?;
+        let (path, record) = (self.path(key), encode(cursor, stamp, key));
+        let slots = SlotFile::create(&*self.0.files, &path, FileKind::Cursor, &record);
+        Ok(CursorFile { key, slots: slots.await?, stamp })
+    }
+
+    /// The files of subscribers other than `names`, by the name of their subscriber. Blocks.
+    pub(super) fn others(&self, names: &[&str]) -> BTreeMap<String, PathBuf> {
+        let dir = self.0.path("");
+        let named = |file: String| (name_of(&file), dir.with_file_name(&file));
+        self.0.others(names).into_iter().map(named).collect()
+    }
+
+    /// Reads the cursor of `subscriber` from the file at `path`. Blocks.
+    pub(super) fn read(
+        &self,
+        path: &Path,
+        subscriber: &str,
+        incarnation: u64,
+    ) -> Result<Option<Cursor>, ReadError> {
+        let record = SlotFile::read(&*self.0.files, path, FileKind::Cursor)?;
+        record.map(|record| Ok(decode_of(record, subscriber, incarnation)?.0)).transpose()
+    }
+
+    /// Deletes the file at `path`, if it exists. Blocks.
+    pub(super) fn remove(&self, path: &Path) -> io::Result<()> {
+        match self.0.files.remove(path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+            removed => removed,
+        }
+    }
+
+    pub(super) fn path(&self, key: CursorKey) -> PathBuf {
+        self.0.path(key.subscriber)
+    }
+}
+
+impl CursorFile {
+    /// Writes `cursor`, which then survives a crash of the process. Blocks.
+    pub(super) fn write(&mut self, cursor: Cursor, stamp: Option<u64>) -> Result<(), WriteError> {
+        Ok(self.slots.write(&encode(cursor, stamp, self.key))?)
+    }
+
+    /// Makes the last written cursor durable. Blocks.
+    pub(super) async fn sync(&mut self) -> Result<(), WriteError> {
+        Ok(self.slots.sync().await?)
+    }
+}
+
+/// Encodes, in little-endian: the layout (u32), the processed events in the next effect (u32), the hash of the name
+/// (u64), the incarnation (u64), the offset (u64) and, if it is known, the journal's stamp there (u64).
+fn encode(cursor: Cursor, stamp: Option<u64>, key: CursorKey) -> Vec<u8> {
+    let mut record = Vec::with_capacity(40);
+    record.put_u32_le(LAYOUT);
+    record.put_u32_le(cursor.done);
+    record.put_u64_le(payload_hash(key.subscriber.as_bytes()));
+    record.put_u64_le(key.incarnation);
+    record.put_u64_le(cursor.upto.0);
+    record.extend(stamp.into_iter().flat_map(u64::to_le_bytes));
+    record
+}
+
+/// Returns the cursor and its stamp, if it belongs to `key`.
+fn decode(record: Bytes, key: CursorKey) -> Result<(Cursor, Option<u64>), ReadError> {
+    decode_of(record, key.subscriber, key.incarnation)
+}
+
+fn decode_of(
+    mut record: Bytes,
+    subscriber: &str,
+    expected: u64,
+) -> Result<(Cursor, Option<u64>), ReadError> {
+    check_layout(&mut record, LAYOUT)?;
+    let done = record.try_get_u32_le()?;
+    if record.try_get_u64_le()? != payload_hash(subscriber.as_bytes()) {
+        return Err(ReadError::OtherName("another subscriber".to_owned()));
+    }
+    let incarnation = record.try_get_u64_le()?;
+    if incarnation != expected {
+        return Err(ReadError::OtherIncarnation(incarnation));
+    }
+    let upto = Offset(record.try_get_u64_le()?);
+    Ok((Cursor { upto, done }, record.try_get_u64_le().ok()))
+}
+
+/// The name of the subscriber whose cursor is in `file`. The name of a file has only the start of a very long name.
+fn name_of(file: &str) -> String {
+    let mut parts = file.strip_suffix(EXTENSION).unwrap_or(file).split('%');
+    let mut name = Vec::from(parts.next().unwrap_or_default());
+    for part in parts {
+        let (hex, rest) = part.split_at_checked(2).unwrap_or(("", part));
+        name.extend(u8::from_str_radix(hex, 16).ok().into_iter().chain(rest.bytes()));
+    }
+    String::from_utf8_lossy(&name).into_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use catga_host::Disk;
+
+    use super::*;
+
+    const MAIL: CursorKey = CursorKey { subscriber: "mail", incarnation: 7 };
+
+    #[tokio::test]
+    async fn a_cursor_is_read_only_under_its_own_key() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let store = CursorStore::new(Arc::new(Disk), dir.path().join("made"));
+        assert!(store.open(MAIL).await.expect("readable").is_none());
+        let cursor = Cursor { upto: Offset(9), done: 2 };
+        store.create(MAIL, cursor, None).await.expect("created");
+        let (_, found) = store.open(MAIL).await.expect("readable").expect("there");
+        assert_eq!(found, cursor);
+        let restored = store.open(CursorKey { incarnation: 8, ..MAIL }).await;
+        assert!(matches!(restored, Err(ReadError::OtherIncarnation(7))), "{restored:?}");
+        let other = CursorKey { subscriber: "other", ..MAIL };
+        std::fs::copy(store.path(MAIL), store.path(other)).expect("copied");
+        let found = store.open(other).await;
+        assert!(matches!(found, Err(ReadError::OtherName(_))), "{found:?}");
+    }
+}

@@ -1,0 +1,114 @@
+use std::sync::Arc;
+use std::time::Duration;
+
+use catga_core::{
+    CallSite, Delivery, Fault, FaultCode, Layer, RecordedEvent, Scope, Subscriber, SubscriberError,
+    Tx, deliver_recorded,
+};
+use catga_host::BoxFuture;
+
+use crate::read::bridge::{BridgeMonitor, InboxTarget, OutboxTarget};
+
+/// What a subscription delivers its events to.
+pub(super) enum SubscriptionTarget {
+    Subscriber(Box<dyn DeliveryTarget>),
+    Outbox(Box<OutboxTarget>),
+    Inbox(Box<InboxTarget>),
+}
+
+impl SubscriptionTarget {
+    /// None for a subscriber.
+    pub(super) fn monitor(&self) -> Option<&BridgeMonitor> {
+        match self {
+            Self::Subscriber(_) => None,
+            Self::Outbox(target) => Some(&target.monitor),
+            Self::Inbox(target) => Some(&target.monitor),
+        }
+    }
+}
+
+/// A type-erased subscriber with its layers.
+pub(super) trait DeliveryTarget: Send + Sync {
+    /// True if the subscriber takes a [`Tx`].
+    fn records(&self) -> bool;
+
+    fn deliver<'a>(
+        &'a self,
+        event: &'a RecordedEvent,
+        attempt: u32,
+        tx: Option<&'a mut Tx>,
+    ) -> BoxFuture<'a, Result<(), DeliveryError>>;
+}
+
+/// Why an event was not delivered.
+pub(super) enum DeliveryError {
+    /// The subscriber failed; another attempt may succeed.
+    Failed(SubscriberError),
+    /// The subscriber failed, and another attempt would fail in the same way.
+    Permanent(SubscriberError),
+    /// A dependency is unavailable. The attempt does not count, and is repeated after this delay.
+    Postponed(SubscriberError, Duration),
+    /// The event cannot be decoded; another attempt is useless.
+    Unreadable(String),
+}
+
+impl DeliveryError {
+    pub(super) fn map_text(self, map: impl FnOnce(&str) -> String) -> Self {
+        match self {
+            Self::Failed(error) => Self::Failed(SubscriberError::new(map(error.reason()))),
+            Self::Permanent(error) => Self::Permanent(SubscriberError::new(map(error.reason()))),
+            Self::Postponed(error, wait) => {
+                Self::Postponed(SubscriberError::new(map(error.reason())), wait)
+            }
+            Self::Unreadable(error) => Self::Unreadable(map(&error)),
+        }
+    }
+}
+
+pub(super) struct LayeredSubscriber<H, L> {
+    pub(super) subscriber: H,
+    pub(super) layers: Arc<L>,
+}
+
+impl<H: Subscriber, L: Layer> DeliveryTarget for LayeredSubscriber<H, L> {
+    fn records(&self) -> bool {
+        H::Scope::RECORDS
+    }
+
+    fn deliver<'a>(
+        &'a self,
+        recorded: &'a RecordedEvent,
+        attempt: u32,
+        tx: Option<&'a mut Tx>,
+    ) -> BoxFuture<'a, Result<(), DeliveryError>> {
+        Box::pin(async move {
+            // A former name of the event may be in use for another event.
+            if !recorded.is::<H::Event>() {
+                return Ok(());
+            }
+            let event = recorded
+                .decode::<H::Event>()
+                .map_err(|error| DeliveryError::Unreadable(error.to_string()))?;
+            let delivery = Delivery::new(H::NAME, Some(recorded.meta.clone()), attempt);
+            let context = recorded.meta.context();
+            let scope = H::Scope::argument(tx).expect("a subscriber that takes a `Tx` gets one");
+            let (subscriber, layers) = (&self.subscriber, &*self.layers);
+            let delivered =
+                deliver_recorded(subscriber, layers, &event, &delivery, &context, scope);
+            let (delivered, postponed) = CallSite::Attempt.scope(delivered).await;
+            delivered.map_err(|error| match postponed {
+                Some(wait) => DeliveryError::Postponed(error, wait),
+                None if is_permanent_fault(&error) => DeliveryError::Permanent(error),
+                None => DeliveryError::Failed(error),
+            })
+        })
+    }
+}
+
+/// True if the subscriber has returned a permanent fault. Its error is a text, which a fault begins with its code.
+///
+/// `denied` does not count: the errors of other systems begin with that word too, and may be an outage.
+fn is_permanent_fault(error: &SubscriberError) -> bool {
+    let code = error.reason().split_once(": ").and_then(|(code, _)| FaultCode::parse(code));
+    code.is_some_and(|code| code != FaultCode::Denied && Fault::new(code, "").is_permanent())
+}

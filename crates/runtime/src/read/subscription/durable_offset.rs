@@ -1,0 +1,46 @@
+//! Finds the events that subscribers may still need, so that retention keeps them.
+
+use catga_core::{Fault, FaultCode, Offset, RecordedEvent, StreamName};
+use catga_journal::{Filter, Journal};
+
+use super::Subscription;
+use super::cursor::{Cursor, EventPosition};
+use super::records::{RecordKeys, UnreadableRecord};
+use crate::upkeep::retention::read_upto;
+
+impl Subscription {
+    /// The offset up to which no restart or failover redelivers an event. The search stops once it reaches `needed`.
+    pub(crate) async fn delivered_upto(
+        &self,
+        needed: Offset,
+        journal: &dyn Journal,
+    ) -> Result<Offset, Fault> {
+        let cursor = if self.is_cluster_wide() {
+            let keys = RecordKeys::of(self.name);
+            let record = journal.record(&keys.cursor).await?;
+            record
+                .and_then(|record| keys.decode_cursor(&record.value).ok())
+                .map(|(cursor, ..)| cursor)
+        } else {
+            match self.node_cursor.get() {
+                Some(stored) => stored.synced().await,
+                None => Some(Cursor::at(self.lock().cursor)),
+            }
+        };
+        let Some(cursor) = cursor else { return Ok(Offset::ZERO) };
+        let is_read = |event: &RecordedEvent| cursor.is_past(EventPosition::of(event));
+        read_upto(journal, (cursor.upto, needed), &Filter::Names(self.events), is_read).await
+    }
+}
+
+/// The streams of which `subscriber` has a dead letter or a parked event.
+pub(crate) async fn streams_with_dead_letters(
+    journal: &dyn Journal,
+    subscriber: &str,
+) -> Result<Vec<StreamName>, Fault> {
+    let keys = RecordKeys::of(subscriber);
+    let Some(record) = journal.record(&keys.queue).await? else { return Ok(Vec::new()) };
+    let unreadable = |why: UnreadableRecord| Fault::new(FaultCode::Unreadable, why.to_string());
+    let queue = keys.decode_queue(&record.value).map_err(unreadable)?;
+    Ok(queue.entries.into_iter().map(|entry| entry.stream).collect())
+}

@@ -1,0 +1,178 @@
+//! Removes a subscriber that no node runs, or hands it over to its successor.
+//!
+//! Any node records a handover. The owner of the successor then merges both progresses and deletes the records of the
+//! predecessor, in one effect.
+
+use catga_core::{Context, Fault, FaultCode, Offset};
+
+use super::delivery_target::SubscriptionTarget;
+use super::outcome::StopReason;
+use super::ownership_epoch::OwnershipEpoch;
+use super::progress::read_progress;
+use super::records::RecordKeys;
+use crate::Node;
+use crate::command::commit::{InternalEffect, Writes};
+use crate::command::forward::subscribers_of;
+
+impl Node {
+    /// Deletes the cursor and the dead letters of a subscriber or a bridge that the program no longer has. The events
+    /// that it has not processed are never delivered. For one with `each = "node"`, call this on each node.
+    ///
+    /// # Errors
+    /// `NotFound` without such a cursor. `WrongState` if a member has the subscriber, or does not say whether it has.
+    ///
+    /// # Cancel safety
+    /// After dropping the future, the subscriber may or may not be removed.
+    pub async fn remove_subscriber(&self, name: &str) -> Result<(), Fault> {
+        let inner = &self.0;
+        if let Some(files) = inner.subscriptions.ownerless_files.as_ref().filter(|it| it.has(name))
+        {
+            return files.remove(&inner.committer, name, None).await;
+        }
+        let cursor_at = self.check_ownerless(name).await?;
+        inner.committer.request_writes(removal(name, cursor_at)).await
+    }
+
+    /// Hands a subscriber or a bridge that the program no longer has over to `successor`, which this node must have.
+    ///
+    /// With `each = "cluster"`, the successor gets the dead letters with the events behind them, and the events that
+    /// neither of the two has processed. When this returns, the request is durable, and the successor's owner handles
+    /// it later.
+    ///
+    /// With `each = "node"`, the successor continues at the cursor of `name`. Call this on each node.
+    ///
+    /// # Errors
+    /// As [`remove_subscriber`](Self::remove_subscriber). Also `WrongState` if the successor has another `each`, or
+    /// does not take the events of the dead letters.
+    ///
+    /// # Cancel safety
+    /// After dropping the future, the request may or may not be recorded.
+    pub async fn hand_over_subscriber(&self, name: &str, successor: &str) -> Result<(), Fault> {
+        let (inner, journal) = (&self.0, &*self.0.journal);
+        let Some(subscription) = inner.subscriptions.get(successor) else {
+            let message =
+                format!("this node has no subscriber `{successor}`; ask a node that has it");
+            return Err(Fault::new(FaultCode::NotFound, message));
+        };
+        let files = inner.subscriptions.ownerless_files.as_ref().filter(|it| it.has(name));
+        if !subscription.is_cluster_wide() {
+            let files = files.ok_or_else(|| {
+                wrong_state(format!(
+                    "`{successor}` has `each = \"node\"`, and this node has no ownerless cursor of `{name}`"
+                ))
+            })?;
+            return files.remove(&inner.committer, name, Some(subscription.clone())).await;
+        }
+        let cursor_at = self.check_ownerless(name).await?;
+        if let Some((_, former)) = read_progress(journal, name).await?
+            && let Some(other) =
+                former.queue().failed().find(|it| !subscription.events.contains(&&*it.event_name))
+        {
+            return Err(wrong_state(format!(
+                "`{name}` has a dead letter of `{}`, and `{successor}` does not take that event",
+                other.event_name
+            )));
+        }
+        let key = RecordKeys::of(successor).predecessor;
+        if journal.record(&key).await?.is_some() {
+            return Err(wrong_state(format!(
+                "`{successor}` has not finished a handover; try again once it runs"
+            )));
+        }
+        let mut writes = Writes::default();
+        writes.require(RecordKeys::of(name).cursor, Some(cursor_at));
+        writes.require(key.clone(), None);
+        writes.put(key, name.to_owned().into());
+        inner.committer.request_writes(writes).await
+    }
+
+    /// Checks that no member has the subscriber, since such a member would begin it anew. Returns the offset at which
+    /// its cursor was written.
+    async fn check_ownerless(&self, name: &str) -> Result<Offset, Fault> {
+        let has_it = |node: &dyn std::fmt::Display| {
+            wrong_state(format!(
+                "{node} has the subscriber `{name}`; remove it from the program first"
+            ))
+        };
+        if self.0.subscriptions.has_cluster_wide(name) {
+            return Err(has_it(&"this node"));
+        }
+        let cursor = self.0.current_journal().await?.record(&RecordKeys::of(name).cursor).await?;
+        let Some(cursor) = cursor else {
+            return Err(Fault::new(
+                FaultCode::NotFound,
+                format!("no ownerless subscriber is called `{name}`"),
+            ));
+        };
+        let Some(peers) = &self.0.committer.peers else { return Ok(cursor.offset) };
+        for member in peers.members().into_iter().filter(|it| it.name != self.0.name) {
+            match subscribers_of(&**peers, &member.name).await {
+                Some(names) if names.iter().any(|it| it == name) => {
+                    return Err(has_it(&member.name));
+                }
+                Some(_) => {}
+                None => {
+                    return Err(wrong_state(format!(
+                        "{} does not say whether it has the subscriber `{name}`; start, upgrade or remove that member",
+                        member.name
+                    )));
+                }
+            }
+        }
+        Ok(cursor.offset)
+    }
+}
+
+impl OwnershipEpoch<'_> {
+    /// Takes over the subscriber that was handed over to this one, if there is one.
+    pub(super) async fn take_over(&mut self) -> Result<(), StopReason> {
+        let (journal, key) = (&*self.committer.journal, self.keys.predecessor.clone());
+        let Some(request) = journal.record(&key).await.map_err(StopReason::Failed)? else {
+            return Ok(());
+        };
+        let predecessor = String::from_utf8_lossy(&request.value);
+        let (mut next, mut writes) = (self.progress.clone(), Writes::default());
+        match read_progress(journal, &predecessor).await {
+            Ok(Some((cursor_at, former))) => {
+                if next.queue().is_empty() {
+                    next.requests_upto = request.offset;
+                }
+                if matches!(self.subscription.target, SubscriptionTarget::Inbox(_)) {
+                    // An inbox passes over the failed messages of other inboxes.
+                    next.queue_mut().inherit(former.queue(), |_| false);
+                } else {
+                    next.inherit(&former);
+                }
+                writes = removal(&predecessor, cursor_at);
+            }
+            Ok(None) => {}
+            // The predecessor stays a finding.
+            Err(fault) if fault.code() == FaultCode::Unreadable => {
+                tracing::error!(subscriber = self.subscription.name, %fault, "cannot take over a subscriber");
+            }
+            Err(fault) => return Err(StopReason::Failed(fault)),
+        }
+        writes.require(key.clone(), Some(request.offset));
+        writes.delete(key);
+        let Writes { events, records, conditions } = writes;
+        let (at, context) = (self.wall_time(), &Context::default());
+        let effect = InternalEffect { at, context, events, records, conditions, directive: None };
+        match self.commit(effect, next).await? {
+            None => Ok(()),
+            Some(_) => Err(StopReason::Fenced),
+        }
+    }
+}
+
+/// Deletes the records of `subscriber`, if its cursor was last written at `cursor_at`.
+fn removal(subscriber: &str, cursor_at: Offset) -> Writes {
+    let RecordKeys { cursor, queue, predecessor } = RecordKeys::of(subscriber);
+    let mut writes = Writes::default();
+    writes.require(cursor.clone(), Some(cursor_at));
+    [cursor, queue, predecessor].into_iter().for_each(|key| writes.delete(key));
+    writes
+}
+
+fn wrong_state(message: String) -> Fault {
+    Fault::new(FaultCode::WrongState, message)
+}

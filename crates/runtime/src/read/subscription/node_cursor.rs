@@ -1,0 +1,223 @@
+use std::mem;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use catga_core::Offset;
+use catga_journal::Journal;
+use tokio::sync::{Mutex as AsyncMutex, Notify};
+
+use super::cursor::Cursor;
+use super::cursor_store::{CursorFile, CursorKey, CursorStore};
+use crate::Finding;
+use crate::base::named_files::ReadError;
+use crate::read::provenance::{has_history, stamp};
+
+/// The maximum number of effects without a matching event before the cursor is written. The next start rereads them.
+const SKIPPED_MAX: u64 = 65_536;
+
+/// The cursor of a subscriber with `each = "node"`, in memory and in its file.
+#[derive(Debug)]
+pub(super) struct NodeCursor {
+    store: CursorStore,
+    journal: Arc<dyn Journal>,
+    key: CursorKey,
+    current: Mutex<CursorState>,
+    file: AsyncMutex<FileState>,
+    /// Wakes the task that writes the cursors.
+    moved: Arc<Notify>,
+}
+
+#[derive(Debug)]
+struct CursorState {
+    /// None while the file is unreadable. It is not replaced before the subscriber is resumed.
+    cursor: Option<Cursor>,
+    /// The cursor's offset when the writer was last notified.
+    notified: Offset,
+    /// Why the file cannot be read or written.
+    error: Option<String>,
+    /// True if a handover has set the cursor, until the subscriber continues there.
+    is_inherited: bool,
+}
+
+#[derive(Debug, Default)]
+struct FileState {
+    /// None until the file is created.
+    file: Option<CursorFile>,
+    written: Option<Cursor>,
+    synced: Option<Cursor>,
+}
+
+impl NodeCursor {
+    /// Reads the cursor, or creates its file with `beginning`. Blocks.
+    pub(super) async fn open(
+        store: CursorStore,
+        journal: Arc<dyn Journal>,
+        key: CursorKey,
+        beginning: Cursor,
+        moved: Arc<Notify>,
+    ) -> Self {
+        let (subscriber, offset) = (key.subscriber, beginning.upto);
+        let (mut error, mut state) = (None, FileState::default());
+        let cursor = match store.open(key).await {
+            Ok(Some((file, cursor))) if !has_history(&*journal, cursor.upto, file.stamp).await => {
+                let why = "the journal has lost effects that were delivered, so the cursor would skip others";
+                error = Some(format!("{}: {why}", store.path(key).display()));
+                None
+            }
+            Ok(Some((file, cursor))) => {
+                tracing::info!(subscriber, offset = %cursor.upto, "the subscriber continues after its cursor");
+                state = FileState { file: Some(file), written: Some(cursor), synced: Some(cursor) };
+                Some(cursor)
+            }
+            Ok(None) => {
+                tracing::info!(subscriber, %offset, "the subscriber is new on this node");
+                Some(beginning)
+            }
+            Err(error @ ReadError::OtherIncarnation(_)) => {
+                tracing::warn!(subscriber, %offset, %error, "the subscriber starts again: its cursor is not used");
+                Some(beginning)
+            }
+            Err(why) => {
+                error = Some(format!("{}: {why}", store.path(key).display()));
+                None
+            }
+        };
+        let current = CursorState {
+            cursor,
+            notified: cursor.unwrap_or_default().upto,
+            error,
+            is_inherited: false,
+        };
+        let (current, file) = (Mutex::new(current), AsyncMutex::new(state));
+        let this = Self { store, journal, key, current, file, moved };
+        this.save(true).await;
+        this
+    }
+
+    /// # Errors
+    /// Why the cursor cannot be read.
+    pub(super) fn get(&self) -> Result<Cursor, String> {
+        let current = self.lock();
+        current.cursor.ok_or_else(|| current.error.clone().unwrap_or_default())
+    }
+
+    /// The cursor with which the next start begins; none if it is not on disk.
+    pub(super) async fn synced(&self) -> Option<Cursor> {
+        self.file.lock().await.synced
+    }
+
+    /// Moves the cursor past a processed event. False if a handover has set it meanwhile.
+    pub(super) fn advance(&self, cursor: Cursor) -> bool {
+        let mut current = self.lock();
+        if current.is_inherited {
+            return false;
+        }
+        (current.cursor, current.notified) = (Some(cursor), cursor.upto);
+        drop(current);
+        self.moved.notify_one();
+        true
+    }
+
+    /// Sets the cursor to that of a predecessor.
+    pub(super) fn inherit(&self, cursor: Cursor) {
+        let mut current = self.lock();
+        (current.cursor, current.notified, current.is_inherited) =
+            (Some(cursor), cursor.upto, true);
+    }
+
+    /// The cursor that a handover has set since the last call.
+    pub(super) fn take_inherited(&self) -> Option<Cursor> {
+        let mut current = self.lock();
+        mem::take(&mut current.is_inherited).then_some(current.cursor).flatten()
+    }
+
+    /// Moves the cursor past effects without a matching event. Such moves are written less often.
+    pub(super) fn skip_to(&self, upto: Offset) {
+        let mut current = self.lock();
+        if current.is_inherited {
+            return;
+        }
+        current.cursor = Some(Cursor::at(upto));
+        if upto.0.saturating_sub(current.notified.0) >= SKIPPED_MAX {
+            current.notified = upto;
+            drop(current);
+            self.moved.notify_one();
+        }
+    }
+
+    /// Why the file cannot be written, while the subscriber continues.
+    pub(super) fn warning(&self) -> Option<Finding> {
+        let current = self.lock();
+        let (Some(_), Some(error)) = (current.cursor, &current.error) else { return None };
+        let message = format!(
+            "cannot write the cursor of subscriber `{}`, so that after the next start it may get \
+             events again or miss some: {error}",
+            self.key.subscriber
+        );
+        Some(Finding::new("cursor-unwritten", message).with("subscriber", self.key.subscriber))
+    }
+
+    /// Writes the cursor if it has moved, and syncs it if `syncs`. Returns true if it is durable. Blocks.
+    pub(super) async fn save(&self, syncs: bool) -> bool {
+        let Some(cursor) = self.lock().cursor else { return true };
+        let mut state = self.file.lock().await;
+        if state.synced == Some(cursor) {
+            return true;
+        }
+        // Creating the file is retried only with each sync.
+        if state.file.is_none() && !syncs {
+            return false;
+        }
+        // Sync the journal even before an unsynced write of the cursor, which may reach the disk at any time.
+        let saved = match self.journal.sync_applied().await {
+            Ok(()) => {
+                let stamped = (cursor, stamp(&*self.journal, cursor.upto).await);
+                state.save(&self.store, self.key, stamped, syncs).await
+            }
+            Err(fault) => Err(fault.to_string()),
+        };
+        let error = saved.as_ref().err().cloned();
+        let former = mem::replace(&mut self.lock().error, error.clone());
+        let subscriber = self.key.subscriber;
+        match (error, former) {
+            (Some(error), None) => tracing::warn!(
+                subscriber,
+                error,
+                "cannot write the cursor; deliveries continue, and the write is retried each second"
+            ),
+            (None, Some(_)) => tracing::info!(subscriber, "the cursor is written again"),
+            _ => {}
+        }
+        saved.unwrap_or(false)
+    }
+
+    fn lock(&self) -> MutexGuard<'_, CursorState> {
+        self.current.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl FileState {
+    async fn save(
+        &mut self,
+        store: &CursorStore,
+        key: CursorKey,
+        (cursor, stamp): (Cursor, Option<u64>),
+        syncs: bool,
+    ) -> Result<bool, String> {
+        let Some(file) = &mut self.file else {
+            let file = store.create(key, cursor, stamp).await.map_err(|error| error.to_string())?;
+            *self = Self { file: Some(file), written: Some(cursor), synced: Some(cursor) };
+            return Ok(true);
+        };
+        if self.written != Some(cursor) {
+            file.write(cursor, stamp).map_err(|error| error.to_string())?;
+            self.written = Some(cursor);
+        }
+        if syncs {
+            // After a failed sync the cursor must be written again.
+            let written = self.written.take();
+            file.sync().await.map_err(|error| error.to_string())?;
+            (self.written, self.synced) = (written, written);
+        }
+        Ok(syncs)
+    }
+}

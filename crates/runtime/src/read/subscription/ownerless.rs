@@ -1,0 +1,134 @@
+//! Finds the subscribers that have a cursor and that no node runs, as after a release has renamed or dropped one.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use catga_core::{Each, Fault};
+use catga_journal::Journal;
+
+use super::records::{PREFIX, RecordKeys};
+use super::{PAGE, Subscriptions};
+use crate::base::mutex::lock;
+use crate::command::commit::Committer;
+use crate::{Finding, Node};
+
+/// The minimum time between two reads of the records, which change with each delivery.
+const READ_INTERVAL: Duration = Duration::from_secs(1);
+
+/// A subscriber or a bridge that has a cursor, and that no node runs.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct OwnerlessSubscriber {
+    /// Its name.
+    pub name: String,
+    /// Whether its cursor is in the journal, or on the disk of this node.
+    pub each: Each,
+    /// The number of events that it has failed to process.
+    pub dead_letters: usize,
+    /// The number of events that wait behind them.
+    pub parked: usize,
+}
+
+/// The subscribers with a cursor in the journal that this node lacks, as last read.
+#[derive(Debug, Default)]
+pub(super) struct ForeignCursors(Mutex<Vec<OwnerlessSubscriber>>);
+
+impl Node {
+    /// Lists the subscribers and bridges that have a cursor, and that neither this node nor a running balanced node
+    /// has. [Remove](Self::remove_subscriber) each, or [hand it over](Self::hand_over_subscriber).
+    ///
+    /// # Errors
+    /// When no leader confirms the head of the journal.
+    pub async fn ownerless_subscribers(&self) -> Result<Vec<OwnerlessSubscriber>, Fault> {
+        let (journal, subscriptions) = (self.0.current_journal().await?, &self.0.subscriptions);
+        let is_run = |name: &str| subscriptions.is_run(name, &self.0.committer);
+        let mut ownerless = read_others(journal, &is_run).await?;
+        ownerless.extend(subscriptions.ownerless_on_disk());
+        Ok(ownerless)
+    }
+}
+
+impl ForeignCursors {
+    /// Reads the records after each change. `own` are the subscribers of this node.
+    pub(super) async fn follow(self: Arc<Self>, committer: Arc<Committer>, own: Vec<String>) {
+        let watch = committer.journal.watch_records(PREFIX);
+        let is_own = |name: &str| own.iter().any(|own| own == name);
+        loop {
+            match read_others(&*committer.journal, &is_own).await {
+                Ok(others) => {
+                    *lock(&self.0) = others;
+                    watch.changed().await;
+                }
+                // The journal has a finding of its own.
+                Err(fault) => tracing::debug!(%fault, "cannot list the cursors of subscribers"),
+            }
+            committer.host.sleep(READ_INTERVAL).await;
+        }
+    }
+}
+
+impl Subscriptions {
+    /// True if this node or a running balanced node has the subscriber `name`, with `each = "cluster"`.
+    pub(super) fn is_run(&self, name: &str, committer: &Committer) -> bool {
+        self.has_cluster_wide(name)
+            || committer.balance.as_ref().is_some_and(|it| it.directory.has_subscriber(name))
+    }
+
+    /// Only the leader reports the cursors in the journal: unless nodes are balanced, no other node runs a subscriber.
+    pub(crate) fn ownerless_findings(&self, committer: &Committer) -> Vec<Finding> {
+        let mut ownerless = lock(&self.foreign.0).clone();
+        ownerless.retain(|it| committer.leads() && !self.is_run(&it.name, committer));
+        let finding = |OwnerlessSubscriber { name, each, dead_letters, parked }| {
+            let (each, state) = match each {
+                Each::Cluster => (
+                    "cluster",
+                    format!(
+                        "a cursor, {dead_letters} dead letters and {parked} events behind them, and no node runs it"
+                    ),
+                ),
+                _ => ("node", "a cursor on this node, which does not run it".to_owned()),
+            };
+            let message = format!(
+                "subscriber `{name}` has {state}: run it again, or use `subscribers hand-over` or `subscribers remove`"
+            );
+            Finding::new("subscriber-without-owner", message)
+                .with("subscriber", name)
+                .with("each", each)
+        };
+        ownerless.into_iter().chain(self.ownerless_on_disk()).map(finding).collect()
+    }
+
+    fn ownerless_on_disk(&self) -> impl Iterator<Item = OwnerlessSubscriber> {
+        let names = self.ownerless_files.iter().flat_map(|files| files.names());
+        names.map(|name| OwnerlessSubscriber { name, each: Each::Node, dead_letters: 0, parked: 0 })
+    }
+}
+
+/// The names of all subscribers that have a cursor in the journal.
+pub(crate) async fn recorded_subscribers(journal: &dyn Journal) -> Result<Vec<String>, Fault> {
+    Ok(read_others(journal, &|_| false).await?.into_iter().map(|it| it.name).collect())
+}
+
+/// Reads the subscribers with a cursor in the journal, except the `known` ones.
+async fn read_others(
+    journal: &dyn Journal,
+    known: &(dyn Fn(&str) -> bool + Sync),
+) -> Result<Vec<OwnerlessSubscriber>, Fault> {
+    // A journal without journal time reads no ranges of records.
+    let (mut records, mut next) = (BTreeMap::new(), journal.time_ms().map(|_| PREFIX.to_owned()));
+    while let Some(from) = next {
+        let page = journal.records(PREFIX, &from, PAGE).await?;
+        records.extend(page.records);
+        next = page.next;
+    }
+    let names = records.keys().filter_map(RecordKeys::subscriber_of);
+    let others = names.filter(|name| !known(name)).map(|name| {
+        let keys = RecordKeys::of(&name);
+        let queue = records.get(&keys.queue).and_then(|it| keys.decode_queue(&it.value).ok());
+        let queue = queue.unwrap_or_default();
+        let (dead_letters, parked) = (queue.failed().count(), queue.parked());
+        OwnerlessSubscriber { name, each: Each::Cluster, dead_letters, parked }
+    });
+    Ok(others.collect())
+}

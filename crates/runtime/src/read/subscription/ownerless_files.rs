@@ -1,0 +1,81 @@
+//! The cursors on this node's disk whose subscriber with `each = "node"` the program no longer has.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex};
+
+use catga_core::{Fault, FaultCode};
+use tokio::sync::oneshot;
+
+use super::{CursorStore, Subscription};
+use crate::base::mutex::lock;
+use crate::command::commit::Committer;
+
+/// The files of those cursors, as found at the start.
+#[derive(Debug)]
+pub(super) struct OwnerlessFiles {
+    store: CursorStore,
+    paths: Mutex<BTreeMap<String, PathBuf>>,
+}
+
+impl OwnerlessFiles {
+    /// Finds the files of subscribers other than `names`. Blocks.
+    pub(super) fn find(store: &CursorStore, names: &[&str]) -> Self {
+        Self { store: store.clone(), paths: Mutex::new(store.others(names)) }
+    }
+
+    pub(super) fn names(&self) -> Vec<String> {
+        lock(&self.paths).keys().cloned().collect()
+    }
+
+    pub(super) fn has(&self, name: &str) -> bool {
+        lock(&self.paths).contains_key(name)
+    }
+
+    /// Deletes the cursor of `name`, after its `successor` has stored it as its own.
+    pub(super) async fn remove(
+        self: &Arc<Self>,
+        committer: &Committer,
+        name: &str,
+        successor: Option<Arc<Subscription>>,
+    ) -> Result<(), Fault> {
+        let (files, name) = (self.clone(), name.to_owned());
+        let (incarnation, (sender, removed)) =
+            (committer.journal.incarnation(), oneshot::channel());
+        let remove = async move {
+            let removed = files.remove_blocking(&name, incarnation, successor.as_deref()).await;
+            let _ = sender.send(removed);
+        };
+        committer.host.spawn_thread("cursors", Box::pin(remove)).await;
+        let removed = removed.await.unwrap_or_else(|_| Err("the node stops".to_owned()));
+        removed.map_err(|why| Fault::new(FaultCode::WrongState, why))
+    }
+
+    async fn remove_blocking(
+        &self,
+        name: &str,
+        incarnation: u64,
+        successor: Option<&Subscription>,
+    ) -> Result<(), String> {
+        let Some(path) = lock(&self.paths).get(name).cloned() else { return Ok(()) };
+        if let Some(successor) = successor
+            && let Some(stored) = successor.node_cursor.get()
+        {
+            let read = self.store.read(&path, name, incarnation);
+            let cursor = read.map_err(|why| format!("cannot use {}: {why}", path.display()))?;
+            stored.inherit(cursor.ok_or_else(|| format!("{} is missing", path.display()))?);
+            successor.resumed.notify_one();
+            if !stored.save(true).await {
+                return Err(format!(
+                    "cannot write the cursor of `{}`; see the health",
+                    successor.name
+                ));
+            }
+        }
+        self.store
+            .remove(&path)
+            .map_err(|why| format!("cannot delete {}: {why}", path.display()))?;
+        lock(&self.paths).remove(name);
+        Ok(())
+    }
+}

@@ -1,0 +1,244 @@
+//! Tables: projections into a database instead of memory.
+//!
+//! Each table has one [`projector`](self::projector), which writes on its own thread, and a few threads that run [queries].
+//! In a simulation these are ordinary tasks and the rows are in memory, since a database cannot open files on a
+//! simulated disk. A restarted simulated node therefore folds all events again to restore its rows.
+
+mod batch;
+mod dead_letters;
+mod folder;
+#[cfg(test)]
+mod fuzz;
+mod notes;
+mod opening;
+mod projector;
+mod queries;
+mod requests;
+mod transaction;
+
+use std::fmt;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, OnceLock};
+use std::time::Duration;
+
+use catga_core::{
+    Fault, FaultCode, FoldError, Offset, Position, Quarantined, ReadTable, RecordedEvent, RowSet,
+    Rows, TableFuture, TableProjection, TableQuery,
+};
+use catga_host::{Host, timeout};
+use catga_journal::{Filter, Journal, Watermark};
+
+use self::dead_letters::DeadLetters;
+use self::queries::Queries;
+use crate::base::mutex::lock;
+use crate::read::provenance::Provenance;
+use crate::upkeep::retention::read_upto;
+use crate::{Finding, ProjectionStatus};
+
+pub(crate) use self::opening::open;
+pub(crate) use self::projector::TableProjector;
+pub(crate) use self::requests::TableRequests;
+
+/// How often a starting node logs the progress of its tables.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
+
+/// How long a stopping node waits until the databases are closed.
+const CLOSE_WAIT: Duration = Duration::from_secs(10);
+
+/// The tables of a node.
+#[derive(Debug, Default)]
+pub(crate) struct Tables(pub(crate) Vec<Arc<TableState>>);
+
+/// A type-erased [`TableProjection`].
+#[derive(Clone, Copy)]
+pub(crate) struct TableDefinition {
+    pub(crate) name: &'static str,
+    version: u32,
+    schema: &'static str,
+    events: &'static [&'static str],
+    statements: &'static [&'static str],
+    fold: fn(&RecordedEvent) -> Result<Rows, FoldError>,
+}
+
+/// The state of one table on this node, shared by its projector and its readers.
+pub(crate) struct TableState {
+    pub(crate) definition: TableDefinition,
+    /// The offset up to which rows are committed, by any node. Closed when the table has stopped.
+    pub(crate) folded: Arc<Watermark>,
+    /// The position in the database, after which the next start begins to fold. It is behind `folded` by effects
+    /// that change no rows.
+    stored: AtomicU64,
+    stopped: OnceLock<Quarantined>,
+    provenance: Provenance,
+    /// As of `folded`.
+    dead_letters: Mutex<Arc<DeadLetters>>,
+    /// Set once the database is open.
+    queries: OnceLock<Queries>,
+}
+
+impl TableState {
+    pub(crate) fn of<T: TableProjection>() -> Self {
+        let definition = TableDefinition {
+            name: T::NAME,
+            version: T::VERSION,
+            schema: T::SCHEMA,
+            events: T::EVENTS,
+            statements: T::STATEMENTS,
+            fold: T::fold,
+        };
+        Self {
+            definition,
+            folded: Arc::default(),
+            stored: AtomicU64::new(0),
+            stopped: OnceLock::new(),
+            provenance: Provenance::of_table::<T>(),
+            dead_letters: Mutex::default(),
+            queries: OnceLock::new(),
+        }
+    }
+
+    fn dead_letters(&self) -> Arc<DeadLetters> {
+        lock(&self.dead_letters).clone()
+    }
+
+    fn set_dead_letters(&self, dead_letters: DeadLetters) {
+        *lock(&self.dead_letters) = Arc::new(dead_letters);
+    }
+
+    fn stored(&self) -> Offset {
+        Offset(self.stored.load(Ordering::Acquire))
+    }
+
+    /// Syncs the database, and returns the offset up to which its rows are durable. The search stops at `needed`.
+    pub(crate) async fn stored_upto(
+        &self,
+        needed: Offset,
+        journal: &dyn Journal,
+    ) -> Result<Offset, Fault> {
+        let TableDefinition { events, .. } = self.definition;
+        // The stored position lags while events have no rows, and moves back if the database loses transactions.
+        let folded = self.folded.get();
+        let has_no_rows = |event: &RecordedEvent| {
+            event.meta.position.offset <= folded && folder::has_no_rows(&self.definition, event)
+        };
+        let upto = read_upto(journal, (self.stored(), needed), &Filter::Names(events), has_no_rows)
+            .await?;
+        let Some(queries) = self.queries.get() else { return Ok(Offset::ZERO) };
+        if let Err(reason) = queries.sync().await {
+            let table = self.definition.name;
+            tracing::warn!(
+                table,
+                reason,
+                "cannot sync a table; no events are forgotten until it can"
+            );
+            return Ok(Offset::ZERO);
+        }
+        // A retry reads the events again.
+        Ok(self.dead_letters().complete_upto().map_or(upto, |complete| upto.min(complete)))
+    }
+
+    fn set_stored(&self, offset: Offset) {
+        self.stored.store(offset.0, Ordering::Release);
+    }
+
+    /// Stops the table. Its rows stay as they are.
+    fn stop(&self, why: Quarantined) {
+        let Quarantined { projection, position, reason } = &why;
+        tracing::error!(table = projection, %position, reason, "table stopped");
+        // Only its projector stops it, once.
+        let _ = self.stopped.set(why);
+        self.folded.close();
+    }
+
+    fn findings(&self) -> impl Iterator<Item = Finding> {
+        let name = self.definition.name;
+        let stopped = self.stopped.get().map(|why| {
+            let message = format!("table `{name}` stopped at {}: {}", why.position, why.reason);
+            Finding::new("table-stopped", message).with("table", name)
+        });
+        let dead_letters = self.dead_letters().finding(name);
+        stopped.into_iter().chain(dead_letters).chain(self.provenance.findings())
+    }
+}
+
+impl ReadTable for TableState {
+    fn query(&self, query: TableQuery) -> TableFuture<'_, Result<RowSet, Fault>> {
+        Box::pin(async move {
+            match self.queries.get() {
+                Some(queries) => queries.run(query).await,
+                None => Err(Fault::new(
+                    FaultCode::Starting,
+                    format!(
+                        "table `{}` is not open before the node has started",
+                        self.definition.name
+                    ),
+                )),
+            }
+        })
+    }
+
+    fn stopped(&self) -> Option<&Quarantined> {
+        self.stopped.get()
+    }
+
+    fn has_dead_letters(&self) -> bool {
+        lock(&self.dead_letters).complete_upto().is_some()
+    }
+}
+
+impl Tables {
+    /// Waits until all running tables have folded up to `offset`. Logs their progress, since filling a new version of
+    /// a table may take minutes.
+    pub(crate) async fn reach(&self, offset: Offset, host: &Arc<dyn Host>) {
+        for table in &self.0 {
+            while timeout(&**host, PROGRESS_INTERVAL, table.folded.reach(offset)).await.is_err() {
+                let (name, folded) = (table.definition.name, table.folded.get());
+                tracing::info!(table = name, %folded, of = %offset, "filling a table before the node is ready");
+            }
+        }
+    }
+
+    /// Closes the databases, once the projectors have stopped.
+    pub(crate) async fn close(&self, host: &Arc<dyn Host>) {
+        let queries = self.0.iter().filter_map(|table| table.queries.get());
+        let stores: Vec<_> = queries.filter_map(Queries::close).collect();
+        if stores.is_empty() {
+            return;
+        }
+        // On a thread, since closing a database flushes it to its file.
+        let close = host.spawn_thread("close tables", Box::pin(async move { drop(stores) }));
+        if timeout(&**host, CLOSE_WAIT, close).await.is_err() {
+            tracing::warn!("the tables were not closed within {CLOSE_WAIT:?}; no row is lost");
+        }
+    }
+
+    /// The status of each table, in the form of a projection's status.
+    pub(crate) fn status(&self, journal: &dyn Journal) -> impl Iterator<Item = ProjectionStatus> {
+        let (applied, incarnation) = (journal.applied().get(), journal.incarnation());
+        self.0.iter().map(move |table| {
+            let offset = table.folded.get();
+            ProjectionStatus {
+                name: table.definition.name,
+                version: table.definition.version,
+                position: Position { incarnation, partition: 0, offset },
+                behind: applied.0.saturating_sub(offset.0),
+                checkpointed: Some(table.stored()),
+                quarantined: table.stopped.get().cloned(),
+            }
+        })
+    }
+
+    pub(crate) fn warnings(&self) -> impl Iterator<Item = Finding> {
+        self.0.iter().flat_map(|table| table.findings())
+    }
+}
+
+impl fmt::Debug for TableState {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("TableState")
+            .field("table", &self.definition.name)
+            .field("folded", &self.folded)
+            .field("stopped", &self.stopped.get())
+            .finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,61 @@
+//! What a table's database stores beside its rows.
+
+use catga_core::{Offset, TableError, TableStore};
+use prost::Message;
+
+use super::dead_letters::DeadLetters;
+use crate::read::provenance::Proof;
+
+const PROOF: &str = "proof";
+const DEAD_LETTERS: &str = "dead-letters";
+
+/// The position of a database, and its notes. They may be newer than the position, which then fences the next
+/// transaction.
+#[derive(Debug, Default)]
+pub(super) struct Notes {
+    pub(super) position: Offset,
+    /// None until a release with proofs has written to the table.
+    pub(super) proof: Option<Proof>,
+    /// None if they are unchanged.
+    pub(super) dead_letters: Option<DeadLetters>,
+}
+
+impl Notes {
+    /// Reads the notes of a store that was just at `position`. `known` are the dead letters that the caller has.
+    pub(super) async fn read(
+        store: &dyn TableStore,
+        position: Offset,
+        known: &DeadLetters,
+    ) -> Result<Self, TableError> {
+        let proof: Option<Proof> = read(store, PROOF).await?;
+        let dead_letters = match proof.as_ref().map_or(0, |proof| proof.dead_letters_at) {
+            at if at == known.changed_at => None,
+            _ => Some(read(store, DEAD_LETTERS).await?.unwrap_or_default()),
+        };
+        Ok(Self { position, proof, dead_letters })
+    }
+
+    /// The notes of a transaction. The dead letters may be large, so they are written only if they have `changed`.
+    pub(super) fn encode(
+        mut proof: Proof,
+        known: &DeadLetters,
+        changed: Option<&DeadLetters>,
+    ) -> Vec<(&'static str, Vec<u8>)> {
+        proof.dead_letters_at = changed.unwrap_or(known).changed_at;
+        let changed = changed.map(|letters| (DEAD_LETTERS, letters.encode_to_vec()));
+        [(PROOF, proof.encode_to_vec())].into_iter().chain(changed).collect()
+    }
+}
+
+async fn read<T: Message + Default>(
+    store: &dyn TableStore,
+    name: &'static str,
+) -> Result<Option<T>, TableError> {
+    let decoded = store.note(name).await?.map(|bytes| T::decode(&*bytes)).transpose();
+    decoded.map_err(|error| {
+        TableError::Damaged(format!("cannot decode its note `{name}`: {error}; {REBUILD}"))
+    })
+}
+
+/// How an operator gets past rows that cannot be used.
+pub(super) const REBUILD: &str = "stop the nodes that use it, and remove its file or drop its schema: the next start rebuilds it";

@@ -1,0 +1,374 @@
+use std::sync::Arc;
+use std::time::Duration;
+
+use catga_core::{
+    Fault, Offset, Position, Quarantined, ReadLevel, RecordedEvent, TableError, TableStore,
+};
+use catga_host::{Host, timeout};
+use catga_journal::{Filter, Journal};
+
+use super::TableState;
+use super::batch::Batch;
+use super::folder::Folder;
+use super::notes::{Notes, REBUILD};
+use super::requests::with_requests;
+use super::transaction::Transaction;
+use crate::StartFault;
+use crate::base::race::yield_now;
+use crate::command::commit::Committer;
+use crate::read::projector::is_retried_read;
+use crate::read::provenance::{Origin, Proof};
+use crate::upkeep::retention::MissCheck;
+
+/// The maximum number of events in one read from the journal.
+const PAGE: usize = 1024;
+
+/// The number of effects without rows after which the position is stored anyway, to bound what a start rereads.
+const POSITION_GAP: u64 = 10_000;
+
+/// How often the position in the database is read while there are no events. Another node may have moved it, and a
+/// database that was restored has an older one.
+const IDLE_POLL_INTERVAL: Duration = Duration::from_secs(10);
+
+/// How often a standby reads the position in the database.
+const STANDBY_POLL_INTERVAL: Duration = Duration::from_millis(10);
+
+/// How long the position must be unchanged before a standby takes over. It does so at once if its callers wait.
+const TAKEOVER_WAIT: Duration = Duration::from_secs(1);
+
+/// How long the database may be ahead of this node's journal before the leader is asked for its head.
+const AHEAD_WAIT: Duration = Duration::from_millis(200);
+
+/// Folds events into the rows of one table.
+///
+/// Nodes may share the database. Any node can fold, and the position in the database fences their transactions. A
+/// fenced node becomes a standby, and folds again when the position stalls or its callers wait for rows. So the leader
+/// usually folds, since it answers commands.
+pub(crate) struct TableProjector {
+    table: Arc<TableState>,
+    store: Arc<dyn TableStore>,
+    folder: Folder,
+    /// Selects the events of the table and the requests of operators.
+    filter: Filter,
+    /// What the database had when it was opened.
+    opened: Notes,
+    /// The offset after which the next batch begins.
+    folded: Offset,
+    /// True while another node folds.
+    is_standby: bool,
+    /// The position that the database must reach even without rows. Queries wait for it if the database has lost its
+    /// newest transactions.
+    least: Offset,
+}
+
+/// Why the table does not advance.
+enum Setback {
+    /// It may succeed later.
+    Outage(String),
+    /// It cannot succeed.
+    Stop(String),
+    /// The journal has closed.
+    Closed,
+}
+
+impl From<TableError> for Setback {
+    fn from(error: TableError) -> Self {
+        match error {
+            TableError::Unavailable(_) | TableError::Fenced => Self::Outage(error.to_string()),
+            error => Self::Stop(error.to_string()),
+        }
+    }
+}
+
+impl From<Fault> for Setback {
+    fn from(fault: Fault) -> Self {
+        if is_retried_read(&fault) {
+            Self::Outage(fault.to_string())
+        } else {
+            Self::Stop(fault.to_string())
+        }
+    }
+}
+
+impl TableProjector {
+    pub(super) fn new(
+        table: Arc<TableState>,
+        store: Arc<dyn TableStore>,
+        folder: Folder,
+        opened: Notes,
+    ) -> Self {
+        let filter = Filter::Names(with_requests(table.definition.events));
+        let (folded, least) = (Offset::ZERO, Offset::ZERO);
+        Self { table, store, folder, filter, opened, folded, is_standby: false, least }
+    }
+
+    /// Checks where the rows came from, and continues after them. The journal must have applied everything that was
+    /// committed when the database was opened.
+    pub(crate) async fn resume(&mut self, journal: &dyn Journal) -> Result<(), StartFault> {
+        let (notes, provenance) = (std::mem::take(&mut self.opened), &self.table.provenance);
+        match provenance.origin(journal, notes.position, notes.proof.as_ref()).await {
+            Origin::Same => {}
+            Origin::OtherFolds => provenance.set_doubt(
+                "its folds have changed, and its version has not; raise that, or restart the node if they make the \
+                 same rows"
+                    .to_owned(),
+            ),
+            Origin::OtherEvents(name) => {
+                let reason = format!("its fold of `{name}` was added or removed after such events: raise its version");
+                return Err(StartFault::Table { name: self.table.definition.name, reason });
+            }
+            Origin::OtherJournal => {
+                self.stop(other_journal(notes.position), journal);
+                return Ok(());
+            }
+        }
+        let is_proven = notes.proof.as_ref().is_some_and(|proof| provenance.has_folds_of(proof));
+        if !is_proven && notes.position > Offset::ZERO && self.store.keeps_notes() {
+            // So that the proof is written now.
+            self.least = notes.position.next();
+        }
+        self.move_to(notes);
+        Ok(())
+    }
+
+    /// Folds all events until the table stops or the journal closes. Blocks.
+    pub(crate) async fn run(mut self, committer: Arc<Committer>) {
+        let mut check = committer.misses.check_of("table", self.table.definition.name);
+        while self.table.stopped.get().is_none() {
+            match self.advance(&committer, &mut check).await {
+                Ok(()) => self.folder.work.advanced(),
+                Err(Setback::Outage(why)) => {
+                    committer.host.sleep(self.folder.work.failed(&why)).await
+                }
+                Err(Setback::Stop(why)) => self.stop(why, &*committer.journal),
+                Err(Setback::Closed) => return,
+            }
+            // So that the task can be aborted while it is behind.
+            yield_now().await;
+        }
+    }
+
+    /// Waits for effects and folds one batch of them, unless another node does.
+    async fn advance(
+        &mut self,
+        committer: &Committer,
+        check: &mut MissCheck,
+    ) -> Result<(), Setback> {
+        self.folder.work.set_waiting(false);
+        let next = committer.journal.applied().reach(self.folded.next());
+        let is_open = timeout(&*committer.host, IDLE_POLL_INTERVAL, next).await;
+        self.folder.work.set_waiting(true);
+        let moved = match is_open {
+            Ok(true) => {
+                let batch = self.next_batch(committer, check).await?;
+                self.write(batch, committer).await?
+            }
+            Ok(false) => return Err(Setback::Closed),
+            Err(_) => {
+                let position = self.store.position().await;
+                let position = position.map_err(|error| Setback::Outage(error.to_string()))?;
+                (position != self.table.stored()).then_some(position)
+            }
+        };
+        match moved {
+            Some(position) => self.follow(position, committer).await,
+            None => Ok(()),
+        }
+    }
+
+    /// Reads the available events, up to one batch.
+    async fn next_batch(
+        &self,
+        committer: &Committer,
+        check: &mut MissCheck,
+    ) -> Result<Batch, Fault> {
+        let (journal, mut batch) = (&*committer.journal, Batch::new(self.folded));
+        // Retention may forget events without rows after the stored position, so they are no miss.
+        let wants = |event: &RecordedEvent| self.folder.needs(event);
+        loop {
+            match committer.releases.page(journal, batch.upto, &self.filter, PAGE).await {
+                Ok(page) => {
+                    let range = (batch.upto, page.upto);
+                    self.table.provenance.check_page(journal, range, &wants).await?;
+                    check.selected_page(journal, range, None, &wants).await;
+                    batch.add(page.events, page.upto);
+                }
+                // Write the pages that were read before reporting the error.
+                Err(_) if batch.upto > self.folded => return Ok(batch),
+                Err(fault) => return Err(fault),
+            }
+            if batch.is_full() || batch.upto >= journal.applied().get() {
+                return Ok(batch);
+            }
+            yield_now().await;
+        }
+    }
+
+    /// Writes `batch`. Returns the position of the database instead if that has moved: another node has folded, or its
+    /// newest transactions were lost.
+    async fn write(
+        &mut self,
+        mut batch: Batch,
+        committer: &Committer,
+    ) -> Result<Option<Offset>, Setback> {
+        let (known, stored) = (self.table.dead_letters(), self.table.stored());
+        loop {
+            let dead_letters = (&*known, self.store.keeps_notes());
+            let transaction =
+                Transaction::fold(&batch, dead_letters, &self.folder, committer).await?;
+            let (upto, changed) = (transaction.upto, transaction.changed_dead_letters());
+            let has_changes = !transaction.statements.is_empty() || changed.is_some();
+            if has_changes || upto.0 >= stored.0 + POSITION_GAP || stored < self.least {
+                if self.is_standby
+                    && let Some(position) = self.wait_as_standby(&*committer.host).await
+                {
+                    return Ok(Some(position));
+                }
+                self.is_standby = false;
+                let synced = committer.journal.sync_applied().await;
+                synced.map_err(|fault| Setback::Outage(fault.to_string()))?;
+                let proof = self.table.provenance.proof(&*committer.journal, upto).await;
+                match self.commit(&transaction, &Notes::encode(proof, &known, changed)).await {
+                    Ok(()) => self.table.set_stored(upto),
+                    Err((TableError::Statement { index, reason }, is_commit))
+                        if index < transaction.steps.len() =>
+                    {
+                        let Transaction { statements, steps, .. } = transaction;
+                        match is_commit {
+                            true => batch.fail_commit(&steps, reason),
+                            false => batch.fail(
+                                steps[index],
+                                format!("{reason}; in `{}`", statements[index].sql),
+                            ),
+                        }
+                        continue;
+                    }
+                    Err((TableError::Fenced, _)) => {
+                        self.is_standby = true;
+                        let position = self.store.position().await?;
+                        return if position == stored {
+                            Err(TableError::Fenced.into())
+                        } else {
+                            Ok(Some(position))
+                        };
+                    }
+                    Err((error, _)) => return Err(error.into()),
+                }
+            }
+            if let Some(changed) = changed {
+                if changed.counts().0 > known.counts().0 {
+                    let table = self.table.definition.name;
+                    tracing::warn!(
+                        table,
+                        "an effect has become a dead letter of a table; see `letters {table}`"
+                    );
+                }
+                self.table.set_dead_letters(changed.clone());
+            }
+            self.folded = upto;
+            self.table.folded.advance(upto);
+            return transaction.stop.map_or(Ok(None), |why| Err(Setback::Stop(why)));
+        }
+    }
+
+    /// Stores `transaction` with its `notes`. The flag in the error is true if the commit itself has failed.
+    async fn commit(
+        &self,
+        transaction: &Transaction<'_>,
+        notes: &[(&'static str, Vec<u8>)],
+    ) -> Result<(), (TableError, bool)> {
+        let begun = self.store.begin(self.table.stored(), transaction.upto).await;
+        begun.map_err(|error| match error {
+            // No event is at fault.
+            TableError::Statement { reason, .. } => {
+                (TableError::Damaged(format!("{reason}; {REBUILD}")), false)
+            }
+            error => (error, false),
+        })?;
+        self.store.run(&transaction.statements).await.map_err(|error| (error, false))?;
+        self.store.commit_with(notes).await.map_err(|error| (error, true))
+    }
+
+    /// Waits until the position in the database changes, and returns it; none if this node must take over.
+    async fn wait_as_standby(&self, host: &dyn Host) -> Option<Offset> {
+        let since = host.now();
+        loop {
+            let is_awaited = self.table.folded.is_awaited();
+            if !is_awaited {
+                host.sleep(STANDBY_POLL_INTERVAL).await;
+            }
+            match self.store.position().await {
+                Ok(position) if position != self.table.stored() => return Some(position),
+                Ok(_) if !is_awaited && host.now().saturating_sub(since) < TAKEOVER_WAIT => {}
+                // The transaction reports an error.
+                _ => return None,
+            }
+        }
+    }
+
+    /// Continues after `position`, which was read from the database, if the journal has the effects of its rows.
+    async fn follow(&mut self, position: Offset, committer: &Committer) -> Result<(), Setback> {
+        let (host, journal) = (&*committer.host, &*committer.journal);
+        let notes = Notes::read(&*self.store, position, &self.table.dead_letters()).await?;
+        let needed = position.max(Offset(notes.proof.as_ref().map_or(0, |proof| proof.offset)));
+        match timeout(host, AHEAD_WAIT, journal.applied().reach(needed)).await {
+            Ok(true) => {}
+            Ok(false) => return Err(Setback::Closed),
+            Err(_) => {
+                let head =
+                    timeout(host, committer.limits.deadline, journal.head(ReadLevel::Linearizable))
+                        .await;
+                if !matches!(head, Ok(Ok(_))) {
+                    // A node that is cut off goes on serving local reads.
+                    self.table.folded.advance(position.min(journal.applied().get()));
+                    let why = "its rows are ahead of this node's journal, and no leader confirms the head";
+                    return Err(Setback::Outage(why.to_owned()));
+                }
+            }
+        }
+        if !Proof::fits(notes.proof.as_ref(), journal, position).await {
+            return Err(Setback::Stop(other_journal(position)));
+        }
+        let (table, stored) = (self.table.definition.name, self.table.stored());
+        if let Some(proof) = &notes.proof {
+            self.table.provenance.check_writer(journal, (stored, position), proof).await?;
+        }
+        if position < stored {
+            tracing::warn!(
+                table,
+                %position,
+                before = %stored,
+                "the database has lost its newest transactions, as after a failover or a restore; folding their events \
+                 again"
+            );
+        }
+        self.least = self.least.max(stored);
+        self.move_to(notes);
+        Ok(())
+    }
+
+    fn move_to(&mut self, Notes { position, proof, dead_letters }: Notes) {
+        proof.iter().for_each(|proof| self.table.provenance.adopt(proof));
+        dead_letters.into_iter().for_each(|letters| self.table.set_dead_letters(letters));
+        self.folded = position;
+        self.table.set_stored(position);
+        self.table.folded.advance(position);
+    }
+
+    fn stop(&self, reason: String, journal: &dyn Journal) {
+        let position = Position {
+            incarnation: journal.incarnation(),
+            partition: 0,
+            offset: self.folded.next(),
+        };
+        self.table.stop(Quarantined { projection: self.table.definition.name, position, reason });
+    }
+}
+
+/// The rows are not removed automatically, since they may be the last trace of acknowledged commands.
+fn other_journal(position: Offset) -> String {
+    format!(
+        "its rows up to offset {position} come from effects that the journal does not have, as after its store has \
+         lost the newest ones; save the rows that you need, {REBUILD}"
+    )
+}

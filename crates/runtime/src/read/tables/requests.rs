@@ -1,0 +1,124 @@
+//! Requests to retry or discard the dead letters of a table. They are events, so each database of the table handles
+//! them at the same position, also in a rebuild.
+
+use std::sync::Mutex;
+
+use bytes::Buf;
+use catga_core::{Fault, FaultCode, NewEvent, Offset, Position, RecordedEvent, StreamName};
+use catga_host::timeout;
+
+use super::{TableDefinition, TableState};
+use crate::base::mutex::lock;
+use crate::node::{check_incarnation, shutting_down};
+use crate::{DeadLetter, Node};
+
+const CATEGORY: &str = "catga.table";
+const RETRY: &str = "catga.table.retry-requested";
+const DISCARD: &str = "catga.table.discard-requested";
+
+/// A recorded request for the dead letter at `effect`.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Request {
+    pub(super) effect: Offset,
+    pub(super) is_discard: bool,
+}
+
+impl Request {
+    /// True if `event` is a request, for any table.
+    pub(super) fn is(event: &RecordedEvent) -> bool {
+        [RETRY, DISCARD].contains(&&*event.name)
+    }
+
+    /// None if the request is for another table or version. Its payload has the version (u32) and the offset (u64), in
+    /// little-endian.
+    pub(super) fn decode(event: &RecordedEvent, table: &TableDefinition) -> Option<Self> {
+        let mut payload = &*event.payload;
+        let (version, offset) = (payload.try_get_u32_le().ok()?, payload.try_get_u64_le().ok()?);
+        let is_own =
+            version == table.version && event.meta.stream == StreamName::new(CATEGORY, table.name);
+        is_own.then(|| Self { effect: Offset(offset), is_discard: *event.name == *DISCARD })
+    }
+
+    fn event(self, table: &TableDefinition) -> NewEvent {
+        NewEvent {
+            stream: StreamName::new(CATEGORY, table.name),
+            name: if self.is_discard { DISCARD } else { RETRY }.into(),
+            schema: 1,
+            tags: Vec::new(),
+            payload: [&table.version.to_le_bytes()[..], &self.effect.0.to_le_bytes()]
+                .concat()
+                .into(),
+        }
+    }
+}
+
+/// The names of `events` and of the requests. A filter needs a static list, so each distinct one is leaked once.
+pub(super) fn with_requests(events: &'static [&'static str]) -> &'static [&'static str] {
+    static LISTS: Mutex<Vec<&'static [&'static str]>> = Mutex::new(Vec::new());
+    let (names, mut lists) = ([events, &[RETRY, DISCARD]].concat(), lock(&LISTS));
+    if let Some(known) = lists.iter().find(|known| **known == names) {
+        return known;
+    }
+    let leaked = &*names.leak();
+    lists.push(leaked);
+    leaked
+}
+
+/// The dead letters of one table, for operators.
+pub(crate) struct TableRequests<'a> {
+    node: &'a Node,
+    table: &'a TableState,
+}
+
+impl<'a> TableRequests<'a> {
+    /// The table `name`. A subscriber with that name comes first; `table:NAME` always means the table.
+    pub(crate) fn of(node: &'a Node, name: &str) -> Option<Self> {
+        let name = match name.strip_prefix("table:") {
+            _ if node.0.subscriptions.has_cluster_wide(name) => return None,
+            stripped => stripped.unwrap_or(name),
+        };
+        let table = node.0.tables.0.iter().find(|table| table.definition.name == name)?;
+        Some(Self { node, table })
+    }
+
+    /// Lists the dead letters, once the table has handled all requests that were recorded before.
+    pub(crate) async fn list(&self) -> Result<Vec<DeadLetter>, Fault> {
+        let node = &self.node.0;
+        let head = node.confirmed_head(node.limits.deadline).await?;
+        // While the database is down, the last known ones are listed.
+        let _ =
+            timeout(&*node.host, node.limits.visible_wait, self.table.folded.reach(head.offset))
+                .await;
+        Ok(self.table.dead_letters().list(head.incarnation))
+    }
+
+    /// Records the request to retry or to discard a dead letter.
+    pub(crate) async fn record(
+        &self,
+        position: Position,
+        index: u32,
+        is_discard: bool,
+    ) -> Result<(), Fault> {
+        let (node, table) = (&self.node.0, &self.table.definition);
+        if !self.node.is_running() {
+            return Err(shutting_down());
+        }
+        check_incarnation(&*node.journal, position)?;
+        if self.table.stopped.get().is_some() {
+            let message = format!(
+                "table `{}` has stopped on this node, and handles no retry or discard: see `table-stopped` in /health",
+                table.name
+            );
+            return Err(Fault::new(FaultCode::WrongState, message));
+        }
+        if !self.list().await?.iter().any(|it| it.position == position && it.index == index) {
+            let message = format!(
+                "`{}` has no dead letter at position {position}, index {index}",
+                table.name
+            );
+            return Err(Fault::new(FaultCode::InvalidMessage, message));
+        }
+        let request = Request { effect: position.offset, is_discard };
+        node.committer.append_with_records(request.event(table), Vec::new()).await
+    }
+}

@@ -1,0 +1,199 @@
+#[cfg(test)]
+mod fuzz;
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use bytes::{Buf, BufMut, Bytes, TryGetError};
+use catga_core::Offset;
+use catga_host::Files;
+use catga_journal::segment::{FileKind, PAYLOAD_MAX, read_whole, write_whole};
+use prost::Message;
+
+use crate::base::named_files::{NamedFiles, ReadError, WriteError, check_layout};
+use crate::read::provenance::Proof;
+
+/// The layout of a checkpoint within its file.
+const LAYOUT: u32 = 1;
+
+/// Stores the checkpoints of a node's projections in a directory, one file for each projection, and one with
+/// the proof of its origin.
+///
+/// A clean shutdown writes a last checkpoint, so that the next start folds no event again. After a crash,
+/// a start folds at most the largest of: 10,000 effects or events, as many bytes of events as the
+/// checkpoint has, and the events of the last 10 s; after writes failed on a full disk, all since the last
+/// checkpoint. A checkpoint that is unreadable, or of another version or journal, is not used: all
+/// events are folded again. A state of more than 256 MiB has no checkpoint.
+#[derive(Clone, Debug)]
+pub struct ViewStore(NamedFiles);
+
+/// Identifies the projection, its version and the journal of a checkpoint.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct CheckpointKey {
+    pub(crate) projection: &'static str,
+    pub(crate) version: u32,
+    /// The incarnation of the journal.
+    pub(crate) incarnation: u64,
+}
+
+impl ViewStore {
+    /// A store in the directory `dir`, which is created with the first checkpoint.
+    pub fn new(files: Arc<dyn Files>, dir: impl Into<PathBuf>) -> Self {
+        Self(NamedFiles::new(files, dir, ".view"))
+    }
+
+    /// Reads the last checkpoint: the offset up to which it is folded, and the state. Blocks.
+    pub(crate) fn read(&self, key: &CheckpointKey) -> Result<Option<(Offset, Bytes)>, ReadError> {
+        let found = read_whole(&*self.0.files, &self.path(key.projection), FileKind::View)?;
+        let Some((offset, content)) = found else { return Ok(None) };
+        Ok(Some((Offset(offset), decode(content, key)?)))
+    }
+
+    /// Replaces the last checkpoint by `state`, folded up to `offset`. The new one is durable when this
+    /// returns; until then the old one stays intact. Blocks.
+    pub(crate) async fn write(
+        &self,
+        key: &CheckpointKey,
+        offset: Offset,
+        state: &[u8],
+    ) -> Result<(), WriteError> {
+        let content = encode(key, state);
+        if content.len() > PAYLOAD_MAX {
+            return Err(WriteError::TooLarge(content.len()));
+        }
+        self.0.create_dir().await?;
+        let path = self.path(key.projection);
+        write_whole(&*self.0.files, &path, FileKind::View, offset.0, &content).await?;
+        Ok(())
+    }
+
+    /// Reads the proof of the checkpoint; none if a release without proofs has written that. Blocks.
+    pub(crate) fn read_proof(&self, key: &CheckpointKey) -> Result<Option<Proof>, String> {
+        let found = read_whole(&*self.0.files, &self.proof_path(key), FileKind::View);
+        let Some((_, content)) = found.map_err(|error| error.to_string())? else { return Ok(None) };
+        let proof = Proof::decode(content).map_err(|error| error.to_string())?;
+        Ok(Some(proof).filter(|it| (it.version, it.incarnation) == (key.version, key.incarnation)))
+    }
+
+    /// Replaces the proof, after its checkpoint: an older proof causes a needless rebuild at worst. It has a file of
+    /// its own, so that earlier releases can read the checkpoint. Blocks.
+    pub(crate) async fn write_proof(
+        &self,
+        key: &CheckpointKey,
+        proof: &Proof,
+    ) -> Result<(), WriteError> {
+        let (path, content) = (self.proof_path(key), proof.encode_to_vec());
+        Ok(write_whole(&*self.0.files, &path, FileKind::View, proof.offset, &content).await?)
+    }
+
+    fn proof_path(&self, key: &CheckpointKey) -> PathBuf {
+        self.path(key.projection).with_extension("view-proof")
+    }
+
+    /// Lists the checkpoints of all but these projections. Blocks.
+    pub(crate) fn others(&self, projections: &[&str]) -> Vec<String> {
+        self.0.others(projections)
+    }
+
+    /// The directory for the snapshots of aggregates, within that of the checkpoints.
+    pub(crate) fn snapshot_files(&self) -> NamedFiles {
+        self.0.within("snapshots", ".snapshot")
+    }
+
+    pub(crate) fn path(&self, projection: &str) -> PathBuf {
+        self.0.path(projection)
+    }
+}
+
+/// Encodes, in little-endian: the layout (u32), the version (u32), the length of the name (u32), the incarnation
+/// (u64), the name and the state.
+fn encode(key: &CheckpointKey, state: &[u8]) -> Vec<u8> {
+    let name = key.projection.as_bytes();
+    let mut content = Vec::with_capacity(20 + name.len() + state.len());
+    content.put_u32_le(LAYOUT);
+    content.put_u32_le(key.version);
+    content.put_u32_le(u32::try_from(name.len()).expect("a name is a few bytes"));
+    content.put_u64_le(key.incarnation);
+    content.put_slice(name);
+    content.put_slice(state);
+    content
+}
+
+/// Returns the state, if the checkpoint belongs to `key`.
+fn decode(mut content: Bytes, key: &CheckpointKey) -> Result<Bytes, ReadError> {
+    check_layout(&mut content, LAYOUT)?;
+    let version = content.try_get_u32_le()?;
+    let name_len = content.try_get_u32_le()? as usize;
+    let incarnation = content.try_get_u64_le()?;
+    if name_len > content.len() {
+        let (requested, available) = (name_len, content.len());
+        return Err(TryGetError { requested, available }.into());
+    }
+    let name = content.split_to(name_len);
+    if name != key.projection.as_bytes() {
+        let name = String::from_utf8_lossy(&name);
+        return Err(ReadError::OtherName(format!("the projection `{name}`")));
+    }
+    if version != key.version {
+        return Err(ReadError::OtherVersion(version));
+    }
+    if incarnation != key.incarnation {
+        return Err(ReadError::OtherIncarnation(incarnation));
+    }
+    Ok(content)
+}
+
+#[cfg(test)]
+mod tests {
+    use catga_host::Disk;
+
+    use super::*;
+
+    const ORDERS: CheckpointKey =
+        CheckpointKey { projection: "orders/Böok", version: 2, incarnation: 7 };
+
+    fn store(dir: &tempfile::TempDir) -> ViewStore {
+        ViewStore::new(Arc::new(Disk), dir.path().join("views"))
+    }
+
+    #[tokio::test]
+    async fn a_checkpoint_is_read_only_under_its_own_key() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let store = store(&dir);
+        assert!(store.read(&ORDERS).expect("no error").is_none());
+        for (offset, state) in [(Offset(3), "three"), (Offset(4), "four")] {
+            store.write(&ORDERS, offset, state.as_bytes()).await.expect("written");
+            let read = store.read(&ORDERS).expect("readable").expect("there");
+            assert_eq!(read, (offset, Bytes::from(state)));
+        }
+        let other = store.read(&CheckpointKey { version: 3, ..ORDERS });
+        assert!(matches!(other, Err(ReadError::OtherVersion(2))), "{other:?}");
+        let other = store.read(&CheckpointKey { incarnation: 8, ..ORDERS });
+        assert!(matches!(other, Err(ReadError::OtherIncarnation(7))), "{other:?}");
+        let paths = [store.path(ORDERS.projection), store.path("x")];
+        std::fs::rename(&paths[0], &paths[1]).expect("renamed");
+        let other = store.read(&CheckpointKey { projection: "x", ..ORDERS });
+        assert!(matches!(other, Err(ReadError::OtherName(_))), "{other:?}");
+        assert_eq!(store.others(&["y"]), ["x.view"]);
+        assert_eq!(store.others(&["x"]), [""; 0]);
+    }
+
+    #[tokio::test]
+    async fn each_flipped_bit_makes_a_checkpoint_unreadable() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let store = store(&dir);
+        store.write(&ORDERS, Offset(3), b"a state").await.expect("written");
+        let path = store.path(ORDERS.projection);
+        let whole = std::fs::read(&path).expect("there");
+        for at in 0..whole.len() {
+            let mut damaged = whole.clone();
+            damaged[at] ^= 1;
+            std::fs::write(&path, damaged).expect("written");
+            // The last frame ends with padding.
+            let read = store.read(&ORDERS).ok().flatten();
+            assert!(read.is_none() || at + 8 > whole.len(), "byte {at}: {read:?}");
+        }
+        std::fs::write(&path, &whole[..whole.len() - 8]).expect("written");
+        assert!(store.read(&ORDERS).is_err(), "it is truncated");
+    }
+}

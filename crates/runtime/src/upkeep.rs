@@ -1,0 +1,5 @@
+//! Keeps the journal small, current and lawful: retention, compaction, engine versions, erasure and backups.
+
+pub(crate) mod backup;
+pub(crate) mod people;
+pub(crate) mod retention;

@@ -1,0 +1,60 @@
+//! A restore brings back the keys of people who were erased after the backup. So each backup updates a list of all
+//! erased people, and a restored node erases them again before it serves.
+
+use std::path::Path;
+
+use catga_core::{Fault, FaultCode};
+use catga_host::Files;
+use catga_journal::segment::SegmentError;
+use catga_journal::{BackupError, Backups, ErasedPeople, Filter};
+
+use crate::command::commit::{Committer, ERASED, RecordedPerson, person_erased, person_of};
+use crate::node::NodeInner;
+
+const ERASURES: Filter = Filter::Names(&[ERASED]);
+
+const PAGE: usize = 500;
+
+/// Adds the erased people to the next backup in `into`.
+pub(crate) async fn with_erased(node: &NodeInner, into: Backups) -> Result<Backups, BackupError> {
+    if node.committer.person_cipher().is_err() {
+        return Ok(into);
+    }
+    let (journal, incarnation) = (&node.journal, node.journal.incarnation());
+    let mut list = ErasedPeople::read_or_rebuild(&*node.host.files(), into.dir())?;
+    let (mut ids, mut after) = (Vec::new(), list.upto(incarnation));
+    while after < journal.applied().get() {
+        let page = journal.page(after, &ERASURES, PAGE).await?;
+        ids.extend(page.events.iter().filter_map(person_of).map(str::to_owned));
+        after = page.upto;
+    }
+    list.extend(ids, (incarnation, after));
+    Ok(into.with_erased(list))
+}
+
+/// Erases the people whom the restore of a backup has brought back into the data directory `dir`.
+pub(crate) async fn erase_again(
+    committer: &Committer,
+    files: &dyn Files,
+    dir: &Path,
+) -> Result<(), Fault> {
+    let list = ErasedPeople::read(files, dir).map_err(unusable)?;
+    if list.is_empty() {
+        return Ok(());
+    }
+    let mut count = 0;
+    for id in list.ids() {
+        if !matches!(committer.recorded_person(id).await?, RecordedPerson::Erased) {
+            let (event, record) = person_erased(id, "erased again after a restore");
+            committer.append_with_records(event, vec![record]).await?;
+            count += 1;
+        }
+    }
+    tracing::info!(count, "repeated the erasures of people after a restore");
+    ErasedPeople::remove(files, dir).map_err(unusable)
+}
+
+fn unusable(error: SegmentError) -> Fault {
+    let message = format!("cannot repeat the erasures of people after a restore: {error}");
+    Fault::new(FaultCode::Unreadable, message)
+}

@@ -1,0 +1,130 @@
+//! Forgets the events before the end or the restart of a stream.
+//!
+//! The effect that ends or restarts the stream adds an entry to a [queue] in the journal. Once entries are due, each
+//! member checks the progress of its [readers], and followers [report](progress) it to the leader. The leader
+//! [forgets](forgetting) the events that no reader needs. No entry is kept in memory, and nothing is written until an
+//! entry is due.
+
+mod forgetting;
+#[cfg(test)]
+mod fuzz;
+mod misses;
+mod progress;
+mod queue;
+mod read_upto;
+mod readers;
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use catga_core::{Fault, Offset};
+
+pub(crate) use self::misses::{MissCheck, Misses};
+use self::progress::REPORTS;
+pub(crate) use self::progress::withdraw_report;
+pub(crate) use self::queue::RetentionQueue;
+use self::queue::{QUEUES, RetentionQueues};
+pub(crate) use self::read_upto::read_upto;
+pub(crate) use self::readers::Readers;
+use crate::base::race::unless;
+use crate::base::supervisor::WorkKind;
+use crate::jobs::agenda::Agenda;
+
+/// The pause after a check that found nothing due. It limits the rate of checks, since every saga adds an entry.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The longest sleep before the journal time is read again.
+const SLEEP_MAX: Duration = Duration::from_hours(1);
+
+/// The minimum pause after a round, so that a round forgets many streams at once.
+const ROUND_INTERVAL: Duration = Duration::from_secs(60);
+
+/// The pause per blocked entry. It limits rereading them to 1% of a core.
+const PAUSE_PER_ENTRY: Duration = Duration::from_millis(1);
+
+/// The task that forgets events. It runs on every node.
+pub(crate) struct Retention {
+    pub(crate) agenda: Arc<Agenda>,
+    pub(crate) readers: Readers,
+}
+
+/// A summary of the due entries, against which each member checks its readers.
+#[derive(Clone, Copy, Debug, Default)]
+struct Demand {
+    /// The journal time at which they were read.
+    at_ms: u64,
+    entries: u32,
+    /// The highest offset of their events.
+    offset: Offset,
+    /// The journal time at which the last one was due.
+    due_ms: u64,
+}
+
+impl Retention {
+    /// Runs until the node drains.
+    pub(crate) async fn run(self) {
+        let agenda = &self.agenda;
+        if agenda.committer.journal.time_ms().is_some() {
+            let task = (WorkKind::Task, "retention");
+            unless(agenda.draining(), agenda.supervise(task, || self.run_rounds())).await;
+        }
+    }
+
+    /// Runs until the journal fails.
+    async fn run_rounds(&self) -> Result<(), Fault> {
+        let committer = &*self.agenda.committer;
+        let (host, journal) = (&committer.host, &committer.journal);
+        let (entries, reports) = (journal.watch_records(QUEUES), journal.watch_records(REPORTS));
+        let mut queues = RetentionQueues::new(&**journal);
+        loop {
+            let wait = queues.next_due(committer).await?;
+            self.agenda.waits_to_forget.store(wait.is_some(), Ordering::Relaxed);
+            if wait != Some(Duration::ZERO) {
+                self.agenda.warnings().retention = None;
+                match wait {
+                    Some(wait) => {
+                        _ = unless(entries.changed(), host.sleep(wait.min(SLEEP_MAX))).await
+                    }
+                    None => _ = entries.changed().await,
+                }
+                host.sleep(POLL_INTERVAL).await;
+                continue;
+            }
+            let demand = self.demand(&queues).await?;
+            let progress = self.readers.progress(committer, demand).await?;
+            let held = if committer.runs_here() {
+                let mut held = self.forget(&queues, &progress).await?;
+                // The other members begin their rounds at the same time.
+                let (mut has_time, until) =
+                    (committer.peers.is_some(), host.now() + ROUND_INTERVAL);
+                while has_time && held > 0 {
+                    has_time = committer.deadlines.by(until, reports.changed()).await.is_ok();
+                    held = self.forget(&queues, &progress).await?;
+                }
+                held
+            } else {
+                self.agenda.warnings().retention = None;
+                progress.report(committer, demand).await?;
+                demand.entries
+            };
+            host.sleep(ROUND_INTERVAL.max(PAUSE_PER_ENTRY * held)).await;
+        }
+    }
+
+    /// Reads the due entries, and evicts the cached states of their streams.
+    async fn demand(&self, queues: &RetentionQueues) -> Result<Demand, Fault> {
+        let committer = &*self.agenda.committer;
+        let mut demand = Demand { at_ms: committer.journal_time_ms(), ..Demand::default() };
+        let mut entries = queues.due(committer, demand.at_ms);
+        while let Some(entry) = entries.next().await? {
+            demand.entries = demand.entries.saturating_add(1);
+            demand.offset = demand.offset.max(entry.offset);
+            demand.due_ms = demand.due_ms.max(entry.due_ms);
+            if entry.queue == RetentionQueue::Streams {
+                committer.forget_states_before(&entry.stream, entry.version);
+            }
+        }
+        Ok(demand)
+    }
+}

@@ -1,0 +1,49 @@
+use std::sync::Arc;
+
+use catga_core::{Fault, Offset};
+
+use super::Demand;
+use super::progress::ReaderProgress;
+use crate::command::commit::Committer;
+use crate::read::projector::Projector;
+use crate::read::subscription::Subscription;
+use crate::read::tables::TableState;
+
+/// The projectors, tables and subscriptions of this node.
+pub(crate) struct Readers {
+    pub(crate) projectors: Vec<Projector>,
+    pub(crate) tables: Vec<Arc<TableState>>,
+    pub(crate) subscriptions: Vec<Arc<Subscription>>,
+}
+
+impl Readers {
+    /// Checks how much of `demand` the readers have read durably. Views write a checkpoint first.
+    pub(super) async fn progress(
+        &self,
+        committer: &Committer,
+        demand: Demand,
+    ) -> Result<ReaderProgress, Fault> {
+        let (journal, needed) = (&committer.journal, demand.offset);
+        let mut progress =
+            ReaderProgress { at_ms: demand.at_ms, upto: needed.0, ..ReaderProgress::default() };
+        let mut note = |kind: &str, name: &str, upto: Offset| {
+            if upto.0 < progress.upto {
+                (progress.upto, progress.slowest) = (upto.0, format!("{kind} `{name}`"));
+            }
+        };
+        for projector in &self.projectors {
+            let upto = projector.checkpoint_upto(needed, &committer.host, journal).await?;
+            note("projection", projector.name(), upto);
+        }
+        for table in &self.tables {
+            note("table", table.definition.name, table.stored_upto(needed, &**journal).await?);
+        }
+        for subscription in &self.subscriptions {
+            let upto = subscription.delivered_upto(needed, &**journal).await?;
+            note("subscriber", subscription.name(), upto);
+        }
+        let cluster_wide = self.subscriptions.iter().filter(|it| it.is_cluster_wide());
+        progress.subscribers = cluster_wide.map(|it| it.name().to_owned()).collect();
+        Ok(progress)
+    }
+}
