@@ -1,7 +1,8 @@
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use tokio::time::error::Elapsed;
 use tokio::time::{sleep, timeout};
 
@@ -70,7 +71,7 @@ impl Client {
 
     /// Records the outcome of an attempt. Returns true if the order is acknowledged.
     fn note(&self, answer: Result<Result<Order, RetryReason>, Elapsed>, sent: Instant) -> bool {
-        let mut ledger = self.ledger.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut ledger = self.ledger.lock();
         match answer {
             Ok(Ok(order)) => {
                 ledger.acknowledge(&self.customer, sent, order.order_id);

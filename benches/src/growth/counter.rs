@@ -1,10 +1,11 @@
 use std::path::Path;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use catga::host::Host;
 use catga::journal::Journal;
 use catga::prelude::*;
 use catga::{Backend, DataDir, NodeName, Parts, StartError, StreamName};
+use parking_lot::Mutex;
 
 /// Size of an event's note.
 pub(super) const PAYLOAD_BYTES: usize = 256;
@@ -81,7 +82,7 @@ pub(super) async fn start_on(dir: &Path) -> Result<(Node, Arc<dyn Journal>), Sta
     let backend = ObservedDataDir { dir: DataDir::new(dir), journal: Arc::clone(&tapped) };
     let builder = Catga::builder().backend(backend);
     let node = builder.service(|n| Counting { _count: n.projection() }).start().await?;
-    let journal = tapped.lock().unwrap_or_else(PoisonError::into_inner).take();
+    let journal = tapped.lock().take();
     Ok((node, journal.expect("a node that has started has opened its journal")))
 }
 
@@ -96,7 +97,7 @@ impl Backend for ObservedDataDir {
     async fn open(self, host: Arc<dyn Host>, node: NodeName) -> Result<Parts, Fault> {
         let parts = self.dir.open(host, node).await?;
         let journal = Arc::clone(&parts.journal);
-        *self.journal.lock().unwrap_or_else(PoisonError::into_inner) = Some(journal);
+        *self.journal.lock() = Some(journal);
         Ok(parts)
     }
 }

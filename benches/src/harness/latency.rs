@@ -1,8 +1,9 @@
 use std::mem;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use hdrhistogram::Histogram;
+use parking_lot::Mutex;
 
 /// A histogram of latencies with three significant digits.
 #[derive(Clone, Debug)]
@@ -54,7 +55,7 @@ impl SharedLatency {
 
     /// Returns the histogram after all clients have ended.
     pub(crate) fn take(&self) -> Latency {
-        mem::replace(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner), Latency::new())
+        mem::replace(&mut self.0.lock(), Latency::new())
     }
 }
 
@@ -67,7 +68,7 @@ impl Recorder {
     }
 
     fn flush(&mut self) {
-        let mut latency = self.shared.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut latency = self.shared.0.lock();
         self.noted.drain(..).for_each(|took| latency.record(took));
     }
 }

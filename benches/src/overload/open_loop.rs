@@ -1,11 +1,12 @@
 //! Sends commands at a fixed rate, whether or not earlier ones are answered.
 
 use std::process;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use catga::{Command, Fault, FaultCode, Node};
+use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
 use crate::harness::{Figures, Latency, resident_mb};
@@ -48,12 +49,15 @@ pub(super) async fn run<C: Command>(
     let (unstarted, latencies) = (Semaphore::new(UNSTARTED_MAX), Mutex::new(empty()));
     let load = Arc::new(Load { node, command, unstarted, latencies });
     load.offer(rate, settle).await;
-    *load.lock() = empty();
+    *load.latencies.lock() = empty();
     let (before, start) = (resident_mb(process::id())?, Instant::now());
     let offered = load.offer(rate, time).await;
     let (after, seconds) = (resident_mb(process::id())?, start.elapsed().as_secs_f64());
-    let [done, rejected, failed] =
-        load.lock().each_ref().map(|latency| Figures::of(latency.len(), seconds, latency));
+    let [done, rejected, failed] = load
+        .latencies
+        .lock()
+        .each_ref()
+        .map(|latency| Figures::of(latency.len(), seconds, latency));
     Ok(Outcome {
         offered: Figures { ops_per_s: Some(offered as f64 / seconds), ..Figures::default() },
         done: Figures { rss_mb: Some(after), ..done },
@@ -88,10 +92,6 @@ impl<C: Command> Load<C> {
             Err(failure) if failure.fault().map(Fault::code) == Some(FaultCode::Overloaded) => 1,
             Err(_) => 2,
         };
-        self.lock()[kind].record(made.elapsed());
-    }
-
-    fn lock(&self) -> MutexGuard<'_, [Latency; 3]> {
-        self.latencies.lock().unwrap_or_else(PoisonError::into_inner)
+        self.latencies.lock()[kind].record(made.elapsed());
     }
 }

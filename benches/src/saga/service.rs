@@ -2,11 +2,12 @@
 
 use std::future::ready;
 use std::ops::Range;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
 use anyhow::Result;
 use catga::prelude::*;
+use parking_lot::Mutex;
 use tokio::task::JoinSet;
 use utoipa::ToSchema;
 
@@ -53,12 +54,12 @@ impl Sagas {
     fn note(&self, due: Timestamp) -> Answer<()> {
         let due = UNIX_EPOCH + Duration::from_millis(due.as_millis());
         let late = due.elapsed().map_err(|_| Fault::internal("a timer has fired early"))?;
-        self.lateness.lock().unwrap_or_else(PoisonError::into_inner).push(late);
+        self.lateness.lock().push(late);
         Ok(())
     }
 
     pub(super) fn take_lateness(&self) -> Vec<Duration> {
-        std::mem::take(&mut self.lateness.lock().unwrap_or_else(PoisonError::into_inner))
+        std::mem::take(&mut self.lateness.lock())
     }
 }
 

@@ -1,11 +1,11 @@
 //! Shows the configuration, and gives its settings to the other commands.
 
 use std::path::Path;
-use std::sync::{Mutex, PoisonError};
 
 use catga::Environment;
 use catga::config::{Config, ConfigError, ListedSetting, Loader};
 use clap::Subcommand;
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 
 use crate::output::{printable, table};
@@ -61,14 +61,14 @@ impl Program {
             // Without a configuration, a command fails only for the variables that it reads.
             Err(_) => None,
         };
-        *VARIABLES.lock().unwrap_or_else(PoisonError::into_inner) = variables;
+        *VARIABLES.lock() = variables;
         Ok(())
     }
 }
 
 /// The environment with the settings of the configuration.
 pub(crate) fn variables() -> Environment {
-    let variables = VARIABLES.lock().unwrap_or_else(PoisonError::into_inner).clone();
+    let variables = VARIABLES.lock().clone();
     variables.unwrap_or_else(Environment::of_process)
 }
 

@@ -1,8 +1,10 @@
 use std::fmt;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
+
+use parking_lot::Mutex;
 
 use crate::{BoxFuture, Elapsed, Host};
 
@@ -64,7 +66,7 @@ impl Deadlines {
     /// Wakes the futures whose deadline has passed.
     fn sweep(&self, now: Duration) {
         let mut due = Vec::new();
-        let mut table = self.lock();
+        let mut table = self.table.lock();
         let mut next = None;
         for slot in &mut table.slots {
             match slot {
@@ -89,15 +91,11 @@ impl Deadlines {
     }
 
     fn close(&self) {
-        let mut table = self.lock();
+        let mut table = self.table.lock();
         table.closed = true;
         let wakers: Vec<_> = table.slots.iter().filter_map(DeadlineSlot::waker).cloned().collect();
         drop(table);
         wakers.into_iter().for_each(Waker::wake);
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Table> {
-        self.table.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -143,7 +141,7 @@ impl Table {
 
 impl fmt::Debug for Deadlines {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let table = self.lock();
+        let table = self.table.lock();
         f.debug_struct("Deadlines")
             .field("waiting", &(table.slots.len() - table.free.len()))
             .field("next", &table.next)
@@ -165,7 +163,7 @@ impl Future for Watch {
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
         let this = &mut *self;
         loop {
-            let mut table = this.deadlines.lock();
+            let mut table = this.deadlines.table.lock();
             table.watcher = Some(cx.waker().clone());
             let next = table.next;
             drop(table);
@@ -238,7 +236,7 @@ impl Wait<'_> {
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         match &mut self.state {
             WaitState::New => {
-                let mut table = self.deadlines.lock();
+                let mut table = self.deadlines.table.lock();
                 let Some((slot, watcher)) = table.insert(self.until, cx.waker()) else {
                     drop(table);
                     return self.start_own_timer(cx);
@@ -249,7 +247,7 @@ impl Wait<'_> {
                 Poll::Pending
             }
             WaitState::Registered(slot) => {
-                let mut table = self.deadlines.lock();
+                let mut table = self.deadlines.table.lock();
                 let closed = table.closed;
                 match &mut table.slots[*slot] {
                     DeadlineSlot::Waiting { .. } if closed => {}
@@ -280,7 +278,7 @@ impl Wait<'_> {
 impl Drop for Wait<'_> {
     fn drop(&mut self) {
         if let WaitState::Registered(slot) = self.state {
-            self.deadlines.lock().remove(slot);
+            self.deadlines.table.lock().remove(slot);
         }
     }
 }
@@ -321,7 +319,7 @@ mod tests {
         for (ended, until) in [(soon, ms(10)), (middle, ms(30)), (late, ms(70))] {
             assert!(ended >= until && ended <= until + ms(3), "{until:?} ended at {ended:?}");
         }
-        let table = deadlines.lock();
+        let table = deadlines.table.lock();
         assert_eq!(table.free.len(), table.slots.len());
     }
 

@@ -1,9 +1,9 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{SocketAddr, ToSocketAddrs};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::thread;
 
+use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 /// The maximum number of concurrent lookups: each occupies a thread while `getaddrinfo` runs.
@@ -55,7 +55,7 @@ impl NameResolver {
     /// Joins the running lookup of `name`, or starts one.
     fn look_up(&'static self, name: &str) -> io::Result<oneshot::Receiver<Found>> {
         let (sender, found) = oneshot::channel();
-        let mut waiting = self.lock();
+        let mut waiting = self.waiting.lock();
         if let Some(callers) = waiting.get_mut(name) {
             callers.retain(|caller| !caller.is_closed());
             callers.push(sender);
@@ -70,7 +70,7 @@ impl NameResolver {
         let own = name.to_owned();
         let look_up = move || {
             let found = (self.getaddrinfo)(&own).map_err(reason);
-            let callers = self.lock().remove(&own).unwrap_or_default();
+            let callers = self.waiting.lock().remove(&own).unwrap_or_default();
             // Sending fails if the caller is gone.
             callers.into_iter().for_each(|caller| drop(caller.send(found.clone())));
         };
@@ -78,10 +78,6 @@ impl NameResolver {
         // The thread takes the callers only after this lock is released.
         waiting.insert(name.to_owned(), vec![sender]);
         Ok(found)
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Vec<oneshot::Sender<Found>>>> {
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -124,19 +120,19 @@ mod tests {
             drop(SILENT.lock());
             Ok(vec![([10, 0, 0, 1], 0).into()])
         });
-        let silent = SILENT.lock().expect("no other test has it");
+        let silent = SILENT.lock();
         for _ in 0..100 {
             drop(HANGS.look_up("node1").expect("there is room"));
         }
         let (one, two) = (HANGS.look_up("node1"), HANGS.look_up("node1"));
-        assert_eq!(HANGS.lock()["node1"].len(), 2, "dropped callers are removed");
+        assert_eq!(HANGS.waiting.lock()["node1"].len(), 2, "dropped callers are removed");
         drop(silent);
         for found in [one, two] {
             let found = found.expect("there is room").await.expect("it is answered");
             assert_eq!(found, Ok(vec![([10, 0, 0, 1], 0).into()]));
         }
         assert_eq!(LOOKUPS.load(Ordering::SeqCst), 1);
-        assert!(HANGS.lock().is_empty());
+        assert!(HANGS.waiting.lock().is_empty());
     }
 
     #[tokio::test]
@@ -146,7 +142,7 @@ mod tests {
             drop(SILENT.lock());
             Err(io::ErrorKind::NotFound.into())
         });
-        let silent = SILENT.lock().expect("no other test has it");
+        let silent = SILENT.lock();
         let names = (0..LOOKUPS_MAX).map(|number| format!("node{number}"));
         let waiting: Vec<_> = names.map(|name| HANGS.look_up(&name)).collect();
         let error = HANGS.look_up("one-more").expect_err("there is no room");

@@ -3,11 +3,12 @@ use std::io;
 use std::net::SocketAddr;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::thread;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use parking_lot::Mutex;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::oneshot;
@@ -158,7 +159,7 @@ struct ThreadTask {
 
 impl TaskHandle for ThreadTask {
     fn abort(&self) {
-        let abort = self.abort.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let abort = self.abort.lock().take();
         // Sending fails if the task has ended.
         let _ = abort.map(|abort| abort.send(()));
     }

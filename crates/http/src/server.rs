@@ -28,7 +28,6 @@ use catga_host::BoxFuture;
 use catga_runtime::{Backups, Node};
 
 use crate::server::connections::ClientLimits;
-use crate::server::from_env;
 use crate::{AdminToken, Routes, ServeError};
 
 /// Serves `routes` until the process is asked to stop, then drains the node and returns.

@@ -1,8 +1,8 @@
 use std::fmt;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use catga_core::{Fault, FaultCode, NodeName};
+use parking_lot::Mutex;
 
 use crate::{
     AppendError, AppendRejection, Applier, Delivered, Guarantees, Leadership, Log, LogIndex, Role,
@@ -69,7 +69,7 @@ impl MemoryLog {
         if entry.len() > limit {
             return Err(AppendError::Refused(AppendRejection::TooLarge { limit }));
         }
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         if state.stopped {
             return Err(AppendError::Refused(AppendRejection::Stopped));
         }
@@ -83,10 +83,6 @@ impl MemoryLog {
         state.stopped = false;
         Ok(index)
     }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 impl Log for MemoryLog {
@@ -95,7 +91,7 @@ impl Log for MemoryLog {
     }
 
     async fn read_index(&self) -> Result<LogIndex, Fault> {
-        let state = self.lock();
+        let state = self.state.lock();
         if state.stopped {
             let message = "cannot confirm the read index: the log has stopped";
             return Err(Fault::new(FaultCode::ShuttingDown, message));
@@ -120,13 +116,13 @@ impl Log for MemoryLog {
     }
 
     async fn shutdown(&self) {
-        self.lock().stopped = true;
+        self.state.lock().stopped = true;
     }
 }
 
 impl fmt::Debug for MemoryLog {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let state = self.lock();
+        let state = self.state.lock();
         f.debug_struct("MemoryLog")
             .field("node", &self.node)
             .field("last", &state.last)

@@ -37,11 +37,12 @@ mod summarizer;
 use std::fmt;
 use std::future::poll_fn;
 use std::pin::pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::task::Poll;
 
 use catga_core::Fault;
 use catga_host::{Host, Task};
+use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 
 use self::batcher::{Batcher, QueuedEffect};
@@ -166,7 +167,7 @@ async fn watch<L: Log>(log: Arc<L>, shared: Arc<ReplicaShared>, mut leadership: 
 
 impl<L> Drop for Replica<L> {
     fn drop(&mut self) {
-        self.watch.get_mut().unwrap_or_else(PoisonError::into_inner).abort();
+        self.watch.get_mut().abort();
     }
 }
 

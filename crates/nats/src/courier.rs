@@ -3,7 +3,7 @@
 mod serve;
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_nats::{HeaderMap, Message};
@@ -11,6 +11,7 @@ use bytes::Bytes;
 use catga_host::BoxFuture;
 use catga_tape::{Address, CallError, Courier, CourierHandler, StoreError};
 use futures_util::StreamExt;
+use parking_lot::Mutex;
 use tokio::task::AbortHandle;
 
 use crate::NatsConnection;
@@ -56,7 +57,7 @@ impl NatsCourier {
 
     /// Replaces the task that serves, and aborts the former one.
     fn replace_task(&self, task: Option<AbortHandle>) {
-        let mut serving = self.serving.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut serving = self.serving.lock();
         if let Some(former) = std::mem::replace(&mut *serving, task) {
             former.abort();
         }

@@ -1,9 +1,10 @@
 use std::fmt;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 
 use catga_core::{TableBackend, TableError, TableFuture, TablePlace, TableStore};
 use catga_host::{Environment, VariableError};
 use catga_tape::{Store, StoreError};
+use parking_lot::Mutex;
 
 use crate::location::Location;
 use crate::log;
@@ -109,7 +110,7 @@ impl Postgres {
     }
 
     fn readers(&self) -> Result<Arc<Readers>, TableError> {
-        let mut readers = self.readers.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut readers = self.readers.lock();
         if let Some(readers) = &*readers {
             return Ok(readers.clone());
         }
@@ -117,7 +118,7 @@ impl Postgres {
     }
 
     fn log_server(&self) -> Result<Arc<Server>, StoreError> {
-        let mut shared = self.log_server.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut shared = self.log_server.lock();
         if let Some(server) = shared.upgrade() {
             return Ok(server);
         }

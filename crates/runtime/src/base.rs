@@ -1,7 +1,6 @@
 //! What all other layers use: the context of a node, its limits, the types of its status, and the supervisor.
 
 pub(crate) mod limits;
-pub(crate) mod mutex;
 pub(crate) mod named_files;
 pub(crate) mod peers;
 pub(crate) mod race;

@@ -12,7 +12,7 @@ use std::collections::HashMap;
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::task::{self, Poll};
 use std::time::Duration;
 
@@ -23,6 +23,7 @@ use catga_core::{
 use catga_host::{Connection, Environment, Host, StopSignals, Task, timeout};
 use catga_journal::Journal;
 use futures_util::future::{Either, select};
+use parking_lot::Mutex;
 
 pub use self::handle::NodeHandle;
 #[allow(deprecated, reason = "programs may still use the old name")]
@@ -190,11 +191,11 @@ impl Node {
 
     /// Takes over the signal handler of the start, if there is one. No signal gets lost.
     pub fn take_signals(&self) -> Option<StopSignals> {
-        self.0.signals.lock().unwrap_or_else(PoisonError::into_inner).take()
+        self.0.signals.lock().take()
     }
 
     pub(crate) fn keep_signals(&self, signals: StopSignals) {
-        *self.0.signals.lock().unwrap_or_else(PoisonError::into_inner) = Some(signals);
+        *self.0.signals.lock() = Some(signals);
     }
 
     /// The status of each subscriber.
@@ -259,7 +260,7 @@ impl Node {
 /// Stops the node at once, without draining.
 impl Drop for NodeInner {
     fn drop(&mut self) {
-        for task in self.tasks.get_mut().unwrap_or_else(PoisonError::into_inner) {
+        for task in self.tasks.get_mut() {
             task.abort();
         }
     }

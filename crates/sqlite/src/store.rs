@@ -2,13 +2,13 @@ use std::fmt;
 use std::fs::OpenOptions;
 use std::future::ready;
 use std::io::ErrorKind;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use catga_core::{
     Cancelled, Offset, RowSet, Statement, TableError, TableFuture, TablePlace, TableQuery,
     TableStore,
 };
+use parking_lot::Mutex;
 use rusqlite::{Connection, OptionalExtension, Result};
 
 use crate::error::{reason, statement_error, store_error};
@@ -75,12 +75,12 @@ impl SqliteStore {
     }
 
     fn progress(&self, select: &str) -> Result<i64, TableError> {
-        let value = lock(&self.writer).query_row(select, [self.name], |row| row.get(0));
+        let value = self.writer.lock().query_row(select, [self.name], |row| row.get(0));
         value.map_err(|error| store_error(&error, &self.location))
     }
 
     fn begin_at(&self, from: Offset, to: Offset) -> Result<(), TableError> {
-        let writer = lock(&self.writer);
+        let writer = self.writer.lock();
         roll_back(&writer);
         self.log_limit.apply(&writer);
         let begin = || {
@@ -99,7 +99,7 @@ impl SqliteStore {
     }
 
     fn run_all(&self, statements: &[Statement]) -> Result<(), TableError> {
-        let mut writer = lock(&self.writer);
+        let mut writer = self.writer.lock();
         let timer = StatementTimer::start(&mut writer, self.statement_timeout);
         let timer = timer.map_err(|error| store_error(&error, &self.location))?;
         for (index, statement) in statements.iter().enumerate() {
@@ -122,7 +122,7 @@ impl SqliteStore {
     }
 
     fn commit_all(&self, notes: &[(&str, Vec<u8>)]) -> Result<(), TableError> {
-        let writer = lock(&self.writer);
+        let writer = self.writer.lock();
         let commit = || {
             for (name, value) in notes {
                 writer
@@ -150,7 +150,7 @@ impl SqliteStore {
     }
 
     fn read(&self, query: &TableQuery, cancelled: &Cancelled) -> Result<RowSet, TableError> {
-        let idle = lock(&self.readers).pop();
+        let idle = self.readers.lock().pop();
         let mut reader = match idle {
             Some(reader) => reader,
             None => {
@@ -158,7 +158,7 @@ impl SqliteStore {
             }
         };
         let result = query::run(&mut reader, query, cancelled, &self.location);
-        lock(&self.readers).push(reader);
+        self.readers.lock().push(reader);
         result
     }
 }
@@ -194,12 +194,12 @@ impl TableStore for SqliteStore {
 
     fn note(&self, name: &'static str) -> TableFuture<'_, Result<Option<Vec<u8>>, TableError>> {
         let select = "select value from catga_notes where name = ?1";
-        let value = lock(&self.writer).query_row(select, [name], |row| row.get(0)).optional();
+        let value = self.writer.lock().query_row(select, [name], |row| row.get(0)).optional();
         Box::pin(ready(value.map_err(|error| store_error(&error, &self.location))))
     }
 
     fn prepare(&self, sql: &'static str) -> TableFuture<'_, Result<(), TableError>> {
-        let prepared = lock(&self.writer).prepare_cached(sql).map(drop);
+        let prepared = self.writer.lock().prepare_cached(sql).map(drop);
         Box::pin(ready(prepared.map_err(|error| store_error(&error, &self.location))))
     }
 
@@ -233,8 +233,4 @@ fn roll_back(writer: &Connection) {
         // The next transaction fails, and is retried.
         tracing::warn!(%error, "cannot roll back a transaction of a table");
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

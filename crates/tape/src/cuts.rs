@@ -5,7 +5,6 @@
 
 use std::sync::atomic::Ordering;
 
-use crate::lock::lock;
 use crate::shared::TapeShared;
 use crate::{Ends, snapshots};
 
@@ -20,7 +19,7 @@ fn is_allowed(shared: &TapeShared) -> bool {
 
 /// As the leader, removes the records up to the place that all members allow. The next check repeats a failed cut.
 pub(crate) async fn cut(shared: &TapeShared, ends: Ends) {
-    let of_peers = lock(&shared.members).cut_place(shared.host.now());
+    let of_peers = shared.members.lock().cut_place(shared.host.now());
     let (node, place) = (shared.name(), allowed_place(shared).min(of_peers));
     // A tape that is too short is being repaired.
     if place < ends.first || place >= ends.last || !shared.leads_at(&shared.view().cursor) {

@@ -38,7 +38,6 @@ mod cuts;
 mod driver;
 mod election;
 mod faults;
-mod lock;
 mod log;
 mod messages;
 mod peers;

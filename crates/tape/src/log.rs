@@ -1,7 +1,7 @@
 use std::fmt;
 use std::future::pending;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use catga_core::Fault;
@@ -10,13 +10,13 @@ use catga_journal::{
     AppendError, AppendRejection, Applier, Delivered, FillLevel, Guarantees, Leadership, Log,
     LogIndex, Survives,
 };
+use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use crate::apply::ApplyThread;
 use crate::driver::Driver;
 use crate::format::bookmark::Bookmark;
 use crate::format::record::Point;
-use crate::lock::lock;
 use crate::messages::DriverMessage;
 use crate::peers::heartbeats;
 use crate::pipeline::PendingAppend;
@@ -80,7 +80,7 @@ impl TapeLog {
         let saved = dir.as_ref().and_then(|dir| dir.bookmark(applied));
         let bookmark = saved.unwrap_or_else(|| Bookmark::start_of(shared.genesis()));
         shared.checkpointed.store(bookmark.compare_from.place, Ordering::Release);
-        lock(&shared.transfers).pieces = applier.pieces();
+        shared.transfers.lock().pieces = applier.pieces();
         let reached = match &dir {
             Some(dir) => dir.open_applied_point().await?,
             None => Point::default(),
@@ -255,7 +255,7 @@ impl Log for TapeLog {
         // The driver may have stopped already.
         let _ = self.shared.commands.send(DriverMessage::Stop);
         self.shared.state_where(|state| state.has_ended).await;
-        let tasks = std::mem::take(&mut *lock(&self.tasks));
+        let tasks = std::mem::take(&mut *self.tasks.lock());
         if tasks.is_empty() {
             return;
         }
@@ -263,8 +263,8 @@ impl Log for TapeLog {
         heartbeats::leave(&self.shared).await;
         self.shared.courier.close().await;
         // The handler and the transfers hold parts of the node.
-        drop(lock(&self.shared.handler).take());
-        drop(std::mem::take(&mut *lock(&self.shared.transfers)));
+        drop(self.shared.handler.lock().take());
+        drop(std::mem::take(&mut *self.shared.transfers.lock()));
         self.dir.iter().for_each(DataDir::release);
     }
 }

@@ -12,7 +12,6 @@ use futures_util::future::join_all;
 
 use crate::format::genesis::{Genesis, PointerValue};
 use crate::incarnation::Setup;
-use crate::lock::lock;
 use crate::peers::heartbeats::{self, DISCOVER_WITHIN};
 use crate::peers::server::PeerServer;
 use crate::peers::wire::PeerStatus;
@@ -159,7 +158,7 @@ async fn find_others(shared: &TapeShared) -> Result<Vec<(Address, PeerStatus)>, 
     let statuses = join_all(found.iter().map(|it| heartbeats::ask(shared, it, within))).await;
     let (own, mut others) = (shared.address(), Vec::new());
     for (address, status) in found.into_iter().zip(statuses) {
-        lock(&shared.members).add(&address, shared.host.now());
+        shared.members.lock().add(&address, shared.host.now());
         if address.name == own.name && matches!(status, Ok(_) | Err(CallError::SameName)) {
             let name = &own.name;
             let why = format!("{name} runs already: stop it, or set NODE_ID to another name");

@@ -23,7 +23,6 @@ use futures_util::future::join_all;
 use self::members::{Member, PROCESSES_MAX};
 use self::split::MESSAGES_MAX;
 use self::wire::Topic;
-use crate::lock::lock;
 use crate::shared::TapeShared;
 use crate::{Address, CallError, faults};
 
@@ -81,17 +80,17 @@ impl Peers {
             view.cursor.leader.as_ref().filter(|it| it.name == *name && !view.is_leader_gone);
         let leader = leader.cloned();
         drop(view);
-        leader.or_else(|| lock(&self.0.members).resolve(name).cloned())
+        leader.or_else(|| self.0.members.lock().resolve(name).cloned())
     }
 
     /// Sets the handler for the requests of other nodes. Earlier ones end in [`PeerError::NotSent`].
     pub fn serve(&self, handler: Arc<dyn RequestHandler>) {
-        *lock(&self.0.handler) = Some(handler);
+        *self.0.handler.lock() = Some(handler);
     }
 
     /// Replaces what the other nodes see as this node's [`Member::announcement`].
     pub fn announce(&self, announcement: Bytes) {
-        lock(&self.0.members).announce(announcement);
+        self.0.members.lock().announce(announcement);
         self.0.wake_heartbeats.notify_one();
     }
 
@@ -100,7 +99,7 @@ impl Peers {
     pub fn members(&self) -> Vec<Member> {
         let shared = &*self.0;
         let cursor = shared.view().cursor.clone();
-        let members = lock(&shared.members);
+        let members = shared.members.lock();
         let mut list = members.list(shared.name(), cursor.leader.as_ref(), shared.host.now());
         let own = MemberStatus::new(
             shared.name().clone(),
@@ -128,8 +127,8 @@ impl Peers {
             if peers.member(&name)?.state != MemberState::Unreachable {
                 return Err(MembershipError::Refused(format!("{name} is running: stop it first")));
             }
-            lock(&shared.members).forget(&name, shared.host.now());
-            let others = lock(&shared.members).addresses();
+            shared.members.lock().forget(&name, shared.host.now());
+            let others = shared.members.lock().addresses();
             let body = Bytes::from(name.to_string());
             let within = shared.options.timing.election_timeout;
             let tell = |to| calls::call(shared, to, Topic::Forget, body.clone(), within);
@@ -144,7 +143,7 @@ impl Peers {
         let shared = Arc::clone(&self.0);
         shared.view().is_retired = true;
         Box::pin(async move {
-            let candidates = lock(&shared.members).candidates(shared.host.now());
+            let candidates = shared.members.lock().candidates(shared.host.now());
             for to in candidates.iter().take(TRANSFER_ATTEMPTS) {
                 if !shared.leads_at(&shared.view().cursor) {
                     return;
@@ -213,7 +212,7 @@ impl Peers {
 
     /// The fill levels of the bounded tables.
     pub fn held(&self) -> Vec<FillLevel> {
-        let (processes, messages) = (lock(&self.0.members).len(), lock(&self.0.split).len());
+        let (processes, messages) = (self.0.members.lock().len(), self.0.split.lock().len());
         vec![
             FillLevel::new("peer processes", processes, PROCESSES_MAX),
             FillLevel::new("split messages", messages, MESSAGES_MAX),

@@ -1,19 +1,19 @@
 //! The state that the tasks of one node share.
 
 use std::sync::atomic::{AtomicU64, AtomicUsize};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use catga_core::{Fault, FaultCode, NodeName};
 use catga_host::Host;
 use catga_journal::failpoints::Failpoint;
 use catga_journal::{Leadership, Role, Watermark};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Notify, Semaphore, mpsc};
 
 use crate::chain::Cursor;
 use crate::data_dir::lost_entries::Loss;
 use crate::format::genesis::Genesis;
-use crate::lock::lock;
 use crate::messages::{ApplyMessage, DriverMessage};
 use crate::peers::members::Members;
 use crate::peers::split::SplitMessages;
@@ -191,7 +191,7 @@ impl TapeShared {
     }
 
     pub(crate) fn view(&self) -> MutexGuard<'_, DriverView> {
-        lock(&self.view)
+        self.view.lock()
     }
 
     pub(crate) fn is_ready(&self) -> bool {

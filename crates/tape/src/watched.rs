@@ -1,9 +1,7 @@
 use std::pin::pin;
-use std::sync::{Mutex, MutexGuard};
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
-
-use crate::lock::lock;
 
 /// A watched value that wakes its waiters in FIFO order. tokio's `watch` wakes them in random order, which would make
 /// simulations nondeterministic.
@@ -20,7 +18,7 @@ impl<T> Watched<T> {
 
     /// The value. A change through the guard wakes no task.
     pub(crate) fn lock(&self) -> MutexGuard<'_, T> {
-        lock(&self.value)
+        self.value.lock()
     }
 
     pub(crate) fn change<R>(&self, change: impl FnOnce(&mut T) -> R) -> R {

@@ -1,9 +1,10 @@
 use std::collections::BTreeMap;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 use catga_host::BoxFuture;
+use parking_lot::Mutex;
 
 /// The process of a machine. It controls whether tasks may run.
 #[derive(Default)]
@@ -42,7 +43,7 @@ enum Action {
 impl Process {
     /// Makes `task` pause with the process. The host that spawns it also ends it.
     pub(crate) fn wrap(self: &Arc<Self>, task: BoxFuture<'static, ()>) -> BoxFuture<'static, ()> {
-        let number = self.lock().next_task();
+        let number = self.state.lock().next_task();
         Box::pin(ProcessTask {
             process: Arc::clone(self),
             number,
@@ -53,7 +54,7 @@ impl Process {
 
     /// Makes `task` pause and end with the process, even if other code spawns it.
     pub(crate) fn adopt(self: &Arc<Self>, task: BoxFuture<'static, ()>) -> BoxFuture<'static, ()> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let (number, generation) = (state.next_task(), state.generation);
         state.adopted.insert(number, AdoptedTask::New(task));
         drop(state);
@@ -63,13 +64,13 @@ impl Process {
 
     /// Returns false if the process was paused already.
     pub(crate) fn pause(&self) -> bool {
-        !std::mem::replace(&mut self.lock().is_paused, true)
+        !std::mem::replace(&mut self.state.lock().is_paused, true)
     }
 
     /// Returns false if the process was not paused.
     pub(crate) fn resume(&self) -> bool {
         let (was_paused, woken) = {
-            let mut state = self.lock();
+            let mut state = self.state.lock();
             (std::mem::take(&mut state.is_paused), std::mem::take(&mut state.woken))
         };
         woken.into_values().for_each(Waker::wake);
@@ -80,7 +81,7 @@ impl Process {
     /// [that must still be dropped](Self::have_ended).
     pub(crate) fn end(&self) -> Vec<u64> {
         self.resume();
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.generation += 1;
         let adopted = std::mem::take(&mut state.adopted);
         let mut ending = Vec::new();
@@ -104,12 +105,12 @@ impl Process {
 
     /// True once all of these tasks are dropped.
     pub(crate) fn have_ended(&self, tasks: &[u64]) -> bool {
-        let state = self.lock();
+        let state = self.state.lock();
         !tasks.iter().any(|number| state.adopted.contains_key(number))
     }
 
     fn next_action(&self, number: u64, adopted_in: Option<u64>, waker: &Waker) -> Action {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         if adopted_in.is_some_and(|generation| generation != state.generation) {
             return Action::End;
         }
@@ -127,15 +128,11 @@ impl Process {
     }
 
     fn forget(&self, number: u64) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let gone = (state.woken.remove(&number), state.adopted.remove(&number));
         // Dropping them may lock the state again.
         drop(state);
         drop(gone);
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

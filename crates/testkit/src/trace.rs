@@ -1,8 +1,9 @@
 use std::fmt::{self, Write as _};
 use std::hash::{DefaultHasher, Hasher};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::runtime::{self, Handle};
 use tokio::time::Instant;
 
@@ -57,13 +58,13 @@ impl Trace {
 
     /// Keeps all later lines for [`lines`](Self::lines).
     pub fn keep_lines(&self) {
-        self.lock().lines.get_or_insert_default();
+        self.state.lock().lines.get_or_insert_default();
     }
 
     /// Adds a line with the time of the current tokio runtime, in milliseconds since the first line. Outside a runtime
     /// the time does not advance.
     pub fn note(&self, what: impl fmt::Display) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let state = &mut *state;
         let ms = state.clock.now().as_secs_f64() * 1000.0;
         state.notes += 1;
@@ -78,21 +79,17 @@ impl Trace {
 
     /// A hash of all lines. It is only comparable within one build.
     pub fn hash(&self) -> u64 {
-        self.lock().hasher.finish()
+        self.state.lock().hasher.finish()
     }
 
     /// The number of lines.
     pub fn notes(&self) -> u64 {
-        self.lock().notes
+        self.state.lock().notes
     }
 
     /// The lines since [`keep_lines`](Self::keep_lines).
     pub fn lines(&self) -> Vec<String> {
-        self.lock().lines.clone().unwrap_or_default()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, TraceState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock().lines.clone().unwrap_or_default()
     }
 }
 

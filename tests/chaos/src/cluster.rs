@@ -1,7 +1,7 @@
+use parking_lot::Mutex as Lock;
 use std::ffi::OsString;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex as Lock, PoisonError};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow};
@@ -159,11 +159,11 @@ impl Cluster {
     }
 
     pub(crate) fn report_failure(&self, what: String) {
-        self.failures.lock().unwrap_or_else(PoisonError::into_inner).push(what);
+        self.failures.lock().push(what);
     }
 
     pub(crate) fn failures(&self) -> Vec<String> {
-        self.failures.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.failures.lock().clone()
     }
 
     /// Records unexpected exits and restarts the nodes.

@@ -1,7 +1,8 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::net::Ipv4Addr;
-use std::sync::{Mutex, PoisonError};
+
+use parking_lot::Mutex;
 
 use crate::command::call;
 
@@ -98,7 +99,7 @@ impl Network {
     /// Cuts links, each from one node to another.
     pub(crate) fn cut(&self, links: &[(usize, usize)]) -> Result<(), String> {
         for &(from, to) in links {
-            self.cuts.lock().unwrap_or_else(PoisonError::into_inner).insert((from, to));
+            self.cuts.lock().insert((from, to));
             self.set(from, to, UNUSED_ADDRESS)?;
         }
         Ok(())
@@ -106,7 +107,7 @@ impl Network {
 
     /// Restores all links.
     pub(crate) fn heal(&self) -> Result<(), String> {
-        let cuts = std::mem::take(&mut *self.cuts.lock().unwrap_or_else(PoisonError::into_inner));
+        let cuts = std::mem::take(&mut *self.cuts.lock());
         cuts.into_iter().try_for_each(|(from, to)| self.set(from, to, &mac(to)))
     }
 

@@ -2,12 +2,12 @@ use std::collections::BTreeMap;
 use std::fs::{File, OpenOptions};
 use std::io::Write;
 use std::path::Path;
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use catga_check::{Backup, Recorder};
 use fastrand::Rng;
+use parking_lot::Mutex;
 use serde_json::json;
 
 use crate::backups;
@@ -49,7 +49,7 @@ pub(crate) async fn run(
     let [one, two, three, four] = LANES.map(|lane| schedule.run(lane, rng.fork()));
     let backups = backups::request_until(cluster, schedule.until, recorder, run, rng.fork());
     let ((), (), (), (), backups) = tokio::try_join!(one, two, three, four, backups)?;
-    let fault_log = schedule.fault_log.into_inner().unwrap_or_else(PoisonError::into_inner);
+    let fault_log = schedule.fault_log.into_inner();
     Ok(FaultLog { backups, ..fault_log })
 }
 
@@ -92,7 +92,7 @@ impl Schedule<'_> {
             FaultOutcome::Skipped(why) => (nemesis, "skipped", why),
         };
         let ended = self.recorder.now();
-        let mut fault_log = self.fault_log.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut fault_log = self.fault_log.lock();
         match outcome {
             FaultOutcome::Skipped(why) => drop(fault_log.skipped.insert(kind, why.clone())),
             _ => {
@@ -103,7 +103,7 @@ impl Schedule<'_> {
         let line = json!({
             "nemesis": kind.name(), "state": state, "what": what, "from": begun, "to": ended,
         });
-        let mut file = self.file.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut file = self.file.lock();
         writeln!(file, "{line}").context("record a fault")
     }
 }

@@ -2,8 +2,9 @@ use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
+
+use parking_lot::Mutex;
 
 use crate::{Operation, Outcome};
 
@@ -59,6 +60,6 @@ impl Recorder {
         let mut line = serde_json::to_vec(operation)?;
         line.push(b'\n');
         // A single write, so that a killed process leaves no partial line.
-        self.file.lock().unwrap_or_else(PoisonError::into_inner).write_all(&line)
+        self.file.lock().write_all(&line)
     }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -12,6 +12,7 @@ use catga_journal::{
     LogSnapshot, Role, Survives, Watermark,
 };
 use futures_util::FutureExt;
+use parking_lot::Mutex;
 
 /// How long an isolated leader waits before it reports an append as unknown.
 const CUT_OFF_FOR: Duration = Duration::from_secs(2);
@@ -81,7 +82,7 @@ impl SharedLog {
 
     /// Opens the log for `node`, which delivers entries to `applier`.
     pub fn open(&self, node: usize, applier: impl Applier) -> SharedLogNode {
-        let mut shared = self.lock();
+        let mut shared = self.0.lock();
         let member = &mut shared.nodes[node];
         member.applier = Some(Box::new(applier));
         member.stopped = false;
@@ -93,14 +94,14 @@ impl SharedLog {
 
     /// Starts the next term with `leader` or without one. Isolated nodes do not notice.
     pub fn elect(&self, leader: Option<usize>) {
-        self.lock().term += 1;
+        self.0.lock().term += 1;
         self.replace_leader(leader);
     }
 
     /// Changes the leader within a term, which openraft allows: of two candidates in a term, the
     /// second may win as well and replace the first.
     pub fn replace_leader(&self, leader: Option<usize>) {
-        let mut shared = self.lock();
+        let mut shared = self.0.lock();
         shared.leader = leader;
         if let Some(leader) = leader {
             // A new leader has all committed entries.
@@ -112,12 +113,12 @@ impl SharedLog {
 
     /// Isolates `node`. A leader still believes that it leads.
     pub fn isolate(&self, node: usize) {
-        self.lock().nodes[node].isolated = true;
+        self.0.lock().nodes[node].isolated = true;
     }
 
     /// Ends all isolation and lag.
     pub fn heal(&self) {
-        let mut shared = self.lock();
+        let mut shared = self.0.lock();
         for node in 0..shared.nodes.len() {
             (shared.nodes[node].isolated, shared.nodes[node].lagging) = (false, false);
             shared.deliver(node);
@@ -127,7 +128,7 @@ impl SharedLog {
 
     /// Crashes `node`, which loses its applier until it is opened again.
     pub fn crash(&self, node: usize) {
-        let mut shared = self.lock();
+        let mut shared = self.0.lock();
         let member = &mut shared.nodes[node];
         (member.applier, member.stopped) = (None, true);
     }
@@ -137,7 +138,7 @@ impl SharedLog {
     /// # Panics
     /// If one of them has crashed.
     pub fn install_snapshot(&self, from: usize, to: usize, change: impl FnOnce(&mut LogSnapshot)) {
-        let mut shared = self.lock();
+        let mut shared = self.0.lock();
         let mut applier = |node: usize| shared.nodes[node].applier.take().expect("it runs");
         let (mut sender, mut receiver) = (applier(from), applier(to));
         let pending = sender.snapshot().expect("a snapshot");
@@ -152,7 +153,7 @@ impl SharedLog {
 
     /// Withholds entries from `node`, or delivers all missing ones.
     pub fn set_lagging(&self, node: usize, lagging: bool) {
-        let mut shared = self.lock();
+        let mut shared = self.0.lock();
         shared.nodes[node].lagging = lagging;
         shared.deliver(node);
     }
@@ -163,39 +164,35 @@ impl SharedLog {
         node: usize,
         unknown_appends: impl IntoIterator<Item = UnknownAppend>,
     ) {
-        self.lock().nodes[node].unknown_appends.extend(unknown_appends);
+        self.0.lock().nodes[node].unknown_appends.extend(unknown_appends);
     }
 
     /// Commits `entry` in the name of the last leader.
     pub fn commit(&self, entry: Bytes) {
-        let mut shared = self.lock();
+        let mut shared = self.0.lock();
         let leader = shared.leader.unwrap_or_default();
         shared.append(entry, leader);
     }
 
     /// Returns the leader.
     pub fn leader(&self) -> Option<usize> {
-        self.lock().leader
+        self.0.lock().leader
     }
 
     /// Returns true if `node` runs and is not isolated.
     pub fn reaches(&self, node: usize) -> bool {
-        let shared = self.lock();
+        let shared = self.0.lock();
         !shared.nodes[node].isolated && !shared.nodes[node].stopped
     }
 
     /// Returns the number of entries.
     pub fn entries(&self) -> usize {
-        self.lock().entries.len()
+        self.0.lock().entries.len()
     }
 
     /// Returns the names of the nodes.
     pub fn names(&self) -> Vec<NodeName> {
-        self.lock().nodes.iter().map(|node| node.name.clone()).collect()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Shared> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock().nodes.iter().map(|node| node.name.clone()).collect()
     }
 }
 
@@ -242,7 +239,7 @@ impl Log for SharedLogNode {
         tokio::task::yield_now().await;
         let doubt = |why: &str| Err(AppendError::InDoubt(why.to_owned()));
         let changes = {
-            let mut shared = self.log.lock();
+            let mut shared = self.log.0.lock();
             let leads = shared.leader == Some(self.node);
             let member = &mut shared.nodes[self.node];
             if member.stopped {
@@ -273,7 +270,7 @@ impl Log for SharedLogNode {
 
     async fn read_index(&self) -> Result<LogIndex, Fault> {
         tokio::task::yield_now().await;
-        let mut shared = self.log.lock();
+        let mut shared = self.log.0.lock();
         let current = shared.nodes[self.node].believes == (shared.term, shared.leader);
         let reaches = !shared.nodes[self.node].isolated && shared.leader.is_some();
         let led = shared.leader.is_some_and(|leader| !shared.nodes[leader].isolated);
@@ -287,7 +284,7 @@ impl Log for SharedLogNode {
     }
 
     fn leadership(&self) -> Leadership {
-        let shared = self.log.lock();
+        let shared = self.log.0.lock();
         let (term, leader) = shared.nodes[self.node].believes;
         let role = if leader == Some(self.node) { Role::Leader } else { Role::Follower };
         Leadership { term, role, leader: leader.map(|leader| shared.nodes[leader].name.clone()) }
@@ -310,13 +307,13 @@ impl Log for SharedLogNode {
     }
 
     async fn shutdown(&self) {
-        self.log.lock().nodes[self.node].stopped = true;
+        self.log.0.lock().nodes[self.node].stopped = true;
     }
 }
 
 impl fmt::Debug for SharedLog {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let shared = self.lock();
+        let shared = self.0.lock();
         f.debug_struct("SharedLog")
             .field("term", &shared.term)
             .field("leader", &shared.leader)

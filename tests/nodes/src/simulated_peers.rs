@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -11,6 +11,7 @@ use catga::{
     PeerRequests,
 };
 use catga_host::{BoxFuture, Connection, Host, timeout};
+use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use crate::shared_log::SharedLog;
@@ -63,22 +64,22 @@ impl SimulatedPeers {
 
     /// Injects failures into the next calls.
     pub fn lose(&self, failures: impl IntoIterator<Item = CallFailure>) {
-        self.lock().failures.extend(failures);
+        self.state.lock().failures.extend(failures);
     }
 
     /// Sets the probability of random failures, in thousandths.
     pub fn lose_by_chance(&self, of_thousand: u64) {
-        self.lock().chance = of_thousand;
+        self.state.lock().chance = of_thousand;
     }
 
     /// Makes all members report that they support this engine version.
     pub fn set_engine_version(&self, version: u32) {
-        self.lock().engine_version = Some(version);
+        self.state.lock().engine_version = Some(version);
     }
 
     /// Returns the number of calls.
     pub fn calls(&self) -> u64 {
-        self.lock().calls
+        self.state.lock().calls
     }
 
     /// Returns the calls of `node`.
@@ -87,7 +88,7 @@ impl SimulatedPeers {
     }
 
     fn failure(&self) -> Option<CallFailure> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.calls += 1;
         if let Some(failure) = state.failures.pop_front() {
             return Some(failure);
@@ -104,10 +105,6 @@ impl SimulatedPeers {
             2 => CallFailure::AnswerLost,
             _ => CallFailure::Delayed(random / 4 % 50),
         })
-    }
-
-    fn lock(&self) -> MutexGuard<'_, PeersState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -132,7 +129,7 @@ impl PeerCalls for PeerLink {
             if !peers.log.reaches(node) || !peers.log.reaches(to) {
                 return not_sent("it is unreachable");
             }
-            let Some(handler) = peers.lock().handlers[to].clone() else {
+            let Some(handler) = peers.state.lock().handlers[to].clone() else {
                 return not_sent("it does not serve yet");
             };
             let failure = peers.failure();
@@ -165,7 +162,7 @@ impl PeerCalls for PeerLink {
     }
 
     fn serve(&self, handler: Arc<dyn PeerRequests>) {
-        let former = self.peers.lock().handlers[self.node].replace(handler);
+        let former = self.peers.state.lock().handlers[self.node].replace(handler);
         drop(former);
     }
 
@@ -178,7 +175,7 @@ impl PeerCalls for PeerLink {
             };
             let member = MemberStatus::new(name, state, leader == Some(node))
                 .with_endpoint(format!("http://localhost:{}", 5001 + node));
-            match self.peers.lock().engine_version {
+            match self.peers.state.lock().engine_version {
                 Some(version) => member.with_engine_version(version),
                 None => member,
             }

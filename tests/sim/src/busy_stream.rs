@@ -135,7 +135,7 @@ impl BackgroundClient for BusyStreamClient {
     async fn step(&mut self, node: &impl Endpoint, _host: &dyn Host) -> Result<(), Violation> {
         let guard = node.call(async move |node: Node| node.ask(GetGuard).await).await;
         let Some(Ok(guard)) = guard else { return Ok(()) };
-        check_guard(&mut self.oracle.lock(), guard.ignored)?;
+        check_guard(&mut self.oracle.known.lock(), guard.ignored)?;
         let act = |rng: &mut Rng| match rng.u8(0..8) {
             0 => BusyCommand::Disturb,
             1..=3 => BusyCommand::AddIf(guard.events),
@@ -158,7 +158,7 @@ impl BackgroundClient for BusyStreamClient {
                 Err(Failure::Domain(Seen(count))) => Err(count),
                 Err(Failure::Fault(_)) => continue,
             };
-            check_busy_stream(&mut self.oracle.lock(), &mut self.answers, before, seen)?;
+            check_busy_stream(&mut self.oracle.known.lock(), &mut self.answers, before, seen)?;
         }
         Ok(())
     }

@@ -120,7 +120,7 @@ impl Client {
         node: &impl Endpoint,
         host: &dyn Host,
     ) -> Result<(), Violation> {
-        self.oracle.lock().coverage.evaluated.count(Invariant::Liveness);
+        self.oracle.known.lock().coverage.evaluated.count(Invariant::Liveness);
         for _ in 0..200 {
             let Some((action, attempts)) = self.next_pending() else { return Ok(()) };
             self.send(node, action, attempts).await?;
@@ -189,7 +189,7 @@ impl Client {
     ) -> Result<(), Violation> {
         {
             // Recorded before the command is sent, because it may take effect from then on.
-            let mut known = self.oracle.lock();
+            let mut known = self.oracle.known.lock();
             match &action {
                 Action::Create(product) => {
                     let customer = self.name.clone();
@@ -206,14 +206,14 @@ impl Client {
         }
         // Pending until it is answered, even if a crash ends this task first.
         self.pending.push_back((action.clone(), attempts + 1));
-        self.oracle.lock().coverage.unanswered += 1;
+        self.oracle.known.lock().coverage.unanswered += 1;
         let deadline = Duration::from_millis(self.rng.u64(300..5_000));
         let answer = match &action {
             Action::Create(product) => self.create(node, product, deadline).await,
             Action::Cancel { product, key } => self.cancel(node, product, key, deadline).await,
         };
         let Some(replied) = answer else { return Ok(()) };
-        self.oracle.lock().coverage.unanswered -= 1;
+        self.oracle.known.lock().coverage.unanswered -= 1;
         self.answered(&action, replied, attempts, node.node_index())
     }
 
@@ -243,7 +243,7 @@ impl Client {
         deadline: Duration,
     ) -> Option<Replied<Order, OrderError>> {
         let (order_id, seen) = {
-            let known = self.oracle.lock();
+            let known = self.oracle.known.lock();
             let order = known.orders.get(product)?;
             (order.created.as_ref()?.order_id, order.seen)
         };
@@ -268,7 +268,7 @@ impl Client {
         attempts: u32,
         node_index: usize,
     ) -> Result<(), Violation> {
-        let mut known = self.oracle.lock();
+        let mut known = self.oracle.known.lock();
         let (position, visible) = match replied.report {
             Some(report) => (report.position, report.visible),
             None => (None, false),
@@ -331,7 +331,7 @@ impl Client {
     /// Repeats an answered command, which must return the same answer.
     async fn repeat(&mut self, node: &impl Endpoint, product: String) -> Result<(), Violation> {
         let key = {
-            let mut known = self.oracle.lock();
+            let mut known = self.oracle.known.lock();
             known.coverage.repeated += 1;
             known.orders.get(&product).and_then(|order| {
                 let answered = order.cancels.iter().filter(|(_, answer)| answer.is_some());
@@ -349,7 +349,7 @@ impl Client {
     /// Reads an order at a random read level and checks what that level guarantees.
     async fn read(&mut self, node: &impl Endpoint, product: &str) -> Result<(), Violation> {
         let (order_id, order) = {
-            let known = self.oracle.lock();
+            let known = self.oracle.known.lock();
             let order = known.orders.get(product).cloned().unwrap_or_default();
             let Some(created) = &order.created else { return Ok(()) };
             (created.order_id, order)
@@ -370,7 +370,7 @@ impl Client {
         match answer {
             None | Some(Err(Failure::Fault(_))) => Ok(()),
             Some(Ok(order)) => {
-                let mut known = self.oracle.lock();
+                let mut known = self.oracle.known.lock();
                 known.coverage.read(level, seen);
                 if !expected.is_cancelled() {
                     // Another client may have requested a cancellation meanwhile.
@@ -380,7 +380,7 @@ impl Client {
                 check_read(&mut known, &expected, &order)
             }
             Some(Err(Failure::Domain(rejection))) => {
-                Err(missing_order(&mut self.oracle.lock(), product, level, rejection))
+                Err(missing_order(&mut self.oracle.known.lock(), product, level, rejection))
             }
         }
     }

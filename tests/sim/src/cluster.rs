@@ -133,7 +133,7 @@ impl ClusterSimulation {
         while self.host.now() < ticks && self.oracle.verdict().is_ok() {
             self.host.advance(nemesis.pause()).await;
             let coverage = nemesis.inject(self.host.now()).await?;
-            self.oracle.lock().coverage += coverage;
+            self.oracle.known.lock().coverage += coverage;
         }
         self.oracle.verdict()?;
         let served = match nemesis.heal_core().await {
@@ -173,7 +173,7 @@ impl ClusterSimulation {
             while !nemesis.replace(self.host.now(), &mut coverage).await? {
                 self.host.sleep(Duration::from_millis(5)).await;
             }
-            self.oracle.lock().coverage += coverage;
+            self.oracle.known.lock().coverage += coverage;
             Ok(())
         };
         let why = || {
@@ -285,7 +285,7 @@ impl ClusterSimulation {
             )
         };
         let served = eventually(&*self.host, &self.oracle, serve, why).await;
-        self.oracle.lock().coverage.cluster.cores += 1;
+        self.oracle.known.lock().coverage.cluster.cores += 1;
         served
     }
 
@@ -311,7 +311,7 @@ impl ClusterSimulation {
 
     fn report(&self, verdict: Result<(), Violation>) -> Run {
         let trace = self.host.trace();
-        let mut coverage: Coverage = self.oracle.lock().coverage;
+        let mut coverage: Coverage = self.oracle.known.lock().coverage;
         coverage.runs = 1;
         coverage.ticks = u64::try_from(self.host.now().as_millis()).unwrap_or(u64::MAX);
         for machine in &*self.machines {
@@ -321,7 +321,7 @@ impl ClusterSimulation {
         coverage.cluster.leaders = self.monitor.leaders();
         coverage.keys_used_again = self.monitor.keys_used_again();
         coverage.evaluated += self.monitor.evaluated();
-        coverage.add_observed(&self.observations.lock());
+        coverage.add_observed(&self.observations.0.lock());
         Run::of(coverage, &trace, verdict)
     }
 }

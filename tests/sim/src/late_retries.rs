@@ -76,7 +76,13 @@ impl BackgroundClient for LateRetries {
         };
         key.orders.insert(order.order_id);
         let (count, since) = (key.orders.len() as u32, host.now() - key.since);
-        check_key_retention(&mut self.oracle.lock(), &key.product, count, since, self.retention)
+        check_key_retention(
+            &mut self.oracle.known.lock(),
+            &key.product,
+            count,
+            since,
+            self.retention,
+        )
     }
 
     /// Waits long enough for a few commands per retention period.

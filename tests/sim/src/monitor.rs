@@ -1,10 +1,11 @@
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use catga_core::{NodeName, Offset};
 use catga_engine::{Engine, Limits, MemoryState};
 use catga_journal::observed::Observer;
 use catga_journal::{Delivered as Entry, LogIndex};
+use parking_lot::Mutex;
 
 use crate::invariants::{
     AppliedEntries, DeduplicationModel, Evaluations, Leaders, RollingHashes, Snapshots,
@@ -39,35 +40,35 @@ impl Monitor {
 
     /// Checks the rolling hash that a node reports at its applied offset.
     pub(crate) fn observe_hash(&self, name: impl FnOnce() -> String, applied: (Offset, u64)) {
-        let seen = &mut *self.lock();
+        let seen = &mut *self.seen.lock();
         self.check(seen.hashes.observe(name, applied, &mut seen.evaluated));
     }
 
     /// Records that process `incarnation` of node `number` reports being the leader in `term`.
     pub(crate) fn leads(&self, number: usize, incarnation: u64, term: u64) {
-        let seen = &mut *self.lock();
+        let seen = &mut *self.seen.lock();
         self.check(seen.leaders.observe(number, incarnation, term, &mut seen.evaluated));
     }
 
     /// Replays all applied entries, compares every checkpoint, and returns the engine.
     pub(crate) fn replay(&self) -> Result<Engine<MemoryState>, Violation> {
-        let seen = &mut *self.lock();
+        let seen = &mut *self.seen.lock();
         seen.counted = DeduplicationModel::default();
         let MonitorState { delivered, snapshots, counted, evaluated, .. } = seen;
         snapshots.replay(delivered, self.limits, counted, evaluated)
     }
 
     pub(crate) fn leaders(&self) -> u64 {
-        self.lock().leaders.len()
+        self.seen.lock().leaders.len()
     }
 
     /// Number of keys that were used again after they had expired.
     pub(crate) fn keys_used_again(&self) -> u64 {
-        self.lock().counted.again
+        self.seen.lock().counted.again
     }
 
     pub(crate) fn evaluated(&self) -> Evaluations {
-        self.lock().evaluated
+        self.seen.lock().evaluated
     }
 
     fn check(&self, verdict: Result<(), Violation>) {
@@ -75,15 +76,11 @@ impl Monitor {
             self.oracle.report_violation(violation);
         }
     }
-
-    fn lock(&self) -> MutexGuard<'_, MonitorState> {
-        self.seen.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 impl Observer for Monitor {
     fn applied(&self, node: &NodeName, entry: &Entry, is_own: bool) {
-        let seen = &mut *self.lock();
+        let seen = &mut *self.seen.lock();
         let (name, evaluated) = (node.as_str(), &mut seen.evaluated);
         self.check(seen.delivered.applied(name, entry.index, &entry.entry, evaluated));
         if is_own {
@@ -92,7 +89,7 @@ impl Observer for Monitor {
     }
 
     fn checkpoint(&self, node: &NodeName, index: LogIndex, engine: &Bytes) {
-        let seen = &mut *self.lock();
+        let seen = &mut *self.seen.lock();
         self.check(seen.snapshots.written(node.as_str(), index, engine));
     }
 

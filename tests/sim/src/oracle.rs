@@ -1,10 +1,10 @@
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use catga::Position;
 use catga_testkit::Trace;
 use fastrand::Rng;
 use order_cluster::order::{Order, Status};
+use parking_lot::Mutex;
 
 use crate::{Coverage, Violation};
 
@@ -15,7 +15,7 @@ pub(crate) const VIOLATION: &str = "an invariant is violated";
 /// the first violation.
 #[derive(Debug)]
 pub(crate) struct Oracle {
-    known: Mutex<OracleState>,
+    pub(crate) known: Mutex<OracleState>,
     trace: Trace,
 }
 
@@ -52,13 +52,9 @@ impl Oracle {
         Self { known: Mutex::default(), trace }
     }
 
-    pub(crate) fn lock(&self) -> MutexGuard<'_, OracleState> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Records a violation, unless there is an earlier one.
     pub(crate) fn report_violation(&self, violation: Violation) {
-        let known = &mut *self.lock();
+        let known = &mut *self.known.lock();
         if known.violation.is_none() {
             self.trace.note(VIOLATION);
             known.violation = Some(violation);
@@ -66,21 +62,21 @@ impl Oracle {
     }
 
     pub(crate) fn stop_clients(&self) {
-        self.lock().clients_stopped = true;
+        self.known.lock().clients_stopped = true;
     }
 
     pub(crate) fn clients_stopped(&self) -> bool {
-        self.lock().clients_stopped
+        self.known.lock().clients_stopped
     }
 
     /// Returns an acknowledged order of any client.
     pub(crate) fn random_order(&self, rng: &mut Rng) -> Option<String> {
-        rng.choice(&self.lock().acknowledged_products).cloned()
+        rng.choice(&self.known.lock().acknowledged_products).cloned()
     }
 
     /// Fails with the first violation.
     pub(crate) fn verdict(&self) -> Result<(), Violation> {
-        self.lock().violation.clone().map_or(Ok(()), Err)
+        self.known.lock().violation.clone().map_or(Ok(()), Err)
     }
 }
 

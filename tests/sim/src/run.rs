@@ -239,12 +239,12 @@ impl NodeSimulation {
         let faults = self.host.disk().counts().faults;
         let injected =
             inject_faults(&self.host, &handle, &self.tuning, &mut self.rng, &mut coverage).await;
-        self.oracle.lock().coverage += coverage;
+        self.oracle.known.lock().coverage += coverage;
         injected?;
         self.oracle.verdict()?;
         let end = ProcessEnd::draw(&mut self.rng);
         self.host.trace().note(format_args!("{end:?}"));
-        self.oracle.lock().coverage.count(end);
+        self.oracle.known.lock().coverage.count(end);
         match end {
             ProcessEnd::PowerCut => self.host.power_cut().await,
             ProcessEnd::Kill => self.host.crash().await,
@@ -293,10 +293,10 @@ impl NodeSimulation {
     async fn start(&mut self) -> Result<(Node, JournalHandle), Violation> {
         let start = single_node::start(self.host.clone(), &self.tuning, &self.observations).await;
         let failed = start.as_ref().err().map(ToString::to_string);
-        check_started(&mut self.oracle.lock().coverage.evaluated, failed)?;
+        check_started(&mut self.oracle.known.lock().coverage.evaluated, failed)?;
         let (node, handle) = start.expect("a failed start was reported as a violation");
         let progress = handle.log().progress().await;
-        let coverage = &mut self.oracle.lock().coverage;
+        let coverage = &mut self.oracle.known.lock().coverage;
         coverage.from_checkpoint += u64::from(progress.snapshot.is_some());
         coverage.from_purged_log += u64::from(progress.purged.is_some());
         Ok((node, handle))
@@ -307,37 +307,37 @@ impl NodeSimulation {
         let fault = |fault: Fault| Invariant::Liveness.broken(fault.to_string());
         handle.head(ReadLevel::Linearizable).await.map_err(fault)?;
         let applied = handle.rolling_hash();
-        check_not_behind(&mut self.oracle.lock(), self.seen, applied.0)?;
+        check_not_behind(&mut self.oracle.known.lock(), self.seen, applied.0)?;
         self.monitor.observe_hash(|| "it".to_owned(), applied);
         self.seen = applied.0;
         for client in &self.clients {
             let name = client.lock().await.name().to_owned();
-            let acknowledged = self.oracle.lock().acknowledged(&name);
+            let acknowledged = self.oracle.known.lock().acknowledged(&name);
             let shown = match node.ask(GetCustomerOrders { customer_id: name.clone() }).await {
                 Ok(shown) => shown.orders,
                 Err(Failure::Domain(_)) => Vec::new(),
                 Err(Failure::Fault(error)) => return Err(fault(error)),
             };
-            let known = &mut self.oracle.lock();
+            let known = &mut self.oracle.known.lock();
             check_no_duplicates(known, &shown)?;
             check_durable(known, &acknowledged, &shown)?;
         }
         let evaluated = &mut Evaluations::default();
         let judged = check_history(&**handle, evaluated).await;
-        self.oracle.lock().coverage.evaluated += *evaluated;
+        self.oracle.known.lock().coverage.evaluated += *evaluated;
         judged.unwrap_or_else(|fault| Err(Invariant::TotalOrder.broken(fault.to_string())))
     }
 
     fn report(&self, verdict: Result<(), Violation>) -> Run {
         let trace = self.host.trace();
-        let mut coverage = self.oracle.lock().coverage;
+        let mut coverage = self.oracle.known.lock().coverage;
         coverage.runs = 1;
         coverage.ticks = u64::try_from(self.host.now().as_millis()).unwrap_or(u64::MAX);
         let counts: Counts = self.host.disk().counts();
         coverage.take(&counts);
         coverage.keys_used_again = self.monitor.keys_used_again();
         coverage.evaluated += self.monitor.evaluated();
-        coverage.add_observed(&self.observations.lock());
+        coverage.add_observed(&self.observations.0.lock());
         Run::of(coverage, &trace, verdict)
     }
 }

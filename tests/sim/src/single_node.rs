@@ -1,4 +1,4 @@
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use catga::prelude::*;
 use catga::{Backend, Parts, StartError, Wiring};
@@ -8,6 +8,7 @@ use catga_engine::KEYS_IN_STATE;
 use catga_host::Host;
 use catga_journal::Replica;
 use order_cluster::service::Orders;
+use parking_lot::Mutex;
 
 use crate::busy_stream::BusyStream;
 use crate::faulty_service::{FaultyService, Observations};
@@ -39,7 +40,7 @@ pub(crate) async fn start(
         .backend(backend)
         .start()
         .await?;
-    let handle = opened.lock().unwrap_or_else(PoisonError::into_inner).take();
+    let handle = opened.lock().take();
     Ok((node, handle.expect("a started node has opened its journal")))
 }
 
@@ -80,7 +81,7 @@ impl Backend for ObservedSingleNode {
         options.replica.batch_effects_max = tuning.batch_effects_max;
         options.replica.appends_in_flight_max = tuning.appends_in_flight_max;
         let SingleNode { replica, journal, dir, .. } = open_single_node(host, options).await?;
-        *self.opened.lock().unwrap_or_else(PoisonError::into_inner) = Some(replica);
+        *self.opened.lock() = Some(replica);
         let parts = Parts::new(journal).with_views(dir.files(), dir.views());
         Ok(parts.with_cursors(dir.files(), dir.subscribers()))
     }

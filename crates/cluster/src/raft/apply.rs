@@ -1,8 +1,9 @@
 use std::io;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use catga_host::{Host, Task};
 use catga_journal::{Applier, LogIndex, LogSnapshot, PendingSnapshot};
+use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 
 use crate::raft::batch::ApplyBatch;
@@ -61,7 +62,7 @@ impl ApplierThread {
 impl Drop for ApplierThread {
     fn drop(&mut self) {
         // Otherwise the queued calls would still run on a state that is no longer in use.
-        self.task.get_mut().unwrap_or_else(PoisonError::into_inner).abort();
+        self.task.get_mut().abort();
     }
 }
 

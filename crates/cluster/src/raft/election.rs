@@ -13,12 +13,13 @@
 
 mod storage;
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use openraft::AsyncRuntime;
 use openraft::async_runtime::{Instant, Watch, WatchSender};
+use parking_lot::Mutex;
 
 pub(crate) use self::storage::ObservedVotes;
 use crate::{FifoWatch, NodeId, Receiver, Rt, Sender, Vote};
@@ -101,27 +102,27 @@ impl Election {
 
     /// True while the campaign of this node is running.
     pub(crate) fn is_campaigning(&self) -> bool {
-        self.lock().campaign.as_ref().is_some_and(Campaign::is_running)
+        self.0.state.lock().campaign.as_ref().is_some_and(Campaign::is_running)
     }
 
     /// True while the campaign for `vote` is running.
     pub(crate) fn is_campaigning_for(&self, vote: &Vote) -> bool {
-        self.lock().campaign_of(vote).is_some_and(|campaign| campaign.is_running())
+        self.0.state.lock().campaign_of(vote).is_some_and(|campaign| campaign.is_running())
     }
 
     /// The time since this node last took part in an election; none if it never has.
     pub(crate) fn idle_time(&self) -> Option<Duration> {
-        self.lock().active_at.map(|at| at.elapsed())
+        self.0.state.lock().active_at.map(|at| at.elapsed())
     }
 
     /// Notes that this node has granted a vote, or granted it again.
     pub(crate) fn granted(&self) {
-        self.lock().active_at = Some(Now::now());
+        self.0.state.lock().active_at = Some(Now::now());
     }
 
     /// Counts a request for `vote` as unanswered until the result is dropped.
     pub(crate) fn request(&self, vote: Vote) -> VoteRequestGuard {
-        if let Some(campaign) = self.lock().campaign_of(&vote) {
+        if let Some(campaign) = self.0.state.lock().campaign_of(&vote) {
             *campaign.unanswered.get_or_insert(0) += 1;
         }
         VoteRequestGuard { election: self.clone(), vote }
@@ -132,23 +133,19 @@ impl Election {
         let (vote, until) = (*vote, now + SYNC_WAIT_MAX);
         let campaign = Campaign { vote, until, unanswered: None, is_rejected: false };
         let campaign = (vote.leader_id.node_id == self.0.me).then_some(campaign);
-        *self.lock() = State { campaign, active_at: Some(now) };
+        *self.0.state.lock() = State { campaign, active_at: Some(now) };
         self.0.term.store(vote.leader_id.term, Ordering::Relaxed);
         self.0.vote.send_if_modified(|last| last.replace(vote) != Some(vote));
     }
 
     fn saved(&self, vote: &Vote) {
-        let (now, mut state) = (Now::now(), self.lock());
+        let (now, mut state) = (Now::now(), self.0.state.lock());
         state.active_at = Some(now);
         match &mut state.campaign {
             Some(campaign) if !vote.committed => campaign.until = now + SYNC_WAIT_MAX,
             // The heartbeats of the new leader take over.
             campaign => *campaign = None,
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.0.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -161,7 +158,7 @@ pub(crate) struct VoteRequestGuard {
 impl VoteRequestGuard {
     /// True if the answer is still worth waiting for.
     pub(crate) fn keeps_waiting(&self) -> bool {
-        let (now, mut state) = (Now::now(), self.election.lock());
+        let (now, mut state) = (Now::now(), self.election.0.state.lock());
         let campaign = state.campaign_of(&self.vote);
         let waits = campaign.is_some_and(|it| !it.vote.committed && now < it.until);
         if waits {
@@ -171,7 +168,7 @@ impl VoteRequestGuard {
     }
 
     pub(crate) fn rejected(&self) {
-        if let Some(campaign) = self.election.lock().campaign_of(&self.vote) {
+        if let Some(campaign) = self.election.0.state.lock().campaign_of(&self.vote) {
             campaign.is_rejected = true;
         }
     }
@@ -179,7 +176,7 @@ impl VoteRequestGuard {
 
 impl Drop for VoteRequestGuard {
     fn drop(&mut self) {
-        let mut state = self.election.lock();
+        let mut state = self.election.0.state.lock();
         if let Some(Campaign { unanswered: Some(count), .. }) = state.campaign_of(&self.vote) {
             *count = count.saturating_sub(1);
         }

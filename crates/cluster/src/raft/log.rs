@@ -5,8 +5,8 @@ mod port;
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 
 use catga_core::{Fault, FaultCode};
 use catga_host::Host;
@@ -15,6 +15,7 @@ use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{Fatal, InitializeError, RaftError};
 use openraft::storage::RaftLogStorage;
 use openraft::{ConfigError, ServerState};
+use parking_lot::Mutex;
 use tokio::sync::{Semaphore, oneshot, watch};
 
 use crate::raft::config::raft_config;
@@ -197,7 +198,7 @@ impl RaftLog {
         self.tasks.abort();
         self.snapshot_transfer.stop();
         self.repair.iter().for_each(|repair| repair.stop());
-        drop(self.thread.lock().unwrap_or_else(PoisonError::into_inner).take());
+        drop(self.thread.lock().take());
     }
 
     pub(crate) fn disk_space(&self) -> DiskSpace {

@@ -1,6 +1,6 @@
 use std::fmt;
 use std::io;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use catga_host::Host;
 use catga_journal::{Applier, LogSnapshot, PendingSnapshot};
@@ -8,6 +8,7 @@ use futures_util::{Stream, StreamExt};
 use openraft::alias::SnapshotMetaOf;
 use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, RaftSnapshotBuilder, SnapshotMeta};
+use parking_lot::Mutex;
 
 use crate::raft::apply::ApplierThread;
 use crate::raft::batch::{ApplyBatch, log_index};
@@ -149,7 +150,7 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
 
     async fn build_snapshot(&mut self) -> Result<Snapshot, io::Error> {
         let built = || io::Error::other("this snapshot was already built");
-        let pending = self.pending.get_mut().unwrap_or_else(PoisonError::into_inner);
+        let pending = self.pending.get_mut();
         let (meta, pending) = pending.take().ok_or_else(built)?;
         let snapshot = pending?.build().await.map_err(io::Error::other)?;
         let snapshot = Snapshot { meta, snapshot };

@@ -1,7 +1,8 @@
 use std::future::pending;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use catga_host::{BoxFuture, Host};
+use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio::task::AbortHandle;
 
@@ -48,7 +49,7 @@ impl Tasks {
     /// Aborts every task at its next await, and every later one at once.
     pub fn abort(&self) {
         let tasks = {
-            let mut running = self.0.running.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut running = self.0.running.lock();
             running.aborted = true;
             std::mem::take(&mut running.tasks)
         };
@@ -98,7 +99,7 @@ impl Tasks {
     }
 
     pub(crate) fn add(&self, task: AbortHandle) {
-        let mut running = self.0.running.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut running = self.0.running.lock();
         if running.aborted {
             return task.abort();
         }

@@ -1,11 +1,12 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::future::poll_fn;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard};
+use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
 use std::task::{Poll, Waker};
 
 use openraft_rt::watch::{RecvError, SendError};
 use openraft_rt::{OptionalSend, OptionalSync, Watch, WatchReceiver, WatchSender};
+use parking_lot::{Mutex, MutexGuard};
 
 /// A watch channel that wakes its waiters in FIFO order.
 ///
@@ -41,7 +42,7 @@ struct WatchState {
 
 impl<T> Shared<T> {
     fn state(&self) -> MutexGuard<'_, WatchState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     fn read(&self) -> RwLockReadGuard<'_, T> {

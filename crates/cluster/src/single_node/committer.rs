@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use catga_core::{Fault, FaultCode};
@@ -13,6 +13,7 @@ use catga_journal::{Applier, Delivered, LogIndex, PendingSnapshot};
 use openraft::alias::{EntryOf, SnapshotMetaOf};
 use openraft::storage::RaftLogStorage;
 use openraft::{EntryPayload, LogIdOptionExt, RaftLogReader, SnapshotMeta};
+use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::raft::batch::log_index;
@@ -53,7 +54,7 @@ pub(super) struct CommitterStatus {
 
 impl CommitterStatus {
     pub(super) fn applied(&self) -> Option<LogId> {
-        *self.applied.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.applied.lock()
     }
 
     /// Records the first failure.
@@ -172,7 +173,7 @@ impl Committer {
         if !delivered.is_empty() {
             self.applier.apply(delivered)?;
         }
-        *self.status.applied.lock().unwrap_or_else(PoisonError::into_inner) = self.last;
+        *self.status.applied.lock() = self.last;
         Ok(())
     }
 

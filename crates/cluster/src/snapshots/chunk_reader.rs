@@ -1,9 +1,10 @@
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use catga_core::Fault;
 use catga_host::{Host, Task};
 use catga_journal::{LogSnapshot, Outgoing, PieceOffset, SnapshotChunks};
+use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 
 use super::SnapshotSendError;
@@ -69,7 +70,7 @@ impl ChunkReader {
 
 impl Drop for ChunkReader {
     fn drop(&mut self) {
-        self.task.get_mut().unwrap_or_else(PoisonError::into_inner).abort();
+        self.task.get_mut().abort();
     }
 }
 

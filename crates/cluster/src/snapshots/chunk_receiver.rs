@@ -1,8 +1,9 @@
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use catga_host::{Host, Task};
 use catga_journal::{Incoming, LogSnapshot, SnapshotChunks};
 use openraft::alias::SnapshotMetaOf;
+use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 
 use super::SnapshotInstaller;
@@ -82,7 +83,7 @@ impl ChunkReceiver {
 
 impl Drop for ChunkReceiver {
     fn drop(&mut self) {
-        self.task.get_mut().unwrap_or_else(PoisonError::into_inner).abort();
+        self.task.get_mut().abort();
     }
 }
 

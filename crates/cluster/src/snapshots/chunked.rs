@@ -1,9 +1,10 @@
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use catga_host::{BoxFuture, Host};
 use catga_journal::{PieceOffset, SnapshotChunks};
+use parking_lot::Mutex;
 
 use super::chunk_reader::ChunkReader;
 use super::chunk_receiver::{ChunkReceiver, LeaderMessage, ReceiveRequest};
@@ -57,7 +58,7 @@ impl ChunkedTransfer {
         request: ReceiveRequest,
         installer: &SnapshotInstaller,
     ) -> Result<bool, String> {
-        let mut receiver = self.receiver.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut receiver = self.receiver.lock();
         if matches!(*receiver, ReceiverState::Idle) {
             let pieces = Arc::clone(&self.pieces);
             *receiver =
@@ -162,7 +163,7 @@ impl SnapshotTransfer for ChunkedTransfer {
     }
 
     fn stop(&self) {
-        let mut receiver = self.receiver.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut receiver = self.receiver.lock();
         // Dropping the receiver stops it.
         *receiver = ReceiverState::Stopped;
     }

@@ -4,8 +4,8 @@ mod verify;
 
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
 use catga_core::{Fault, FaultCode};
@@ -13,6 +13,7 @@ use catga_host::{BoxFuture, Files, Host};
 use catga_journal::segment::{FileKind, SegmentError, read_whole, remove_unfinished, write_whole};
 use catga_journal::{LogIndex, LogSnapshot};
 use openraft::SnapshotMeta;
+use parking_lot::Mutex;
 use prost::Message;
 use tokio::sync::oneshot;
 
@@ -177,7 +178,7 @@ impl SnapshotRecord {
 
 impl Inner {
     fn newest(&self) -> Option<Snapshot> {
-        self.newest.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.newest.lock().clone()
     }
 
     async fn write(&self, snapshot: Snapshot) -> io::Result<()> {
@@ -205,7 +206,7 @@ impl Inner {
                 written => break written?,
             }
         }
-        *self.newest.lock().unwrap_or_else(PoisonError::into_inner) = Some(snapshot);
+        *self.newest.lock() = Some(snapshot);
         let names = names(&*self.files, &self.dir)?;
         let (old, _) = names.split_at(names.len().saturating_sub(KEPT));
         old.iter().try_for_each(|name| self.files.remove(&self.dir.join(name)))

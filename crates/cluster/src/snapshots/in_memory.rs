@@ -1,8 +1,9 @@
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use catga_host::BoxFuture;
+use parking_lot::Mutex;
 
 use super::assembly::{AssemblyProgress, SnapshotAssembly};
 use super::{ReceivedSnapshot, SnapshotInstaller, SnapshotSendError, SnapshotTransfer};
@@ -89,7 +90,7 @@ impl SnapshotTransfer for InMemoryTransfer {
                     let ReceivedSnapshot { vote, snapshot } = *arrived;
                     let meta = snapshot.meta.clone();
                     let own_vote = installer.install(vote, snapshot).await?;
-                    assembly.lock().unwrap_or_else(PoisonError::into_inner).discard(&meta);
+                    assembly.lock().discard(&meta);
                     SnapshotPartResponse::Done(own_vote)
                 }
             };
@@ -115,7 +116,7 @@ impl InMemoryTransfer {
         if own_vote > part.vote {
             return Ok(PartOutcome::Answer(SnapshotPartResponse::Done(own_vote)));
         }
-        let mut assembly = self.assembly.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut assembly = self.assembly.lock();
         Ok(match assembly.add(&part)? {
             AssemblyProgress::Received(received) => {
                 PartOutcome::Answer(SnapshotPartResponse::Received(received))

@@ -1,9 +1,10 @@
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::AsyncRuntime;
 use openraft::async_runtime::Instant as _;
+use parking_lot::Mutex;
 
 use crate::{NodeId, Rt};
 
@@ -29,26 +30,26 @@ impl PeersWithoutSpace {
 
     /// Records that the disk of `follower` is full.
     pub(crate) fn add(&self, follower: NodeId) {
-        if self.lock().insert(follower, Instant::now()).is_none() {
+        if self.reports.lock().insert(follower, Instant::now()).is_none() {
             tracing::warn!(follower, "the disk of a follower is full");
         }
     }
 
     /// Records that `follower` has disk space again.
     pub(crate) fn remove(&self, follower: NodeId) {
-        if self.lock().remove(&follower).is_some() {
+        if self.reports.lock().remove(&follower).is_some() {
             tracing::info!(follower, "a follower has disk space again");
         }
     }
 
     /// True if the disk of `follower` was recently reported full.
     pub(crate) fn contains(&self, follower: NodeId) -> bool {
-        self.lock().get(&follower).is_some_and(|at| at.elapsed() < self.ttl)
+        self.reports.lock().get(&follower).is_some_and(|at| at.elapsed() < self.ttl)
     }
 
     /// True if there are no recent reports. Removes expired ones, including the reports of former members.
     pub(crate) fn is_empty(&self) -> bool {
-        let mut reports = self.lock();
+        let mut reports = self.reports.lock();
         reports.retain(|_, at| at.elapsed() < self.ttl);
         reports.is_empty()
     }
@@ -56,12 +57,8 @@ impl PeersWithoutSpace {
     /// True if one of `configs` has no majority of voters with disk space; a joint configuration
     /// has two.
     pub(crate) fn blocks_quorum(&self, configs: &[BTreeSet<NodeId>]) -> bool {
-        let reports = self.lock();
+        let reports = self.reports.lock();
         let is_full = |node: &&NodeId| reports.get(node).is_some_and(|at| at.elapsed() < self.ttl);
         configs.iter().any(|voters| voters.iter().filter(is_full).count() * 2 >= voters.len())
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<NodeId, Instant>> {
-        self.reports.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

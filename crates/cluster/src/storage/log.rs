@@ -26,7 +26,7 @@ use std::io;
 use std::ops::{Bound, RangeBounds};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use catga_host::{BoxFuture, Files, Host};
@@ -34,6 +34,7 @@ use catga_journal::segment::SegmentError;
 use openraft::alias::EntryOf;
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
 use openraft::{OptionalSend, RaftLogReader};
+use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 
 use self::entries::Entries;
@@ -134,11 +135,7 @@ impl LogShared {
     }
 
     fn set_busy_since(&self, time: Option<Duration>) {
-        *self.busy_since.lock().unwrap_or_else(PoisonError::into_inner) = time;
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Entries> {
-        self.entries.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.busy_since.lock() = time;
     }
 }
 
@@ -192,26 +189,26 @@ impl LogStorage {
     /// Runs `task` on the thread of the writer, so that its writes wake no other thread. Drops it
     /// if the writer has ended, or on a second call.
     pub(crate) fn spawn_beside_writer(&self, task: BoxFuture<'static, ()>) {
-        let sender = self.0.beside_writer.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let sender = self.0.beside_writer.lock().take();
         drop(sender.map(|sender| sender.send(task)));
     }
 
     /// Appends `entries`, and waits until they are durable.
     pub(crate) async fn append_durably(&self, entries: Vec<EntryOf<TypeConfig>>) -> io::Result<()> {
         let (flushed, wait) = oneshot::channel();
-        self.lock().append(&entries)?;
+        self.0.shared.entries.lock().append(&entries)?;
         self.send(WriteJob::Append(entries, WriteWaiter::Other(flushed)))?;
         wait.await.map_err(|_| io::Error::other("the log stopped before an entry was flushed"))?
     }
 
     /// The log id of the entry at `index`; none if it is purged, or not appended yet.
     pub(crate) fn log_id(&self, index: u64) -> Option<LogId> {
-        self.lock().log_id(index)
+        self.0.shared.entries.lock().log_id(index)
     }
 
     /// The log id of the last entry, purged or not.
     pub(crate) fn last(&self) -> Option<LogId> {
-        self.lock().last()
+        self.0.shared.entries.lock().last()
     }
 
     /// True while the disk is too full for the next segment. Commands must be rejected then: the
@@ -242,13 +239,13 @@ impl LogStorage {
 
     /// How long the writer has been working on its current batch; zero if it is idle.
     pub fn busy_time(&self) -> Duration {
-        let since = *self.0.shared.busy_since.lock().unwrap_or_else(PoisonError::into_inner);
+        let since = *self.0.shared.busy_since.lock();
         since.map_or(Duration::ZERO, |since| self.0.host.now().saturating_sub(since))
     }
 
     /// The last purged log id.
     pub fn purged(&self) -> Option<LogId> {
-        self.lock().purged
+        self.0.shared.entries.lock().purged
     }
 
     /// Fails writes that wait for disk space, now and later.
@@ -281,10 +278,6 @@ impl LogStorage {
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, Entries> {
-        self.0.shared.lock()
-    }
-
     fn send(&self, job: WriteJob) -> io::Result<()> {
         self.0.jobs.send(job).map_err(|_| self.ended_error())
     }
@@ -314,13 +307,13 @@ impl RaftLogReader<TypeConfig> for LogStorage {
             Bound::Excluded(end) => *end,
             Bound::Unbounded => u64::MAX,
         };
-        let mut entries = self.lock();
+        let mut entries = self.0.shared.entries.lock();
         let (start, end) = (start.max(entries.first()), end.min(entries.end()));
         if start >= end { Ok(Vec::new()) } else { entries.read(start, end, usize::MAX) }
     }
 
     async fn read_vote(&mut self) -> Result<Option<Vote>, io::Error> {
-        Ok(self.lock().vote)
+        Ok(self.0.shared.entries.lock().vote)
     }
 
     async fn limited_get_log_entries(
@@ -330,7 +323,11 @@ impl RaftLogReader<TypeConfig> for LogStorage {
     ) -> Result<Vec<EntryOf<TypeConfig>>, io::Error> {
         /// About the size that an append to a peer should have.
         const READ_BYTES: usize = 1 << 20;
-        if start >= end { Ok(Vec::new()) } else { self.lock().read(start, end, READ_BYTES) }
+        if start >= end {
+            Ok(Vec::new())
+        } else {
+            self.0.shared.entries.lock().read(start, end, READ_BYTES)
+        }
     }
 }
 
@@ -338,7 +335,7 @@ impl RaftLogStorage<TypeConfig> for LogStorage {
     type LogReader = Self;
 
     async fn get_log_state(&mut self) -> Result<LogState<TypeConfig>, io::Error> {
-        let entries = self.lock();
+        let entries = self.0.shared.entries.lock();
         Ok(LogState { last_purged_log_id: entries.purged, last_log_id: entries.last() })
     }
 
@@ -350,7 +347,7 @@ impl RaftLogStorage<TypeConfig> for LogStorage {
     /// one term, and two leaders could be elected.
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
         let (flushed, wait) = oneshot::channel();
-        self.lock().vote = Some(*vote);
+        self.0.shared.entries.lock().vote = Some(*vote);
         self.send(WriteJob::Vote(*vote, flushed))?;
         wait.await.map_err(|_| io::Error::other("the log stopped before a vote was flushed"))?
     }
@@ -367,20 +364,20 @@ impl RaftLogStorage<TypeConfig> for LogStorage {
         let new: Vec<_> = entries.into_iter().collect();
         // openraft requires that entries are readable at once; `flushed` is called when they are
         // durable.
-        self.lock().append(&new)?;
+        self.0.shared.entries.lock().append(&new)?;
         self.send(WriteJob::Append(new, WriteWaiter::Append(flushed)))
     }
 
     /// Returns when the truncation is synced. openraft may install a snapshot next. openraft fails
     /// to start if the snapshot has a newer term and a lower index than the last entry of the log.
     async fn truncate_after(&mut self, kept: Option<LogId>) -> Result<(), io::Error> {
-        self.lock().truncate_after(kept.map(|kept| kept.index));
+        self.0.shared.entries.lock().truncate_after(kept.map(|kept| kept.index));
         self.send(WriteJob::Truncate(kept.map(|kept| kept.index)))?;
         self.flushed().await
     }
 
     async fn purge(&mut self, upto: LogId) -> Result<(), io::Error> {
-        self.lock().purge(upto);
+        self.0.shared.entries.lock().purge(upto);
         self.send(WriteJob::Purge(upto))
     }
 }

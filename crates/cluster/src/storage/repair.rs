@@ -2,13 +2,14 @@
 
 mod fetch;
 
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
 use catga_host::{BoxFuture, Host, Task, timeout};
 use catga_journal::Repairable;
 use openraft::async_runtime::WatchReceiver;
+use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 pub(crate) use self::fetch::SegmentFetcher;
@@ -57,11 +58,11 @@ impl HistoryRepair {
         };
         // On a thread of its own, since it waits for the disk.
         let task = self.host.spawn_behind("history-repair", Box::pin(run.run()));
-        *self.task.lock().unwrap_or_else(PoisonError::into_inner) = Some(task);
+        *self.task.lock() = Some(task);
     }
 
     pub(crate) fn stop(&self) {
-        let task = self.task.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let task = self.task.lock().take();
         task.inspect(Task::abort);
     }
 

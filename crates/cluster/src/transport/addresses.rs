@@ -1,11 +1,12 @@
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use catga_host::{Connection, Host, Task, timeout};
 use catga_journal::failpoints::Failpoint;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
+use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use crate::Address;
@@ -204,7 +205,7 @@ impl PeerAddresses {
             state.send_modify(|state| state.update(&name, found, now, now - began));
         };
         let task = self.host.spawn("name lookup", Box::pin(lookup));
-        *self.lookup.lock().unwrap_or_else(PoisonError::into_inner) = Some(task);
+        *self.lookup.lock() = Some(task);
     }
 }
 
@@ -246,7 +247,7 @@ impl Resolution {
 
 impl Drop for PeerAddresses {
     fn drop(&mut self) {
-        if let Some(task) = self.lookup.get_mut().unwrap_or_else(PoisonError::into_inner) {
+        if let Some(task) = self.lookup.get_mut() {
             task.abort();
         }
     }

@@ -1,10 +1,11 @@
 use std::collections::VecDeque;
 use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use bytes::BytesMut;
 use catga_host::{Connection, timeout};
+use parking_lot::Mutex;
 use tokio::io::{AsyncRead, ReadHalf};
 
 use crate::Peer;
@@ -235,7 +236,7 @@ impl InboundConnection {
 
     /// Queues a response, unless the connection is closed.
     pub(super) fn respond(&self, message: OutgoingMessage<RequestPermit>) {
-        let mut responses = self.lock();
+        let mut responses = self.responses.lock();
         if responses.is_closed {
             return;
         }
@@ -252,11 +253,7 @@ impl InboundConnection {
     }
 
     fn fill(&self, batch: &mut FrameBatch<RequestPermit>) {
-        self.lock().send_queue.fill(batch, |_, _| true);
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Responses> {
-        self.responses.lock().unwrap_or_else(PoisonError::into_inner)
+        self.responses.lock().send_queue.fill(batch, |_, _| true);
     }
 }
 
@@ -272,7 +269,7 @@ struct CloseOnDrop<'a>(&'a InboundConnection);
 impl Drop for CloseOnDrop<'_> {
     fn drop(&mut self) {
         let send_queue = {
-            let mut responses = self.0.lock();
+            let mut responses = self.0.responses.lock();
             responses.is_closed = true;
             std::mem::replace(&mut responses.send_queue, SendQueue::new())
         };

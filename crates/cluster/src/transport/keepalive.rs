@@ -1,8 +1,9 @@
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::batch::FrameBatch;
@@ -80,25 +81,25 @@ impl Keepalive {
     }
 
     pub(super) fn ping(&self) {
-        self.lock().ping = true;
+        self.control.lock().ping = true;
         self.wake.notify_one();
     }
 
     /// Closes the connection after everything that is queued.
     pub(super) fn shut_down(&self) {
-        self.lock().close.get_or_insert(Close::Graceful);
+        self.control.lock().close.get_or_insert(Close::Graceful);
         self.wake.notify_one();
     }
 
     /// Tells the peer why the connection is closed, and closes it.
     pub(super) fn reject(&self, why: &str) {
-        self.lock().close = Some(Close::Reject(why.to_owned()));
+        self.control.lock().close = Some(Close::Reject(why.to_owned()));
         self.wake.notify_one();
     }
 
     /// True once this node closes the connection: incoming requests are ignored.
     pub(super) fn is_closing(&self) -> bool {
-        self.lock().close.is_some()
+        self.control.lock().close.is_some()
     }
 
     /// Handles a control frame.
@@ -106,7 +107,7 @@ impl Keepalive {
         let Frame { header, payload } = frame;
         match header.kind {
             FrameType::Ping => {
-                let mut control = self.lock();
+                let mut control = self.control.lock();
                 if control.pongs.len() < PONGS_MAX {
                     control.pongs.push(header.number);
                 }
@@ -115,7 +116,7 @@ impl Keepalive {
                 Ok(())
             }
             FrameType::Pong => {
-                if self.lock().pinged.take_if(|number| *number == header.number).is_some() {
+                if self.control.lock().pinged.take_if(|number| *number == header.number).is_some() {
                     let took = self.now().saturating_sub(header.number);
                     self.traffic.round_trip(Duration::from_micros(took));
                 }
@@ -134,7 +135,7 @@ impl Keepalive {
 
     /// Adds the most urgent control frames to `batch`. True if the connection closes after them.
     pub(super) fn fill_first<P>(&self, batch: &mut FrameBatch<P>) -> bool {
-        let mut control = self.lock();
+        let mut control = self.control.lock();
         for number in control.pongs.drain(..) {
             batch.push(&Header::control(FrameType::Pong, number), Vec::new());
         }
@@ -153,7 +154,7 @@ impl Keepalive {
     /// Adds the frame that ends a graceful shutdown to `batch`, which is otherwise empty. True if the
     /// connection closes after it.
     pub(super) fn fill_last<P>(&self, batch: &mut FrameBatch<P>) -> bool {
-        if self.lock().close.is_none() {
+        if self.control.lock().close.is_none() {
             return false;
         }
         batch.push(&Header::control(FrameType::Shutdown, 0), Vec::<Bytes>::new());
@@ -206,10 +207,6 @@ impl Keepalive {
 
     fn now(&self) -> u64 {
         micros(self.context.host.now())
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Control> {
-        self.control.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -14,10 +14,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use catga_core::Fault;
 use catga_host::Host;
+use parking_lot::Mutex;
 
 use crate::storage::open::run_on_thread;
 use crate::{DataDir, DataDirError, NodeId, Peer};
@@ -56,31 +57,31 @@ impl MemberProofs {
     /// When the directory cannot be read.
     pub(crate) fn load(&self, dir: &DataDir, allows_downgrade: bool) -> Result<(), DataDirError> {
         let saved = dir.proved_members()?;
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         (state.saved, state.allows_downgrade) = (saved, allows_downgrade);
         Ok(())
     }
 
     /// Sets how members are recognized.
     pub(crate) fn set_membership(&self, is_member: IsMember) {
-        self.lock().is_member = is_member;
+        self.0.lock().is_member = is_member;
     }
 
     pub(crate) fn is_member(&self, peer: &Peer) -> bool {
-        let is_member = Arc::clone(&self.lock().is_member);
+        let is_member = Arc::clone(&self.0.lock().is_member);
         is_member(peer)
     }
 
     /// True if `peer` has proved the secret before and must do so again.
     pub(crate) fn has_proved(&self, peer: &Peer) -> bool {
-        let state = self.lock();
+        let state = self.0.lock();
         let has_proved = state.saved.contains(&peer.id) || state.proved.contains_key(&peer.id);
         has_proved && !state.allows_downgrade
     }
 
     /// Records that `peer` has proved the secret.
     pub(crate) fn record(&self, peer: &Peer) {
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         if state.saved.contains(&peer.id) {
             return;
         }
@@ -94,7 +95,7 @@ impl MemberProofs {
     /// Stores new records of members on disk.
     pub(crate) async fn save(&self, host: &Arc<dyn Host>, dir: &DataDir) {
         let (is_member, proved) = {
-            let state = self.lock();
+            let state = self.0.lock();
             (Arc::clone(&state.is_member), state.proved.clone())
         };
         let new = proved.into_values().filter(|peer| is_member(peer));
@@ -111,20 +112,16 @@ impl MemberProofs {
                     "cannot store that a member has proved the secret: free disk space or repair the disk"
                 ),
             }
-            let mut state = self.lock();
+            let mut state = self.0.lock();
             state.proved.remove(&id);
             state.saved.insert(id);
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl fmt::Debug for MemberProofs {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let state = self.lock();
+        let state = self.0.lock();
         let (saved, proved) = (&state.saved, state.proved.keys());
         f.debug_struct("MemberProofs").field("saved", saved).field("proved", &proved).finish()
     }

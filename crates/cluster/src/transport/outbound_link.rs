@@ -1,10 +1,11 @@
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use catga_host::{BoxFuture, Task};
 use catga_journal::PeerError;
+use parking_lot::Mutex;
 use tokio::io::{AsyncRead, ReadHalf};
 use tokio::sync::{Notify, oneshot, watch};
 
@@ -101,7 +102,7 @@ impl OutboundLink {
         permit: SendPermit,
     ) -> Result<Call, PeerError> {
         let (number, receiver) =
-            self.lock().enqueue(recipient, topic, request, Arc::clone(&permit))?;
+            self.calls.lock().enqueue(recipient, topic, request, Arc::clone(&permit))?;
         Ok(Call { link: self, number, receiver, _permit: permit })
     }
 
@@ -123,7 +124,7 @@ impl OutboundLink {
             let handled = match frame.header.kind {
                 FrameType::Response | FrameType::Failure => reassembler
                     .add(frame)
-                    .and_then(|message| message.map_or(Ok(()), |it| self.lock().complete(it)))
+                    .and_then(|message| message.map_or(Ok(()), |it| self.calls.lock().complete(it)))
                     .map_err(DisconnectReason::ProtocolViolation),
                 _ => keepalive.handle(&frame),
             };
@@ -134,24 +135,24 @@ impl OutboundLink {
     }
 
     pub(super) fn fill(&self, batch: &mut FrameBatch<SendPermit>) {
-        self.lock().fill(batch);
+        self.calls.lock().fill(batch);
     }
 
     /// Stops starting requests and completes when none is in flight. Requests start again after
     /// [`resume`](Self::resume) or on the next connection.
     pub(super) async fn drain(&self) {
-        let drained = self.lock().drain();
+        let drained = self.calls.lock().drain();
         drained.notified().await;
     }
 
     pub(super) fn resume(&self) {
-        self.lock().resume();
+        self.calls.lock().resume();
     }
 
     pub(super) fn connected(&self, identity: &PeerIdentity, keepalive: &Arc<Keepalive>) {
-        *self.protocol.lock().unwrap_or_else(PoisonError::into_inner) = Some(identity.protocol);
+        *self.protocol.lock() = Some(identity.protocol);
         self.traffic.connected();
-        self.lock().connect(identity.peer.clone(), Arc::clone(keepalive));
+        self.calls.lock().connect(identity.peer.clone(), Arc::clone(keepalive));
         self.set_state(LinkState::Up(identity.peer.clone()));
     }
 
@@ -168,7 +169,7 @@ impl OutboundLink {
             | DisconnectReason::Renewed => {}
         }
         tracing::info!(address = %self.address, %reason, "connection to a peer closed");
-        self.lock().disconnect(&reason.to_string());
+        self.calls.lock().disconnect(&reason.to_string());
     }
 
     pub(super) fn connect_failed(&self, error: &ConnectError) {
@@ -178,10 +179,10 @@ impl OutboundLink {
 
     /// Closes the connection and fails all calls. The link can be used again unless `for_good`.
     pub(super) fn close(&self, why: &str, for_good: bool) {
-        if let Some(task) = self.task.lock().unwrap_or_else(PoisonError::into_inner).take() {
+        if let Some(task) = self.task.lock().take() {
             task.abort();
         }
-        self.lock().close(why, for_good);
+        self.calls.lock().close(why, for_good);
         self.set_state(LinkState::Connecting);
     }
 
@@ -192,7 +193,7 @@ impl OutboundLink {
 
     /// Checks at once whether the peer responds.
     pub(super) fn probe(&self) {
-        match self.lock().keepalive() {
+        match self.calls.lock().keepalive() {
             Some(keepalive) => keepalive.ping(),
             None => self.redial.notify_one(),
         }
@@ -200,22 +201,22 @@ impl OutboundLink {
 
     /// Redials at once if the link is down: the peer has just dialled this node, so it is probably reachable.
     pub(super) fn peer_is_reachable(&self) {
-        if self.lock().keepalive().is_none() {
+        if self.calls.lock().keepalive().is_none() {
             self.redial.notify_one();
         }
     }
 
     pub(super) fn is_connected(&self) -> bool {
-        self.lock().keepalive().is_some()
+        self.calls.lock().keepalive().is_some()
     }
 
     pub(super) fn is_connected_to(&self, id: NodeId) -> bool {
-        self.lock().is_connected_to(id)
+        self.calls.lock().is_connected_to(id)
     }
 
     /// True if the current or last connection led to node `id`.
     pub(super) fn was_connected_to(&self, id: NodeId) -> bool {
-        self.lock().last_peer() == Some(id)
+        self.calls.lock().last_peer() == Some(id)
     }
 
     pub(super) fn watch(&self) -> watch::Receiver<LinkState> {
@@ -227,11 +228,11 @@ impl OutboundLink {
     }
 
     pub(super) fn stats(&self) -> LinkStats {
-        let (waiting, unanswered) = self.lock().counts();
+        let (waiting, unanswered) = self.calls.lock().counts();
         self.traffic.fill(LinkStats {
             address: Arc::clone(&self.address),
             state: self.state.borrow().clone(),
-            protocol: *self.protocol.lock().unwrap_or_else(PoisonError::into_inner),
+            protocol: *self.protocol.lock(),
             sent_bytes: 0,
             sent_frames: 0,
             received_bytes: 0,
@@ -274,10 +275,6 @@ impl OutboundLink {
             state => format!("no connection to {}: {state:?}", self.address),
         }
     }
-
-    fn lock(&self) -> MutexGuard<'_, PendingCalls> {
-        self.calls.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 impl fmt::Debug for OutboundLink {
@@ -305,7 +302,7 @@ impl Call {
         match context.deadlines.by(until, &mut self.receiver).await {
             Ok(Ok(response)) => response,
             Ok(Err(_)) => Err(PeerError::Unknown("this node has shut down".to_owned())),
-            Err(_) if self.link.lock().cancel(self.number) => {
+            Err(_) if self.link.calls.lock().cancel(self.number) => {
                 Err(PeerError::NotSent(self.link.unsent("the request was still queued")))
             }
             Err(_) => Err(PeerError::TimedOut),
@@ -315,6 +312,6 @@ impl Call {
 
 impl Drop for Call {
     fn drop(&mut self) {
-        self.link.lock().cancel(self.number);
+        self.link.calls.lock().cancel(self.number);
     }
 }

@@ -1,11 +1,12 @@
 use std::fmt;
 use std::pin::pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use catga_host::{AbortOnDrop, BoxFuture, Connection, Deadlines, Host, Listener, Task, timeout};
 use catga_journal::{FillLevel, PeerError};
+use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use crate::{Address, LinkState, Peers, Recipient, Serve, Topic};
@@ -273,7 +274,7 @@ impl Inner {
             return Err("the address is this node's own");
         }
         let link = shared.link(address).ok_or("this node has too many links")?;
-        let mut task = link.task.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut task = link.task.lock();
         if task.is_none() {
             let maintain = maintain(Arc::clone(shared), Arc::clone(&link));
             *task = Some(shared.spawn("peer link", Box::pin(maintain)));
@@ -285,8 +286,8 @@ impl Inner {
 
 impl Drop for Inner {
     fn drop(&mut self) {
-        self.deadlines.get_mut().unwrap_or_else(PoisonError::into_inner).abort();
-        if let Some(task) = self.tls_files.get_mut().unwrap_or_else(PoisonError::into_inner) {
+        self.deadlines.get_mut().abort();
+        if let Some(task) = self.tls_files.get_mut() {
             task.abort();
         }
         for link in self.shared.links() {

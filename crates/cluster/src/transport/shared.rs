@@ -1,7 +1,8 @@
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 
 use catga_host::{BoxFuture, Task};
+use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore};
 
 use crate::{Address, NodeId, Serve, Topic};
@@ -70,7 +71,7 @@ impl TransportShared {
 
     /// Returns the link to `address`, which may not be dialled yet, or `None` at [`LINKS_MAX`].
     pub(super) fn link(&self, address: &Address) -> Option<Arc<OutboundLink>> {
-        let mut table = self.lock();
+        let mut table = self.table.lock();
         if table.links.len() >= LINKS_MAX && !table.links.contains_key(address) {
             return None;
         }
@@ -80,12 +81,12 @@ impl TransportShared {
     }
 
     pub(super) fn links(&self) -> Vec<Arc<OutboundLink>> {
-        self.lock().links.values().cloned().collect()
+        self.table.lock().links.values().cloned().collect()
     }
 
     /// The link to a peer that has dialled this node.
     pub(super) fn link_to(&self, peer: &PeerIdentity) -> Option<Arc<OutboundLink>> {
-        let by_address = self.lock().links.get(&peer.address).cloned();
+        let by_address = self.table.lock().links.get(&peer.address).cloned();
         by_address.or_else(|| self.link_to_peer(peer.peer.id))
     }
 
@@ -96,7 +97,7 @@ impl TransportShared {
 
     /// Closes the link to `address`. A watched link stays in the table, so its watchers see a reconnect.
     pub(super) fn unlink(&self, address: &Address, why: &str) {
-        let mut table = self.lock();
+        let mut table = self.table.lock();
         let Some(link) = table.links.get(address).cloned() else { return };
         // A link with a running lookup is kept, since its next use needs the result.
         if !link.is_watched() && !link.addresses.is_resolving() {
@@ -111,7 +112,7 @@ impl TransportShared {
         self: &Arc<Self>,
         keepalive: &Arc<Keepalive>,
     ) -> Result<RegisteredConnection, &'static str> {
-        let mut table = self.lock();
+        let mut table = self.table.lock();
         if table.connections.len() >= CONNECTIONS_MAX {
             return Err("this node has too many connections");
         }
@@ -126,12 +127,12 @@ impl TransportShared {
     }
 
     pub(super) fn fence_for(&self, peer: NodeId) -> Arc<ConnectionFence> {
-        Arc::clone(self.lock().fences.entry(peer).or_default())
+        Arc::clone(self.table.lock().fences.entry(peer).or_default())
     }
 
     /// Removes the fence of `peer` if `connection`, which is closed, was its newest.
     pub(super) fn remove_fence(&self, peer: NodeId, connection: u64) {
-        let mut table = self.lock();
+        let mut table = self.table.lock();
         let fence = table.fences.get(&peer);
         if fence.and_then(|fence| fence.run_if_newest(connection, || ())).is_some() {
             table.fences.remove(&peer);
@@ -140,7 +141,7 @@ impl TransportShared {
 
     /// Shuts all connections down gracefully and rejects new ones.
     pub(super) fn shut_down(&self) {
-        let mut table = self.lock();
+        let mut table = self.table.lock();
         table.is_shut_down = true;
         table.connections.values().for_each(|keepalive| keepalive.shut_down());
         drop(table);
@@ -148,20 +149,16 @@ impl TransportShared {
     }
 
     pub(super) fn is_shut_down(&self) -> bool {
-        self.lock().is_shut_down
+        self.table.lock().is_shut_down
     }
 
     pub(super) fn counts(&self) -> (usize, usize) {
-        let table = self.lock();
+        let table = self.table.lock();
         (table.links.len(), table.connections.len())
     }
 
     pub(super) fn has_connections(&self) -> bool {
-        !self.lock().connections.is_empty()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Table> {
-        self.table.lock().unwrap_or_else(PoisonError::into_inner)
+        !self.table.lock().connections.is_empty()
     }
 }
 
@@ -173,7 +170,7 @@ pub(super) struct RegisteredConnection {
 
 impl Drop for RegisteredConnection {
     fn drop(&mut self) {
-        self.shared.lock().connections.remove(&self.id);
+        self.shared.table.lock().connections.remove(&self.id);
         self.shared.disconnected.notify_waiters();
     }
 }
@@ -186,7 +183,7 @@ pub(super) struct ConnectionFence(Mutex<u64>);
 impl ConnectionFence {
     /// Makes `connection` the newest, unless a later one is.
     pub(super) fn advance_to(&self, connection: u64) {
-        let mut newest = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut newest = self.0.lock();
         *newest = connection.max(*newest);
     }
 
@@ -196,7 +193,7 @@ impl ConnectionFence {
         connection: u64,
         dispatch: impl FnOnce() -> T,
     ) -> Option<T> {
-        let newest = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let newest = self.0.lock();
         (*newest == connection).then(dispatch)
     }
 }

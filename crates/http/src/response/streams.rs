@@ -6,7 +6,7 @@ use std::collections::HashMap;
 use std::convert::Infallible;
 use std::net::IpAddr;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::Body;
@@ -16,6 +16,7 @@ use axum::response::Response;
 use catga_host::{BoxFuture, Host, timeout};
 use catga_runtime::Node;
 use futures_util::stream::{Stream, StreamExt, iter, unfold};
+use parking_lot::Mutex;
 
 use self::changes::ChangeNotifier;
 use crate::auth::access::{AccessError, AdmittedClient, Guard};
@@ -67,7 +68,7 @@ impl StreamLimiter {
         let streams = Arc::new(Self { changes, drain, open: Mutex::default() });
         let weak = Arc::downgrade(&streams);
         node.register_table("live streams", move || {
-            Some((weak.upgrade()?.lock().all, STREAMS_MAX))
+            Some((weak.upgrade()?.open.lock().all, STREAMS_MAX))
         });
         streams
     }
@@ -86,7 +87,7 @@ impl StreamLimiter {
             Some(caller) => Some(Client::Caller(caller.id.clone(), caller.tenant.clone())),
             None => guard.access.rates.address_of(request).map(Client::Address),
         };
-        self.lock().add(client.as_ref()).map_err(AccessError::TooManyStreams)?;
+        self.open.lock().add(client.as_ref()).map_err(AccessError::TooManyStreams)?;
         let (drain, host) = (self.drain.clone(), Arc::clone(&guard.access.host));
         let (guard, caller) = (Arc::clone(guard), caller.map(|it| Box::new((it, request.clone()))));
         let ended = Box::pin(async move {
@@ -98,10 +99,6 @@ impl StreamLimiter {
             }
         });
         Ok(OpenStream { streams: Arc::clone(self), client, host, ended })
-    }
-
-    fn lock(&self) -> MutexGuard<'_, OpenCounts> {
-        self.open.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -181,7 +178,7 @@ impl OpenStream {
 
 impl Drop for OpenStream {
     fn drop(&mut self) {
-        self.streams.lock().remove(self.client.take());
+        self.streams.open.lock().remove(self.client.take());
     }
 }
 

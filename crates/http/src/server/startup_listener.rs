@@ -1,6 +1,6 @@
 use std::fmt;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use axum::Router;
 use axum::extract::Request;
@@ -9,6 +9,7 @@ use axum::response::Response;
 use catga_core::{Fault, FaultCode};
 use catga_host::{BoxFuture, Connection, Environment, Host, Listener};
 use catga_runtime::OpenListener;
+use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use crate::admin::health;
@@ -99,7 +100,7 @@ impl OpenListener for StartupListener {
     }
 
     fn take(&self) -> BoxFuture<'_, Option<Listener>> {
-        let take = self.take.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let take = self.take.lock().take();
         Box::pin(async move {
             let (sender, receiver) = oneshot::channel();
             take?.send(sender).ok()?;

@@ -1,7 +1,8 @@
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use catga_host::Host;
+use parking_lot::{Mutex, MutexGuard};
 
 /// The minimum time between two reads of the files.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -57,7 +58,7 @@ impl<T> WatchedFiles<T> {
     }
 
     fn refreshed(&self) -> MutexGuard<'_, State<T>> {
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.lock();
         let now = self.host.now();
         if now.saturating_sub(state.checked_at) < CHECK_INTERVAL {
             return state;

@@ -1,7 +1,8 @@
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use bytes::{BufMut, Bytes, BytesMut};
+use parking_lot::Mutex;
 
 use super::report::ensure;
 use super::{Recorder, Violation};
@@ -30,7 +31,7 @@ pub(super) enum AppendResult {
 impl Ledger {
     /// Creates a unique entry, of `length` bytes, but at least 8.
     pub(super) fn entry(&self, length: usize) -> Bytes {
-        let mut appends = self.lock();
+        let mut appends = self.0.lock();
         let number = appends.answers.len() as u64;
         let mut entry = BytesMut::with_capacity(length.max(8));
         entry.put_u64_le(number);
@@ -45,11 +46,11 @@ impl Ledger {
 
     /// Registers an entry that the check has created itself.
     pub(super) fn note(&self, entry: &Bytes) {
-        self.lock().answers.insert(entry.clone(), AppendResult::Unknown);
+        self.0.lock().answers.insert(entry.clone(), AppendResult::Unknown);
     }
 
     pub(super) fn answered(&self, entry: &Bytes, answer: AppendResult) {
-        let mut appends = self.lock();
+        let mut appends = self.0.lock();
         appends.answers.insert(entry.clone(), answer);
         if let AppendResult::Acknowledged(index) = answer {
             appends.acknowledged += 1;
@@ -58,12 +59,12 @@ impl Ledger {
     }
 
     pub(super) fn acknowledged(&self) -> u64 {
-        self.lock().acknowledged
+        self.0.lock().acknowledged
     }
 
     /// The lower bound of all later read indexes.
     pub(super) fn highest(&self) -> LogIndex {
-        self.lock().highest
+        self.0.lock().highest
     }
 
     /// Compares the entries delivered to `nodes` nodes with the results that clients saw. All nodes
@@ -91,7 +92,7 @@ impl Ledger {
             );
         }
         let mut delivered = HashMap::new();
-        let appends = self.lock();
+        let appends = self.0.lock();
         for entry in &order {
             let again = delivered.insert(&entry.entry, entry.index);
             ensure!(1, again.is_none(), "{:?} was delivered twice", entry.index);
@@ -115,9 +116,5 @@ impl Ledger {
             }
         }
         Ok(())
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Appends> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

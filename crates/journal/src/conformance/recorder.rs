@@ -1,11 +1,12 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::future::ready;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use catga_core::{Fault, FaultCode};
 use catga_host::BoxFuture;
+use parking_lot::Mutex;
 
 use crate::{Applier, Delivered, LogIndex, LogSnapshot, PendingSnapshot};
 
@@ -42,7 +43,7 @@ struct State {
 impl Recorder {
     /// A new applier for `node`, which starts from the last checkpoint.
     pub fn applier(&self, node: usize) -> RecordingApplier {
-        let mut recorded = self.lock();
+        let mut recorded = self.0.lock();
         let state = recorded.checkpoints.get(&node).cloned().unwrap_or_default();
         recorded.runs.push(ApplierRun { node, state, installs: 0 });
         RecordingApplier { recorder: self.clone(), run: recorded.runs.len() - 1 }
@@ -51,7 +52,7 @@ impl Recorder {
     /// Makes the current state of `node` durable, so that a restart begins with it. Returns its
     /// last index. Must precede [`Log::trim`](crate::Log::trim).
     pub fn checkpoint(&self, node: usize) -> Option<LogIndex> {
-        let mut recorded = self.lock();
+        let mut recorded = self.0.lock();
         let state = recorded.current(node)?.state.clone();
         let applied = state.applied;
         recorded.checkpoints.insert(node, state);
@@ -60,14 +61,14 @@ impl Recorder {
 
     /// The entries in the current state of `node`, in order.
     pub fn delivered(&self, node: usize) -> Vec<Delivered> {
-        let recorded = self.lock();
+        let recorded = self.0.lock();
         let run = recorded.current(node);
         run.map(|run| run.state.entries.clone()).unwrap_or_default()
     }
 
     /// True if the current state of `node` contains `entry`.
     pub fn holds(&self, node: usize, entry: &Bytes) -> bool {
-        let recorded = self.lock();
+        let recorded = self.0.lock();
         recorded.current(node).is_some_and(|run| {
             // Searched backwards, since the entry is recent.
             let mut entries = run.state.entries.iter().rev();
@@ -77,28 +78,24 @@ impl Recorder {
 
     /// The last index in the current state of `node`.
     pub fn applied(&self, node: usize) -> Option<LogIndex> {
-        self.lock().current(node)?.state.applied
+        self.0.lock().current(node)?.state.applied
     }
 
     /// The number of snapshots that the current applier of `node` installed.
     pub fn installs(&self, node: usize) -> u64 {
-        self.lock().current(node).map_or(0, |run| run.installs)
+        self.0.lock().current(node).map_or(0, |run| run.installs)
     }
 
     /// The final state of each applier with its node, in the order of their starts.
     pub(super) fn runs(&self) -> Vec<(usize, Vec<Delivered>)> {
-        let recorded = self.lock();
+        let recorded = self.0.lock();
         let runs = recorded.runs.iter();
         runs.map(|run| (run.node, run.state.entries.clone())).collect()
     }
 
     /// Errors in the order of the deliveries.
     pub(super) fn violations(&self) -> Vec<String> {
-        self.lock().violations.clone()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Recording> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock().violations.clone()
     }
 }
 
@@ -116,11 +113,11 @@ pub struct RecordingApplier {
 
 impl Applier for RecordingApplier {
     fn applied(&self) -> Option<LogIndex> {
-        self.recorder.lock().runs[self.run].state.applied
+        self.recorder.0.lock().runs[self.run].state.applied
     }
 
     fn apply(&mut self, entries: &[Delivered]) -> Result<(), Fault> {
-        let mut recorded = self.recorder.lock();
+        let mut recorded = self.recorder.0.lock();
         let recorded = &mut *recorded;
         let run = &mut recorded.runs[self.run];
         for delivered in entries {
@@ -138,7 +135,7 @@ impl Applier for RecordingApplier {
     }
 
     fn snapshot(&mut self) -> Result<PendingSnapshot, Fault> {
-        let recorded = self.recorder.lock();
+        let recorded = self.recorder.0.lock();
         let state = &recorded.runs[self.run].state;
         Ok(LogSnapshot { upto: state.applied, data: state.encode() }.into())
     }
@@ -152,7 +149,7 @@ impl RecordingApplier {
     fn install_now(&self, snapshot: LogSnapshot) -> Result<(), Fault> {
         let state = State::decode(snapshot.upto, snapshot.data)
             .ok_or_else(|| Fault::new(FaultCode::Unreadable, "the snapshot is corrupt"))?;
-        let mut recorded = self.recorder.lock();
+        let mut recorded = self.recorder.0.lock();
         let recorded = &mut *recorded;
         let run = &mut recorded.runs[self.run];
         if state.applied < run.state.applied {

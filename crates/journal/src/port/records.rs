@@ -1,7 +1,6 @@
-use std::sync::{Mutex, MutexGuard, PoisonError};
-
 use catga_core::StreamName;
 use catga_engine::RecordHead;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 
 /// A page of records, in the order of the bytes of their keys.
@@ -58,6 +57,6 @@ impl RecordWatch {
     }
 
     fn lowest(&self) -> MutexGuard<'_, Option<String>> {
-        self.lowest.lock().unwrap_or_else(PoisonError::into_inner)
+        self.lowest.lock()
     }
 }

@@ -2,10 +2,10 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
 
 use catga_core::Offset;
+use parking_lot::Mutex;
 
 /// A monotonic offset that tasks can wait for.
 ///
@@ -41,7 +41,7 @@ impl Watermark {
     pub fn advance(&self, offset: Offset) {
         let mut due = Vec::new();
         {
-            let mut waiting = self.lock();
+            let mut waiting = self.waiting.lock();
             if offset.0 <= self.reached.load(Ordering::Relaxed) {
                 return;
             }
@@ -59,7 +59,7 @@ impl Watermark {
     /// Ends all present and future waits above the current offset.
     pub fn close(&self) {
         let wakers = {
-            let mut waiting = self.lock();
+            let mut waiting = self.waiting.lock();
             waiting.closed = true;
             std::mem::take(&mut waiting.wakers)
         };
@@ -68,12 +68,12 @@ impl Watermark {
 
     /// True if [`close`](Self::close) was called.
     pub fn is_closed(&self) -> bool {
-        self.lock().closed
+        self.waiting.lock().closed
     }
 
     /// True if a task waits for a higher offset.
     pub fn is_awaited(&self) -> bool {
-        !self.lock().wakers.is_empty()
+        !self.waiting.lock().wakers.is_empty()
     }
 
     /// Resolves to true once the watermark is at or above `offset`, or to false if it was closed
@@ -83,10 +83,6 @@ impl Watermark {
     /// Cancel safe.
     pub fn reach(&self, offset: Offset) -> Reached<'_> {
         Reached { mark: self, offset: offset.0, ticket: None }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Waiting> {
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -112,7 +108,7 @@ impl Future for Reached<'_> {
         if self.mark.get().0 >= self.offset {
             return Poll::Ready(true);
         }
-        let mut waiting = self.mark.lock();
+        let mut waiting = self.mark.waiting.lock();
         // Checked again under the lock, since an advance in between would not wake this task.
         if self.mark.get().0 >= self.offset {
             return Poll::Ready(true);
@@ -132,7 +128,7 @@ impl Future for Reached<'_> {
 impl Drop for Reached<'_> {
     fn drop(&mut self) {
         if let Some(ticket) = self.ticket {
-            self.mark.lock().wakers.remove(&(self.offset, ticket));
+            self.mark.waiting.lock().wakers.remove(&(self.offset, ticket));
         }
     }
 }

@@ -1,7 +1,8 @@
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use catga_host::{Host, Task, timeout};
+use parking_lot::Mutex;
 
 use super::shared::ReplicaShared;
 use crate::Log;
@@ -32,7 +33,7 @@ impl Checkpointer {
 
     /// Stops the task, after a last checkpoint of the applied state.
     pub(super) async fn stop<L: Log>(&self, log: &L, shared: &ReplicaShared) {
-        let task = self.0.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let task = self.0.lock().take();
         let (Some(task), Some(disk)) = (task, &shared.disk) else { return };
         task.abort();
         if !disk.is_behind() || shared.check_running().is_err() {
@@ -50,7 +51,7 @@ impl Checkpointer {
 
 impl Drop for Checkpointer {
     fn drop(&mut self) {
-        let task = self.0.get_mut().unwrap_or_else(PoisonError::into_inner).take();
+        let task = self.0.get_mut().take();
         task.inspect(Task::abort);
     }
 }

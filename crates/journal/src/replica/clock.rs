@@ -1,9 +1,10 @@
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use catga_core::Timestamp;
 use catga_host::Host;
+use parking_lot::Mutex;
 
 /// Measures the time between entries, from which the journal's own clock is derived.
 ///
@@ -52,7 +53,7 @@ impl EntryClock {
 
     /// The times of the next entry.
     pub(super) fn stamp(&self) -> Stamp {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let elapsed_ms = self.since(&state);
         // Not the current time, so that the fraction of a millisecond counts for the next entry.
         state.counted += Duration::from_millis(elapsed_ms);
@@ -64,7 +65,7 @@ impl EntryClock {
     /// Carries the elapsed time of a rejected entry over to the next entry, unless another node has counted it
     /// meanwhile.
     pub(super) fn entry_rejected(&self, stamp: Stamp) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         if state.generation == stamp.generation {
             state.counted -= Duration::from_millis(stamp.elapsed_ms);
             state.time_ms = state.time_ms.saturating_sub(stamp.elapsed_ms);
@@ -73,12 +74,12 @@ impl EntryClock {
 
     /// The milliseconds that an entry would add now.
     pub(super) fn uncounted_ms(&self) -> u64 {
-        self.since(&self.lock())
+        self.since(&self.state.lock())
     }
 
     /// The journal time that an entry would have now.
     pub(super) fn time_ms(&self) -> u64 {
-        let state = self.lock();
+        let state = self.state.lock();
         state.time_ms + self.since(&state)
     }
 
@@ -90,7 +91,7 @@ impl EntryClock {
 
     /// Resets the clock to the journal time `time_ms` after an entry or a snapshot from another node.
     pub(super) fn entry_applied(&self, time_ms: u64) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.counted = self.host.now().max(state.counted);
         state.time_ms = time_ms;
         state.generation += 1;
@@ -98,9 +99,5 @@ impl EntryClock {
 
     fn since(&self, state: &ClockState) -> u64 {
         self.host.now().saturating_sub(state.counted).as_millis() as u64
-    }
-
-    fn lock(&self) -> MutexGuard<'_, ClockState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -1,9 +1,9 @@
 //! The compactor's progress and last error, for the status of a replica.
 
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
 
 use catga_core::Fault;
+use parking_lot::Mutex;
 
 #[derive(Debug, Default)]
 pub(super) struct CompactorStatus {
@@ -19,7 +19,7 @@ impl CompactorStatus {
 
     /// Why the last round failed.
     pub(super) fn fault(&self) -> Option<Fault> {
-        self.fault.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.fault.lock().clone()
     }
 
     pub(super) fn count_segment(&self) {
@@ -27,6 +27,6 @@ impl CompactorStatus {
     }
 
     pub(super) fn set_fault(&self, fault: Option<Fault>) {
-        *self.fault.lock().unwrap_or_else(PoisonError::into_inner) = fault;
+        *self.fault.lock() = fault;
     }
 }

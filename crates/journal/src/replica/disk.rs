@@ -1,11 +1,12 @@
 use std::collections::VecDeque;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use catga_core::{Fault, FaultCode, Offset};
 use catga_engine::{Engine, Limits, MemoryState};
 use catga_host::Host;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 
 use super::compactor_status::CompactorStatus;
@@ -193,14 +194,14 @@ impl ReplicaDisk {
     pub(super) fn applied(&self, entries: &[Delivered]) {
         let bytes: usize = entries.iter().map(|delivered| delivered.entry.len()).sum();
         let before = self.applied_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
-        if before + bytes as u64 >= self.lock().begun_at + self.options.pace.bytes as u64 {
+        if before + bytes as u64 >= self.progress.lock().begun_at + self.options.pace.bytes as u64 {
             self.due.notify_one();
         }
     }
 
     /// The time until the next checkpoint may begin; none if too little was applied since the last.
     pub(super) fn due_in(&self) -> Option<Duration> {
-        let progress = self.lock();
+        let progress = self.progress.lock();
         let since = self.applied_bytes.load(Ordering::Relaxed) - progress.begun_at;
         if since < self.options.pace.bytes as u64 {
             return None;
@@ -211,12 +212,12 @@ impl ReplicaDisk {
 
     /// True if anything was applied since the last checkpoint began.
     pub(super) fn is_behind(&self) -> bool {
-        self.applied_bytes.load(Ordering::Relaxed) > self.lock().begun_at
+        self.applied_bytes.load(Ordering::Relaxed) > self.progress.lock().begun_at
     }
 
     /// Notes the start of a checkpoint, and returns the bytes applied so far.
     pub(super) fn checkpoint_started(&self) -> u64 {
-        let mut progress = self.lock();
+        let mut progress = self.progress.lock();
         progress.begun_at = self.applied_bytes.load(Ordering::Relaxed);
         progress.begun = Some(self.host.now());
         progress.begun_at
@@ -224,7 +225,7 @@ impl ReplicaDisk {
 
     /// Notes that the checkpoint that began at `bytes` is durable.
     pub(super) fn checkpoint_finished(&self, manifest: Manifest, bytes: u64) {
-        self.lock().done.push_back((manifest.index, bytes));
+        self.progress.lock().done.push_back((manifest.index, bytes));
         *self.lock_newest() = Some(manifest);
         self.finished.advance(self.finished.get().next());
     }
@@ -233,18 +234,18 @@ impl ReplicaDisk {
     /// counts as the first checkpoint.
     pub(super) fn snapshot_installed(&self, manifest: Manifest) {
         let bytes = self.checkpoint_started();
-        self.lock().done.clear();
+        self.progress.lock().done.clear();
         self.checkpoint_finished(manifest, bytes);
         self.taken_over.fetch_add(1, Ordering::Relaxed);
     }
 
     /// Notes why a checkpoint cannot be written, or that it was written.
     pub(super) fn set_checkpoint_fault(&self, fault: Option<Fault>) {
-        *self.checkpoint_fault.lock().unwrap_or_else(PoisonError::into_inner) = fault;
+        *self.checkpoint_fault.lock() = fault;
     }
 
     pub(super) fn checkpoint_fault(&self) -> Option<Fault> {
-        self.checkpoint_fault.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.checkpoint_fault.lock().clone()
     }
 
     pub(super) fn status(&self) -> CheckpointStatus {
@@ -278,13 +279,13 @@ impl ReplicaDisk {
     }
 
     fn lock_newest(&self) -> MutexGuard<'_, Option<Manifest>> {
-        self.newest.lock().unwrap_or_else(PoisonError::into_inner)
+        self.newest.lock()
     }
 
     /// The index to trim the log to: that of the newest checkpoint that has a successor and is at least
     /// `log_kept_bytes` behind the applied entries.
     pub(super) fn trim_to(&self) -> Option<LogIndex> {
-        let mut progress = self.lock();
+        let mut progress = self.progress.lock();
         let kept = self.options.pace.log_kept_bytes as u64;
         let applied = self.applied_bytes.load(Ordering::Relaxed);
         let mut trim = None;
@@ -296,9 +297,5 @@ impl ReplicaDisk {
             progress.done.pop_front();
         }
         trim
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Progress> {
-        self.progress.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

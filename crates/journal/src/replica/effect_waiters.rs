@@ -1,10 +1,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::pending;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use catga_core::{MessageId, Offset};
 use catga_engine::{Effect, IdempotencyKey};
+use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use crate::Counted;
@@ -53,7 +54,7 @@ impl EffectWaiters {
         payload_hash: u64,
     ) -> Counted {
         let (counted, offset) = oneshot::channel();
-        let mut table = self.lock();
+        let mut table = self.table.lock();
         table.last += 1;
         let ticket = table.last;
         table.by_id.insert((id, ticket));
@@ -85,7 +86,7 @@ impl EffectWaiters {
     }
 
     pub(super) fn take(&self, effect: &Effect) -> Vec<EffectWaiter> {
-        let mut table = self.lock();
+        let mut table = self.table.lock();
         let mut due = Vec::new();
         let mut tickets = table.of_id(effect.id);
         if let Some(key) = effect.key.as_ref().filter(|_| !table.by_key.is_empty()) {
@@ -109,7 +110,7 @@ impl EffectWaiters {
         &self,
         offset_of: impl Fn(&EffectWaiter) -> Option<Offset>,
     ) -> Vec<(EffectWaiter, Offset)> {
-        let mut table = self.lock();
+        let mut table = self.table.lock();
         let known = table
             .by_ticket
             .iter()
@@ -124,13 +125,9 @@ impl EffectWaiters {
     }
 
     fn forget(&self, ticket: u64) {
-        let mut table = self.lock();
+        let mut table = self.table.lock();
         table.remove(ticket);
         self.count.store(table.by_ticket.len(), Ordering::Release);
-    }
-
-    fn lock(&self) -> MutexGuard<'_, WaiterTable> {
-        self.table.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -3,11 +3,12 @@
 //! Lookups use the former index until the new one is complete. Checkpoints go on meanwhile, so the memory of the
 //! replica stays bounded however long the history is.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use catga_core::{Fault, Offset};
 use catga_host::{Backoff, timeout};
+use parking_lot::Mutex;
 
 use super::background::behind;
 use super::checkpoint::RETRY_INTERVAL;
@@ -40,11 +41,11 @@ pub(super) struct IndexRepair {
 impl IndexRepair {
     /// Why the last rebuild failed.
     pub(super) fn fault(&self) -> Option<Fault> {
-        self.fault.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.fault.lock().clone()
     }
 
     fn set_fault(&self, fault: Option<Fault>) {
-        *self.fault.lock().unwrap_or_else(PoisonError::into_inner) = fault;
+        *self.fault.lock() = fault;
     }
 }
 

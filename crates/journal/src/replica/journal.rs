@@ -5,7 +5,7 @@ use catga_core::{
 use catga_engine::{Effect, IdempotencyKey, Lookup, RecordHead, RememberedKeys};
 use catga_host::{BoxFuture, timeout};
 use std::future::ready;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::mpsc::error::TrySendError;
@@ -324,7 +324,7 @@ impl<L: Log> Journal for Replica<L> {
 
     /// Effects in the queue are rejected. The log completes pending appends, in doubt if their outcome is unknown.
     fn shutdown(&self) -> BoxFuture<'_, ()> {
-        let stop = self.stop.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let stop = self.stop.lock().take();
         if let Some(stop) = stop {
             // The batcher may have stopped already.
             let _ = stop.send(());

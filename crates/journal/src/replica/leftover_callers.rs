@@ -4,10 +4,10 @@
 //! must get the same records from a plan. So the leader plans once more when those answers have become old.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use catga_core::Timestamp;
 use catga_engine::Metadata;
+use parking_lot::Mutex;
 
 use crate::storage::archive::SealedSegment;
 use crate::storage::record::Record;
@@ -48,15 +48,11 @@ pub(super) struct LeftoverCallers(Mutex<BTreeMap<u64, (u64, CallerTimes)>>);
 
 impl LeftoverCallers {
     pub(super) fn get(&self, sealed: &SealedSegment) -> Option<CallerTimes> {
-        let (generation, times) = *self.lock().get(&sealed.first)?;
+        let (generation, times) = *self.0.lock().get(&sealed.first)?;
         (generation == sealed.generation).then_some(times)
     }
 
     pub(super) fn put(&self, sealed: &SealedSegment, times: CallerTimes) {
-        self.lock().insert(sealed.first, (sealed.generation, times));
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, (u64, CallerTimes)>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock().insert(sealed.first, (sealed.generation, times));
     }
 }

@@ -1,9 +1,10 @@
 //! Background work on the history of a replica on disk: compaction, summaries and the repair of the index.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex, PoisonError};
 
 use catga_host::{Host, Task};
+use parking_lot::Mutex;
 
 use super::shared::ReplicaShared;
 use super::{compactor, index_repair, summarizer};
@@ -41,11 +42,7 @@ impl MaintenanceTasks {
         if let Some(disk) = &self.1.disk {
             disk.is_closing.store(true, Ordering::Relaxed);
         }
-        self.0
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .drain(..)
-            .for_each(|task| task.abort());
+        self.0.lock().drain(..).for_each(|task| task.abort());
     }
 }
 

@@ -1,11 +1,12 @@
 use std::collections::VecDeque;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
 use catga_core::{Fault, Offset};
 use catga_engine::{Effect, Entry, Verdict};
+use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use super::faults;
@@ -63,7 +64,7 @@ struct ProposalQueue {
 impl Proposals {
     /// Registers an entry that is about to be appended.
     pub(super) fn register(&self, proposal: Proposal) -> ProposalId {
-        let mut queue = self.lock();
+        let mut queue = self.queue.lock();
         queue.last += 1;
         let proposal_id = ProposalId(queue.last);
         queue.proposals.push_back(PendingProposal { proposal_id, doubtful: false, proposal });
@@ -71,7 +72,7 @@ impl Proposals {
     }
 
     pub(super) fn len(&self) -> usize {
-        self.lock().proposals.len()
+        self.queue.lock().proposals.len()
     }
 
     /// Takes the proposal with these bytes, which was delivered; none if another node proposed the
@@ -79,7 +80,7 @@ impl Proposals {
     ///
     /// Entries with equal bytes have equal effects, so either proposal serves for both.
     pub(super) fn take(&self, bytes: &Bytes) -> Option<Proposal> {
-        let mut queue = self.lock();
+        let mut queue = self.queue.lock();
         let mut proposals = queue.proposals.iter();
         let index = proposals.position(|pending| is_equal(&pending.proposal.bytes, bytes))?;
         let proposal = queue.proposals.remove(index)?.proposal;
@@ -95,7 +96,7 @@ impl Proposals {
 
     /// Completes the commits of a rejected entry with `fault`.
     pub(super) fn reject(&self, proposal_id: ProposalId, fault: &Fault) {
-        let mut queue = self.lock();
+        let mut queue = self.queue.lock();
         let mut proposals = queue.proposals.iter();
         let index = proposals.position(|pending| pending.proposal_id == proposal_id);
         let pending = index.and_then(|index| queue.proposals.remove(index));
@@ -105,7 +106,7 @@ impl Proposals {
 
     /// Marks an entry as in doubt, and keeps its commits pending. Beyond `max` such commits, the oldest fail.
     pub(super) fn keep_in_doubt(&self, proposal_id: ProposalId, max: usize) {
-        let mut queue = self.lock();
+        let mut queue = self.queue.lock();
         if queue.ended {
             drop(queue);
             return self.reject(proposal_id, &faults::in_doubt("the append ended in doubt"));
@@ -144,7 +145,7 @@ impl Proposals {
         offset_of: impl Fn(&Effect) -> Option<Offset>,
     ) {
         let mut known = Vec::new();
-        for PendingProposal { proposal, .. } in &mut self.lock().proposals {
+        for PendingProposal { proposal, .. } in &mut self.queue.lock().proposals {
             for (effect, sender) in proposal.entry.effects.iter().zip(&mut proposal.senders) {
                 if let Some(of) = offset_of(effect) {
                     // Replaced and not removed, since verdicts are matched by position.
@@ -161,16 +162,12 @@ impl Proposals {
 
     /// Completes all commits as in doubt, since no entry will be applied any more.
     pub(super) fn end(&self) {
-        let mut queue = self.lock();
+        let mut queue = self.queue.lock();
         queue.ended = true;
         let proposals = std::mem::take(&mut queue.proposals);
         drop(queue);
         let fault = faults::in_doubt("the journal stopped before the effect was applied");
         reject_all(proposals.into_iter().flat_map(|pending| pending.proposal.senders), &fault);
-    }
-
-    fn lock(&self) -> MutexGuard<'_, ProposalQueue> {
-        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -1,7 +1,8 @@
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 
 use catga_engine::RecordWrite;
+use parking_lot::Mutex;
 
 use crate::RecordWatch;
 
@@ -21,7 +22,7 @@ struct Watches {
 
 impl RecordWatches {
     pub(super) fn add(&self, key: &str) -> Arc<RecordWatch> {
-        let mut watches = self.lock();
+        let mut watches = self.0.lock();
         if watches.until_sweep == 0 {
             watches.by_key.retain(|_, watches| {
                 watches.retain(|watch| watch.strong_count() > 0);
@@ -39,7 +40,7 @@ impl RecordWatches {
         if writes.is_empty() {
             return;
         }
-        let watches = self.lock();
+        let watches = self.0.lock();
         for write in writes {
             let key = write.key.as_str();
             let watched = key.match_indices('/').map(|(at, _)| &key[..=at]).chain([key]);
@@ -55,13 +56,9 @@ impl RecordWatches {
 
     /// Reports that a snapshot may have changed any record.
     pub(super) fn notify_all(&self) {
-        for (key, watches) in &self.lock().by_key {
+        for (key, watches) in &self.0.lock().by_key {
             watches.iter().filter_map(Weak::upgrade).for_each(|watch| watch.written(key));
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Watches> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -74,7 +71,7 @@ mod tests {
         let watches = RecordWatches::default();
         let kept = watches.add("kept/");
         (0..10_000).for_each(|number| drop(watches.add(&number.to_string())));
-        assert!(watches.lock().by_key.len() <= SWEEP_MIN + 1);
+        assert!(watches.0.lock().by_key.len() <= SWEEP_MIN + 1);
         watches.notify_all();
         assert_eq!(kept.take_lowest().as_deref(), Some("kept/"));
     }

@@ -1,8 +1,9 @@
 use std::io;
 use std::path::Path;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use catga_host::{BoxFuture, File, Files, Lock, Open};
+use parking_lot::Mutex;
 
 /// File access that holds the lock of a data directory. The lock is released with the last clone, so
 /// that no other process starts while a task of a dropped node still writes.
@@ -21,7 +22,7 @@ impl LockedFiles {
 
     /// Releases the lock, even if the files are still in use.
     pub fn release(&self) {
-        drop(self.lock.lock().unwrap_or_else(PoisonError::into_inner).take());
+        drop(self.lock.lock().take());
     }
 }
 

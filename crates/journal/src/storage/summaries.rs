@@ -6,10 +6,11 @@ mod summary;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 
 use catga_core::Offset;
 use catga_host::Files;
+use parking_lot::{Mutex, MutexGuard};
 
 use self::summary::Summary;
 use crate::Search;
@@ -81,7 +82,7 @@ impl Summaries {
         if search.is_for_all() {
             return None;
         }
-        let recent = || self.recent.lock().unwrap_or_else(PoisonError::into_inner);
+        let recent = || self.recent.lock();
         let known = recent().clone().filter(|it| (it.first()..=it.last()).contains(&offset));
         known.or_else(|| {
             let (&first, &last) = self.ranges().range(..=offset).next_back()?;
@@ -128,6 +129,6 @@ impl Summaries {
             });
             Mutex::new(ranges.collect())
         });
-        ranges.lock().unwrap_or_else(PoisonError::into_inner)
+        ranges.lock()
     }
 }

@@ -4,7 +4,7 @@
 //! meanwhile. So the reader fetches nothing ahead, hands its message back when it is dropped, and waits for the message
 //! of a reader that has crashed.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_nats::jetstream::consumer::pull::BatchConfig;
@@ -14,6 +14,7 @@ use bytes::Bytes;
 use catga_broker::{BrokerMessage, Deliveries, Delivery, Unavailable};
 use futures_util::StreamExt;
 use futures_util::stream::{iter, try_unfold};
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout};
 
@@ -184,7 +185,7 @@ impl Drop for QueueReader {
 
 /// Returns the subject that was held before.
 fn hold(held: &Held, reply: Option<Subject>) -> Option<Subject> {
-    std::mem::replace(&mut *held.lock().unwrap_or_else(PoisonError::into_inner), reply)
+    std::mem::replace(&mut *held.lock(), reply)
 }
 
 /// The oldest message that the consumer has delivered and that is not acknowledged.

@@ -1,5 +1,5 @@
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use async_nats::connection::State;
@@ -10,6 +10,7 @@ use bytes::Bytes;
 use catga_host::Backoff;
 use catga_tape::StoreError;
 use futures_util::{FutureExt, StreamExt};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 use tokio::task::unconstrained;
 use tokio::time::{sleep, timeout};
@@ -151,7 +152,7 @@ impl Link {
 
     /// Describes the last violation of permissions, if it is recent.
     pub(crate) fn denial(&self) -> Option<String> {
-        let denial = self.state.denial.lock().unwrap_or_else(PoisonError::into_inner);
+        let denial = self.state.denial.lock();
         let (_, text) = denial.as_ref().filter(|(when, _)| when.elapsed() < DENIAL_KEPT)?;
         Some(format!(
             "NATS at {} denies a subject ({text}): let the user publish and subscribe to catga.> and _INBOX.>, and \
@@ -178,7 +179,7 @@ async fn resubscribe(client: Client, mut denied: watch::Receiver<()>) {
 
 impl LinkState {
     fn reconnect_error(&self) -> MutexGuard<'_, Option<String>> {
-        self.reconnect_error.lock().unwrap_or_else(PoisonError::into_inner)
+        self.reconnect_error.lock()
     }
 
     fn observe(&self, client: &str, event: Event) {
@@ -200,7 +201,7 @@ impl LinkState {
                     self.denied_subscriptions.send_replace(());
                 }
                 if error.starts_with("Permissions Violation") {
-                    let mut denial = self.denial.lock().unwrap_or_else(PoisonError::into_inner);
+                    let mut denial = self.denial.lock();
                     *denial = Some((Instant::now(), error));
                 }
             }

@@ -4,9 +4,10 @@
 //! with each heartbeat to a suspended node.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use async_nats::Message;
+use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 /// The number of requests of a link that may wait for their responses.
@@ -32,7 +33,7 @@ pub(crate) struct PendingRequest {
 impl RequestTable {
     /// Adds a request, unless too many wait.
     pub(super) fn add(self: &Arc<Self>) -> Option<PendingRequest> {
-        let mut table = self.lock();
+        let mut table = self.0.lock();
         if table.waiting.len() >= WAITING_MAX {
             return None;
         }
@@ -45,7 +46,7 @@ impl RequestTable {
     /// Passes `response` to the request whose number is the last token of its subject.
     pub(super) fn complete(&self, response: Message) {
         let number = response.subject.rsplit('.').next().and_then(|number| number.parse().ok());
-        let sender = number.and_then(|number| self.lock().waiting.remove(&number));
+        let sender = number.and_then(|number| self.0.lock().waiting.remove(&number));
         if let Some(sender) = sender {
             // The caller may have given up.
             let _ = sender.send(response);
@@ -54,11 +55,7 @@ impl RequestTable {
 
     /// Fails all pending requests.
     pub(super) fn abandon(&self) {
-        self.lock().waiting.clear();
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Table> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock().waiting.clear();
     }
 }
 
@@ -71,7 +68,7 @@ impl PendingRequest {
 
 impl Drop for PendingRequest {
     fn drop(&mut self) {
-        self.requests.lock().waiting.remove(&self.number);
+        self.requests.0.lock().waiting.remove(&self.number);
     }
 }
 

@@ -5,10 +5,10 @@ use std::error::Error as _;
 use std::hash::{BuildHasher, RandomState};
 use std::io;
 use std::net::IpAddr;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::net::lookup_host;
 use tokio::time::timeout;
 use tokio_postgres::Config;
@@ -109,7 +109,7 @@ impl Hosts {
     }
 
     fn last_primary(&self) -> MutexGuard<'_, Option<(Target, Primary)>> {
-        self.last_primary.lock().unwrap_or_else(PoisonError::into_inner)
+        self.last_primary.lock()
     }
 }
 

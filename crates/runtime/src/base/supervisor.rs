@@ -16,10 +16,11 @@ mod work;
 
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use catga_host::{Backoff, Host};
+use parking_lot::Mutex;
 
 pub(crate) use self::attempt::{Attempt, Interrupted};
 pub(crate) use self::hold::is_hold_requested;
@@ -28,7 +29,6 @@ use self::suspects::Suspects;
 use self::work::WorkState;
 pub(crate) use self::work::{Work, WorkKind};
 use crate::Finding;
-use crate::base::mutex::lock;
 
 /// The delays between the attempts at one item, such as an event, a send or a step.
 pub(crate) const BACKOFF: Backoff =
@@ -58,7 +58,7 @@ impl Supervisor {
 
     /// Returns the handle of a piece of work. It is watched until the last clone is dropped.
     pub(crate) fn work(self: &Arc<Self>, kind: WorkKind, name: &str) -> Work {
-        let mut works = lock(&self.works);
+        let mut works = self.works.lock();
         let known = works.entry((kind, name.to_owned())).or_default();
         let state = known.upgrade().unwrap_or_else(|| WorkState::new(self, kind, name));
         *known = Arc::downgrade(&state);
@@ -82,7 +82,7 @@ impl Supervisor {
     }
 
     fn all(&self) -> Vec<Work> {
-        let mut works = lock(&self.works);
+        let mut works = self.works.lock();
         works.retain(|_, state| state.strong_count() > 0);
         works.values().filter_map(Weak::upgrade).map(Work::new).collect()
     }

@@ -14,11 +14,12 @@ mod fuzz;
 pub(crate) use self::registrations::is_registration;
 pub(crate) use self::schema::{EventSchemas, Release};
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use catga_core::{Fault, Offset};
 use catga_journal::{Filter, Journal, Page, Watermark};
+use parking_lot::Mutex;
 use tokio::sync::{Notify, SetOnce};
 
 use self::assessment::Assessment;
@@ -106,7 +107,7 @@ impl Releases {
 
     /// The assessment, if the members were asked in `term`.
     fn assessment(&self, term: u64) -> Option<Arc<Assessment>> {
-        let state = self.lock();
+        let state = self.state.lock();
         state
             .assessment
             .as_ref()
@@ -115,12 +116,8 @@ impl Releases {
     }
 
     fn change(&self, change: impl FnOnce(&mut ReleasesState)) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         change(&mut state);
         self.changes.advance(self.changes.get().next());
-    }
-
-    fn lock(&self) -> MutexGuard<'_, ReleasesState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -27,11 +27,12 @@ pub(crate) mod time;
 pub(crate) mod workers;
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use catga_core::{Offset, Timestamp};
 use catga_journal::Watermark;
+use parking_lot::{Mutex, MutexGuard};
 
 use self::catalog::{Catalog, JoinedHandlers};
 use self::downtime::LastReading;
@@ -152,6 +153,6 @@ impl Agenda {
     }
 
     pub(crate) fn warnings(&self) -> MutexGuard<'_, Warnings> {
-        self.warnings.lock().unwrap_or_else(PoisonError::into_inner)
+        self.warnings.lock()
     }
 }

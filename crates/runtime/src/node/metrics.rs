@@ -1,11 +1,12 @@
 use std::fmt;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use catga_core::Context;
 use catga_journal::FillLevel;
 use catga_telemetry::NodeTracer;
+use parking_lot::{Mutex, MutexGuard};
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::encoding::text::encode;
 use prometheus_client::metrics::counter::Counter;
@@ -249,7 +250,7 @@ impl Metrics {
     }
 
     pub(crate) fn register(&self, register: impl FnOnce(&mut Registry)) {
-        register(&mut self.lock());
+        register(&mut self.registry.lock());
     }
 
     fn tables(&self) -> Vec<FillLevel> {
@@ -263,7 +264,7 @@ impl Metrics {
     }
 
     fn lock_tables(&self) -> MutexGuard<'_, Vec<Table>> {
-        self.tables.lock().unwrap_or_else(PoisonError::into_inner)
+        self.tables.lock()
     }
 
     /// Counts a backup; `at_ms` is none if it failed.
@@ -274,7 +275,7 @@ impl Metrics {
         };
         let last = self.last_backup.get_or_init(|| {
             let last = Gauge::default();
-            self.lock().register_with_unit(
+            self.registry.lock().register_with_unit(
                 "last_backup_timestamp",
                 "Time of the last successful backup of this process",
                 Unit::Seconds,
@@ -317,7 +318,12 @@ impl Metrics {
         if let Some(bytes) = node.free_disk_bytes() {
             let gauge = self.disk_free.get_or_init(|| {
                 let (gauge, help) = (Gauge::default(), "Free space for the data directory");
-                self.lock().register_with_unit("disk_free", help, Unit::Bytes, gauge.clone());
+                self.registry.lock().register_with_unit(
+                    "disk_free",
+                    help,
+                    Unit::Bytes,
+                    gauge.clone(),
+                );
                 gauge
             });
             gauge.set(clamp(bytes));
@@ -325,7 +331,7 @@ impl Metrics {
         for (threshold, count) in node.0.journal.slow_syncs() {
             let family = self.slow_syncs.get_or_init(|| {
                 let (family, help) = (Family::default(), "Syncs of the log that took long");
-                self.lock().register("disk_slow_syncs", help, family.clone());
+                self.registry.lock().register("disk_slow_syncs", help, family.clone());
                 family
             });
             let threshold = ThresholdLabel { at_least: format!("{threshold:?}") };
@@ -333,17 +339,13 @@ impl Metrics {
         }
         if let Some(certificate) = CertificateStatus::of(node) {
             let metrics =
-                self.certificate.get_or_init(|| CertificateMetrics::new(&mut self.lock()));
+                self.certificate.get_or_init(|| CertificateMetrics::new(&mut self.registry.lock()));
             metrics.expires.set(clamp(certificate.valid_for.as_secs()));
             metrics.refused.set(i64::from(certificate.refused.is_some()));
         }
         let mut text = self.telemetry.begin_page(node);
-        encode(&mut text, &self.lock()).expect("a String takes any text");
+        encode(&mut text, &self.registry.lock()).expect("a String takes any text");
         text
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Registry> {
-        self.registry.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -1,4 +1,3 @@
-use std::sync::PoisonError;
 use std::time::Duration;
 
 use catga_host::{BoxFuture, timeout};
@@ -52,8 +51,7 @@ impl Node {
         let stopped =
             timeout(&*inner.host, left, inner.subscriptions.stop_node_subscribers()).await;
         let drained = drained && stopped.is_ok();
-        let tasks =
-            std::mem::take(&mut *inner.tasks.lock().unwrap_or_else(PoisonError::into_inner));
+        let tasks = std::mem::take(&mut *inner.tasks.lock());
         for task in &tasks {
             task.abort();
         }

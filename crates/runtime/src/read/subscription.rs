@@ -41,7 +41,7 @@ pub(crate) use self::records::is_of_subscriber;
 
 use std::fmt;
 use std::pin::pin;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use catga_core::{
@@ -50,6 +50,7 @@ use catga_core::{
 use catga_host::{Host, Task, timeout};
 use catga_journal::{Journal, Watermark};
 use futures_util::future::select;
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use self::delivery_target::{LayeredSubscriber, SubscriptionTarget};
@@ -167,7 +168,7 @@ impl Subscription {
     }
 
     fn status(&self, applied: Offset) -> SubscriberStatus {
-        let mut status = self.lock().clone();
+        let mut status = self.status.lock().clone();
         status.behind = match &self.target {
             SubscriptionTarget::Inbox(target) => target.monitor.behind(),
             _ if status.is_owner => applied.0.saturating_sub(status.cursor.0),
@@ -218,11 +219,7 @@ impl Subscription {
     }
 
     fn set(&self, change: impl FnOnce(&mut SubscriberStatus)) {
-        change(&mut self.lock());
-    }
-
-    fn lock(&self) -> MutexGuard<'_, SubscriberStatus> {
-        self.status.lock().unwrap_or_else(PoisonError::into_inner)
+        change(&mut self.status.lock());
     }
 }
 
@@ -274,7 +271,8 @@ impl Subscriptions {
     }
 
     pub(crate) fn warnings(&self) -> Vec<Finding> {
-        let warnings = self.all.iter().flat_map(|subscription| subscription.lock().warnings());
+        let warnings =
+            self.all.iter().flat_map(|subscription| subscription.status.lock().warnings());
         warnings.chain(self.cursors.warnings()).collect()
     }
 
@@ -352,6 +350,6 @@ async fn stop<'a>(subscriptions: impl Iterator<Item = &'a Arc<Subscription>> + C
 
 impl fmt::Debug for Subscription {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Subscription").field(&*self.lock()).finish()
+        f.debug_tuple("Subscription").field(&*self.status.lock()).finish()
     }
 }

@@ -18,7 +18,7 @@ mod transaction;
 
 use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use catga_core::{
@@ -27,10 +27,10 @@ use catga_core::{
 };
 use catga_host::{Host, timeout};
 use catga_journal::{Filter, Journal, Watermark};
+use parking_lot::Mutex;
 
 use self::dead_letters::DeadLetters;
 use self::queries::Queries;
-use crate::base::mutex::lock;
 use crate::read::provenance::Provenance;
 use crate::upkeep::retention::read_upto;
 use crate::{Finding, ProjectionStatus};
@@ -98,11 +98,11 @@ impl TableState {
     }
 
     fn dead_letters(&self) -> Arc<DeadLetters> {
-        lock(&self.dead_letters).clone()
+        self.dead_letters.lock().clone()
     }
 
     fn set_dead_letters(&self, dead_letters: DeadLetters) {
-        *lock(&self.dead_letters) = Arc::new(dead_letters);
+        *self.dead_letters.lock() = Arc::new(dead_letters);
     }
 
     fn stored(&self) -> Offset {
@@ -182,7 +182,7 @@ impl ReadTable for TableState {
     }
 
     fn has_dead_letters(&self) -> bool {
-        lock(&self.dead_letters).complete_upto().is_some()
+        self.dead_letters.lock().complete_upto().is_some()
     }
 }
 

@@ -1,12 +1,13 @@
 //! The checks of a [`Courier`].
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use catga_core::NodeName;
 use catga_host::{BoxFuture, Host, timeout};
 use futures_util::future::join_all;
+use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use crate::{Address, CallError, Courier, CourierHandler, InstanceId};
@@ -141,7 +142,7 @@ impl Process {
     }
 
     fn seen(&self) -> Vec<Bytes> {
-        self.handler.seen.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.handler.seen.lock().clone()
     }
 
     fn release(&self) {
@@ -152,7 +153,7 @@ impl Process {
 impl CourierHandler for Echo {
     fn handle(&self, request: Bytes) -> BoxFuture<'static, Bytes> {
         if request != PING {
-            self.seen.lock().unwrap_or_else(PoisonError::into_inner).push(request.clone());
+            self.seen.lock().push(request.clone());
         }
         let (mut is_released, max) = (self.is_released.subscribe(), self.message_bytes_max);
         Box::pin(async move {

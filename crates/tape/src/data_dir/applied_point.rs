@@ -5,17 +5,17 @@
 
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use bytes::Buf;
 use catga_core::Fault;
 use catga_host::{BoxFuture, File, Files, Lock, Open};
 use catga_journal::segment::{FileKind, SegmentError, SlotFile};
+use parking_lot::Mutex;
 
 use super::{DataDir, file_fault};
 use crate::faults;
 use crate::format::record::Point;
-use crate::lock::lock;
 
 pub(super) const APPLIED: &str = "applied";
 
@@ -33,7 +33,7 @@ fn encode(point: Point) -> [u8; 16] {
 impl AppliedPoint {
     async fn sync(&self) -> Result<(), SegmentError> {
         let mut file = self.file.lock().await;
-        let latest = *lock(&self.latest);
+        let latest = *self.latest.lock();
         if let Some((file, durable)) = file.as_mut().filter(|(_, durable)| *durable != latest) {
             file.write(&encode(latest))?;
             file.sync().await?;
@@ -62,7 +62,7 @@ impl DataDir {
                 (file.map_err(file_fault)?, Point::default())
             }
         };
-        *lock(&self.applied.latest) = point;
+        *self.applied.latest.lock() = point;
         *self.applied.file.lock().await = Some((file, point));
         Ok(point)
     }
@@ -74,7 +74,7 @@ impl DataDir {
 
     /// Notes that the entries up to `point` are about to be applied. Never waits for a sync.
     pub(crate) fn note_applied(&self, point: Point) -> Result<(), Fault> {
-        let mut latest = lock(&self.applied.latest);
+        let mut latest = self.applied.latest.lock();
         if point.place <= latest.place {
             return Ok(());
         }

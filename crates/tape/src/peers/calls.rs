@@ -5,7 +5,6 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::wire::{self, ENVELOPE_BYTES, PeerRequest, PeerResponse, Topic};
-use crate::lock::lock;
 use crate::shared::TapeShared;
 use crate::{Address, CallError};
 
@@ -37,7 +36,7 @@ pub(crate) async fn call(
     let exchange = Exchange { shared, to, deadline: shared.host.now().saturating_add(within) };
     let (mut id, mut offset) = (0, 0);
     if body.len() > part_bytes {
-        id = lock(&shared.split).next_id();
+        id = shared.split.lock().next_id();
     }
     while body.len() > part_bytes {
         let part =

@@ -11,7 +11,6 @@ use futures_util::stream::FuturesUnordered;
 
 use super::calls;
 use super::wire::{self, PeerPhase, PeerStatus, Topic};
-use crate::lock::lock;
 use crate::shared::TapeShared;
 use crate::{Address, CallError, cuts};
 
@@ -30,13 +29,13 @@ pub(crate) async fn run(shared: Arc<TapeShared>) {
     loop {
         let leader = shared.view().cursor.leader.clone().filter(|it| it != shared.address());
         let intervals = (interval * FOLLOWER_INTERVALS, interval);
-        let due = lock(&shared.members).take_due(leader.as_ref(), intervals, host.now());
+        let due = shared.members.lock().take_due(leader.as_ref(), intervals, host.now());
         for to in due {
             let shared = &shared;
             running.push(Box::pin(async move {
                 // `ask` records the result.
                 let _ = ask(shared, &to, shared.options.timing.election_timeout * 2).await;
-                lock(&shared.members).asked(&to);
+                shared.members.lock().asked(&to);
             }));
         }
         let drive = Box::pin(async { while running.next().await.is_some() {} });
@@ -50,9 +49,9 @@ async fn discover(shared: &TapeShared) {
         shared.host.sleep(shared.options.timing.check_interval).await;
         let found = shared.courier.discover(DISCOVER_WITHIN).await;
         let now = shared.host.now();
-        lock(&shared.split).expire(now);
-        lock(&shared.transfers).expire(now);
-        let mut members = lock(&shared.members);
+        shared.split.lock().expire(now);
+        shared.transfers.lock().expire(now);
+        let mut members = shared.members.lock();
         members.expire(shared.name(), now);
         found.iter().for_each(|address| members.add(address, now));
     }
@@ -60,7 +59,7 @@ async fn discover(shared: &TapeShared) {
 
 /// Asks all peers at once. Returns the highest place that a running one has read.
 pub(crate) async fn survey(shared: &TapeShared) -> u64 {
-    let peers = lock(&shared.members).addresses();
+    let peers = shared.members.lock().addresses();
     let within = shared.options.timing.heartbeat_interval * 2;
     let statuses = join_all(peers.iter().map(|peer| ask(shared, peer, within))).await;
     let running = statuses.into_iter().flatten().filter(|status| {
@@ -71,7 +70,7 @@ pub(crate) async fn survey(shared: &TapeShared) -> u64 {
 
 /// Tells all peers that this node has shut down.
 pub(crate) async fn leave(shared: &TapeShared) {
-    let peers = lock(&shared.members).addresses();
+    let peers = shared.members.lock().addresses();
     let status = PeerStatus { phase: PeerPhase::Left.into(), ..own_status(shared) };
     let within = shared.options.timing.election_timeout;
     let tell = |peer| calls::call(shared, peer, Topic::Status, wire::encode(&status), within);
@@ -85,14 +84,14 @@ pub(crate) async fn ask(
     within: Duration,
 ) -> Result<PeerStatus, CallError> {
     let own = own_status(shared);
-    let own = wire::encode(&lock(&shared.members).complete(to, own));
+    let own = wire::encode(&shared.members.lock().complete(to, own));
     let response = calls::call(shared, to, Topic::Status, own, within).await;
     let status =
         response.and_then(|body| wire::decode::<PeerStatus>(body).map_err(CallError::Unknown));
     match &status {
         Ok(status) => heard(shared, to, status.clone()),
         Err(error) => {
-            lock(&shared.members).unanswered(to, *error == CallError::Gone);
+            shared.members.lock().unanswered(to, *error == CallError::Gone);
             if *error == CallError::Gone {
                 leader_gone(shared, to, false);
             }
@@ -105,12 +104,12 @@ pub(crate) async fn ask(
 pub(crate) fn answer(shared: &TapeShared, from: &Address, status: PeerStatus) -> Bytes {
     heard(shared, from, status);
     let own = own_status(shared);
-    wire::encode(&lock(&shared.members).complete(from, own))
+    wire::encode(&shared.members.lock().complete(from, own))
 }
 
 fn heard(shared: &TapeShared, from: &Address, status: PeerStatus) {
     if status.incarnation.is_none() || status.incarnation != shared.incarnation() {
-        return lock(&shared.members).unanswered(from, false);
+        return shared.members.lock().unanswered(from, false);
     }
     let (now, has_stopped) = (shared.host.now(), status.phase() >= PeerPhase::Stopped);
     let mut view = shared.view();
@@ -119,7 +118,7 @@ fn heard(shared: &TapeShared, from: &Address, status: PeerStatus) {
     }
     let place = view.cursor.at.place;
     drop(view);
-    lock(&shared.members).heard(from, status, place, now);
+    shared.members.lock().heard(from, status, place, now);
     if has_stopped {
         leader_gone(shared, from, true);
     }

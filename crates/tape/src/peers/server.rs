@@ -10,7 +10,6 @@ use tokio::sync::oneshot;
 use super::wire::{self, PeerRequest, PeerResponse, Topic};
 use super::{calls, heartbeats, transfer};
 use crate::format::genesis::IndexMessage;
-use crate::lock::lock;
 use crate::shared::TapeShared;
 use crate::{Address, CourierHandler, InstanceId, read_index, snapshots};
 
@@ -65,7 +64,7 @@ async fn respond(shared: &Arc<TapeShared>, request: Bytes) -> Result<PeerRespons
     }
     let mut body = match topic {
         Topic::ResponsePart => {
-            let rest = lock(&shared.split).take_response((instance, request.id));
+            let rest = shared.split.lock().take_response((instance, request.id));
             rest.ok_or_else(|| Unanswered::Failed("the response has expired".to_owned()))?
         }
         _ => match assemble(shared, &request).map_err(Unanswered::Rejected)? {
@@ -80,7 +79,7 @@ async fn respond(shared: &Arc<TapeShared>, request: Bytes) -> Result<PeerRespons
     if body.len() > part_bytes {
         let (later, now) = (body.split_off(part_bytes), shared.host.now());
         rest = Some(
-            lock(&shared.split).keep_response(instance, later, now).map_err(Unanswered::Failed)?,
+            shared.split.lock().keep_response(instance, later, now).map_err(Unanswered::Failed)?,
         );
     }
     let place = if is_peer { shared.view().cursor.at.place } else { 0 };
@@ -93,7 +92,7 @@ fn assemble(shared: &TapeShared, request: &PeerRequest) -> Result<Option<Bytes>,
         return Ok(Some(request.body.clone()));
     }
     let key = (InstanceId(request.instance), request.id);
-    let mut body = lock(&shared.split).take_request(key, request.offset)?;
+    let mut body = shared.split.lock().take_request(key, request.offset)?;
     let limit = calls::message_bytes_max(shared);
     if body.len() + request.body.len() > limit {
         return Err(format!("it exceeds the limit of {limit} bytes"));
@@ -102,7 +101,7 @@ fn assemble(shared: &TapeShared, request: &PeerRequest) -> Result<Option<Bytes>,
     if !request.has_more {
         return Ok(Some(body.into()));
     }
-    lock(&shared.split).keep_request(key, body, shared.host.now()).map(|()| None)
+    shared.split.lock().keep_request(key, body, shared.host.now()).map(|()| None)
 }
 
 async fn dispatch(
@@ -127,7 +126,7 @@ async fn dispatch(
         Topic::Transfer => Box::pin(transfer::pass_to(shared, &name(&body))).await.map(empty),
         Topic::Claim => transfer::claim_leadership(shared, body).await.map(empty),
         Topic::Forget => {
-            lock(&shared.members).forget(&name(&body), shared.host.now());
+            shared.members.lock().forget(&name(&body), shared.host.now());
             Ok(Bytes::new())
         }
         Topic::SnapshotOpen => snapshots::offer(shared).await,
@@ -146,7 +145,7 @@ async fn application(
     from: NodeName,
     body: Bytes,
 ) -> Result<Bytes, Unanswered> {
-    let Some(handler) = lock(&shared.handler).clone() else {
+    let Some(handler) = shared.handler.lock().clone() else {
         return Err(Unanswered::Rejected(format!("{} does not serve requests", shared.name())));
     };
     let (mut reply, response) = oneshot::channel();

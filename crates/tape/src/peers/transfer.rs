@@ -11,7 +11,6 @@ use super::calls;
 use super::wire::{self, ClaimRequest, Topic};
 use crate::chain::ClaimReason;
 use crate::election;
-use crate::lock::lock;
 use crate::messages::DriverMessage;
 use crate::shared::TapeShared;
 
@@ -22,7 +21,7 @@ pub(crate) fn attempt_time(shared: &TapeShared) -> Duration {
 
 /// Makes one attempt to pass the leadership from this node to `name`.
 pub(crate) async fn pass_to(shared: &TapeShared, name: &NodeName) -> Result<(), String> {
-    let to = lock(&shared.members).resolve(name).cloned();
+    let to = shared.members.lock().resolve(name).cloned();
     let to = to.ok_or_else(|| format!("{} does not know {name}", shared.name()))?;
     let (term, within) = (shared.view().cursor.term, attempt_time(shared));
     let hold = |until| {

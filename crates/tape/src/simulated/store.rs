@@ -1,9 +1,10 @@
 use std::fmt;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use catga_core::NodeName;
 use catga_host::BoxFuture;
+use parking_lot::Mutex;
 
 use super::tape::SimulatedTape;
 use super::{Server, Stored};

@@ -1,15 +1,14 @@
 use std::future::ready;
-use std::sync::Mutex;
 use std::time::Duration;
 
 use bytes::Bytes;
 use catga_core::NodeName;
 use catga_host::{BoxFuture, timeout};
 use futures_util::stream::{self, StreamExt};
+use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use super::{LATENCY, Server, State, Stored};
-use crate::lock::lock;
 use crate::{Ends, Records, StoreError, Tape, TapeProperties, WriteError};
 
 /// How long a client waits for the answer to a write.
@@ -42,7 +41,7 @@ impl Tape for SimulatedTape {
         }
         drop(state);
         let (arrived, arrival) = oneshot::channel::<()>();
-        let before = delay.is_none().then(|| lock(&self.last_write).replace(arrival)).flatten();
+        let before = delay.is_none().then(|| self.last_write.lock().replace(arrival)).flatten();
         let (server, incarnation) = (self.server.clone(), self.incarnation);
         let (answer, answered) = oneshot::channel();
         let travel = async move {

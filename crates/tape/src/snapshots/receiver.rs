@@ -8,7 +8,6 @@ use catga_journal::{LogIndex, LogSnapshot};
 use tokio::sync::oneshot;
 
 use crate::format::bookmark::Bookmark;
-use crate::lock::lock;
 use crate::messages::ApplyMessage;
 use crate::peers::wire::{self, SnapshotOffer, SnapshotRead, Topic};
 use crate::peers::{calls, heartbeats};
@@ -43,7 +42,7 @@ pub(crate) fn install(
 async fn fetch_from_any(shared: &TapeShared, applied: Option<LogIndex>) -> (LogSnapshot, Bookmark) {
     loop {
         heartbeats::survey(shared).await;
-        let peers = lock(&shared.members).candidates(shared.host.now());
+        let peers = shared.members.lock().candidates(shared.host.now());
         let mut why = "no other node is running; start one that has the state".to_owned();
         for peer in &peers {
             match Box::pin(fetch(shared, peer, applied)).await {
@@ -87,7 +86,7 @@ struct Source<'a> {
 impl Source<'_> {
     async fn fetch(&self, applied: Option<LogIndex>) -> Result<(LogSnapshot, Bookmark), String> {
         let Self { shared, peer, offer } = *self;
-        let pieces = lock(&shared.transfers).pieces.clone();
+        let pieces = shared.transfers.lock().pieces.clone();
         match (offer.has_pieces, pieces.is_some()) {
             (true, false) => return Err("it has a data directory; give this node one too".into()),
             (false, true) => return Err("it has no data directory, and this node has one".into()),

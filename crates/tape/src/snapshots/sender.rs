@@ -1,11 +1,11 @@
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use catga_core::Fault;
 use catga_journal::PieceOffset;
+use parking_lot::Mutex;
 
 use super::transfers::Transfer;
-use crate::lock::lock;
 use crate::peers::calls;
 use crate::peers::wire::{self, SnapshotOffer, SnapshotRead};
 use crate::shared::TapeShared;
@@ -19,9 +19,9 @@ pub(crate) async fn offer(shared: &TapeShared) -> Result<Bytes, String> {
     if !shared.is_ready() {
         return Err("it is starting".to_owned());
     }
-    lock(&shared.transfers).check_room()?;
+    shared.transfers.lock().check_room()?;
     let (snapshot, bookmark) = super::make(shared).await.map_err(|fault| fault.to_string())?;
-    let (upto, pieces) = (snapshot.upto, lock(&shared.transfers).pieces.clone());
+    let (upto, pieces) = (snapshot.upto, shared.transfers.lock().pieces.clone());
     let transfer = on_thread(&*shared.host, "snapshot-open", async move {
         let Some(pieces) = pieces else {
             return Ok(Transfer { data: snapshot.data, pieces: None });
@@ -30,7 +30,7 @@ pub(crate) async fn offer(shared: &TapeShared) -> Result<Bytes, String> {
         Ok(Transfer { data: outgoing.snapshot().data.clone(), pieces: Some(Mutex::new(outgoing)) })
     });
     let transfer = transfer.await.map_err(|fault| fault.to_string())?;
-    let mut transfers = lock(&shared.transfers);
+    let mut transfers = shared.transfers.lock();
     transfers.check_room()?;
     transfers.last_id += 1;
     let offer = SnapshotOffer {
@@ -47,7 +47,7 @@ pub(crate) async fn offer(shared: &TapeShared) -> Result<Bytes, String> {
 /// Returns a part of an open snapshot.
 pub(crate) async fn read(shared: &TapeShared, request: Bytes) -> Result<Bytes, String> {
     let SnapshotRead { id, piece, offset } = wire::decode(request)?;
-    let transfer = lock(&shared.transfers).open.get_mut(&id).map(|(transfer, at)| {
+    let transfer = shared.transfers.lock().open.get_mut(&id).map(|(transfer, at)| {
         *at = shared.host.now();
         Arc::clone(transfer)
     });
@@ -60,13 +60,13 @@ pub(crate) async fn read(shared: &TapeShared, request: Bytes) -> Result<Bytes, S
     let part = on_thread(&*shared.host, "snapshot-read", async move {
         let pieces = transfer.pieces.as_ref();
         let pieces = pieces.ok_or_else(|| Fault::invalid("the snapshot has no pieces"))?;
-        lock(pieces).read(PieceOffset { piece, offset }, bytes)
+        pieces.lock().read(PieceOffset { piece, offset }, bytes)
     });
     part.await.map_err(|fault| fault.to_string())
 }
 
 pub(crate) fn close(shared: &TapeShared, request: Bytes) -> Result<(), String> {
     let SnapshotRead { id, .. } = wire::decode(request)?;
-    lock(&shared.transfers).open.remove(&id);
+    shared.transfers.lock().open.remove(&id);
     Ok(())
 }

@@ -1,9 +1,10 @@
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use catga_journal::{Outgoing, SnapshotChunks};
+use parking_lot::Mutex;
 
 /// The most snapshots that a node holds open for its peers.
 const TRANSFERS_MAX: usize = 4;

@@ -2,8 +2,10 @@ use std::fmt;
 use std::io;
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
+
+use parking_lot::Mutex;
 
 use super::change::{DirEntry, DiskChange};
 use super::counts::Counts;
@@ -49,7 +51,7 @@ use crate::Trace;
 #[derive(Clone)]
 pub struct SimDisk {
     /// Locked for one call, which never waits.
-    inner: Arc<Mutex<DiskInner>>,
+    pub(super) inner: Arc<Mutex<DiskInner>>,
 }
 
 impl SimDisk {
@@ -77,44 +79,44 @@ impl SimDisk {
     /// Crashes and loses `lost`. With [`Lost::None`] only the process ends: the machine keeps unsynced
     /// changes, and may lose them later.
     pub fn crash_losing(&self, lost: Lost) {
-        self.lock().stop(lost);
+        self.inner.lock().stop(lost);
     }
 
     /// Replaces the disk with an empty one. Open files become invalid; the process that used them should
     /// have ended.
     pub fn wipe(&self) {
-        self.lock().wipe();
+        self.inner.lock().wipe();
     }
 
     /// Sets the size of the disk, which may be less than the used space.
     pub fn set_capacity(&self, bytes: u64) {
-        self.lock().capacity_bytes = bytes;
+        self.inner.lock().capacity_bytes = bytes;
     }
 
     /// Sets whether each write needs a free block, as on btrfs: on a full disk, even writes within reserved
     /// or written space then fail.
     pub fn set_copy_on_write(&self, copies: bool) {
-        self.lock().copies_on_write = copies;
+        self.inner.lock().copies_on_write = copies;
     }
 
     /// Sets whether changes are rejected. Syncs still succeed.
     pub fn set_read_only(&self, read_only: bool) {
-        self.lock().read_only = read_only;
+        self.inner.lock().read_only = read_only;
     }
 
     /// Sets the duration of syncs. At zero, a sync needs no runtime.
     pub fn set_sync_time(&self, range: RangeInclusive<Duration>) {
-        self.lock().sync_time = range;
+        self.inner.lock().sync_time = range;
     }
 
     /// Adds a fault. Each fault counts calls separately.
     pub fn fail(&self, fault: Fault) {
-        self.lock().faults.add(fault);
+        self.inner.lock().faults.add(fault);
     }
 
     /// Removes all faults. Changes covered by a failed sync still do not become durable.
     pub fn heal(&self) {
-        self.lock().faults.clear();
+        self.inner.lock().faults.clear();
     }
 
     /// Flips one bit of the byte at `byte`, in the readable and in the durable content, as a failing medium
@@ -124,7 +126,7 @@ impl SimDisk {
     /// `NotFound` if there is no such file; `UnexpectedEof` if it is too short.
     pub fn flip_bit(&self, path: impl AsRef<Path>, byte: u64) -> io::Result<()> {
         let path = absolute(path.as_ref());
-        let mut inner = self.lock();
+        let mut inner = self.inner.lock();
         let file = inner.file(&path)?;
         let content = inner.state.live.files.get(&file);
         if content.is_none_or(|content| content.len() <= byte) {
@@ -137,7 +139,7 @@ impl SimDisk {
 
     /// The paths of all files, sorted.
     pub fn paths(&self) -> Vec<PathBuf> {
-        let inner = self.lock();
+        let inner = self.inner.lock();
         let names = inner.state.live.names.iter();
         let files = names.filter(|(_, entry)| matches!(entry, DirEntry::File(_)));
         files.map(|(path, _)| path.to_path_buf()).collect()
@@ -149,7 +151,7 @@ impl SimDisk {
     /// `NotFound` if there is no such file, `IsADirectory` for a directory.
     pub fn contents(&self, path: impl AsRef<Path>) -> io::Result<Vec<u8>> {
         let path = absolute(path.as_ref());
-        let inner = self.lock();
+        let inner = self.inner.lock();
         let file = inner.file(&path)?;
         let content = inner.state.live.files.get(&file);
         let len = content.map_or(0, super::content::Content::len);
@@ -162,58 +164,54 @@ impl SimDisk {
 
     /// The used space in bytes: whole blocks, written or reserved.
     pub fn used_bytes(&self) -> u64 {
-        self.lock().state.live.used_bytes()
+        self.inner.lock().state.live.used_bytes()
     }
 
     /// The number of open file handles.
     pub fn open_files(&self) -> usize {
-        self.lock().open.values().sum()
+        self.inner.lock().open.values().sum()
     }
 
     /// A hash of all names and contents. It is only comparable within one build.
     pub fn digest(&self) -> u64 {
-        self.lock().state.digest()
+        self.inner.lock().state.digest()
     }
 
     /// True if no change is pending: each was synced, or covered by a failed sync.
     pub fn is_durable(&self) -> bool {
-        self.lock().state.is_durable()
+        self.inner.lock().state.is_durable()
     }
 
     /// The event counts of the disk.
     pub fn counts(&self) -> Counts {
-        self.lock().counts
+        self.inner.lock().counts
     }
 
     /// The trace of the disk.
     pub fn trace(&self) -> Trace {
-        self.lock().trace.clone()
+        self.inner.lock().trace.clone()
     }
 
     /// Sets the trace, for example to one that several machines share.
     pub fn set_trace(&self, trace: Trace) {
-        self.lock().trace = trace;
+        self.inner.lock().trace = trace;
     }
 
     /// Starts to record changes for [`CrashStates`](super::CrashStates). It replaces an earlier recording.
     pub fn record(&self) {
-        let mut inner = self.lock();
+        let mut inner = self.inner.lock();
         inner.recording = Some(Recording::of(inner.state.clone()));
     }
 
     /// The number of recorded changes; zero without a recording. A write that is acknowledged now must survive in all
     /// crash states from this number on.
     pub fn recorded(&self) -> usize {
-        self.lock().recording.as_ref().map_or(0, Recording::len)
+        self.inner.lock().recording.as_ref().map_or(0, Recording::len)
     }
 
     /// A copy of the recording so far; None unless [`record`](Self::record) was called. Recording continues.
     pub fn recording(&self) -> Option<Recording> {
-        self.lock().recording.clone()
-    }
-
-    pub(super) fn lock(&self) -> MutexGuard<'_, DiskInner> {
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
+        self.inner.lock().recording.clone()
     }
 }
 

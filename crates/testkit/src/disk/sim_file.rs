@@ -1,8 +1,9 @@
 use std::io;
 use std::path::Path;
-use std::sync::{Arc, MutexGuard};
+use std::sync::Arc;
 
 use catga_host::{BoxFuture, File};
+use parking_lot::MutexGuard;
 
 use super::change::{ContentChange, DiskChange, FileId};
 use super::content::Content;
@@ -24,7 +25,7 @@ pub(super) struct SimFile {
 
 impl SimFile {
     fn inner(&self) -> io::Result<MutexGuard<'_, DiskInner>> {
-        let inner = self.disk.lock();
+        let inner = self.disk.inner.lock();
         inner.check_generation(self.generation, &self.path)?;
         Ok(inner)
     }
@@ -101,7 +102,7 @@ impl File for SimFile {
 
 impl Drop for SimFile {
     fn drop(&mut self) {
-        let mut inner = self.disk.lock();
+        let mut inner = self.disk.inner.lock();
         if inner.generation != self.generation {
             return;
         }

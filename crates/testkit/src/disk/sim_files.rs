@@ -15,7 +15,7 @@ use super::syncing::SyncTarget;
 impl Files for SimDisk {
     fn open(&self, path: &Path, open: Open) -> io::Result<Arc<dyn File>> {
         let path = absolute(path);
-        let mut inner = self.lock();
+        let mut inner = self.inner.lock();
         inner.check_fault(Call::Open, &path)?;
         let writable = match open {
             Open::Read => false,
@@ -42,7 +42,7 @@ impl Files for SimDisk {
         let path = absolute(path);
         Box::pin(async move {
             let sync = {
-                let mut inner = self.lock();
+                let mut inner = self.inner.lock();
                 inner.check_fault(Call::CreateDir, &path)?;
                 let mut missing = Vec::new();
                 for dir in path.ancestors() {
@@ -71,7 +71,7 @@ impl Files for SimDisk {
 
     fn list(&self, dir: &Path) -> io::Result<Vec<String>> {
         let dir = absolute(dir);
-        let mut inner = self.lock();
+        let mut inner = self.inner.lock();
         inner.check_fault(Call::List, &dir)?;
         inner.check_dir(&dir)?;
         let paths = inner.state.live.names.keys();
@@ -84,7 +84,7 @@ impl Files for SimDisk {
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         let (from, to) = (absolute(from), absolute(to));
-        let mut inner = self.lock();
+        let mut inner = self.inner.lock();
         inner.check_fault(Call::Rename, &from)?;
         inner.check_writable()?;
         let file = inner.file(&from)?;
@@ -101,7 +101,7 @@ impl Files for SimDisk {
 
     fn remove(&self, path: &Path) -> io::Result<()> {
         let path = absolute(path);
-        let mut inner = self.lock();
+        let mut inner = self.inner.lock();
         inner.check_fault(Call::Remove, &path)?;
         inner.check_writable()?;
         inner.file(&path)?;
@@ -114,7 +114,7 @@ impl Files for SimDisk {
         let dir = absolute(dir);
         Box::pin(async move {
             let sync = {
-                let mut inner = self.lock();
+                let mut inner = self.inner.lock();
                 inner.check_dir(&dir)?;
                 let error = inner.check_fault(Call::SyncDir, &dir).err();
                 inner.begin_sync(self, SyncTarget::Dir(Arc::clone(&dir)), error)
@@ -125,7 +125,7 @@ impl Files for SimDisk {
 
     fn lock(&self, path: &Path) -> io::Result<Lock> {
         let path = absolute(path);
-        let mut inner = Self::lock(self);
+        let mut inner = self.inner.lock();
         inner.check_fault(Call::Open, &path)?;
         match inner.state.live.entry(&path) {
             None => _ = inner.create(&path)?,
@@ -143,7 +143,7 @@ impl Files for SimDisk {
     }
 
     fn space(&self, dir: &Path) -> io::Result<u64> {
-        let inner = Self::lock(self);
+        let inner = self.inner.lock();
         inner.check_dir(&absolute(dir))?;
         Ok(inner.free_bytes())
     }
@@ -158,7 +158,7 @@ struct SimLock {
 
 impl Drop for SimLock {
     fn drop(&mut self) {
-        let mut inner = SimDisk::lock(&self.disk);
+        let mut inner = self.disk.inner.lock();
         if inner.locks.get(&self.path) == Some(&self.id) {
             inner.locks.remove(&self.path);
         }

@@ -95,7 +95,7 @@ impl SyncHandle<'_> {
         if !self.duration.is_zero() {
             tokio::time::sleep(self.duration).await;
         }
-        let mut inner = self.disk.lock();
+        let mut inner = self.disk.inner.lock();
         inner.check_generation(self.generation, path)?;
         let sync = inner.syncs.remove(&self.id);
         sync.map_or(Ok(()), |sync| inner.finish_sync(sync))
@@ -104,6 +104,6 @@ impl SyncHandle<'_> {
 
 impl Drop for SyncHandle<'_> {
     fn drop(&mut self) {
-        self.disk.lock().syncs.remove(&self.id);
+        self.disk.inner.lock().syncs.remove(&self.id);
     }
 }

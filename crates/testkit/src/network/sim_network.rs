@@ -1,7 +1,10 @@
 use std::fmt;
 use std::ops::RangeInclusive;
-use std::sync::{self, Arc, Mutex, PoisonError};
+use std::sync;
+use std::sync::Arc;
 use std::time::Duration;
+
+use parking_lot::Mutex;
 
 use super::connection::Side;
 use super::counts::Counts;
@@ -190,7 +193,7 @@ impl SimNetwork {
 
     /// Locks the network for `change`, and then wakes the tasks that are affected.
     pub(super) fn with<T>(&self, change: impl FnOnce(&mut NetworkState) -> T) -> T {
-        let mut net = self.net.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut net = self.net.lock();
         let changed = change(&mut net);
         let wakes = std::mem::take(&mut net.wakes);
         drop(net);

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::future::{pending, ready};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use catga_core::Fault;
 use catga_core::saga::{AttemptError, StepResult};
 use catga_host::BoxFuture;
 use catga_runtime::{AttemptFuture, DueAttempt, Moment, SagaHook};
+use parking_lot::Mutex;
 
 use super::faults::{Effect, InjectedFault, ObservedRun, Step, StepFault};
 use super::scenario::RunningSaga;
@@ -41,21 +41,17 @@ impl Injector {
     }
 
     pub(super) fn attach(&self, saga: RunningSaga) {
-        self.lock().saga = Some(saga);
+        self.state.lock().saga = Some(saga);
     }
 
     /// Takes the attempts that are to arrive after their compensations.
     pub(super) fn take_late(&self) -> Vec<AttemptFuture> {
-        std::mem::take(&mut self.lock().late)
+        std::mem::take(&mut self.state.lock().late)
     }
 
     /// Releases the node, which refers to this injector.
     pub(super) fn finish(&self) -> ObservedRun {
-        std::mem::take(&mut *self.lock()).observed
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        std::mem::take(&mut *self.state.lock()).observed
     }
 }
 
@@ -100,7 +96,7 @@ impl SagaHook for Injector {
         attempt: &DueAttempt<'_>,
         detach: &dyn Fn() -> Option<AttemptFuture>,
     ) -> Option<AttemptFuture> {
-        let (step, number) = self.lock().observe(attempt);
+        let (step, number) = self.state.lock().observe(attempt);
         let fault = self.faults.iter().find_map(|fault| match fault {
             InjectedFault::Step(faulty, fault) if *faulty == step => Some(fault),
             _ => None,
@@ -120,10 +116,10 @@ impl SagaHook for Injector {
             (StepFault::Repeated, 1) => after(detach()?, failure()),
             (StepFault::AnswerLost, 1) => after(detach()?, no_answer()),
             (StepFault::Late, 1) => {
-                self.lock().late.extend(detach());
+                self.state.lock().late.extend(detach());
                 no_answer()
             }
-            (StepFault::Cancelled, 1) => after(self.lock().saga.clone()?.cancel(), detach()?),
+            (StepFault::Cancelled, 1) => after(self.state.lock().saga.clone()?.cancel(), detach()?),
             (StepFault::GivenUp | StepFault::AnswerLost | StepFault::Late, _) => no_answer(),
             (StepFault::FailsBriefly | StepFault::Repeated | StepFault::Cancelled, _) => {
                 return None;
@@ -133,7 +129,7 @@ impl SagaHook for Injector {
 
     fn at(&self, now: Moment) -> BoxFuture<'_, Result<(), Fault>> {
         let (number, saga) = {
-            let mut state = self.lock();
+            let mut state = self.state.lock();
             (state.count(now), state.saga.clone())
         };
         Box::pin(async move {
@@ -143,7 +139,7 @@ impl SagaHook for Injector {
                         if (*moment, effect.number) == (now, number) =>
                     {
                         // The later effects keep their numbers.
-                        self.lock().committed += usize::from(now == Moment::BeforeEffect);
+                        self.state.lock().committed += usize::from(now == Moment::BeforeEffect);
                         return Err(Fault::internal(INJECTED));
                     }
                     (InjectedFault::CancelAfter(effect), Some(saga))

@@ -25,7 +25,7 @@ const REPLAYS: usize = 16;
 pub async fn audit(servers: &[SocketAddr], ledger: &Arc<Ledger>) -> Result<Findings, Error> {
     let counters = Arc::new(Counters::default());
     audit_with(servers, ledger, &counters).await?;
-    let findings = counters.lock().findings.clone();
+    let findings = counters.counts.lock().findings.clone();
     Ok(findings)
 }
 
@@ -69,11 +69,11 @@ async fn read_back(client: &mut Client, record: &ClientRecord, counters: &Counte
             // Already reported as lost by `check_customer`.
             _ if is_not_found && missing.contains(&**key) => {}
             _ if is_not_found => {
-                counters.lock().findings.add(Anomaly::Lost, format!("{key}: {expected:?}"));
+                counters.counts.lock().findings.add(Anomaly::Lost, format!("{key}: {expected:?}"));
             }
             _ => {
                 let what = format!("{key} is {expected:?}, read {}", describe(&answer));
-                counters.lock().findings.add(Anomaly::Mismatch, what);
+                counters.counts.lock().findings.add(Anomaly::Mismatch, what);
             }
         }
     }
@@ -108,7 +108,7 @@ async fn check_customer<'a>(
         }
     };
     let (missing, findings) = compare(record, &orders);
-    counters.lock().findings.extend(findings);
+    counters.counts.lock().findings.extend(findings);
     Some(missing)
 }
 

@@ -1,6 +1,7 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
 
 use crate::anomalies::{Anomaly, Findings};
 use crate::outages::Outages;
@@ -12,7 +13,7 @@ pub(super) struct Counters {
     acknowledged: AtomicUsize,
     in_flight: AtomicUsize,
     /// Never locked across an await.
-    counts: Mutex<Counts>,
+    pub(crate) counts: Mutex<Counts>,
 }
 
 #[derive(Debug, Default)]
@@ -41,13 +42,9 @@ pub(super) struct Counts {
 }
 
 impl Counters {
-    pub(super) fn lock(&self) -> MutexGuard<'_, Counts> {
-        self.counts.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Counts an acknowledged order, whose successful attempt was sent at `sent`.
     pub(super) fn count_acknowledged(&self, sent: Instant) {
-        self.lock().outages.acknowledged(sent);
+        self.counts.lock().outages.acknowledged(sent);
         self.acknowledged.fetch_add(1, Ordering::Relaxed);
     }
 
@@ -66,7 +63,7 @@ impl Counters {
     }
 
     pub(super) fn report_unexpected(&self, description: String) {
-        self.lock().findings.add(Anomaly::Unexpected, description);
+        self.counts.lock().findings.add(Anomaly::Unexpected, description);
     }
 }
 

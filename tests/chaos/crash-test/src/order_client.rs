@@ -73,10 +73,10 @@ impl OrderClient {
         let sent = send_until_answered(&mut self.http, &call, &self.counters).await;
         let response = sent.ok_or(Aborted)?;
         let created = self.expect(&key, &response, StatusCode::CREATED, OrderStatus::Created)?;
-        let (order, kills) = (&created.order, self.counters.lock().kills);
+        let (order, kills) = (&created.order, self.counters.counts.lock().kills);
         if (&order.product_id, order.quantity, &order.customer_id) != (&key, quantity, customer) {
             let what = format!("{key} requested a quantity of {quantity} and got {order:?}");
-            self.counters.lock().findings.add(Anomaly::Mismatch, what);
+            self.counters.counts.lock().findings.add(Anomaly::Mismatch, what);
         }
         let order = AcknowledgedOrder { key, quantity, kills, created, cancelled: None };
         self.record.orders.push(order);
@@ -95,7 +95,7 @@ impl OrderClient {
         let response = sent.ok_or(Aborted)?;
         let cancelled = self.expect(&key, &response, StatusCode::OK, OrderStatus::Cancelled)?;
         self.record.orders[index].cancelled = Some(cancelled);
-        self.counters.lock().cancelled += 1;
+        self.counters.counts.lock().cancelled += 1;
         Ok(())
     }
 
@@ -122,7 +122,7 @@ impl OrderClient {
             return Err(Aborted);
         };
         if response.retries > 0 {
-            self.counters.lock().retried += 1;
+            self.counters.counts.lock().retried += 1;
         }
         Ok(Acknowledgement { body: answer.body.clone(), node: response.node, order })
     }
@@ -140,7 +140,7 @@ pub(super) async fn replay(
     let cancelled = order.cancelled.as_ref().map(|it| (order.cancel_call(), StatusCode::OK, it));
     for (call, status, first) in [created].into_iter().chain(cancelled) {
         let Response { answer, node, .. } = send_until_answered(client, &call, counters).await?;
-        let mut counts = counters.lock();
+        let mut counts = counters.counts.lock();
         counts.replayed += 1;
         counts.replayed_elsewhere += usize::from(node != first.node);
         counts.replayed_after_kill += usize::from(order.kills < counts.kills);

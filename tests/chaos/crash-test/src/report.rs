@@ -42,7 +42,7 @@ pub struct Report {
 
 impl Report {
     pub(super) fn new(counters: &Counters) -> Self {
-        let counts = counters.lock();
+        let counts = counters.counts.lock();
         Self {
             acknowledged: counters.acknowledged(),
             cancelled: counts.cancelled,

@@ -38,7 +38,7 @@ pub(super) async fn send_until_answered(
             Ok(answer) => format!("status {}", answer.status),
             Err(why) => {
                 if !matches!(why, RequestError::NotConnected(_)) {
-                    counters.lock().unanswered += 1;
+                    counters.counts.lock().unanswered += 1;
                 }
                 why.to_string()
             }

@@ -1,12 +1,13 @@
 use std::fmt;
 use std::net::SocketAddr;
 use std::path::Path;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use catga_fleet::{Server, ServerError, Servers};
 use hyper::StatusCode;
+use parking_lot::Mutex;
 use tokio::task::JoinSet;
 
 use crate::ledger::create;
@@ -107,7 +108,7 @@ async fn restart(
     tokio::time::sleep(RESTART_INTERVAL).await;
     load.finished.store(true, Ordering::Release);
     while tasks.join_next().await.is_some() {}
-    let outcomes = load.lock();
+    let outcomes = load.outcomes.lock();
     Ok(RollingRestart { restarts, ..outcomes.counts.clone() })
 }
 
@@ -124,12 +125,6 @@ struct Outcomes {
     last_answer: Option<Instant>,
 }
 
-impl LoadState {
-    fn lock(&self) -> MutexGuard<'_, Outcomes> {
-        self.outcomes.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
 /// Places orders one after the other. A request goes to the next node only if it was not executed.
 async fn place_orders(servers: Vec<SocketAddr>, number: usize, load: Arc<LoadState>) {
     let count = servers.len();
@@ -142,7 +137,7 @@ async fn place_orders(servers: Vec<SocketAddr>, number: usize, load: Arc<LoadSta
         loop {
             let node = client.server();
             let answer = client.send(&call).await;
-            if load.lock().record(node, answer) {
+            if load.outcomes.lock().record(node, answer) {
                 break;
             }
             rejections += 1;

@@ -60,7 +60,7 @@ pub async fn run(
     audit_with(&addresses, &ledger, &counters).await?;
     let findings = compare_nodes(servers).await;
     let (_, last_term) = servers.leader().await?;
-    let mut counts = counters.lock();
+    let mut counts = counters.counts.lock();
     counts.findings.extend(findings);
     counts.elections = last_term - first_term;
     drop(counts);
@@ -103,7 +103,7 @@ impl<F: FnMut(Progress)> CrashTest<'_, F> {
             under_load.get()
         })
         .await?;
-        self.counters.lock().kills_under_load += usize::from(under_load.get());
+        self.counters.counts.lock().kills_under_load += usize::from(under_load.get());
         self.kill(&targets)?;
         if let KillTiming::WithDowntime(orders) | KillTiming::DuringCatchUp(orders, _) = kill.timing
         {
@@ -114,7 +114,7 @@ impl<F: FnMut(Progress)> CrashTest<'_, F> {
             KillTiming::DuringStartup(part) => {
                 tokio::time::sleep(self.last_startup.mul_f64(part)).await;
                 let under_load = self.counters.in_flight() > 0;
-                self.counters.lock().kills_during_startup += usize::from(under_load);
+                self.counters.counts.lock().kills_during_startup += usize::from(under_load);
                 self.kill(&targets)?;
                 self.spawn(&targets)?;
             }
@@ -128,7 +128,7 @@ impl<F: FnMut(Progress)> CrashTest<'_, F> {
         for number in targets {
             self.last_startup = self.servers.server_mut(number).wait_until_ready().await?;
         }
-        let mut counts = self.counters.lock();
+        let mut counts = self.counters.counts.lock();
         counts.longest_restart = counts.longest_restart.max(self.last_startup);
         drop(counts);
         self.report_progress(false);
@@ -146,7 +146,7 @@ impl<F: FnMut(Progress)> CrashTest<'_, F> {
         .await?;
         let is_installing = since.elapsed() <= SNAPSHOT_TIMEOUT;
         self.kill(targets)?;
-        self.counters.lock().kills_during_catch_up += usize::from(is_installing);
+        self.counters.counts.lock().kills_during_catch_up += usize::from(is_installing);
         self.spawn(targets)
     }
 
@@ -161,7 +161,7 @@ impl<F: FnMut(Progress)> CrashTest<'_, F> {
         let since = Instant::now();
         self.servers.kill(targets)?;
         let exited = Instant::now();
-        let mut counts = self.counters.lock();
+        let mut counts = self.counters.counts.lock();
         counts.outages.begin(since, exited);
         counts.kills += 1;
         drop(counts);
@@ -177,7 +177,7 @@ impl<F: FnMut(Progress)> CrashTest<'_, F> {
     /// reports it.
     async fn wait_until(&mut self, condition: impl Fn(&Self) -> bool) -> Result<(), Error> {
         let (mut seen, mut since) = (self.counters.acknowledged(), Instant::now());
-        while !condition(self) && self.counters.lock().findings.is_empty() {
+        while !condition(self) && self.counters.counts.lock().findings.is_empty() {
             self.servers.check_running()?;
             let now = self.counters.acknowledged();
             if now != seen {
@@ -193,7 +193,8 @@ impl<F: FnMut(Progress)> CrashTest<'_, F> {
     }
 
     fn report_progress(&mut self, is_auditing: bool) {
-        let (acknowledged, kills) = (self.counters.acknowledged(), self.counters.lock().kills);
+        let (acknowledged, kills) =
+            (self.counters.acknowledged(), self.counters.counts.lock().kills);
         (self.on_progress)(Progress { acknowledged, kills, is_auditing });
     }
 }

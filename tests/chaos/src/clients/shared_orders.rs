@@ -1,8 +1,8 @@
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use catga_core::Position;
 use fastrand::Rng;
+use parking_lot::Mutex;
 
 /// The orders that all clients share. They are replaced every few seconds, so that the number of
 /// operations per order stays small enough for the linearizability checker.
@@ -40,7 +40,7 @@ const OPERATIONS: usize = 200;
 impl SharedOrders {
     /// Draws an order, or `None` if the drawn one has reached its limit.
     pub(crate) fn draw(&self, rng: &mut Rng) -> Option<SharedOrder> {
-        let mut shared = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut shared = self.0.lock();
         if shared.since.is_none_or(|since| since.elapsed() > LASTS) {
             shared.begin(rng);
         }
@@ -57,7 +57,7 @@ impl SharedOrders {
 
     /// Stores the id and position that a client has seen.
     pub(crate) fn update(&self, product: &str, id: &str, seen: Option<Position>) {
-        let mut shared = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut shared = self.0.lock();
         if let Some(order) = shared.orders.iter_mut().find(|order| order.product == product) {
             order.id.get_or_insert_with(|| id.to_owned());
             order.seen = order.seen.max(seen);

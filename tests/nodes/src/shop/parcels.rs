@@ -1,13 +1,14 @@
 //! Parcels, which cluster subscribers ship. A test can make their deliveries fail.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use catga::Builder;
 use catga::prelude::*;
 use catga_host::Host;
 use catga_testkit::VirtualHost;
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 /// Orders an item in a parcel.
@@ -135,38 +136,38 @@ impl DeliveryProbe {
 
     /// Appends `detail` to the errors of deliveries.
     pub fn set_error_detail(&self, detail: String) {
-        self.lock().error_detail = detail;
+        self.state.lock().error_detail = detail;
     }
 
     /// Makes deliveries fail for exactly these items.
     pub fn fail_only<const N: usize>(&self, numbers: [u64; N]) {
-        self.lock().broken = numbers.into();
+        self.state.lock().broken = numbers.into();
     }
 
     /// Blocks deliveries of `number` on `node`.
     pub fn block(&self, node: &'static str, number: u64) {
-        self.lock().held = Some((node, number));
+        self.state.lock().held = Some((node, number));
     }
 
     /// Releases the blocked delivery.
     pub fn release(&self) {
-        self.lock().held = None;
+        self.state.lock().held = None;
         self.opened.notify_one();
     }
 
     /// Makes deliveries slow, and one of five fail.
     pub fn set_random_faults(&self, random_faults: bool) {
-        self.lock().random_faults = random_faults;
+        self.state.lock().random_faults = random_faults;
     }
 
     /// Makes deliveries record no event.
     pub fn set_silent(&self, silent: bool) {
-        self.lock().silent = silent;
+        self.state.lock().silent = silent;
     }
 
     /// Returns all deliveries to a subscriber.
     pub fn deliveries(&self, to: &str) -> Vec<Delivered> {
-        self.lock().deliveries.iter().filter(|it| it.to == to).cloned().collect()
+        self.state.lock().deliveries.iter().filter(|it| it.to == to).cloned().collect()
     }
 
     /// Returns the items delivered to a subscriber in order, with repetitions.
@@ -182,7 +183,7 @@ impl DeliveryProbe {
     /// Returns the maximum number of different ids or times that deliveries of one event generated:
     /// one, if they are deterministic.
     pub fn derived_max(&self) -> usize {
-        self.lock().derived.values().map(BTreeSet::len).max().unwrap_or(0)
+        self.state.lock().derived.values().map(BTreeSet::len).max().unwrap_or(0)
     }
 
     async fn delivered(
@@ -193,7 +194,7 @@ impl DeliveryProbe {
     ) -> Result<(), String> {
         let number = event.number;
         let (held, random_faults) = {
-            let mut state = self.lock();
+            let mut state = self.state.lock();
             let attempt = delivery.attempt;
             state.deliveries.push(Delivered { to, node, number, attempt });
             (state.held == Some((node, number)), state.random_faults)
@@ -206,16 +207,12 @@ impl DeliveryProbe {
             let most = if self.host.random().is_multiple_of(8) { 300 } else { 20 };
             self.host.sleep(Duration::from_millis(self.host.random() % most)).await;
         }
-        if self.lock().broken.contains(&number)
+        if self.state.lock().broken.contains(&number)
             || (random_faults && self.host.random().is_multiple_of(5))
         {
-            return Err(format!("{number} cannot be handled{}", self.lock().error_detail));
+            return Err(format!("{number} cannot be handled{}", self.state.lock().error_detail));
         }
         Ok(())
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -251,7 +248,7 @@ impl Ship {
     async fn ship(&self, event: &Ordered, tx: &mut Tx, delivery: &Delivery) -> Result<(), String> {
         let (id, at) = (tx.new_id(), tx.now());
         let silent = {
-            let mut state = self.0.probe.lock();
+            let mut state = self.0.probe.state.lock();
             state.derived.entry(event.number).or_default().insert((id, at));
             state.silent
         };

@@ -2,7 +2,7 @@
 
 use std::io;
 use std::path::Path;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use catga::prelude::*;
@@ -12,6 +12,7 @@ use catga_testkit::VirtualHost;
 use catga_testkit::disk::{Call, Fault};
 use catga_tests::TestCluster;
 use catga_tests::shop::{CancelOrder, CreateOrder, OrderCancelled, OrderCreated, order, shop};
+use parking_lot::Mutex;
 
 const MAIL: Duration = Duration::from_millis(50);
 
@@ -30,7 +31,7 @@ struct Mails {
 
 impl MailLog {
     fn update<T>(&self, update: impl FnOnce(&mut Mails) -> T) -> T {
-        update(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
+        update(&mut self.0.lock())
     }
 
     fn counts(&self) -> (usize, usize) {

@@ -2,11 +2,12 @@
 
 use std::net::IpAddr;
 use std::path::Path;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use catga::Past;
 use catga::prelude::*;
 use catga_tests::wait_until;
+use parking_lot::Mutex;
 
 /// The first release.
 mod first {
@@ -155,7 +156,7 @@ impl Shop {
 
     #[subscriber(name = "receipts", each = "node", from = "start")]
     async fn paid(&self, event: &Paid) -> Result<(), catga::SubscriberError> {
-        self.delivered.lock().expect("no panic").push(event.clone());
+        self.delivered.lock().push(event.clone());
         Ok(())
     }
 }
@@ -181,7 +182,7 @@ async fn past_events_are_converted_for_every_reader() {
     let paid = node.send(Pay("o1".into())).await;
     assert_eq!(paid, Ok(Order { cents: vec![300, 500], paid: 2 }));
     let all = [Paid { id: "o1".into() }, Paid { id: "o1".into() }];
-    wait_until("it is delivered", || *received.lock().expect("no panic") == all).await;
+    wait_until("it is delivered", || *received.lock() == all).await;
     assert!(node.health().degraded.is_empty(), "{:?}", node.health());
     node.shutdown().await;
 }

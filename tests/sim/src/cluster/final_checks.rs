@@ -47,7 +47,7 @@ impl ClusterSimulation {
             let Some(endpoint) = machine.endpoint(&self.host) else { continue };
             for client in &self.clients {
                 let name = client.lock().await.name().to_owned();
-                let acknowledged = self.oracle.lock().acknowledged(&name);
+                let acknowledged = self.oracle.known.lock().acknowledged(&name);
                 let query = GetCustomerOrders { customer_id: name.clone() };
                 let ask =
                     async move |node: Node| node.ask(query).level(ReadLevel::Linearizable).await;
@@ -63,7 +63,7 @@ impl ClusterSimulation {
                         return Err(Invariant::Liveness.broken(what));
                     }
                 };
-                let known = &mut self.oracle.lock();
+                let known = &mut self.oracle.known.lock();
                 check_no_duplicates(known, &shown)?;
                 check_durable(known, &acknowledged, &shown)?;
             }
@@ -84,7 +84,7 @@ impl ClusterSimulation {
                 self.host.sleep(Duration::from_millis(10)).await;
             }
         };
-        self.oracle.lock().coverage.evaluated.count(Invariant::TotalOrder);
+        self.oracle.known.lock().coverage.evaluated.count(Invariant::TotalOrder);
         if timeout(&*self.host, SERVE_WAIT, same).await.is_err() {
             let what = format!("the nodes do not converge: {}", self.describe());
             return Err(Invariant::TotalOrder.broken(what));
@@ -104,7 +104,7 @@ impl ClusterSimulation {
                 let evaluated = &mut Evaluations::default();
                 match check_history(journal, evaluated).await {
                     Ok(judged) => {
-                        self.oracle.lock().coverage.evaluated += *evaluated;
+                        self.oracle.known.lock().coverage.evaluated += *evaluated;
                         return judged;
                     }
                     Err(fault) if fault.code() == FaultCode::HistoryDamaged => {
@@ -130,7 +130,7 @@ impl ClusterSimulation {
         };
         let why = || format!("all support engine version {common}, active are {:?}", engines());
         eventually(&*self.host, &self.oracle, same, why).await?;
-        let cluster = &mut self.oracle.lock().coverage.cluster;
+        let cluster = &mut self.oracle.known.lock().coverage.cluster;
         cluster.upgrades += builds.upgrades;
         cluster.downgrades += builds.downgrades;
         cluster.mixed += u64::from(common < ENGINE_VERSION);
@@ -144,7 +144,7 @@ impl ClusterSimulation {
             loop {
                 let seen: Vec<_> = self.machines.iter().filter_map(Machine::members).collect();
                 let is_settled = {
-                    let evaluated = &mut self.oracle.lock().coverage.evaluated;
+                    let evaluated = &mut self.oracle.known.lock().coverage.evaluated;
                     seen.len() == NODES && members_agree(&seen, evaluated)
                 };
                 if is_settled {
@@ -177,7 +177,7 @@ impl ClusterSimulation {
             if let Some(journal) = machine.journal() {
                 let evaluated = &mut Evaluations::default();
                 let replayed = check_records(&machine.name(), &*journal, &engine, evaluated).await;
-                self.oracle.lock().coverage.evaluated += *evaluated;
+                self.oracle.known.lock().coverage.evaluated += *evaluated;
                 replayed?;
             }
         }

@@ -1,7 +1,7 @@
 mod startup;
 
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use catga::ENGINE_VERSION;
@@ -13,6 +13,7 @@ use catga_testkit::VirtualHost;
 use catga_testkit::disk::SimDisk;
 use catga_testkit::network::SimNetwork;
 use fastrand::Rng;
+use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use super::NODES;
@@ -135,7 +136,7 @@ impl Machine {
         }
         self.add_process_counts();
         let former = {
-            let mut process = lock(&self.process);
+            let mut process = self.process.lock();
             let disk_disturbed = process.disk_disturbed;
             std::mem::replace(&mut *process, Process { disk_disturbed, ..Process::default() })
         };
@@ -149,7 +150,7 @@ impl Machine {
             let stopped = timeout(&*self.host, Duration::from_secs(5), stopped).await;
             if matches!(stopped, Ok(Ok(())))
                 && !self.disk_has_failed()
-                && !lock(&self.process).disk_disturbed
+                && !self.process.lock().disk_disturbed
             {
                 self.observations.deliveries(&self.name(), NodeDeliveries::stopped);
             }
@@ -169,21 +170,21 @@ impl Machine {
 
     /// Returns true if a disk call of this process has failed, which may stop it.
     pub(super) fn disk_has_failed(&self) -> bool {
-        self.host.disk().counts().faults > lock(&self.process).faults
+        self.host.disk().counts().faults > self.process.lock().faults
     }
 
     pub(super) fn runs(&self) -> bool {
-        lock(&self.process).runs
+        self.process.lock().runs
     }
 
     pub(super) fn set_disk_disturbed(&self, disk_disturbed: bool) {
-        lock(&self.process).disk_disturbed = disk_disturbed;
+        self.process.lock().disk_disturbed = disk_disturbed;
     }
 
     /// Returns why the process ended. Fails if no disk fault explains it.
     pub(super) fn ended(&self) -> Result<Option<String>, Violation> {
         let disk_has_failed = self.disk_has_failed();
-        let process = lock(&self.process);
+        let process = self.process.lock();
         match process.why_ended() {
             Some(why) if !process.disk_disturbed && !disk_has_failed => {
                 let what = format!("{} does not start or has stopped: {why}", self.name());
@@ -196,11 +197,11 @@ impl Machine {
     /// Returns true if the node stopped on a corrupted file, with an error that names the data directory.
     pub(super) fn rejects_corrupt_data(&self) -> bool {
         let names_it = |why: String| why.contains(DATA);
-        !self.disk_has_failed() && lock(&self.process).why_ended().is_some_and(names_it)
+        !self.disk_has_failed() && self.process.lock().why_ended().is_some_and(names_it)
     }
 
     pub(super) fn why_ended(&self) -> Option<String> {
-        lock(&self.process).why_ended()
+        self.process.lock().why_ended()
     }
 
     pub(super) fn check_start(&self) -> Result<(), Violation> {
@@ -208,11 +209,11 @@ impl Machine {
     }
 
     pub(super) fn serves(&self) -> bool {
-        lock(&self.process).node.is_some()
+        self.process.lock().node.is_some()
     }
 
     pub(super) fn node(&self) -> Option<Node> {
-        lock(&self.process).node.clone()
+        self.process.lock().node.clone()
     }
 
     /// Ends the process and replaces the disk with an empty one.
@@ -224,7 +225,7 @@ impl Machine {
     }
 
     pub(super) fn journal(&self) -> Option<Arc<dyn Journal>> {
-        lock(&self.process).journal.clone()
+        self.process.lock().journal.clone()
     }
 
     pub(super) fn rolling_hash(&self) -> Option<(Offset, u64)> {
@@ -255,7 +256,7 @@ impl Machine {
     }
 
     fn request_shutdown(&self) -> Option<oneshot::Receiver<()>> {
-        let node = lock(&self.process).node.take()?;
+        let node = self.process.lock().node.take()?;
         let (done, stopped) = oneshot::channel();
         let stop = async move {
             node.shutdown().await;
@@ -294,7 +295,7 @@ impl Machine {
     }
 
     pub(super) fn describe(&self) -> String {
-        let process = lock(&self.process);
+        let process = self.process.lock();
         let started = if process.node.is_some() { "started" } else { "not started" };
         match &process.journal {
             Some(journal) => {
@@ -327,11 +328,7 @@ impl Machine {
 
     /// Returns the node as an endpoint for clients, if it serves.
     pub(super) fn endpoint(&self, outside: &Arc<VirtualHost>) -> Option<MachineEndpoint<'_>> {
-        let node = lock(&self.process).node.clone()?;
+        let node = self.process.lock().node.clone()?;
         Some(MachineEndpoint { machine: self, node, outside: Arc::clone(outside) })
     }
-}
-
-fn lock(process: &Mutex<Process>) -> MutexGuard<'_, Process> {
-    process.lock().unwrap_or_else(PoisonError::into_inner)
 }

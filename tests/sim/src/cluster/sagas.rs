@@ -73,11 +73,8 @@ impl ClusterSimulation {
         }
         self.oracle.verdict()?;
         let payments: Vec<_> = bank.payments().values().cloned().collect();
-        let coverage = &mut self.oracle.lock().coverage;
-        let led = self
-            .machines
-            .iter()
-            .flat_map(|it| it.led_from_restart_ms.lock().expect("not poisoned").clone());
+        let coverage = &mut self.oracle.known.lock().coverage;
+        let led = self.machines.iter().flat_map(|it| it.led_from_restart_ms.lock().clone());
         let restarts: Vec<_> = led.collect();
         // Each such start compares the wall clocks of two machines.
         let error_ms = |at_ms: u64| {
@@ -104,7 +101,7 @@ impl ClusterSimulation {
                     machine.host.set_wall(Timestamp::from_millis(ms));
                 }
             }
-            self.oracle.lock().coverage += coverage;
+            self.oracle.known.lock().coverage += coverage;
             self.oracle.verdict()?;
         }
         self.heal(&mut nemesis).await?;

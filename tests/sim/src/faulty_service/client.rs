@@ -87,7 +87,7 @@ impl FaultyServiceClient {
             .await;
         let Some(answer) = answer else { return Ok(false) };
         let outcome = TriggerOutcome { trigger: &trigger, answer: &answer, is_calm };
-        check_isolated(&mut self.oracle.lock(), &outcome)?;
+        check_isolated(&mut self.oracle.known.lock(), &outcome)?;
         if ends && answer.is_ok() {
             self.pending.pop();
             self.done.push(trigger);
@@ -99,7 +99,7 @@ impl FaultyServiceClient {
     async fn ask(&mut self, node: &impl Endpoint) -> Result<(), Violation> {
         let answer = node.call(async move |node: Node| node.ask(Panic).await).await;
         let Some(answer) = answer else { return Ok(()) };
-        self.oracle.lock().coverage.evaluated.count(Invariant::Isolation);
+        self.oracle.known.lock().coverage.evaluated.count(Invariant::Isolation);
         match answer {
             Err(Failure::Fault(fault))
                 if matches!(fault.code(), FaultCode::Panicked | FaultCode::ShuttingDown) =>
@@ -188,7 +188,7 @@ impl FaultyServiceClient {
         host: &dyn Host,
     ) -> Result<(), Violation> {
         let broken = |what: String| Err(Invariant::Isolation.broken(what));
-        self.oracle.lock().coverage.evaluated.count(Invariant::Isolation);
+        self.oracle.known.lock().coverage.evaluated.count(Invariant::Isolation);
         let noted = node
             .call(async move |node: Node| node.ask(GetNoted).level(ReadLevel::Linearizable).await);
         match noted.await {
@@ -211,7 +211,7 @@ impl FaultyServiceClient {
                 "the brittle projection answered {brittle:?} (broken: {breaks})"
             ));
         }
-        self.oracle.lock().coverage.broken_folds += u64::from(is_quarantined);
+        self.oracle.known.lock().coverage.broken_folds += u64::from(is_quarantined);
         self.check_cluster_deliveries(node, host).await?;
         self.check_node_deliveries(node, host).await
     }
@@ -233,7 +233,7 @@ impl FaultyServiceClient {
         };
         // Missing events may still be in delivery, so only the last result counts.
         let _ = timeout(host, SERVE_WAIT, delivered).await;
-        self.oracle.lock().coverage.evaluated.count(Invariant::Isolation);
+        self.oracle.known.lock().coverage.evaluated.count(Invariant::Isolation);
         check().map_err(|why| Invariant::Isolation.broken(format!("at {name}: {why}")))
     }
 
@@ -250,7 +250,7 @@ impl FaultyServiceClient {
         let delivered = async {
             loop {
                 let missing = {
-                    let observations = self.observations.lock();
+                    let observations = self.observations.0.lock();
                     let mut going = self.done.iter().filter(goes);
                     going.find(|trigger| !observations.taken.contains_key(&trigger.nonce)).cloned()
                 };
@@ -269,11 +269,11 @@ impl FaultyServiceClient {
             }
         };
         let letters = timeout(host, SERVE_WAIT, delivered).await;
-        self.oracle.lock().coverage.evaluated.count(Invariant::Isolation);
+        self.oracle.known.lock().coverage.evaluated.count(Invariant::Isolation);
         match letters {
             Ok(letters) => {
                 let count = letters.and_then(Result::ok).map_or(0, |letters| letters.len() as u64);
-                let coverage = &mut self.oracle.lock().coverage;
+                let coverage = &mut self.oracle.known.lock().coverage;
                 coverage.dead_letters = coverage.dead_letters.max(count);
                 Ok(())
             }

@@ -1,11 +1,12 @@
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use parking_lot::Mutex;
 
 use super::NodeDeliveries;
 
 /// Records the faulty service's activity on all nodes. It survives their crashes.
 #[derive(Debug, Default)]
-pub(crate) struct Observations(Mutex<ObservedState>);
+pub(crate) struct Observations(pub(crate) Mutex<ObservedState>);
 
 #[derive(Debug, Default)]
 pub(crate) struct ObservedState {
@@ -22,16 +23,12 @@ pub(crate) struct ObservedState {
 }
 
 impl Observations {
-    pub(crate) fn lock(&self) -> MutexGuard<'_, ObservedState> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Updates the deliveries to the per-node subscribers of `node`.
     pub(crate) fn deliveries<T>(
         &self,
         node: &str,
         change: impl FnOnce(&mut NodeDeliveries) -> T,
     ) -> T {
-        change(self.lock().deliveries.entry(node.to_owned()).or_default())
+        change(self.0.lock().deliveries.entry(node.to_owned()).or_default())
     }
 }

@@ -60,15 +60,17 @@ impl FaultyService {
     async fn trigger(&self, trigger: Trigger, tx: &mut Tx) -> Answer<String> {
         match trigger.mode {
             Mode::Panic => {
-                self.observations.lock().panics += 1;
+                self.observations.0.lock().panics += 1;
                 panic_quietly("it always panics");
             }
-            Mode::PanicOnce if self.observations.lock().panicked.insert(trigger.nonce.clone()) => {
-                self.observations.lock().panics += 1;
+            Mode::PanicOnce
+                if self.observations.0.lock().panicked.insert(trigger.nonce.clone()) =>
+            {
+                self.observations.0.lock().panics += 1;
                 panic_quietly("it panics the first time");
             }
             Mode::Hang => {
-                self.observations.lock().hangs += 1;
+                self.observations.0.lock().hangs += 1;
                 pending::<()>().await;
             }
             _ => {}
@@ -100,7 +102,7 @@ impl FaultyService {
 
     #[subscriber(name = "faulty", each = "cluster", from = "start")]
     async fn take(&self, event: &Noted) -> Result<(), std::convert::Infallible> {
-        let mut observations = self.observations.lock();
+        let mut observations = self.observations.0.lock();
         let breaks = match event.mode {
             Mode::BreakDelivery => true,
             Mode::BreakDeliveryOnce => observations.panicked.insert(event.nonce.clone()),

@@ -26,7 +26,7 @@ pub(crate) async fn eventually<T>(
     happens: impl Future<Output = Result<T, Violation>>,
     describe: impl FnOnce() -> String,
 ) -> Result<T, Violation> {
-    oracle.lock().coverage.evaluated.count(Invariant::Liveness);
+    oracle.known.lock().coverage.evaluated.count(Invariant::Liveness);
     timeout(host, SERVE_WAIT, happens).await.unwrap_or_else(|_| {
         Err(Invariant::Liveness.broken(format!("after {SERVE_WAIT:?}: {}", describe())))
     })

@@ -54,7 +54,7 @@ pub(crate) async fn check_resources(
         loop {
             host.sleep(QUIET).await;
             let now = sample_minima(measured, host).await;
-            let evaluated = &mut oracle.lock().coverage.evaluated;
+            let evaluated = &mut oracle.known.lock().coverage.evaluated;
             now.values().for_each(|_| evaluated.count(Invariant::Resources));
             match over(&now).or_else(|| changed(&before, &now)) {
                 Some(still) => why = still,

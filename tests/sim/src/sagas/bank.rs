@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use catga::prelude::*;
 use catga_host::Host;
 use catga_testkit::VirtualHost;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::oneshot;
 
 use super::messages::Rejected;
@@ -31,7 +32,7 @@ impl Bank {
     }
 
     pub(crate) fn payments(&self) -> MutexGuard<'_, BTreeMap<Uuid, Payment>> {
-        self.payments.lock().unwrap_or_else(PoisonError::into_inner)
+        self.payments.lock()
     }
 
     pub(crate) fn now_ms(&self) -> u64 {
@@ -62,7 +63,7 @@ impl Bank {
             if let Err(violation) = check_same_request(payment, order, cents) {
                 bank.oracle.report_violation(violation);
             }
-            let coverage = &mut bank.oracle.lock().coverage.sagas;
+            let coverage = &mut bank.oracle.known.lock().coverage.sagas;
             if payment.refunded_ms.is_some() {
                 coverage.late_charges += 1;
                 return Err(Rejected::Declined.into());

@@ -37,11 +37,12 @@ pub(crate) fn open(
 #[cfg(not(feature = "http"))]
 mod without_http {
     use std::net::SocketAddr;
-    use std::sync::{Arc, Mutex, PoisonError};
+    use std::sync::Arc;
 
     use catga_cluster::PeerTransport;
     use catga_host::{BoxFuture, Host, Listener, Task};
     use catga_runtime::OpenListener;
+    use parking_lot::Mutex;
 
     #[derive(Debug)]
     pub(super) struct PeerListener {
@@ -74,7 +75,7 @@ mod without_http {
 
     impl Drop for PeerListener {
         fn drop(&mut self) {
-            self.accepting.get_mut().unwrap_or_else(PoisonError::into_inner).abort();
+            self.accepting.get_mut().abort();
         }
     }
 }

@@ -1,6 +1,6 @@
 use std::fmt;
 use std::io::ErrorKind;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -15,6 +15,7 @@ use catga_host::{BoxFuture, Connection, Host, timeout};
 use catga_journal::{FillLevel, PeerError};
 use catga_postgres::Registry;
 use catga_tape::{Address, CallError, Courier, CourierHandler, StoreError};
+use parking_lot::Mutex;
 
 use super::directory::PeerDirectory;
 use super::registration::Registration;
@@ -107,7 +108,7 @@ impl LinkCourier {
         request: Bytes,
         within: Duration,
     ) -> BoxFuture<'static, Result<Bytes, CallError>> {
-        let is_serving = self.registration.lock().unwrap_or_else(PoisonError::into_inner).is_some();
+        let is_serving = self.registration.lock().is_some();
         let (host, handler) =
             (self.host.clone(), self.handler.get().filter(|_| is_serving).cloned());
         Box::pin(async move {
@@ -129,7 +130,7 @@ impl Courier for LinkCourier {
                 self.directory.transport.serve(Arc::new(HandlerAdapter(handler)));
             }
             let registration = Registration::start(&self.host, &self.directory).await?;
-            *self.registration.lock().unwrap_or_else(PoisonError::into_inner) = Some(registration);
+            *self.registration.lock() = Some(registration);
             Ok(())
         })
     }
@@ -205,8 +206,7 @@ impl Courier for LinkCourier {
 
     fn close(&self) -> BoxFuture<'_, ()> {
         Box::pin(async {
-            let registration =
-                self.registration.lock().unwrap_or_else(PoisonError::into_inner).take();
+            let registration = self.registration.lock().take();
             self.directory.transport.shut_down().await;
             if let Some(registration) = registration {
                 registration.end(&*self.host, &self.directory).await;

@@ -1,10 +1,10 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use catga_cluster::{Address as Endpoint, LinkState, PeerTransport, Peers};
 use catga_postgres::{Registration, Registry};
 use catga_tape::{Address, StoreError};
+use parking_lot::{Mutex, MutexGuard};
 
 /// If an unreachable process renews its registration this many times, its address is probably wrong.
 const UNREACHED_RENEWALS: u64 = 2;
@@ -130,6 +130,6 @@ impl PeerDirectory {
     }
 
     fn processes(&self) -> MutexGuard<'_, BTreeMap<Address, Process>> {
-        self.processes.lock().unwrap_or_else(PoisonError::into_inner)
+        self.processes.lock()
     }
 }

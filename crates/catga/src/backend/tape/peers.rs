@@ -1,6 +1,6 @@
 use std::fmt;
 use std::future::ready;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -12,6 +12,7 @@ use catga_runtime::{
     PeerError, PeerRequests,
 };
 use catga_tape::{CallError, Courier, Peers, RequestHandler, TapeNode};
+use parking_lot::Mutex;
 
 use super::connect::{PeerPort, Transport};
 use super::former_members::FormerMembers;
@@ -53,7 +54,7 @@ impl TapePeers {
             Ok(()) | Err(MembershipError::NoSuchMember { .. }) => {}
             Err(error) => return Err(error),
         }
-        lock(&self.former).remove(name);
+        self.former.lock().remove(name);
         let request = Bytes::from([&[REMOVE], name.as_str().as_bytes()].concat());
         let own = &self.courier.address().name;
         for member in self.members() {
@@ -83,7 +84,7 @@ impl PeerCalls for TapePeers {
     fn members(&self) -> Vec<MemberStatus> {
         let mut members = self.peers.members().into_iter().map(|member| member.status).collect();
         let (sessions, active) = (self.journal.nodes(), self.journal.engine().active);
-        lock(&self.former).add_to(&mut members, &sessions, active, self.host.now());
+        self.former.lock().add_to(&mut members, &sessions, active, self.host.now());
         members
     }
 
@@ -158,13 +159,9 @@ impl RequestHandler for RequestAdapter {
         let Some((&REMOVE, name)) = request.split_first() else {
             return self.runtime.handle(from, request);
         };
-        lock(&self.former).remove(&NodeName::new(String::from_utf8_lossy(name)));
+        self.former.lock().remove(&NodeName::new(String::from_utf8_lossy(name)));
         Box::pin(ready(Bytes::new()))
     }
-}
-
-fn lock(former: &Mutex<FormerMembers>) -> MutexGuard<'_, FormerMembers> {
-    former.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl fmt::Debug for TapePeers {

@@ -1,8 +1,9 @@
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use catga_host::{BoxFuture, Files, Host};
+use parking_lot::Mutex;
 use tokio::sync::{oneshot, watch};
 
 use super::messages::{self, Introduction};
@@ -66,7 +67,7 @@ impl Bootstrap {
         };
         if let Some(initial) = initial {
             inner.check(&initial)?;
-            *inner.lock() = Some(initial);
+            *inner.initial.lock() = Some(initial);
         }
         Ok(Self(Arc::new(inner)))
     }
@@ -90,12 +91,12 @@ impl Bootstrap {
 
     /// The initial membership, if one was adopted.
     pub(crate) fn initial(&self) -> Option<InitialMembership> {
-        self.0.lock().clone()
+        self.0.initial.lock().clone()
     }
 
     /// True if the adopted initial membership contains `peer`.
     pub(crate) fn contains(&self, peer: &Peer) -> bool {
-        self.0.lock().as_ref().is_some_and(|initial| initial.contains(peer))
+        self.0.initial.lock().as_ref().is_some_and(|initial| initial.contains(peer))
     }
 
     /// The introduction of this node to the others.
@@ -120,7 +121,7 @@ impl Bootstrap {
         let inner = &self.0;
         inner.check(initial)?;
         let guard = Arc::clone(&inner.write_lock).lock_owned().await;
-        let held = inner.lock().clone();
+        let held = inner.initial.lock().clone();
         match held {
             Some(held) if held == *initial => return Ok(()),
             Some(held) => {
@@ -140,7 +141,7 @@ impl Bootstrap {
         let aborted = |_| std::io::Error::other("writing the initial membership was aborted");
         let (written, _guard) = written.await.map_err(aborted).map_err(|error| inner.io(error))?;
         written?;
-        *inner.lock() = Some(initial.clone());
+        *inner.initial.lock() = Some(initial.clone());
         inner.adopted.send_replace(());
         Ok(())
     }
@@ -156,10 +157,6 @@ impl Inner {
             });
         }
         Ok(())
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Option<InitialMembership>> {
-        self.initial.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn io(&self, error: std::io::Error) -> catga_journal::segment::SegmentError {

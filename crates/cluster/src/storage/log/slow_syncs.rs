@@ -1,8 +1,9 @@
 //! Counts and logs the slow syncs of the log. Every command waits for a sync.
 
 use std::path::Path;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
+
+use parking_lot::Mutex;
 
 /// A sync is counted in every threshold that it reaches.
 const THRESHOLDS: [Duration; 3] =
@@ -32,7 +33,7 @@ impl SlowSyncs {
     /// Records a write and sync of the file at `path` from `start` to `end`.
     pub(super) fn record(&self, path: &Path, start: Duration, end: Duration) {
         let took = end.saturating_sub(start);
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         state.last = took;
         for (count, threshold) in state.counts.iter_mut().zip(THRESHOLDS) {
             *count += u64::from(took >= threshold);
@@ -56,15 +57,11 @@ impl SlowSyncs {
     }
 
     pub(super) fn last(&self) -> Duration {
-        self.lock().last
+        self.0.lock().last
     }
 
     /// Each threshold, and the number of syncs that took at least as long.
     pub(super) fn counts(&self) -> Vec<(Duration, u64)> {
-        THRESHOLDS.into_iter().zip(self.lock().counts).collect()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        THRESHOLDS.into_iter().zip(self.0.lock().counts).collect()
     }
 }

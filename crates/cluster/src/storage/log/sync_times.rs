@@ -1,7 +1,8 @@
 use std::collections::VecDeque;
 use std::ops::RangeInclusive;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
+
+use parking_lot::Mutex;
 
 /// How many syncs are remembered. A command looks up its sync time as soon as its entry is applied.
 const SYNCS_MAX: usize = 256;
@@ -12,7 +13,7 @@ pub(super) struct SyncTimes(Mutex<VecDeque<(RangeInclusive<u64>, Duration)>>);
 
 impl SyncTimes {
     pub(super) fn record(&self, indexes: RangeInclusive<u64>, at: Duration) {
-        let mut syncs = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut syncs = self.0.lock();
         // After a truncation, indexes are used again.
         while syncs.back().is_some_and(|(last, _)| last.end() >= indexes.start()) {
             syncs.pop_back();
@@ -24,7 +25,7 @@ impl SyncTimes {
     }
 
     pub(super) fn of(&self, index: u64) -> Option<Duration> {
-        let syncs = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let syncs = self.0.lock();
         let (indexes, at) = syncs.iter().rev().find(|(indexes, _)| *indexes.start() <= index)?;
         indexes.contains(&index).then_some(*at)
     }

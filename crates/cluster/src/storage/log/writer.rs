@@ -265,7 +265,7 @@ impl LogWriter {
             shared.sync_times.record(first.index.min(last.index)..=last.index, self.host.now());
         }
         self.check_file_exists()?;
-        let mut entries = shared.lock();
+        let mut entries = shared.entries.lock();
         locations.into_iter().for_each(|(id, location)| entries.set_location(id, location));
         entries.evict();
         drop(entries);

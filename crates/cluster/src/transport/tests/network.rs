@@ -4,12 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use catga_host::{Accept, BoxFuture, Connection, Files, Host, Listener, Task};
 use catga_testkit::VirtualHost;
+use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, DuplexStream, ReadBuf};
 use tokio::sync::{Mutex as AsyncMutex, mpsc};
 use tokio::time::Sleep;
@@ -48,22 +49,22 @@ impl State {
 impl TestNetwork {
     pub(in crate::transport) fn listen(&self, address: &str) -> Listener {
         let (sender, receiver) = mpsc::unbounded_channel();
-        self.lock().listeners.insert(address.to_owned(), sender);
+        self.0.lock().listeners.insert(address.to_owned(), sender);
         Listener::new(Incoming(AsyncMutex::new(receiver)))
     }
 
     /// Lets connection attempts to `address` hang until [`thaw`](Self::thaw).
     pub(in crate::transport) fn drop_connects(&self, address: &str) {
-        self.lock().unreachable.insert(address.to_owned());
+        self.0.lock().unreachable.insert(address.to_owned());
     }
 
     /// Blocks the connections to `address` in both directions until [`thaw`](Self::thaw).
     pub(in crate::transport) fn freeze(&self, address: &str) {
-        self.lock().frozen.insert(address.to_owned());
+        self.0.lock().frozen.insert(address.to_owned());
     }
 
     pub(in crate::transport) fn thaw(&self, address: &str) {
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         state.frozen.remove(address);
         state.unreachable.remove(address);
         state.wakers.drain(..).for_each(Waker::wake);
@@ -71,21 +72,21 @@ impl TestNetwork {
 
     /// Resets the connections to `address`. New ones are possible.
     pub(in crate::transport) fn reset(&self, address: &str) {
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         *state.resets.entry(address.to_owned()).or_default() += 1;
         state.wakers.drain(..).for_each(Waker::wake);
     }
 
     pub(in crate::transport) fn limit_rate(&self, address: &str, bytes_per_ms: usize) {
-        self.lock().rates.insert(address.to_owned(), bytes_per_ms);
+        self.0.lock().rates.insert(address.to_owned(), bytes_per_ms);
     }
 
     pub(in crate::transport) fn written(&self, address: &str) -> usize {
-        self.lock().written.get(address).copied().unwrap_or_default()
+        self.0.lock().written.get(address).copied().unwrap_or_default()
     }
 
     fn connect(&self, address: &str) -> Option<io::Result<Connection>> {
-        let state = self.lock();
+        let state = self.0.lock();
         if state.unreachable.contains(address) {
             return None;
         }
@@ -104,10 +105,6 @@ impl TestNetwork {
             Ok(()) => Some(Ok(Connection::new(stream_of(here, true)))),
             Err(_) => refused(),
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.0.lock().expect("no panic")
     }
 }
 
@@ -144,7 +141,7 @@ impl AsyncRead for TestStream {
         cx: &mut Context<'_>,
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        let mut state = self.network.lock();
+        let mut state = self.network.0.lock();
         if state.resets(&self.address) > self.resets {
             return Poll::Ready(Err(io::ErrorKind::ConnectionReset.into()));
         }
@@ -173,13 +170,13 @@ impl AsyncWrite for TestStream {
             this.pause = None;
         }
         let rate =
-            this.network.lock().rates.get(&this.address).copied().filter(|_| this.is_dialler);
+            this.network.0.lock().rates.get(&this.address).copied().filter(|_| this.is_dialler);
         let buf = if rate.is_some() { &buf[..buf.len().min(CHUNK)] } else { buf };
         let poll = Pin::new(&mut this.stream).poll_write(cx, buf);
         if let Poll::Ready(Ok(bytes)) = &poll
             && this.is_dialler
         {
-            *this.network.lock().written.entry(this.address.clone()).or_default() += bytes;
+            *this.network.0.lock().written.entry(this.address.clone()).or_default() += bytes;
             if let Some(rate) = rate {
                 let ms = (bytes / rate) as u64;
                 this.pause = Some(Box::pin(tokio::time::sleep(Duration::from_millis(ms))));

@@ -1,10 +1,11 @@
 use std::fmt;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
 use catga_core::NodeName;
 use catga_host::{Connection, Host};
+use parking_lot::Mutex;
 use tokio::sync::{oneshot, watch};
 
 use super::certificate_names::CertificateNames;
@@ -108,14 +109,14 @@ impl Credentials {
     pub fn certificate(&self) -> Certificate {
         let [not_before, not_after] = self.keys.borrow().valid;
         let valid_for = not_after.saturating_sub(Duration::from_millis(self.host.wall_ms()));
-        let failure = self.failure.lock().unwrap_or_else(PoisonError::into_inner);
+        let failure = self.failure.lock();
         let reload_failure = failure.as_ref().map(|(_, error)| error.clone());
         Certificate { not_before, not_after, valid_for, reload_failure }
     }
 
     /// Stores why the files are invalid. True if the files have changed since the last call.
     fn set_failure(&self, failure: Option<([u8; 32], TlsError)>) -> bool {
-        let mut current = self.failure.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut current = self.failure.lock();
         let digest = |failure: &Option<([u8; 32], TlsError)>| failure.as_ref().map(|(it, _)| *it);
         let is_new = digest(&current) != digest(&failure);
         *current = failure;

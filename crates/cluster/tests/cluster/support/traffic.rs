@@ -1,12 +1,13 @@
 use std::collections::{HashMap, HashSet};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use bytes::Bytes;
 use catga_cluster::{Address, LinkState, Peer, PeerTransport, Peers, Recipient, Serve, Topic};
 use catga_host::{BoxFuture, Host};
 use catga_journal::PeerError;
+use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::address;
@@ -46,52 +47,48 @@ impl Traffic {
 
     /// Lets each node begin the tasks that serve appends late, by each of `delays` in turn.
     pub(crate) fn delay_appends(&self, delays: &[Duration]) {
-        self.lock().append_delays = delays.to_vec();
+        self.0.lock().append_delays = delays.to_vec();
     }
 
     /// The number of requests of `topic` that reached their node.
     pub(crate) fn handled(&self, topic: Topic) -> usize {
-        self.lock().handled.get(&topic).copied().unwrap_or_default()
+        self.0.lock().handled.get(&topic).copied().unwrap_or_default()
     }
 
     pub(crate) fn snapshot_bytes(&self) -> usize {
-        self.lock().snapshot_bytes
+        self.0.lock().snapshot_bytes
     }
 
     /// Loses all requests of `topic` after `count` more were handled.
     pub(crate) fn lose_after(&self, topic: Topic, count: usize) {
         let handled = self.handled(topic);
-        self.lock().lost.insert(topic, handled + count);
+        self.0.lock().lost.insert(topic, handled + count);
     }
 
     /// Loses all entries sent to `node`, but not heartbeats.
     pub(crate) fn starve(&self, node: usize) {
-        self.lock().starved.insert(address(node));
+        self.0.lock().starved.insert(address(node));
     }
 
     /// Loses all requests of `node`.
     pub(crate) fn mute(&self, node: usize) {
-        self.lock().muted.insert(address(node));
+        self.0.lock().muted.insert(address(node));
     }
 
     /// Loses nothing any more.
     pub(crate) fn heal(&self) {
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         (state.lost, state.starved, state.muted) = Default::default();
     }
 
     /// Corrupts a part of a snapshot after `count` more requests.
     pub(crate) fn flip_after(&self, count: usize) {
         let handled = self.handled(Topic::Snapshot);
-        self.lock().flip = Some(handled + count);
+        self.0.lock().flip = Some(handled + count);
     }
 
     pub(crate) fn has_flipped(&self) -> bool {
-        self.lock().flip.is_none()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.0.lock().expect("no holder panics")
+        self.0.lock().flip.is_none()
     }
 }
 
@@ -111,7 +108,7 @@ impl Peers for Links {
         within: Duration,
     ) -> BoxFuture<'static, Result<Bytes, PeerError>> {
         let handled = self.traffic.handled(topic);
-        let mut state = self.traffic.lock();
+        let mut state = self.traffic.0.lock();
         if state.lost.get(&topic).is_some_and(|most| handled >= *most)
             || state.muted.contains(&self.from)
             || topic == Topic::Append && state.starved.contains(&to.address)
@@ -137,7 +134,7 @@ impl Peers for Links {
         Box::pin(async move {
             let answer = call.await;
             if !matches!(answer, Err(PeerError::NotSent(_))) {
-                let mut state = traffic.lock();
+                let mut state = traffic.0.lock();
                 *state.handled.entry(topic).or_default() += 1;
                 state.snapshot_bytes += part;
             }
@@ -169,7 +166,7 @@ impl Serve for Handler {
         request: Bytes,
     ) -> BoxFuture<'static, Result<Bytes, String>> {
         let serving = self.handler.serve(from, topic, request);
-        let delays = &self.traffic.lock().append_delays;
+        let delays = &self.traffic.0.lock().append_delays;
         if topic != Topic::Append || delays.is_empty() {
             return serving;
         }

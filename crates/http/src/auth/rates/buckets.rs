@@ -2,10 +2,11 @@
 
 use std::collections::HashMap;
 use std::hash::Hash;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use catga_runtime::Node;
+use parking_lot::{Mutex, MutexGuard};
 
 use super::Rate;
 
@@ -67,7 +68,7 @@ impl<K: Clone + Eq + Hash + Send + 'static> Buckets<K> {
 
     /// Takes a token from the empty bucket of `key`, which then stays empty for longer.
     pub(super) fn overdraw(&self, limit: &Limit, key: &K) {
-        let mut table = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut table = self.0.lock();
         let bucket = table.bucket(limit, key);
         table.full_at.entry(bucket).and_modify(|full_at| *full_at += limit.rate.interval());
     }
@@ -87,7 +88,7 @@ impl<K: Clone + Eq + Hash + Send + 'static> Buckets<K> {
 
     /// Locks the table, and removes full buckets if a sweep is due.
     fn lock(&self, now: Duration) -> MutexGuard<'_, Table<K>> {
-        let mut table = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut table = self.0.lock();
         if now.saturating_sub(table.swept_at) >= SWEEP_INTERVAL {
             table.swept_at = now;
             table.full_at.retain(|_, full_at| *full_at > now);

@@ -1,9 +1,10 @@
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use catga_core::Position;
 use catga_host::{Task, timeout};
 use catga_runtime::Node;
+use parking_lot::Mutex;
 use tokio::sync::watch;
 
 /// Limits how often a live query runs.
@@ -49,7 +50,7 @@ impl ChangeNotifier {
 
 impl Drop for ChangeNotifier {
     fn drop(&mut self) {
-        self.sampler.get_mut().unwrap_or_else(PoisonError::into_inner).abort();
+        self.sampler.get_mut().abort();
     }
 }
 

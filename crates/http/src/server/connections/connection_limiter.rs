@@ -1,6 +1,6 @@
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -10,6 +10,7 @@ use axum::middleware::map_response;
 use axum::response::Response;
 use catga_core::{Fault, FaultCode};
 use catga_host::Host;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::oneshot;
 
 use super::log_interval::LogInterval;
@@ -122,7 +123,7 @@ impl PermitPool {
     }
 
     fn evictable(&self) -> MutexGuard<'_, BTreeMap<u64, oneshot::Sender<()>>> {
-        self.evictable.lock().unwrap_or_else(PoisonError::into_inner)
+        self.evictable.lock()
     }
 }
 

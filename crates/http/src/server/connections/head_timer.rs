@@ -1,10 +1,11 @@
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
 use catga_host::{BoxFuture, Host};
 use hyper::rt::{Sleep, Timer};
+use parking_lot::Mutex;
 
 use super::connection_limiter::ConnectionLimiter;
 use super::request_phase::RequestPhase;
@@ -100,7 +101,7 @@ impl Future for HeadSleep {
             self.head_until = Some(self.state.host.now() + self.state.timeouts.head);
         }
         let TimerState { host, timeouts, sleep, .. } = &*self.state;
-        let mut sleep = sleep.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut sleep = sleep.lock();
         loop {
             if let Some(running) = sleep.as_mut() {
                 if running.as_mut().poll(cx).is_pending() {

@@ -1,6 +1,7 @@
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use webpki::EndEntityCert;
 
@@ -29,7 +30,7 @@ impl ClientCertificate {
     /// # Errors
     /// Why the certificate is not valid now, or has no name.
     pub(crate) fn name(&self) -> Result<Arc<str>, String> {
-        let mut verified = self.verified.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut verified = self.verified.lock();
         let host = &self.server.host;
         if let Some((_, name)) = verified.as_ref().filter(|(until, _)| host.now() < *until) {
             return Ok(Arc::clone(name));

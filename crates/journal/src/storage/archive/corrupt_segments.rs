@@ -1,6 +1,6 @@
 use std::collections::BTreeSet;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use crate::storage::segment::SegmentError;
@@ -18,7 +18,7 @@ impl CorruptSegments {
     /// Reports that the segment with the first offset `first` cannot be read.
     #[cold]
     pub(crate) fn report(&self, first: u64, error: &SegmentError) {
-        if self.lock().insert(first) {
+        if self.segments.lock().insert(first) {
             tracing::error!(%error, "history segment is corrupt; fetching it from another node");
             self.noticed.notify_one();
         }
@@ -26,20 +26,16 @@ impl CorruptSegments {
 
     /// Marks the segment with the first offset `first` as repaired.
     pub(crate) fn mark_repaired(&self, first: u64) {
-        self.lock().remove(&first);
+        self.segments.lock().remove(&first);
     }
 
     /// The first offsets of the corrupt segments.
     pub(crate) fn segments(&self) -> BTreeSet<u64> {
-        self.lock().clone()
+        self.segments.lock().clone()
     }
 
     /// Resolves once another segment was reported, since the last call.
     pub(crate) async fn noticed(&self) {
         self.noticed.notified().await;
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeSet<u64>> {
-        self.segments.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -2,10 +2,11 @@ use std::collections::VecDeque;
 use std::hash::{BuildHasherDefault, DefaultHasher};
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use catga_host::Files;
+use parking_lot::{Mutex, MutexGuard};
 use quick_cache::UnitWeighter;
 use quick_cache::sync::{Cache, DefaultLifecycle};
 
@@ -143,7 +144,7 @@ impl SegmentDir {
     }
 
     fn lock_open(&self) -> MutexGuard<'_, VecDeque<(SegmentName, SegmentReader)>> {
-        self.open.lock().unwrap_or_else(PoisonError::into_inner)
+        self.open.lock()
     }
 
     #[cold]

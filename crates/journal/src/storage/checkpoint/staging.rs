@@ -1,9 +1,10 @@
 use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use catga_host::{Files, Open};
+use parking_lot::Mutex;
 
 use super::DurableState;
 use super::incoming::IncomingPieces;
@@ -81,7 +82,7 @@ impl Staging {
         }
         let made = self.files().create_dir(&self.dir).await;
         made.map_err(|error| self.io(error))?;
-        self.lock().offered = Some(manifest.index);
+        self.staged.lock().offered = Some(manifest.index);
         let pieces = manifest.pieces();
         self.remove_unused(&pieces, source)?;
         IncomingPieces::begin(Arc::clone(self), source, pieces, local).await
@@ -91,7 +92,7 @@ impl Staging {
     fn remove_unused(&self, pieces: &[Piece], source: u64) -> Result<(), SegmentError> {
         for name in self.files().list(&self.dir).map_err(|error| self.io(error))? {
             let path = self.dir.join(&name);
-            let is_verified = self.lock().names.contains(&name);
+            let is_verified = self.staged.lock().names.contains(&name);
             let piece = pieces.iter().find(|piece| piece.name() == name);
             let is_part = || pieces.iter().any(|piece| piece.part_name(source) == name);
             let is_kept = match piece {
@@ -101,7 +102,7 @@ impl Staging {
             if !is_kept {
                 self.files().remove(&path).map_err(|error| SegmentError::io(&path, error))?;
             }
-            let mut staged = self.lock();
+            let mut staged = self.staged.lock();
             match piece.is_some() && is_kept {
                 true => staged.names.insert(name),
                 false => staged.names.remove(&name),
@@ -132,7 +133,7 @@ impl Staging {
 
     /// True if the piece is complete and verified.
     pub(super) fn has(&self, piece: &Piece) -> bool {
-        self.lock().names.contains(&piece.name())
+        self.staged.lock().names.contains(&piece.name())
     }
 
     pub(super) fn path(&self, piece: &Piece) -> Option<PathBuf> {
@@ -145,14 +146,14 @@ impl Staging {
         let renamed = self.files().rename(path, &self.dir.join(&name));
         renamed.map_err(|error| SegmentError::io(path, error))?;
         self.files().sync_dir(&self.dir).await.map_err(|error| self.io(error))?;
-        self.lock().names.insert(name);
+        self.staged.lock().names.insert(name);
         Ok(())
     }
 
     /// Removes all pieces if the replica, now at `index`, has caught up with the incoming snapshot.
     pub(crate) async fn clear_unless_newer(&self, index: LogIndex) {
         let _guard = self.exclusive.lock().await;
-        if self.lock().offered > Some(index) {
+        if self.staged.lock().offered > Some(index) {
             return;
         }
         self.clear();
@@ -161,7 +162,7 @@ impl Staging {
     /// Removes all pieces. The caller holds the lock.
     pub(crate) fn clear(&self) {
         self.checkpoints.pin(Vec::new(), |_| false);
-        let mut staged = self.lock();
+        let mut staged = self.staged.lock();
         staged.names.clear();
         staged.offered = None;
         let removed = match self.files().list(&self.dir) {
@@ -180,9 +181,5 @@ impl Staging {
 
     fn io(&self, error: io::Error) -> SegmentError {
         SegmentError::io(&self.dir, error)
-    }
-
-    fn lock(&self) -> MutexGuard<'_, StagedPieces> {
-        self.staged.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

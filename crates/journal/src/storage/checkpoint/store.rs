@@ -1,10 +1,11 @@
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use catga_core::Offset;
 use catga_host::{Files, Open};
+use parking_lot::{Mutex, MutexGuard};
 
 use super::DurableState;
 use super::format::Checkpoint;
@@ -45,14 +46,14 @@ struct SharedPin(Arc<Mutex<Weak<()>>>);
 
 impl SharedPin {
     fn hold(&self) -> Arc<()> {
-        let mut shared = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut shared = self.0.lock();
         let pin = shared.upgrade().unwrap_or_default();
         *shared = Arc::downgrade(&pin);
         pin
     }
 
     fn is_held(&self) -> bool {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).strong_count() > 0
+        self.0.lock().strong_count() > 0
     }
 }
 
@@ -313,7 +314,7 @@ impl CheckpointStore {
     }
 
     fn lock_pinned(&self) -> MutexGuard<'_, Vec<TableFingerprint>> {
-        self.pinned.lock().unwrap_or_else(PoisonError::into_inner)
+        self.pinned.lock()
     }
 
     /// The file with the engine of a checkpoint, and its position there.

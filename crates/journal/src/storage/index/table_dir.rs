@@ -1,9 +1,10 @@
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use catga_host::Files;
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::merge::Merge;
@@ -91,11 +92,11 @@ impl TableDir {
     }
 
     pub(super) fn take_merge(&self) -> Option<Merge> {
-        self.lock().merge.take()
+        self.paused.lock().merge.take()
     }
 
     pub(super) fn set_merge(&self, merge: Option<Merge>) {
-        let mut paused = self.lock();
+        let mut paused = self.paused.lock();
         paused.output = merge.as_ref().map(Merge::output);
         paused.merge = merge;
     }
@@ -122,7 +123,7 @@ impl TableDir {
     }
 
     pub(super) fn remove_others(&self, keep: &[TableName]) -> io::Result<()> {
-        let output = self.lock().output;
+        let output = self.paused.lock().output;
         for name in self.files.list(&self.path)? {
             let Some(number) = number(&name).map(TableName) else { continue };
             let is_kept = name.ends_with(EXTENSION) && keep.contains(&number);
@@ -131,10 +132,6 @@ impl TableDir {
             }
         }
         Ok(())
-    }
-
-    fn lock(&self) -> MutexGuard<'_, PausedMerge> {
-        self.paused.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -1,10 +1,10 @@
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use catga_core::Timestamp;
+use parking_lot::Mutex;
 
 use crate::Finding;
-use crate::base::mutex::lock;
 
 /// Returns the findings of a part outside the node; none once that part no longer exists.
 pub(crate) type Check = Arc<dyn Fn() -> Option<Vec<Finding>> + Send + Sync>;
@@ -20,17 +20,17 @@ pub(crate) struct Checks {
 
 impl Checks {
     pub(crate) fn add(&self, check: Check) {
-        lock(&self.added).push(check);
+        self.added.lock().push(check);
     }
 
     /// Runs the added checks.
     pub(crate) fn run(&self) -> Vec<Finding> {
         // A copy, so that a check may call the node.
-        let (checks, mut findings) = (lock(&self.added).clone(), Vec::new());
+        let (checks, mut findings) = (self.added.lock().clone(), Vec::new());
         for check in checks {
             match check() {
                 Some(found) => findings.extend(found),
-                None => lock(&self.added).retain(|other| !Arc::ptr_eq(other, &check)),
+                None => self.added.lock().retain(|other| !Arc::ptr_eq(other, &check)),
             }
         }
         findings
@@ -38,7 +38,7 @@ impl Checks {
 
     /// Sets the start time of all current `findings`, and forgets those that have ended.
     pub(crate) fn date(&self, findings: &mut [Finding], now: Timestamp) {
-        let mut began = lock(&self.began);
+        let mut began = self.began.lock();
         let before = std::mem::take(&mut *began);
         for finding in findings {
             let identity = (finding.code, finding.parameters.clone());

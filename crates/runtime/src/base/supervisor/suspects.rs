@@ -16,14 +16,14 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Arc, Mutex};
 
 use catga_host::{File, Files, Open};
+use parking_lot::Mutex;
 
 use self::note::Note;
 use super::Interrupted;
-use crate::base::mutex::lock;
 
 const FILE: &str = "attempts";
 
@@ -98,7 +98,7 @@ impl Suspects {
     ) -> Option<Suspicion> {
         let notes = self.notes.as_ref()?;
         let (item, relaxed) = (item(), Ordering::Relaxed);
-        let crashes = lock(notes).inherited.get(&item).map_or(0, |(_, crashes)| *crashes);
+        let crashes = notes.lock().inherited.get(&item).map_or(0, |(_, crashes)| *crashes);
         let is_early = probation.0.fetch_update(relaxed, relaxed, |it| it.checked_sub(1)).is_ok();
         (is_early || crashes > 0).then_some(Suspicion { item, crashes })
     }
@@ -114,7 +114,7 @@ impl Suspects {
     /// Writes down that an attempt begins, and returns its slot.
     pub(super) fn note(&self, suspicion: Suspicion) -> Result<usize, Interrupted> {
         let Suspicion { item, crashes } = suspicion;
-        let mut notes = lock(self.notes.as_ref().expect("a suspicion comes from notes"));
+        let mut notes = self.notes.as_ref().expect("a suspicion comes from notes").lock();
         let inherited = notes.inherited.remove(&item).map(|(slot, _)| slot);
         if crashes >= CRASHES_MAX {
             // The note stays in the file, since another item may end the process before this verdict is recorded.
@@ -128,7 +128,7 @@ impl Suspects {
 
     /// Erases the note of an attempt that has ended.
     pub(super) fn clear(&self, slot: usize) {
-        let mut notes = lock(self.notes.as_ref().expect("a slot comes from notes"));
+        let mut notes = self.notes.as_ref().expect("a slot comes from notes").lock();
         notes.write(slot, None);
         notes.free.push(slot);
     }

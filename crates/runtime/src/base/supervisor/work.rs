@@ -1,16 +1,16 @@
 use std::fmt;
 use std::hash::{Hash, Hasher};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use catga_core::CatchPanic;
 use catga_host::{Backoff, timeout};
+use parking_lot::Mutex;
 use xxhash_rust::xxh3::Xxh3Default;
 
 use super::suspects::{Probation, Suspicion};
 use super::{Attempt, Interrupted, Supervisor};
 use crate::Finding;
-use crate::base::mutex::lock;
 use crate::base::race::unless;
 
 /// The delays during an outage. They stay short, because all items of the work wait.
@@ -109,7 +109,7 @@ impl Work {
     /// Notes progress, which also ends an outage.
     pub(crate) fn advanced(&self) {
         let now = self.0.supervisor.host.now();
-        lock(&self.0.progress).since = now;
+        self.0.progress.lock().since = now;
         self.recovered();
     }
 
@@ -130,14 +130,14 @@ impl Work {
 
     /// Ends an outage without progress, such as when nothing is due any more.
     pub(crate) fn recovered(&self) {
-        if lock(&self.0.progress).outage.take().is_some() {
+        if self.0.progress.lock().outage.take().is_some() {
             tracing::info!("{self} continues");
         }
     }
 
     /// The failures of the current outage, and the last error.
     pub(crate) fn outage(&self) -> Option<(u32, String)> {
-        lock(&self.0.progress).outage.clone()
+        self.0.progress.lock().outage.clone()
     }
 
     /// Runs code of the program for `item`, for at most `time_limit`. `item` must be the same after a restart.
@@ -202,7 +202,7 @@ impl Work {
 
     /// Applies `change`, and starts the clock if that makes the work due.
     fn change<T>(&self, change: impl FnOnce(&mut Progress) -> T) -> T {
-        let mut progress = lock(&self.0.progress);
+        let mut progress = self.0.progress.lock();
         let was_due = progress.is_due();
         let changed = change(&mut progress);
         if !was_due && progress.is_due() {
@@ -213,7 +213,7 @@ impl Work {
 
     /// How long work has been due without progress.
     pub(super) fn waited(&self) -> Duration {
-        let (now, progress) = (self.0.supervisor.host.now(), lock(&self.0.progress));
+        let (now, progress) = (self.0.supervisor.host.now(), self.0.progress.lock());
         if progress.is_due() { now.saturating_sub(progress.since) } else { Duration::ZERO }
     }
 
@@ -232,7 +232,7 @@ impl Work {
                 Finding::new("work-failing", format!("{self} cannot continue: {error}"))
             }
             _ if self.is_stalled() && !self.is_held() => {
-                let cause = match lock(&self.0.progress).attempts_running {
+                let cause = match self.0.progress.lock().attempts_running {
                     0 => "see its status and the log",
                     _ => "an attempt has not returned; check what it calls",
                 };

@@ -1,9 +1,10 @@
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex, PoisonError};
 
 use catga_host::BackgroundWriter;
 use catga_journal::Role;
 use catga_telemetry::NodeTracer;
+use parking_lot::Mutex;
 use prometheus_client::encoding::text::encode_registry;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -39,7 +40,7 @@ impl Node {
     /// As [`register_metrics`](Self::register_metrics), without the prefix `catga_` before their names.
     pub fn register_unprefixed_metrics(&self, register: impl FnOnce(&mut Registry)) {
         let registry = &self.0.metrics.telemetry.unprefixed;
-        register(&mut registry.lock().unwrap_or_else(PoisonError::into_inner));
+        register(&mut registry.lock());
     }
 }
 
@@ -83,7 +84,7 @@ impl TelemetryMetrics {
         self.is_leader.set(is_leader.into());
         self.has_leader.set((is_leader || leadership.leader.is_some()).into());
         let mut page = String::new();
-        let registry = self.unprefixed.lock().unwrap_or_else(PoisonError::into_inner);
+        let registry = self.unprefixed.lock();
         encode_registry(&mut page, &registry).expect("a String takes any text");
         page
     }

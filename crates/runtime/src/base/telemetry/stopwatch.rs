@@ -1,9 +1,10 @@
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use catga_core::{Answer, Context, CurrentCall, DomainError, MessageId, NodeName};
 use catga_journal::{Committed, Journal};
 use catga_telemetry::OpenSpan;
+use parking_lot::Mutex;
 
 use super::CommandObserver;
 use super::finished::{CommandOrigin, CommandResult, FinishedCommand};
@@ -74,7 +75,7 @@ impl Stopwatch {
     }
 
     pub(crate) fn enter(&self, stage: Stage) {
-        let (now, mut state) = (self.observer.tracer.host().now(), self.lock());
+        let (now, mut state) = (self.observer.tracer.host().now(), self.state.lock());
         state.has_run |= matches!(stage, Stage::Forward | Stage::Handler);
         state.clock.enter(stage, now);
     }
@@ -82,19 +83,19 @@ impl Stopwatch {
     /// Ends the wait for a verdict.
     pub(crate) fn decided(&self, journal: &dyn Journal, committed: Option<&Committed>) {
         if let Some(times) = committed.and_then(|committed| committed.times.as_deref()) {
-            self.lock().clock.divide(times, journal.synced_at(times.index));
+            self.state.lock().clock.divide(times, journal.synced_at(times.index));
         }
         self.enter(Stage::Show);
     }
 
     /// Notes the stages that came with the answer of `peer`.
     pub(crate) fn answered_by(&self, peer: &NodeName, stages: Option<Box<PeerStages>>) {
-        self.lock().peer = stages.map(|stages| (peer.clone(), stages));
+        self.state.lock().peer = stages.map(|stages| (peer.clone(), stages));
     }
 
     /// Marks the command as a saga, which has no stages and may take long.
     pub(crate) fn set_saga(&self) {
-        self.lock().is_saga = true;
+        self.state.lock().is_saga = true;
     }
 
     pub(crate) fn finish<R, E: DomainError>(&self, answer: &Answer<R, E>, id: Option<MessageId>) {
@@ -110,7 +111,9 @@ impl Stopwatch {
     pub(crate) fn finish_for_peer(&self, response: &mut ForwardResponse, id: MessageId) {
         match response {
             // The peer has repeated its request for a slow command. The first request reports the command.
-            ForwardResponse::Completed(_) if !self.lock().has_run => self.lock().is_reported = true,
+            ForwardResponse::Completed(_) if !self.state.lock().has_run => {
+                self.state.lock().is_reported = true
+            }
             ForwardResponse::Completed(answer) => {
                 let is_rejected = answer.outcome.refused;
                 let result =
@@ -126,7 +129,7 @@ impl Stopwatch {
 
     /// None if the command is reported already.
     fn report(&self, result: CommandResult<'_>, id: Option<MessageId>) -> Option<PeerStages> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         if std::mem::replace(&mut state.is_reported, true) {
             return None;
         }
@@ -136,10 +139,6 @@ impl Stopwatch {
         let &Self { origin, span, started, .. } = self;
         let finished = FinishedCommand { origin, id, result, span, started, stages, peer, is_saga };
         Some(PeerStages { stages, is_exported: self.observer.report(&finished) })
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -1,9 +1,9 @@
 use std::collections::BTreeMap;
 use std::future::pending;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use catga_core::{NodeName, Offset};
 use catga_journal::{Journal, Watermark};
+use parking_lot::Mutex;
 
 use super::announcement::contains;
 use super::ownership::{Ownership, saga_owner};
@@ -43,25 +43,25 @@ impl Directory {
 
     /// The announcement of this node; none while it starts or cannot use its journal, and once it has stopped.
     pub(crate) fn own(&self) -> Option<Announcement> {
-        let state = self.lock();
+        let state = self.state.lock();
         (state.is_announced && state.has_journal).then(|| state.own.clone())
     }
 
     pub(super) fn set_announced(&self, is_announced: bool) {
-        self.lock().is_announced = is_announced;
+        self.state.lock().is_announced = is_announced;
     }
 
     pub(crate) fn set_endpoint(&self, endpoint: &str) {
-        self.lock().own.endpoint = Some(endpoint.to_owned());
+        self.state.lock().own.endpoint = Some(endpoint.to_owned());
     }
 
     pub(crate) fn endpoint_of(&self, peer: &NodeName) -> Option<String> {
-        self.lock().peers.get(peer)?.endpoint.clone()
+        self.state.lock().peers.get(peer)?.endpoint.clone()
     }
 
     /// Stores the announcement of `peer`, or removes the peer if it has none.
     pub(super) fn set(&self, peer: &NodeName, announcement: Option<Announcement>) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         match announcement {
             Some(announcement) => drop(state.peers.insert(peer.clone(), announcement)),
             None if state.peers.remove(peer).is_some() => {
@@ -72,11 +72,11 @@ impl Directory {
     }
 
     pub(super) fn peers(&self) -> Vec<NodeName> {
-        self.lock().peers.keys().cloned().collect()
+        self.state.lock().peers.keys().cloned().collect()
     }
 
     pub(crate) fn knows(&self, peer: &NodeName) -> bool {
-        self.lock().peers.contains_key(peer)
+        self.state.lock().peers.contains_key(peer)
     }
 
     /// Ready once `peer` stops answering. Never ready if `peer` is unknown now.
@@ -95,7 +95,7 @@ impl Directory {
 
     /// Picks, round-robin, a peer whose handler of `command` takes a `Tx`.
     pub(crate) fn next_handler(&self, command: &str) -> Option<NodeName> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.turn = state.turn.wrapping_add(1);
         let mut handlers = state.peers.iter().filter(|(_, peer)| contains(&peer.durable, command));
         let turn = state.turn.checked_rem(handlers.clone().count())?;
@@ -104,41 +104,41 @@ impl Directory {
 
     /// A reachable peer with a durable handler for `command` that is not among `excluded`.
     pub(crate) fn handler_except(&self, command: &str, excluded: &[NodeName]) -> Option<NodeName> {
-        let state = self.lock();
+        let state = self.state.lock();
         let mut handlers = state.peers.iter().filter(|(_, peer)| contains(&peer.durable, command));
         handlers.find(|(name, _)| !excluded.contains(name)).map(|(name, _)| name.clone())
     }
 
     /// True if a reachable peer has a handler of any kind for `command`.
     pub(crate) fn has_handler(&self, command: &str) -> bool {
-        self.lock().peers.values().any(|peer| peer.has_command(command))
+        self.state.lock().peers.values().any(|peer| peer.has_command(command))
     }
 
     /// True if a reachable peer has the subscriber `name`.
     pub(crate) fn has_subscriber(&self, name: &str) -> bool {
-        self.lock().peers.values().any(|peer| contains(&peer.subscribers, name))
+        self.state.lock().peers.values().any(|peer| contains(&peer.subscribers, name))
     }
 
     pub(crate) fn is_saga(&self, command: &str) -> bool {
-        self.lock().peers.values().any(|peer| contains(&peer.sagas, command))
+        self.state.lock().peers.values().any(|peer| contains(&peer.sagas, command))
     }
 
     pub(crate) fn is_plain(&self, command: &str) -> bool {
-        self.lock().peers.values().any(|peer| contains(&peer.plain, command))
+        self.state.lock().peers.values().any(|peer| contains(&peer.plain, command))
     }
 
     pub(crate) fn owns(&self, workload: Workload<'_>) -> bool {
-        self.lock().ownership.includes(workload)
+        self.state.lock().ownership.includes(workload)
     }
 
     /// True if this node leads, or owns sends, schedules or sagas.
     pub(crate) fn owns_jobs(&self) -> bool {
-        self.lock().ownership.has_jobs()
+        self.state.lock().ownership.has_jobs()
     }
 
     /// Recomputes the workloads of this node, whose name is `node`.
     pub(super) fn update_ownership(&self, node: &NodeName, journal: &dyn Journal) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.has_journal = journal.unavailable().is_none() && journal.failure().is_none();
         let ownership = match state.is_announced && state.has_journal {
             true => Ownership::of((node, &state.own), &state.peers, &journal.leadership()),
@@ -156,7 +156,7 @@ impl Directory {
 
     /// Finds a peer whose sagas are disjoint from this node's. Nodes without sagas are ignored.
     pub(crate) fn peer_with_other_sagas(&self) -> Option<NodeName> {
-        let state = self.lock();
+        let state = self.state.lock();
         let own = &state.own.sagas;
         let is_other = |sagas: &[String]| {
             !own.is_empty() && !sagas.is_empty() && !own.iter().any(|saga| contains(sagas, saga))
@@ -166,7 +166,7 @@ impl Directory {
 
     /// Returns a warning if the saga owner lacks a saga of this node, whose name is `node`.
     pub(crate) fn saga_warning(&self, node: &NodeName, leader: &NodeName) -> Option<String> {
-        let state = self.lock();
+        let state = self.state.lock();
         let owner = saga_owner(state.peers.iter().chain([(node, &state.own)]), leader)?;
         let sagas = &state.peers.get(owner)?.sagas;
         let missing = state.own.sagas.iter().find(|saga| !contains(sagas, saga))?;
@@ -174,9 +174,5 @@ impl Directory {
             "{owner} runs all sagas and lacks `{missing}`, which is blocked meanwhile: give the nodes \
              that have sagas the same ones"
         ))
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

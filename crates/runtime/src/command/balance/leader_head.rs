@@ -1,7 +1,7 @@
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use catga_core::Offset;
+use parking_lot::Mutex;
 
 use crate::command::commit::Committer;
 use crate::command::forward::{ForwardResponse, LeaderHead, head_request};
@@ -11,12 +11,6 @@ const RETRY_AFTER: Duration = Duration::from_millis(5);
 /// The latest head that a leader has reported to this node, and when.
 #[derive(Debug, Default)]
 pub(crate) struct LastHead(Mutex<(LeaderHead, Duration)>);
-
-impl LastHead {
-    fn lock(&self) -> MutexGuard<'_, (LeaderHead, Duration)> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
 
 impl Committer {
     /// The head of this node; none unless it leads.
@@ -33,7 +27,7 @@ impl Committer {
 
     pub(crate) fn note_head(&self, head: &LeaderHead) {
         let Some(balance) = self.balance.as_ref().filter(|_| !self.leads()) else { return };
-        let mut last = balance.last_head.lock();
+        let mut last = balance.last_head.0.lock();
         if (head.term, head.applied, head.time_ms) >= (last.0.term, last.0.applied, last.0.time_ms)
         {
             *last = (*head, self.host.now());
@@ -46,7 +40,7 @@ impl Committer {
     pub(crate) fn journal_time_ms(&self) -> u64 {
         let own = self.journal.time_ms().unwrap_or_default();
         let Some(balance) = &self.balance else { return own };
-        let (head, at) = *balance.last_head.lock();
+        let (head, at) = *balance.last_head.0.lock();
         if head.term != self.journal.term() || head.term == 0 || self.leads() {
             return own;
         }
@@ -60,7 +54,7 @@ impl Committer {
     /// caller's next command starts from the leader's head, and must see this effect.
     pub(crate) async fn wait_for_leader(&self, offset: Offset) {
         let Some(balance) = &self.balance else { return };
-        let has_applied = || self.leads() || balance.last_head.lock().0.applied >= offset.0;
+        let has_applied = || self.leads() || balance.last_head.0.lock().0.applied >= offset.0;
         let until = self.host.now().saturating_add(self.limits.visible_wait);
         let ask = async {
             let mut is_first = true;

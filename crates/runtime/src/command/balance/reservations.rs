@@ -1,8 +1,8 @@
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use catga_core::{NodeName, StreamName};
+use parking_lot::Mutex;
 
 /// How long a reservation lasts after the last effect of its node on the stream.
 const LIFETIME: Duration = Duration::from_secs(1);
@@ -23,7 +23,7 @@ impl Reservations {
         from: &NodeName,
         now: Duration,
     ) -> Option<NodeName> {
-        let mut reserved = self.lock();
+        let mut reserved = self.0.lock();
         let (node, until) = reserved.get_mut(stream).filter(|(_, until)| *until > now)?;
         if node != from {
             return Some(node.clone());
@@ -39,7 +39,7 @@ impl Reservations {
         from: &NodeName,
         now: Duration,
     ) -> Option<NodeName> {
-        let mut reserved = self.lock();
+        let mut reserved = self.0.lock();
         if let Some((node, _)) = reserved.get(stream).filter(|(_, until)| *until > now) {
             return (node != from).then(|| node.clone());
         }
@@ -48,9 +48,5 @@ impl Reservations {
             reserved.insert(stream.clone(), (from.clone(), now + LIFETIME));
         }
         None
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<StreamName, (NodeName, Duration)>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -1,16 +1,16 @@
 //! Counts the commands that wait or run on this node, and predicts which would miss their deadlines.
 
 use std::collections::HashMap;
+use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicU64, AtomicUsize};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use catga_host::Host;
+use parking_lot::Mutex;
 
 use super::overload_detector::{CommandCounts, OverloadDetector};
 use super::pace::{Sample, ThroughputMeter};
-use crate::base::mutex::lock;
 use crate::command::commit::in_flight::{CommandIdentity, InFlightCommands};
 
 /// A command needs a deadline of this many times its estimated wait. The estimate uses the best pace. Without a
@@ -93,7 +93,9 @@ impl Backlog {
         let is_saturated = self.is_saturated();
         let identity = is_saturated.then(identity).flatten().map(Arc::new);
         let is_repeat = identity.as_ref().is_some_and(|identity| {
-            let calls = *lock(&self.identities)
+            let calls = *self
+                .identities
+                .lock()
                 .entry(identity.clone())
                 .and_modify(|calls| *calls += 1)
                 .or_insert(1);
@@ -110,7 +112,7 @@ impl Backlog {
 
     /// True if a call with this identity has arrived at a saturated node, and has not ended.
     pub(super) fn contains(&self, identity: &CommandIdentity) -> bool {
-        lock(&self.identities).contains_key(identity)
+        self.identities.lock().contains_key(identity)
     }
 
     /// Updates the pace, if that is due. `term` returns the term of the leader, and none without a leader.
@@ -119,7 +121,7 @@ impl Backlog {
             return;
         }
         let saturated_in = self.is_saturated().then(term).flatten();
-        let (meter, detector) = &mut *lock(&self.meters);
+        let (meter, detector) = &mut *self.meters.lock();
         let [finished, late, rejected] =
             [&self.finished, &self.late, &self.rejected].map(|count| count.load(Relaxed));
         meter.add(Sample { at: now, finished, saturated_in });
@@ -180,7 +182,7 @@ impl Drop for BacklogEntry<'_> {
     fn drop(&mut self) {
         let backlog = self.backlog;
         if let Some(identity) = &self.identity {
-            let mut identities = lock(&backlog.identities);
+            let mut identities = backlog.identities.lock();
             match identities.get_mut(identity) {
                 Some(calls) if *calls > 1 => *calls -= 1,
                 _ => drop(identities.remove(identity)),

@@ -1,11 +1,11 @@
 //! The leader fires wall-clock timers only after most members confirm its clock. Otherwise a clock that is years ahead
 //! would fire all of them.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
+use parking_lot::{Mutex, MutexGuard};
 
 use super::Committer;
 use crate::PeerCalls;
@@ -113,6 +113,6 @@ impl Committer {
     }
 
     fn last_check(&self) -> MutexGuard<'_, Option<Check>> {
-        self.clock_check.last.lock().unwrap_or_else(PoisonError::into_inner)
+        self.clock_check.last.lock()
     }
 }

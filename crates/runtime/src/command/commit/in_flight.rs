@@ -1,10 +1,11 @@
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use catga_core::{MessageId, Offset};
 use catga_engine::IdempotencyKey;
 use catga_journal::Watermark;
+use parking_lot::Mutex;
 
 /// Identifies a command across its retries.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -57,7 +58,7 @@ impl InFlightCommands {
         identity: &CommandIdentity,
         payload_digest: u64,
     ) -> Registration {
-        match self.lock().entry(identity.clone()) {
+        match self.by_identity.lock().entry(identity.clone()) {
             Entry::Occupied(first) if first.get().payload_digest != payload_digest => {
                 Registration::Mismatch
             }
@@ -72,21 +73,17 @@ impl InFlightCommands {
     }
 
     pub(crate) fn contains(&self, identity: &CommandIdentity) -> bool {
-        self.lock().contains_key(identity)
+        self.by_identity.lock().contains_key(identity)
     }
 
     pub(crate) fn len(&self) -> usize {
-        self.lock().len()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, HashMap<CommandIdentity, InFlight>> {
-        self.by_identity.lock().unwrap_or_else(PoisonError::into_inner)
+        self.by_identity.lock().len()
     }
 }
 
 impl Drop for InFlightGuard {
     fn drop(&mut self) {
-        self.commands.lock().remove(&self.identity);
+        self.commands.by_identity.lock().remove(&self.identity);
         self.finished.advance(FINISHED);
     }
 }
@@ -110,6 +107,6 @@ mod tests {
         drop(first);
         assert!(finished.reach(FINISHED).await);
         assert!(matches!(commands.register(&id, 8), Registration::Registered(_)));
-        assert!(commands.lock().is_empty());
+        assert!(commands.by_identity.lock().is_empty());
     }
 }

@@ -1,9 +1,9 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use catga_core::{MessageId, SessionId};
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 /// How long a command with an unknown outcome can be retried under its id.
@@ -76,7 +76,7 @@ impl Session {
     /// [replaced](Self::replace).
     pub(crate) fn unopened() -> Self {
         let session = Self::new(SessionId::default());
-        session.lock().closed = true;
+        session.ids.lock().closed = true;
         session
     }
 
@@ -91,7 +91,7 @@ impl Session {
 
     /// Continues as the new session `id`. The ids of the closed session can no longer be retried.
     pub(crate) fn replace(&self, id: SessionId) {
-        let mut ids = self.lock();
+        let mut ids = self.ids.lock();
         *ids = Ids::new();
         self.kept.store(0, Ordering::Relaxed);
         self.raised_by.store(0, Ordering::Relaxed);
@@ -102,7 +102,7 @@ impl Session {
     /// Notes that the journal does not know `id`. If the id is not below the low-water mark, the journal
     /// has closed the session.
     pub(crate) fn id_unknown(&self, id: MessageId) {
-        let mut ids = self.lock();
+        let mut ids = self.ids.lock();
         if id.session == self.id() && id.sequence >= low_water(ids.lowest) {
             ids.closed = true;
             self.closed.notify_one();
@@ -111,14 +111,14 @@ impl Session {
 
     /// Ready once the journal has closed the session, until it is replaced.
     pub(crate) async fn closed(&self) {
-        while !self.lock().closed {
+        while !self.ids.lock().closed {
             self.closed.notified().await;
         }
     }
 
     /// Generates an id, which is in flight until it is finished or kept.
     pub(crate) fn next_id(&self) -> MessageId {
-        let mut ids = self.lock();
+        let mut ids = self.ids.lock();
         let sequence = ids.lowest + ids.done.len() as u64;
         ids.done.push_back(false);
         MessageId::new(self.id(), sequence)
@@ -144,7 +144,7 @@ impl Session {
             return SessionAcks::default();
         }
         let (now, engine_mark) = state();
-        let mut ids = self.lock();
+        let mut ids = self.ids.lock();
         if id.session != self.id() {
             return SessionAcks::default();
         }
@@ -161,7 +161,7 @@ impl Session {
 
     /// Notes that the caller got the outcome of `id`.
     pub(crate) fn finish(&self, id: MessageId) {
-        let mut ids = self.lock();
+        let mut ids = self.ids.lock();
         if id.session == self.id() {
             self.mark_done(&mut ids, id.sequence);
         }
@@ -169,7 +169,7 @@ impl Session {
 
     /// Notes that the caller may retry `id`, since its outcome is unknown.
     pub(crate) fn keep(&self, id: MessageId, now: Duration) {
-        let mut ids = self.lock();
+        let mut ids = self.ids.lock();
         if id.session != self.id() {
             return;
         }
@@ -184,10 +184,6 @@ impl Session {
     fn mark_done(&self, ids: &mut Ids, sequence: u64) {
         ids.mark_done(sequence);
         self.lowest.store(ids.lowest, Ordering::Release);
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Ids> {
-        self.ids.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -322,7 +318,7 @@ mod tests {
     fn an_unknown_id_above_the_low_water_mark_closes_the_session() {
         let session = Session::new(SessionId(5));
         let first = session.next_id();
-        let is_closed = || session.lock().closed;
+        let is_closed = || session.ids.lock().closed;
         session.id_unknown(MessageId::new(SessionId(4), 1));
         assert!(!is_closed(), "an id of another session");
         session.finish(first);
@@ -340,13 +336,13 @@ mod tests {
         let old = finish_many(&session, RETRYABLE_IDS + 1);
         session.id_unknown(old);
         session.replace(SessionId(9));
-        assert!(!session.lock().closed);
+        assert!(!session.ids.lock().closed);
         let first = session.next_id();
         assert_eq!(first, MessageId::new(SessionId(9), 1));
         session.finish(old);
         session.keep(old, NOW);
         session.id_unknown(old);
-        assert!(!session.lock().closed);
+        assert!(!session.ids.lock().closed);
         assert_eq!(session.acks(old, || (NOW, None)), SessionAcks::default());
         assert_eq!(session.acks(first, || (NOW, None)), SessionAcks { low_water: 1, kept: vec![] });
     }

@@ -7,11 +7,12 @@
 //! Correctness depends only on conditions. A command without a permit just conflicts more often.
 
 use std::collections::{HashMap, VecDeque};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use catga_core::{AggregateState, AttemptId, MessageId, StreamName};
 use catga_host::{Deadlines, Host};
+use parking_lot::Mutex;
 use tokio::sync::{SetOnce, oneshot};
 
 /// A command stops waiting when no permit for the stream was passed on for this long. This avoids a deadlock if the
@@ -77,7 +78,7 @@ impl StreamQueues {
     ) -> Option<StreamPermit> {
         let (sender, mut permit) = oneshot::channel();
         let mut passed_on = {
-            let mut by_stream = self.lock();
+            let mut by_stream = self.by_stream.lock();
             let queue = by_stream.entry(stream.clone()).or_default();
             if !queue.has_holder {
                 queue.has_holder = true;
@@ -95,7 +96,7 @@ impl StreamQueues {
             if let Ok(permit) = deadlines.by(until, &mut permit).await {
                 return permit.ok();
             }
-            let by_stream = self.lock();
+            let by_stream = self.by_stream.lock();
             match by_stream.get(stream) {
                 Some(queue) if queue.awaits_decision || queue.passed_on > passed_on => {
                     passed_on = queue.passed_on;
@@ -111,7 +112,7 @@ impl StreamQueues {
 
     /// The permit of `stream`; none if another command has it.
     pub(crate) fn try_get(self: &Arc<Self>, stream: &StreamName) -> Option<StreamPermit> {
-        let mut by_stream = self.lock();
+        let mut by_stream = self.by_stream.lock();
         let queue = by_stream.entry(stream.clone()).or_default();
         let is_free = !std::mem::replace(&mut queue.has_holder, true);
         is_free.then(|| self.permit(stream))
@@ -119,22 +120,18 @@ impl StreamQueues {
 
     /// Sets whether the holder of the permit of `stream` waits for the log.
     pub(crate) fn set_awaits_decision(&self, stream: &StreamName, awaits: bool) {
-        if let Some(queue) = self.lock().get_mut(stream) {
+        if let Some(queue) = self.by_stream.lock().get_mut(stream) {
             queue.awaits_decision = awaits;
         }
     }
 
     /// The number of streams in use.
     pub(crate) fn len(&self) -> usize {
-        self.lock().len()
+        self.by_stream.lock().len()
     }
 
     fn permit(self: &Arc<Self>, stream: &StreamName) -> StreamPermit {
         StreamPermit { queues: Arc::clone(self), stream: stream.clone() }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, HashMap<StreamName, Queue>> {
-        self.by_stream.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -145,7 +142,7 @@ impl StreamPermit {
 
     /// The last effect on the stream, unless it is decided.
     pub(crate) fn undecided(&self) -> Option<UndecidedEffect> {
-        self.queues.lock().get(&self.stream)?.undecided.clone()
+        self.queues.by_stream.lock().get(&self.stream)?.undecided.clone()
     }
 }
 
@@ -185,7 +182,7 @@ impl EffectDecision {
     ) -> Self {
         states.sort_unstable_by(|(one, _), (other, _)| one.cmp(other));
         let counted = Arc::new(SetOnce::new());
-        let mut by_stream = queues.lock();
+        let mut by_stream = queues.by_stream.lock();
         for stream in &streams {
             let index = states.binary_search_by(|(name, _)| name.cmp(stream));
             let state = index.ok().map(|index| states[index].1.clone());
@@ -205,7 +202,7 @@ impl EffectDecision {
 
     fn end(&self, counted: bool) -> Vec<(StreamName, AggregateState)> {
         let mut states = Vec::new();
-        let mut by_stream = self.queues.lock();
+        let mut by_stream = self.queues.by_stream.lock();
         for stream in &self.streams {
             let Some(queue) = by_stream.get_mut(stream) else { continue };
             // If this effect was not recorded, all later effects that started from it fail too.
@@ -227,7 +224,7 @@ impl EffectDecision {
 
 impl Drop for StreamPermit {
     fn drop(&mut self) {
-        let mut by_stream = self.queues.lock();
+        let mut by_stream = self.queues.by_stream.lock();
         let Some(queue) = by_stream.get_mut(&self.stream) else { return };
         queue.passed_on += 1;
         queue.awaits_decision = false;

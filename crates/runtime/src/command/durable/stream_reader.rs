@@ -1,11 +1,12 @@
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use catga_core::{
     AggregateSlice, AggregateState, AggregateType, AttemptId, Fault, Offset, SnapshotCodec, Source,
     Staged, StagedPerson, StreamName, StreamSlice,
 };
+use parking_lot::{Mutex, MutexGuard};
 
 use catga_journal::failpoints::Failpoint;
 
@@ -128,7 +129,7 @@ impl StreamReader {
     }
 
     fn used(&self) -> MutexGuard<'_, UsedStreams> {
-        self.used.lock().unwrap_or_else(PoisonError::into_inner)
+        self.used.lock()
     }
 }
 

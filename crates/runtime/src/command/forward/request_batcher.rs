@@ -1,7 +1,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -9,6 +9,7 @@ use bytes::Bytes;
 use catga_core::NodeName;
 use catga_host::{BoxFuture, Host};
 use catga_journal::failpoints::Failpoint;
+use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use super::request::{BATCH_BYTES_MAX, BATCH_REQUESTS_MAX, batch_request};
@@ -72,7 +73,7 @@ impl RequestBatcher {
         until: Duration,
     ) -> PendingResponse {
         let (response, receiver) = oneshot::channel();
-        let mut open = self.lock();
+        let mut open = self.open.lock();
         let OpenBatches { batches, next_number } = &mut *open;
         let full = match batches.get(to) {
             Some(batch) if !batch.has_room(request.len()) => batches.remove(to),
@@ -113,7 +114,7 @@ impl RequestBatcher {
         let mut before = 0;
         for _ in 0..YIELDS_MAX {
             tokio::task::yield_now().await;
-            let requests = match self.lock().batches.get(&to) {
+            let requests = match self.open.lock().batches.get(&to) {
                 Some(batch) if batch.number == number => batch.requests.len(),
                 // Sent already, since it was full.
                 _ => return,
@@ -124,7 +125,7 @@ impl RequestBatcher {
             before = requests;
         }
         let batch = {
-            let mut open = self.lock();
+            let mut open = self.open.lock();
             let is_open = open.batches.get(&to).is_some_and(|batch| batch.number == number);
             is_open.then(|| open.batches.remove(&to)).flatten()
         };
@@ -173,11 +174,7 @@ impl RequestBatcher {
 
     /// The number of requests that are not sent yet.
     pub(crate) fn len(&self) -> usize {
-        self.lock().batches.values().map(|batch| batch.requests.len()).sum()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, OpenBatches> {
-        self.open.lock().unwrap_or_else(PoisonError::into_inner)
+        self.open.lock().batches.values().map(|batch| batch.requests.len()).sum()
     }
 }
 

@@ -1,11 +1,12 @@
 //! Registrations: records that say which changed schemas may be in the journal. Each precedes the first event of
 //! its schema.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use catga_core::{Fault, FaultCode, NO_CONTEXT, Position, StreamName};
 use catga_journal::{Journal, RecordWatch};
+use parking_lot::{Mutex, MutexGuard};
 use prost::Message;
 
 use super::Releases;
@@ -52,7 +53,7 @@ impl Registrations {
     }
 
     fn changes(&self) -> MutexGuard<'_, Changes> {
-        self.changes.lock().unwrap_or_else(PoisonError::into_inner)
+        self.changes.lock()
     }
 }
 
@@ -96,7 +97,7 @@ impl Releases {
     }
 
     pub(super) fn is_registered(&self, schema: &Schema) -> bool {
-        schema.is_among(&self.lock().registered)
+        schema.is_among(&self.state.lock().registered)
     }
 }
 

@@ -147,7 +147,8 @@ impl Survey<'_> {
         // A partitioned node gets no answers, and must not conclude that the older nodes have stopped.
         let is_complete = (leader == node || peers.iter().any(|peer| peer.name == *leader))
             && self.silent_since.values().all(|since| host.now() >= *since + SILENCE_MAX);
-        let assessment = Assessment::of(&releases.own, &releases.lock().registered, peers, leader);
+        let assessment =
+            Assessment::of(&releases.own, &releases.state.lock().registered, peers, leader);
         (is_complete || !assessment.stand_ins.is_empty())
             .then_some(Assessment { asked_at, ..assessment })
     }

@@ -1,9 +1,7 @@
 use std::collections::BTreeMap;
-use std::sync::Mutex;
 
+use parking_lot::Mutex;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
-
-use crate::base::mutex::lock;
 
 /// The commands whose due jobs a scanner has passed, because they had no slot.
 ///
@@ -25,11 +23,11 @@ impl Backlogs {
     }
 
     pub(super) fn contains(&self, command: &str) -> bool {
-        lock(&self.ranges).contains_key(command)
+        self.ranges.lock().contains_key(command)
     }
 
     pub(super) fn add(&self, command: &str, pointer: &str) {
-        let mut ranges = lock(&self.ranges);
+        let mut ranges = self.ranges.lock();
         let range = ranges.entry(command.to_owned()).or_insert_with(|| {
             // The receiver ends only with the scanner.
             let _ = self.begun.send(command.to_owned());
@@ -45,7 +43,7 @@ impl Backlogs {
 
     /// Takes the pointers that were added since the last call. Ends the backlog if there are none.
     pub(super) fn take(&self, command: &str) -> Option<PointerRange> {
-        let mut ranges = lock(&self.ranges);
+        let mut ranges = self.ranges.lock();
         let range = ranges.get_mut(command)?.take();
         if range.is_none() {
             ranges.remove(command);

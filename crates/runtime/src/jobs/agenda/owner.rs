@@ -17,7 +17,6 @@ use super::scanner::Scanner;
 use super::time::{Clock, Now};
 use super::workers::{Mailbox, Workers};
 use super::{Agenda, SIGNALLED, census};
-use crate::base::mutex::lock;
 use crate::base::race::unless;
 use crate::base::supervisor::WorkKind;
 use crate::base::supervisor::WorkKind::Task;
@@ -96,7 +95,7 @@ impl Owner {
         }
         // The entries just applied may make this node outdated. It must start no job then.
         agenda.supervise((Task, "registrations"), || committer.confirm_release()).await;
-        let last_reading = lock(&agenda.last_reading).take();
+        let last_reading = agenda.last_reading.lock().take();
         if let Some(reading) = last_reading {
             agenda.supervise((Task, "downtime"), || reading.count(committer)).await;
         }

@@ -1,10 +1,10 @@
 use std::pin::pin;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use futures_util::future::select;
+use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use crate::base::mutex::lock;
 use crate::base::supervisor::Work;
 
 /// The limit of running jobs, divided by this, is the reserve of each command.
@@ -61,7 +61,7 @@ impl Slots {
     }
 
     fn count_backlogs(&self, change: isize) {
-        let mut backlogs = lock(&self.backlogs);
+        let mut backlogs = self.backlogs.lock();
         *backlogs = backlogs.saturating_add_signed(change);
         self.work.set_waiting(*backlogs > 0);
     }

@@ -1,12 +1,12 @@
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use catga_core::StreamName;
 use catga_journal::Journal;
+use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore};
 
 use super::slots::{Slot, Slots};
-use crate::base::mutex::lock;
 use crate::base::supervisor::{Supervisor, Work, WorkKind};
 
 /// The running jobs of one kind: at most one worker for each job, each in a slot of its command.
@@ -47,7 +47,7 @@ impl Workers {
     }
 
     pub(super) fn slots(&self, command: &str) -> Arc<Slots> {
-        let mut all = lock(&self.slots);
+        let mut all = self.slots.lock();
         if let Some(slots) = all.get(command) {
             return Arc::clone(slots);
         }
@@ -59,7 +59,7 @@ impl Workers {
 
     /// Posts `pointer` to the worker of `job`. Returns false if it has none.
     pub(super) fn post(&self, job: &str, pointer: &StreamName) -> bool {
-        lock(&self.mailboxes).get(job).inspect(|mailbox| mailbox.put([pointer.clone()])).is_some()
+        self.mailboxes.lock().get(job).inspect(|mailbox| mailbox.put([pointer.clone()])).is_some()
     }
 
     /// Returns the mailbox for a new worker of `job`. None if the job has got a worker meanwhile, which gets `pointer`.
@@ -70,7 +70,7 @@ impl Workers {
         work: &Work,
         slot: Slot,
     ) -> Option<Arc<Mailbox>> {
-        let mut mailboxes = lock(&self.mailboxes);
+        let mut mailboxes = self.mailboxes.lock();
         if let Some(mailbox) = mailboxes.get(job) {
             mailbox.put([pointer.clone()]);
             return None;
@@ -89,7 +89,7 @@ impl Workers {
 
     /// Removes the mailbox if it is empty. Returns false if its worker must continue.
     pub(super) fn release(&self, mailbox: &Mailbox) -> bool {
-        let mut mailboxes = lock(&self.mailboxes);
+        let mut mailboxes = self.mailboxes.lock();
         let is_released = mailbox.is_empty() && mailboxes.remove(&mailbox.job).is_some();
         if mailboxes.is_empty() {
             self.emptied.notify_one();
@@ -98,7 +98,7 @@ impl Workers {
     }
 
     pub(super) fn are_idle(&self) -> bool {
-        lock(&self.mailboxes).is_empty()
+        self.mailboxes.lock().is_empty()
     }
 
     /// Ready when no worker runs.
@@ -111,11 +111,11 @@ impl Workers {
 
 impl Mailbox {
     pub(crate) fn take(&self) -> Vec<StreamName> {
-        std::mem::take(&mut lock(&self.pointers))
+        std::mem::take(&mut self.pointers.lock())
     }
 
     pub(crate) fn put(&self, new: impl IntoIterator<Item = StreamName>) {
-        let mut pointers = lock(&self.pointers);
+        let mut pointers = self.pointers.lock();
         pointers.extend(new);
         // A scanner may pass the same pointer several times.
         pointers.dedup();
@@ -140,6 +140,6 @@ impl Mailbox {
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        lock(&self.pointers).is_empty()
+        self.pointers.lock().is_empty()
     }
 }

@@ -1,8 +1,9 @@
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use catga_core::{Fault, FaultCode};
 use catga_host::{Host, TokioHost, timeout};
+use parking_lot::Mutex;
 use prometheus_client::metrics::gauge::Gauge;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
@@ -81,7 +82,7 @@ impl Dependency {
         value: T,
         field: impl FnOnce(&mut State) -> &mut Option<T>,
     ) -> Option<T> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let former = field(&mut state).replace(value);
         if former.is_some_and(|former| former != value) && !state.conflicts.contains(&setting) {
             state.conflicts.push(setting);
@@ -90,7 +91,7 @@ impl Dependency {
     }
 
     pub(super) fn take_conflicts(&self) -> Vec<&'static str> {
-        std::mem::take(&mut self.lock().conflicts)
+        std::mem::take(&mut self.state.lock().conflicts)
     }
 
     /// Waits at most `wait_max` until an attempt may run. Permits are granted in FIFO order.
@@ -98,7 +99,7 @@ impl Dependency {
         if let Ok(permit) = self.running.try_acquire() {
             return Ok(permit);
         }
-        let (running, waiting) = self.lock().concurrency.unwrap_or(CONCURRENCY);
+        let (running, waiting) = self.state.lock().concurrency.unwrap_or(CONCURRENCY);
         let ahead = self.metrics.waiting.inc();
         let _queued = QueueGuard(&self.metrics.waiting);
         if ahead < i64::from(waiting)
@@ -119,7 +120,7 @@ impl Dependency {
         wait_max: Duration,
         come_back: bool,
     ) -> Result<Duration, Fault> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let Some(rate) = state.rate else { return Ok(Duration::ZERO) };
         let now = self.host().now();
         state.bucket.reserve(rate, now, wait_max).map_err(|mut wait| {
@@ -135,13 +136,13 @@ impl Dependency {
 
     /// The time until the circuit breaker admits a call; none if it does now.
     pub(super) fn breaker_wait(&self) -> Option<Duration> {
-        let state = self.lock();
+        let state = self.state.lock();
         state.circuit.is_open().then(|| state.circuit.wait(self.host().now()))?
     }
 
     /// Passes the circuit breaker with an attempt that ends within `timeout`.
     pub(super) fn admit(&self, timeout: Duration) -> Result<BreakerPermit<'_>, Fault> {
-        let ticket = self.lock().circuit.admit(self.host().now(), timeout);
+        let ticket = self.state.lock().circuit.admit(self.host().now(), timeout);
         let ticket = ticket.map_err(|wait| self.breaker_is_open(wait))?;
         Ok(BreakerPermit { dependency: self, ticket })
     }
@@ -157,7 +158,7 @@ impl Dependency {
     }
 
     pub(super) fn warnings(&self) -> Vec<Finding> {
-        let (name, state, mut warnings) = (self.name, self.lock(), Vec::new());
+        let (name, state, mut warnings) = (self.name, self.state.lock(), Vec::new());
         if state.circuit.is_open() {
             let message = format!(
                 "the circuit breaker of `{name}` is open after {} failures in a row; last error: {}",
@@ -172,10 +173,6 @@ impl Dependency {
             warnings.push(Finding::new("calls-waiting", message).with("system", name));
         }
         warnings
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -197,7 +194,7 @@ pub(super) struct BreakerPermit<'a> {
 impl BreakerPermit<'_> {
     pub(super) fn answered(self) {
         let Dependency { name, metrics, .. } = self.dependency;
-        let mut state = self.dependency.lock();
+        let mut state = self.dependency.state.lock();
         if state.circuit.record_answer(self.ticket).is_some() {
             metrics.breaker_open.set(0);
             drop(state);
@@ -207,7 +204,7 @@ impl BreakerPermit<'_> {
 
     pub(super) fn failed(self, error: &str) {
         let Dependency { name, metrics, .. } = self.dependency;
-        let (now, mut state) = (self.dependency.host().now(), self.dependency.lock());
+        let (now, mut state) = (self.dependency.host().now(), self.dependency.state.lock());
         let breaker = state.breaker.unwrap_or_default();
         let Some(transition) = state.circuit.record_failure(self.ticket, breaker, now) else {
             return;
@@ -232,6 +229,6 @@ impl BreakerPermit<'_> {
 impl Drop for BreakerPermit<'_> {
     fn drop(&mut self) {
         // After a result this changes nothing: a probe has begun a new epoch.
-        self.dependency.lock().circuit.abandon(self.ticket);
+        self.dependency.state.lock().circuit.abandon(self.ticket);
     }
 }

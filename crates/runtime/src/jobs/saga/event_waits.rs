@@ -1,12 +1,12 @@
 //! Wakes the sagas that wait for an event. Each wait is a record `catga.wait/CATEGORY/STREAM/STEP/SAGA`.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use catga_core::saga::EventMatcher;
 use catga_core::{Boundary, Fault, NO_CONTEXT, Offset, RecordedEvent, StreamName};
 use catga_journal::{Filter, Journal};
+use parking_lot::{Mutex, MutexGuard};
 use prost::Message;
 use tokio::sync::SetOnce;
 
@@ -191,6 +191,6 @@ impl EventWaits {
     }
 
     fn categories(&self) -> MutexGuard<'_, BTreeSet<String>> {
-        self.categories.lock().unwrap_or_else(PoisonError::into_inner)
+        self.categories.lock()
     }
 }

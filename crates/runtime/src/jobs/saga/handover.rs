@@ -3,10 +3,10 @@
 //! This only saves work: without it, the worker loads the saga and the caller watches its record.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use catga_core::{Fault, MessageId, Offset};
 use catga_journal::Journal;
+use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use super::SagaId;
@@ -49,7 +49,7 @@ pub(crate) struct OpenHandovers<'a>(&'a Handovers);
 impl Handovers {
     /// Accepts up to `limit` offers at a time.
     pub(crate) fn open(&self, limit: usize) -> OpenHandovers<'_> {
-        *self.lock() = Some(OfferTable { by_job: BTreeMap::new(), limit });
+        *self.0.lock() = Some(OfferTable { by_job: BTreeMap::new(), limit });
         OpenHandovers(self)
     }
 
@@ -62,7 +62,7 @@ impl Handovers {
     ) -> Option<Offer<'a>> {
         let (sender, answer) = oneshot::channel();
         let handover = Box::new(Handover { call, saga, function, answer: sender });
-        let mut offered = self.lock();
+        let mut offered = self.0.lock();
         let OfferTable { by_job, limit } = offered.as_mut()?;
         if by_job.len() >= *limit || by_job.contains_key(id.job()) {
             return None;
@@ -88,14 +88,10 @@ impl Handovers {
 
     /// Removes the offer of any call, or only that of `call`. The caller drops its function outside of the lock.
     fn remove(&self, id: &SagaId, call: Option<MessageId>) -> Option<Box<Handover>> {
-        let mut offered = self.lock();
+        let mut offered = self.0.lock();
         let by_job = &mut offered.as_mut()?.by_job;
         let found = by_job.get(id.job())?.call;
         call.is_none_or(|call| call == found).then(|| by_job.remove(id.job()))?
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Option<OfferTable>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -114,7 +110,7 @@ impl Drop for Offer<'_> {
 
 impl Drop for OpenHandovers<'_> {
     fn drop(&mut self) {
-        let offered = self.0.lock().take();
+        let offered = self.0.0.lock().take();
         drop(offered);
     }
 }

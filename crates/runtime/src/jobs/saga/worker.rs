@@ -3,7 +3,6 @@
 use std::future::{pending, poll_fn};
 use std::pin::{Pin, pin};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, PoisonError};
 use std::task::Poll;
 use std::time::Duration;
 
@@ -13,6 +12,7 @@ use catga_host::timeout;
 use catga_journal::failpoints::Failpoint;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
+use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tracing::Instrument;
 
@@ -22,7 +22,6 @@ use super::hook::Moment;
 use super::instance::Instance;
 use super::machine::Machine;
 use super::{EventWaits, SagaId};
-use crate::base::mutex::lock;
 use crate::base::race::{unless, yield_now};
 use crate::base::supervisor::Interrupted;
 use crate::command::commit::{JoinedJob, changed_meanwhile};
@@ -210,7 +209,7 @@ impl<'a> Worker<'a> {
     fn committed(&mut self, offset: Offset) {
         self.pointers.clear();
         self.mailbox.work.advanced();
-        let saga = &mut self.machine.get_mut().unwrap_or_else(PoisonError::into_inner).saga;
+        let saga = &mut self.machine.get_mut().saga;
         saga.committed(offset);
         if let Some(answer) = saga.history.answer()
             && let Some(caller) = self.caller.take()
@@ -233,8 +232,8 @@ impl<'a> Worker<'a> {
         let cause = saga.cause_of_step(step);
         let (last, has_event) = (Mutex::new(None), AtomicBool::new(false));
         let joined = |answer: StepResult| {
-            let is_rerun = lock(&last).replace(answer.clone()).is_some();
-            let mut machine = lock(&self.machine);
+            let is_rerun = last.lock().replace(answer.clone()).is_some();
+            let mut machine = self.machine.lock();
             machine.now = Now::of(&agenda.committer);
             if !runs_ahead {
                 let change = machine.change_for(step, answer).ok();
@@ -253,7 +252,7 @@ impl<'a> Worker<'a> {
         let joined = JoinedJob { origin: &origin, cause: Some(&cause), writes: &joined };
         let run = handler.try_joined(&command.payload, &self.context, &joined, None);
         let committed = self.while_calling(pin!(run.instrument(span))).await;
-        match (committed, last.into_inner().unwrap_or_else(PoisonError::into_inner)) {
+        match (committed, last.into_inner()) {
             (Ok(offset), Some(_)) if runs_ahead => self.committed(offset),
             (Ok(offset), Some(answer)) => {
                 self.mailbox.work.advanced();
@@ -277,7 +276,7 @@ impl<'a> Worker<'a> {
     /// Runs `future` while polling the attempts. It is passed pinned, since it is too large to store twice.
     async fn while_calling<F: Future>(&self, future: Pin<&mut F>) -> F::Output {
         let attempts = poll_fn(|cx| {
-            let _ = lock(&self.machine).poll_attempts(cx);
+            let _ = self.machine.lock().poll_attempts(cx);
             Poll::<()>::Pending
         });
         unless(attempts, future).await.expect("the attempts are always pending")
@@ -286,14 +285,14 @@ impl<'a> Worker<'a> {
     async fn wait_for_attempts(&self) {
         let committer = &self.agenda.committer;
         let timer = async {
-            let times = lock(&self.machine).next_times();
+            let times = self.machine.lock().next_times();
             let mut waits: FuturesUnordered<_> =
                 times.into_iter().map(|time| time.wait(committer)).collect();
             if waits.next().await.is_none() {
                 pending().await
             }
         };
-        let attempts = poll_fn(|cx| lock(&self.machine).poll_attempts(cx));
+        let attempts = poll_fn(|cx| self.machine.lock().poll_attempts(cx));
         unless(attempts, unless(self.mailbox.filled(), timer)).await;
         // A call that wakes itself must not starve other tasks.
         tokio::task::coop::consume_budget().await;
@@ -308,12 +307,12 @@ impl<'a> Worker<'a> {
             // The function holds running steps that it may await later.
             false => agenda.committer.limits.attempt_timeout,
         };
-        let attempts = poll_fn(|cx| lock(&self.machine).poll_attempts(cx));
+        let attempts = poll_fn(|cx| self.machine.lock().poll_attempts(cx));
         let woken = timeout(&*agenda.committer.host, time, unless(attempts, self.mailbox.filled()));
         unless(agenda.draining(), woken).await.is_some_and(|woken| woken.is_ok())
     }
 
     fn machine(&mut self) -> &mut Machine<'a> {
-        self.machine.get_mut().unwrap_or_else(PoisonError::into_inner)
+        self.machine.get_mut()
     }
 }

@@ -1,13 +1,12 @@
 use std::pin::pin;
-use std::sync::Mutex;
 
 use bytes::Bytes;
 use catga_core::saga::{AttemptError, StepResult};
 use catga_core::{Context, Failure, Fault, NO_CONTEXT, StreamName};
+use parking_lot::Mutex;
 use tracing::Instrument;
 
 use super::stored::{StoredSend, failures_key};
-use crate::base::mutex::lock;
 use crate::base::supervisor::{Interrupted, Work};
 use crate::command::balance::Workload;
 use crate::command::commit::{JoinedJob, Writes, changed_meanwhile};
@@ -168,14 +167,14 @@ impl DueSend<'_> {
             Handler::Durable => {
                 let last = Mutex::new(StepResult::Reply(Bytes::new()));
                 let joined = |answer| {
-                    *lock(&last) = answer;
+                    *last.lock() = answer;
                     Ok(removal.clone())
                 };
                 let cause = record.cause_of_handler();
                 let joined = JoinedJob { origin: &record.id, cause: Some(&cause), writes: &joined };
                 let handler = &agenda.joined_handlers[command.name.as_str()];
                 match handler.try_joined(&payload, context, &joined, None).await {
-                    Ok(_) => (Ok(lock(&last).clone()), None),
+                    Ok(_) => (Ok(last.lock().clone()), None),
                     Err(Failure::Fault(fault)) if fault.is_permanent() => {
                         (Ok(StepResult::Fault(fault)), None)
                     }

@@ -44,10 +44,11 @@ impl Node {
 mod tests {
     use std::future::pending;
     use std::io;
-    use std::sync::{Arc, Mutex, PoisonError};
+    use std::sync::Arc;
 
     use catga_core::{Fault, NodeName};
     use catga_host::{Accept, Connection, Host};
+    use parking_lot::Mutex;
 
     use super::*;
     use crate::{Backend, Builder, Memory, Parts};
@@ -70,7 +71,7 @@ mod tests {
         }
 
         fn take(&self) -> BoxFuture<'_, Option<Listener>> {
-            let open = self.0.lock().unwrap_or_else(PoisonError::into_inner).take();
+            let open = self.0.lock().take();
             Box::pin(async { open.map(|open| Listener::new(Accepting(open))) })
         }
     }

@@ -1,7 +1,7 @@
 use std::any::{TypeId, type_name};
 use std::collections::{HashMap, HashSet};
 use std::fmt;
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, OnceLock};
 
 use catga_core::{
     Durable, Each, Event, Format, Handle, Journalled, Kind, Layer, Message, NodeName, Offset,
@@ -9,6 +9,7 @@ use catga_core::{
     Subscriber,
 };
 use catga_host::{Environment, Host, Task};
+use parking_lot::Mutex;
 
 use crate::base::status::checks::Checks;
 use crate::base::status::modules::ModuleParts;

@@ -1,7 +1,7 @@
 //! Validates the builder's configuration, opens the journal and starts the node.
 
 use std::pin::pin;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 
 use catga_core::{Layer, NodeName, ReadLevel};
 use catga_host::{BoxFuture, Deadlines, Environment, Host, StopSignals, TokioHost};
@@ -9,7 +9,6 @@ use futures_util::future::{Either, select};
 
 use super::assembly::Assembly;
 use super::{Builder, DEFAULT_NAME, Options, balancing};
-use crate::base::mutex::lock;
 use crate::base::status::health::keep_checking;
 use crate::base::supervisor::{Supervisor, is_hold_requested};
 use crate::command::commit::Committer;
@@ -248,7 +247,7 @@ fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> 
             assembly.subscriptions.resume_cursors(&host, &cursors, (&journal, now)).await;
         }
         let node = assembly.launch(name, (host, now), limits, committer, deadlines_task, listener);
-        *lock(&node.0.agenda.last_reading) = last_reading;
+        *node.0.agenda.last_reading.lock() = last_reading;
         if let Some(dir) = data_dir {
             let _ = node.0.data_dir.set(dir);
         }
@@ -275,7 +274,7 @@ fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> 
         let checks = keep_checking(node.0.host.clone(), Arc::downgrade(&node.0));
         let checks = node.0.host.spawn("health", Box::pin(checks));
         let tasks = rehearsals.into_iter().chain([agenda, retention, checks]);
-        node.0.tasks.lock().unwrap_or_else(PoisonError::into_inner).extend(tasks);
+        node.0.tasks.lock().extend(tasks);
         Ok(node)
     })
 }

@@ -1,8 +1,9 @@
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
 
-use crate::base::mutex::lock;
+use parking_lot::Mutex;
+
 use crate::base::supervisor::{Supervisor, Work, WorkKind};
 use crate::{SubscriberState, SubscriberStatus};
 
@@ -20,22 +21,22 @@ pub(crate) struct Lane {
 impl BridgeMonitor {
     pub(crate) fn lane(&self, supervisor: &Arc<Supervisor>, kind: WorkKind, name: &str) -> Lane {
         let new = || Lane { work: supervisor.work(kind, name), behind: Arc::default() };
-        lock(&self.0).entry(name.to_owned()).or_insert_with(new).clone()
+        self.0.lock().entry(name.to_owned()).or_insert_with(new).clone()
     }
 
     /// The known number of messages that an inbox has not consumed yet.
     pub(crate) fn behind(&self) -> u64 {
-        lock(&self.0).values().map(Lane::behind).fold(0, u64::saturating_add)
+        self.0.lock().values().map(Lane::behind).fold(0, u64::saturating_add)
     }
 
     /// Called when this node no longer owns the bridge.
     pub(crate) fn clear(&self) {
-        lock(&self.0).clear();
+        self.0.lock().clear();
     }
 
     /// Shows the longest outage.
     pub(crate) fn add_to(&self, status: &mut SubscriberStatus) {
-        let outage = lock(&self.0).values().filter_map(|lane| lane.work.outage()).max();
+        let outage = self.0.lock().values().filter_map(|lane| lane.work.outage()).max();
         if let (SubscriberState::Running, Some((attempts, error))) = (&status.state, outage) {
             status.state = SubscriberState::Retrying { attempts, error };
         }

@@ -1,12 +1,13 @@
 use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use catga_core::{Offset, RecordedEvent, panic_message};
 use catga_host::{Host, Task};
 use catga_journal::Journal;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard, oneshot};
 
 use super::checkpoint_schedule::CheckpointSchedule;
@@ -248,15 +249,15 @@ impl Checkpointer {
     }
 
     fn forced(&self) -> MutexGuard<'_, ForcedPace> {
-        self.forced.lock().unwrap_or_else(PoisonError::into_inner)
+        self.forced.lock()
     }
 
     fn save_error(&self) -> MutexGuard<'_, Option<String>> {
-        self.save_error.lock().unwrap_or_else(PoisonError::into_inner)
+        self.save_error.lock()
     }
 
     fn schedule(&self) -> MutexGuard<'_, CheckpointSchedule> {
-        self.schedule.lock().unwrap_or_else(PoisonError::into_inner)
+        self.schedule.lock()
     }
 }
 

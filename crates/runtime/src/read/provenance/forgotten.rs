@@ -1,9 +1,7 @@
-use std::sync::Mutex;
-
 use catga_core::{Fault, Offset, RecordedEvent, StreamName};
 use catga_journal::{Journal, KeptFrom};
+use parking_lot::Mutex;
 
-use crate::base::mutex::lock;
 use crate::base::race::yield_now;
 
 /// The number of marks per read.
@@ -41,13 +39,13 @@ impl ForgottenEvents {
         if range.0 >= forgotten_upto {
             return Ok(false);
         }
-        let (after, upto) = *lock(&self.unmarked);
+        let (after, upto) = *self.unmarked.lock();
         if range.0 >= after && upto == forgotten_upto {
             return Ok(false);
         }
         // Boxed, since it is rare.
         if !self.prefixes.is_empty() && !Box::pin(self.has_mark_after(journal, range.0)).await? {
-            *lock(&self.unmarked) = (range.0, forgotten_upto);
+            *self.unmarked.lock() = (range.0, forgotten_upto);
             return Ok(false);
         }
         journal.has_forgotten(range, wants).await

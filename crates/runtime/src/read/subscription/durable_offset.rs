@@ -24,7 +24,7 @@ impl Subscription {
         } else {
             match self.node_cursor.get() {
                 Some(stored) => stored.synced().await,
-                None => Some(Cursor::at(self.lock().cursor)),
+                None => Some(Cursor::at(self.status.lock().cursor)),
             }
         };
         let Some(cursor) = cursor else { return Ok(Offset::ZERO) };

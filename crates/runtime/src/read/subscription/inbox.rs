@@ -33,7 +33,8 @@ impl OwnershipEpoch<'_> {
                 target.agenda.wait().await
             };
             let Some(agenda) = unless(released.reach(SIGNALLED), started).await else { return };
-            let is_paused = &|| matches!(subscription.lock().state, SubscriberState::Paused { .. });
+            let is_paused =
+                &|| matches!(subscription.status.lock().state, SubscriberState::Paused { .. });
             Box::pin(Intake { target, agenda, released, is_paused }.run()).await;
         };
         let epoch = async {

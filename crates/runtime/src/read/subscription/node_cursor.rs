@@ -1,8 +1,9 @@
 use std::mem;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use catga_core::Offset;
 use catga_journal::Journal;
+use parking_lot::Mutex;
 use tokio::sync::{Mutex as AsyncMutex, Notify};
 
 use super::cursor::Cursor;
@@ -96,7 +97,7 @@ impl NodeCursor {
     /// # Errors
     /// Why the cursor cannot be read.
     pub(super) fn get(&self) -> Result<Cursor, String> {
-        let current = self.lock();
+        let current = self.current.lock();
         current.cursor.ok_or_else(|| current.error.clone().unwrap_or_default())
     }
 
@@ -107,7 +108,7 @@ impl NodeCursor {
 
     /// Moves the cursor past a processed event. False if a handover has set it meanwhile.
     pub(super) fn advance(&self, cursor: Cursor) -> bool {
-        let mut current = self.lock();
+        let mut current = self.current.lock();
         if current.is_inherited {
             return false;
         }
@@ -119,20 +120,20 @@ impl NodeCursor {
 
     /// Sets the cursor to that of a predecessor.
     pub(super) fn inherit(&self, cursor: Cursor) {
-        let mut current = self.lock();
+        let mut current = self.current.lock();
         (current.cursor, current.notified, current.is_inherited) =
             (Some(cursor), cursor.upto, true);
     }
 
     /// The cursor that a handover has set since the last call.
     pub(super) fn take_inherited(&self) -> Option<Cursor> {
-        let mut current = self.lock();
+        let mut current = self.current.lock();
         mem::take(&mut current.is_inherited).then_some(current.cursor).flatten()
     }
 
     /// Moves the cursor past effects without a matching event. Such moves are written less often.
     pub(super) fn skip_to(&self, upto: Offset) {
-        let mut current = self.lock();
+        let mut current = self.current.lock();
         if current.is_inherited {
             return;
         }
@@ -146,7 +147,7 @@ impl NodeCursor {
 
     /// Why the file cannot be written, while the subscriber continues.
     pub(super) fn warning(&self) -> Option<Finding> {
-        let current = self.lock();
+        let current = self.current.lock();
         let (Some(_), Some(error)) = (current.cursor, &current.error) else { return None };
         let message = format!(
             "cannot write the cursor of subscriber `{}`, so that after the next start it may get \
@@ -158,7 +159,7 @@ impl NodeCursor {
 
     /// Writes the cursor if it has moved, and syncs it if `syncs`. Returns true if it is durable. Blocks.
     pub(super) async fn save(&self, syncs: bool) -> bool {
-        let Some(cursor) = self.lock().cursor else { return true };
+        let Some(cursor) = self.current.lock().cursor else { return true };
         let mut state = self.file.lock().await;
         if state.synced == Some(cursor) {
             return true;
@@ -176,7 +177,7 @@ impl NodeCursor {
             Err(fault) => Err(fault.to_string()),
         };
         let error = saved.as_ref().err().cloned();
-        let former = mem::replace(&mut self.lock().error, error.clone());
+        let former = mem::replace(&mut self.current.lock().error, error.clone());
         let subscriber = self.key.subscriber;
         match (error, former) {
             (Some(error), None) => tracing::warn!(
@@ -188,10 +189,6 @@ impl NodeCursor {
             _ => {}
         }
         saved.unwrap_or(false)
-    }
-
-    fn lock(&self) -> MutexGuard<'_, CursorState> {
-        self.current.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -1,15 +1,15 @@
 //! Finds the subscribers that have a cursor and that no node runs, as after a release has renamed or dropped one.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use catga_core::{Each, Fault};
 use catga_journal::Journal;
+use parking_lot::Mutex;
 
 use super::records::{PREFIX, RecordKeys};
 use super::{PAGE, Subscriptions};
-use crate::base::mutex::lock;
 use crate::command::commit::Committer;
 use crate::{Finding, Node};
 
@@ -57,7 +57,7 @@ impl ForeignCursors {
         loop {
             match read_others(&*committer.journal, &is_own).await {
                 Ok(others) => {
-                    *lock(&self.0) = others;
+                    *self.0.lock() = others;
                     watch.changed().await;
                 }
                 // The journal has a finding of its own.
@@ -77,7 +77,7 @@ impl Subscriptions {
 
     /// Only the leader reports the cursors in the journal: unless nodes are balanced, no other node runs a subscriber.
     pub(crate) fn ownerless_findings(&self, committer: &Committer) -> Vec<Finding> {
-        let mut ownerless = lock(&self.foreign.0).clone();
+        let mut ownerless = self.foreign.0.lock().clone();
         ownerless.retain(|it| committer.leads() && !self.is_run(&it.name, committer));
         let finding = |OwnerlessSubscriber { name, each, dead_letters, parked }| {
             let (each, state) = match each {

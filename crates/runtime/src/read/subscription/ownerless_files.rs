@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use catga_core::{Fault, FaultCode};
+use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use super::{CursorStore, Subscription};
-use crate::base::mutex::lock;
 use crate::command::commit::Committer;
 
 /// The files of those cursors, as found at the start.
@@ -25,11 +25,11 @@ impl OwnerlessFiles {
     }
 
     pub(super) fn names(&self) -> Vec<String> {
-        lock(&self.paths).keys().cloned().collect()
+        self.paths.lock().keys().cloned().collect()
     }
 
     pub(super) fn has(&self, name: &str) -> bool {
-        lock(&self.paths).contains_key(name)
+        self.paths.lock().contains_key(name)
     }
 
     /// Deletes the cursor of `name`, after its `successor` has stored it as its own.
@@ -57,7 +57,7 @@ impl OwnerlessFiles {
         incarnation: u64,
         successor: Option<&Subscription>,
     ) -> Result<(), String> {
-        let Some(path) = lock(&self.paths).get(name).cloned() else { return Ok(()) };
+        let Some(path) = self.paths.lock().get(name).cloned() else { return Ok(()) };
         if let Some(successor) = successor
             && let Some(stored) = successor.node_cursor.get()
         {
@@ -75,7 +75,7 @@ impl OwnerlessFiles {
         self.store
             .remove(&path)
             .map_err(|why| format!("cannot delete {}: {why}", path.display()))?;
-        lock(&self.paths).remove(name);
+        self.paths.lock().remove(name);
         Ok(())
     }
 }

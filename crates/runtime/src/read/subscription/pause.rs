@@ -3,7 +3,6 @@
 use catga_core::RecordedEvent;
 
 use super::Subscription;
-use crate::base::mutex::lock;
 use crate::base::supervisor::Work;
 use crate::{Node, SubscriberState};
 
@@ -26,7 +25,7 @@ impl Node {
     pub fn skip_event(&self, subscriber: &str) -> bool {
         let paused = self.0.subscriptions.get(subscriber).filter(|it| it.is_paused());
         let Some(subscription) = paused else { return false };
-        let mut skip = lock(&subscription.skip);
+        let mut skip = subscription.skip.lock();
         let is_possible = *skip != Skip::Impossible;
         if is_possible {
             *skip = Skip::Requested;
@@ -55,7 +54,7 @@ impl Subscription {
         self.paused(why, Skip::Possible);
         resting(work, self.resumed.notified()).await;
         self.running();
-        let skip = std::mem::replace(&mut *lock(&self.skip), Skip::Impossible);
+        let skip = std::mem::replace(&mut *self.skip.lock(), Skip::Impossible);
         if skip == Skip::Requested {
             tracing::warn!(subscriber = self.name, event = place, "an operator skips the event");
         }
@@ -70,12 +69,12 @@ impl Subscription {
     }
 
     pub(super) fn is_paused(&self) -> bool {
-        matches!(self.lock().state, SubscriberState::Paused { .. })
+        matches!(self.status.lock().state, SubscriberState::Paused { .. })
     }
 
     fn paused(&self, error: String, skip: Skip) {
         tracing::error!(subscriber = self.name, error, "subscriber paused");
-        *lock(&self.skip) = skip;
+        *self.skip.lock() = skip;
         self.set(|status| status.state = SubscriberState::Paused { error });
     }
 }

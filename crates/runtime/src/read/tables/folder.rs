@@ -1,11 +1,10 @@
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::Mutex;
 
 use catga_core::{RecordedEvent, Rows, panic_message};
+use parking_lot::Mutex;
 
 use super::TableDefinition;
-use crate::base::mutex::lock;
 use crate::base::supervisor::Work;
 
 /// Runs the folds of a table under the supervisor.
@@ -25,14 +24,14 @@ impl Folder {
     /// The rows of `event`, or why it has none.
     pub(super) fn fold(&self, event: &RecordedEvent) -> Result<Rows, String> {
         let item = (event.meta.position.offset.0, event.meta.index);
-        if let Some(why) = lock(&self.crashing).get(&item) {
+        if let Some(why) = self.crashing.lock().get(&item) {
             return Err(why.clone());
         }
         match self.work.begin(item) {
             Ok(_attempt) => fold(&self.definition, event),
             Err(crashed) => {
                 let why = format!("in its fold, {crashed}");
-                lock(&self.crashing).insert(item, why.clone());
+                self.crashing.lock().insert(item, why.clone());
                 Err(why)
             }
         }

@@ -1,13 +1,13 @@
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use catga_core::{Cancelled, Fault, FaultCode, RowSet, TableError, TableQuery, TableStore};
 use catga_host::{Host, timeout};
+use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
 use crate::Limits;
-use crate::base::mutex::lock;
 use crate::node::shutting_down;
 
 /// The maximum number of concurrent queries of one table, each on its own thread.
@@ -78,14 +78,14 @@ impl Queries {
     /// Rejects all further queries, ends the threads and returns the database.
     pub(super) fn close(&self) -> Option<Arc<dyn TableStore>> {
         self.permits.close();
-        let mut shared = lock(&self.shared);
+        let mut shared = self.shared.lock();
         shared.idle.clear();
         shared.store.take()
     }
 
     /// Makes the committed rows durable, on a thread of its own.
     pub(super) async fn sync(&self) -> Result<(), String> {
-        let store = lock(&self.shared).store.clone().ok_or("it is closed")?;
+        let store = self.shared.lock().store.clone().ok_or("it is closed")?;
         let (result, received) = oneshot::channel();
         let sync = async move {
             let synced = store.sync().await;
@@ -133,7 +133,7 @@ impl Queries {
         let permit = self.permit().await?;
         let (result, received) = oneshot::channel();
         let (store, idle) = {
-            let mut shared = lock(&self.shared);
+            let mut shared = self.shared.lock();
             (shared.store.clone().ok_or_else(shutting_down)?, shared.idle.pop())
         };
         let thread = idle.unwrap_or_else(|| self.start_thread());
@@ -179,7 +179,7 @@ impl Queries {
                 let rows = store.query(&query, &cancelled).await;
                 drop(store);
                 if let Some(shared) = shared.upgrade() {
-                    let mut shared = lock(&shared);
+                    let mut shared = shared.lock();
                     if shared.store.is_some() {
                         shared.idle.push(thread);
                     }

@@ -1,14 +1,12 @@
 //! Requests to retry or discard the dead letters of a table. They are events, so each database of the table handles
 //! them at the same position, also in a rebuild.
 
-use std::sync::Mutex;
-
 use bytes::Buf;
 use catga_core::{Fault, FaultCode, NewEvent, Offset, Position, RecordedEvent, StreamName};
 use catga_host::timeout;
+use parking_lot::Mutex;
 
 use super::{TableDefinition, TableState};
-use crate::base::mutex::lock;
 use crate::node::{check_incarnation, shutting_down};
 use crate::{DeadLetter, Node};
 
@@ -55,7 +53,7 @@ impl Request {
 /// The names of `events` and of the requests. A filter needs a static list, so each distinct one is leaked once.
 pub(super) fn with_requests(events: &'static [&'static str]) -> &'static [&'static str] {
     static LISTS: Mutex<Vec<&'static [&'static str]>> = Mutex::new(Vec::new());
-    let (names, mut lists) = ([events, &[RETRY, DISCARD]].concat(), lock(&LISTS));
+    let (names, mut lists) = ([events, &[RETRY, DISCARD]].concat(), LISTS.lock());
     if let Some(known) = lists.iter().find(|known| **known == names) {
         return known;
     }

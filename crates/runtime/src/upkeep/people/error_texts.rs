@@ -9,14 +9,14 @@ mod words;
 
 use std::collections::VecDeque;
 use std::fmt;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use catga_core::saga::AttemptError;
 use catga_core::{CipherError, Fault, PersonCipher};
+use parking_lot::Mutex;
 
 use self::words::PersonalWords;
-use crate::base::mutex::lock;
 
 /// The most bytes of remembered values.
 const BYTES_MAX: usize = 1 << 20;
@@ -61,14 +61,14 @@ impl ErrorTexts {
 
     /// Call this before the program's code runs.
     pub(crate) fn watch(&self) -> ErrorWatch {
-        ErrorWatch(self.0.as_ref().map_or(0, |cipher| lock(&cipher.recent).count))
+        ErrorWatch(self.0.as_ref().map_or(0, |cipher| cipher.recent.lock().count))
     }
 
     /// Returns `error` without the personal data that the node has used `since` the watch began.
     pub(crate) fn clean(&self, since: ErrorWatch, error: impl fmt::Display) -> String {
         let error = error.to_string();
         let Some(cipher) = &self.0 else { return error };
-        let recent = lock(&cipher.recent);
+        let recent = cipher.recent.lock();
         let used = recent.count - since.0;
         if used > recent.lengths.len() as u64 {
             return WITHHELD.to_owned();
@@ -129,12 +129,12 @@ impl PersonCipher for WatchedCipher {
     }
 
     fn encrypt(&self, person: &str, key: &[u8], text: &[u8]) -> Result<Bytes, CipherError> {
-        lock(&self.recent).push(text);
+        self.recent.lock().push(text);
         self.inner.encrypt(person, key, text)
     }
 
     fn decrypt(&self, person: &str, key: &[u8], encrypted: &[u8]) -> Result<Vec<u8>, CipherError> {
-        self.inner.decrypt(person, key, encrypted).inspect(|text| lock(&self.recent).push(text))
+        self.inner.decrypt(person, key, encrypted).inspect(|text| self.recent.lock().push(text))
     }
 }
 

@@ -1,7 +1,7 @@
 //! Configures the node of a machine and starts its process.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use catga::prelude::*;
@@ -10,8 +10,9 @@ use catga_core::NodeName;
 use catga_host::Host;
 use catga_journal::Role;
 use order_cluster::service::Orders;
+use parking_lot::Mutex;
 
-use super::{DATA, Machine, Process, lock, name};
+use super::{DATA, Machine, Process, name};
 use crate::busy_stream::BusyStream;
 use crate::cluster::NODES;
 use crate::sagas::shop::Shop;
@@ -23,7 +24,7 @@ impl Machine {
     pub(in crate::cluster) fn start(&self, tuning: &Tuning) {
         let process = Arc::clone(&self.process);
         {
-            let mut process = lock(&process);
+            let mut process = process.lock();
             if std::mem::replace(&mut process.runs, true) {
                 return;
             }
@@ -46,10 +47,10 @@ impl Machine {
         let (bank, led) = (self.bank.get().cloned(), Arc::clone(&self.led_from_restart_ms));
         let start = async move {
             let started = started.await;
-            let mut process = lock(&process);
+            let mut process = process.lock();
             let role = process.journal.as_ref().map(|journal| journal.leadership().role);
             if is_restart && role == Some(Role::Leader) {
-                let mut led = led.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
+                let mut led = led.lock();
                 led.extend(bank.map(|bank| bank.now_ms()));
             }
             match started {
@@ -102,7 +103,7 @@ impl Backend for ObservedCluster {
 
     async fn open(self, host: Arc<dyn Host>, node: NodeName) -> Result<Parts, Fault> {
         let parts = Box::pin(self.cluster.open(host, node)).await?;
-        lock(&self.process).journal = Some(Arc::clone(&parts.journal));
+        self.process.lock().journal = Some(Arc::clone(&parts.journal));
         Ok(parts)
     }
 }

@@ -32,7 +32,7 @@ impl LogWriter {
         self.sealed.insert(self.number, self.last.take());
         self.segment = next;
         self.number += 1;
-        shared.lock().add_segment(self.number, self.segment.reader().clone());
+        shared.entries.lock().add_segment(self.number, self.segment.reader().clone());
         self.segment.push(STATE, 0, &[&encode_state(&self.state)]);
         Ok(())
     }
@@ -112,7 +112,7 @@ impl LogWriter {
                 tracing::warn!(path = %path.display(), %error, "cannot remove a purged log segment");
                 return;
             }
-            shared.lock().remove_segment(number);
+            shared.entries.lock().remove_segment(number);
             self.sealed.remove(&number);
         }
     }

@@ -32,7 +32,7 @@ pub(super) struct KeyStore {
     state: watch::Receiver<State>,
     /// Requests a refresh from the task.
     wanted: Arc<Notify>,
-    task: std::sync::Mutex<Task>,
+    task: parking_lot::Mutex<Task>,
 }
 
 #[derive(Default)]
@@ -106,7 +106,7 @@ impl KeyStore {
 
 impl Drop for KeyStore {
     fn drop(&mut self) {
-        self.task.get_mut().unwrap_or_else(PoisonError::into_inner).abort();
+        self.task.get_mut().abort();
     }
 }
 
