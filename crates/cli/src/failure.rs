@@ -56,7 +56,7 @@ impl From<String> for CommandError {
     }
 }
 
-/// `docs/operate/operating.md` lists these codes.
+/// `docs/reference/commands.md` lists these codes.
 fn code_of<'e>(error: &'e (dyn Error + 'static)) -> Option<&'e str> {
     if let Some(error) = error.downcast_ref::<CommandError>() {
         Some(&error.code)

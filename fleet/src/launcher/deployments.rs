@@ -102,8 +102,14 @@ fn the_image_has_the_compiler_of_the_workspace_and_the_user_of_the_pods() {
 #[test]
 fn help_has_all_variables_of_the_operating_guides() {
     let guides = [
-        include_str!("../../../docs/operate/operating.md"),
-        include_str!("../../../docs/operate/deploying.md"),
+        include_str!("../../../docs/operate/run.md"),
+        include_str!("../../../docs/operate/members.md"),
+        include_str!("../../../docs/operate/security.md"),
+        include_str!("../../../docs/operate/upgrade.md"),
+        include_str!("../../../docs/operate/backup.md"),
+        include_str!("../../../docs/operate/monitor.md"),
+        include_str!("../../../docs/operate/troubleshoot.md"),
+        PAGE,
     ]
     .concat();
     let words = guides.split(|char: char| !(char.is_ascii_uppercase() || char == '_'));
