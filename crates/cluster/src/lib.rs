@@ -11,15 +11,23 @@ mod raft;
 mod single_node;
 mod snapshots;
 mod storage;
-mod transport;
+mod wire;
 
+pub use catga_transport::{
+    Address, LinkState, LinkStats, LocalSecret, LocalSecretError, NodeId, Peer, PeerTransport,
+    Peers, Protocol, Recipient, Secret, SecretTooShort, Serve, StoreId, Topic, TransportOptions,
+};
+#[cfg(feature = "tls")]
+pub use catga_transport::{
+    Certificate, Credentials, Tls, TlsError, certificate_name, certificates_in, read_pem,
+};
 pub use membership::bootstrap::{BootstrapError, FirstMember, InitialMembership};
 pub use membership::member::{Member, MemberOptions};
 pub use raft::config::{LogId, Membership, TypeConfig, Vote};
 pub use raft::entry::Entry;
 pub use raft::leadership_transfer::TransferOutcome;
 pub use raft::log::{OpenError, RaftLog};
-pub use raft::node::{Node, NodeId, StoreId};
+pub use raft::node::Node;
 pub use raft::options::Options;
 pub use raft::progress::LogProgress;
 pub use raft::runtime::Rt;
@@ -34,10 +42,3 @@ pub use storage::data_dir::{DataDir, DataDirError, Identity, Inspection};
 pub use storage::log::{LogStorage, StorageError, StorageOptions, verify_log};
 pub use storage::open::{DataOptions, journal_of};
 pub use storage::restore::{RestoreError, restore};
-pub use transport::local_secret::{LocalSecret, LocalSecretError};
-pub use transport::peers::{Address, LinkState, Peer, Peers, Recipient, Serve, Topic};
-#[cfg(feature = "tls")]
-pub use transport::{
-    Certificate, Credentials, Tls, TlsError, certificate_name, certificates_in, read_pem,
-};
-pub use transport::{LinkStats, PeerTransport, Protocol, Secret, SecretTooShort, TransportOptions};

@@ -25,7 +25,7 @@ use catga_journal::{Applier, PeerError};
 use self::chunked::ChunkedTransfer;
 use self::in_memory::InMemoryTransfer;
 pub(crate) use self::installer::SnapshotInstaller;
-use crate::transport::wire::WireError;
+use crate::wire::WireError;
 use crate::{NodeId, Options, Peers, Recipient, Snapshot, Vote};
 
 /// Sends and receives snapshots.

@@ -15,23 +15,50 @@ pub(super) struct Rule {
 pub(super) type Patterns = &'static [&'static str];
 
 const ADAPTERS: Patterns = &[
-    "catga-postgres", "catga-mongodb", "catga-nats", "catga-redis", "catga-rabbitmq", "catga-kafka",
+    "catga-postgres",
+    "catga-mongodb",
+    "catga-nats",
+    "catga-redis",
+    "catga-rabbitmq",
+    "catga-kafka",
     "catga-sqlite",
 ];
 const CLIENTS: Patterns = &[
-    "async-nats", "etcd-client", "fred", "lapin", "mongodb", "postgres", "rdkafka", "redis",
-    "reqwest", "rskafka", "rusqlite", "sqlx*", "tokio-postgres", "tonic",
+    "async-nats",
+    "etcd-client",
+    "fred",
+    "lapin",
+    "mongodb",
+    "postgres",
+    "rdkafka",
+    "redis",
+    "reqwest",
+    "rskafka",
+    "rusqlite",
+    "sqlx*",
+    "tokio-postgres",
+    "tonic",
 ];
 const FORMATS: Patterns = &[
-    "bincode", "bson", "ciborium", "flexbuffers", "postcard", "prost", "rkyv", "rmp*", "ron",
-    "serde_json", "serde_yaml", "simd-json", "sonic-rs", "toml",
+    "bincode",
+    "bson",
+    "ciborium",
+    "flexbuffers",
+    "postcard",
+    "prost",
+    "rkyv",
+    "rmp*",
+    "ron",
+    "serde_json",
+    "serde_yaml",
+    "simd-json",
+    "sonic-rs",
+    "toml",
 ];
-const INPUT_OUTPUT: Patterns = &[
-    "async-std", "axum*", "hyper*", "mio", "quinn", "rustix", "smol", "socket2", "tokio*",
-];
-const CLOCKS_AND_RANDOMNESS: Patterns = &[
-    "chrono", "fastrand", "getrandom", "jiff", "nanorand", "oorandom", "quanta", "rand*", "time",
-];
+const INPUT_OUTPUT: Patterns =
+    &["async-std", "axum*", "hyper*", "mio", "quinn", "rustix", "smol", "socket2", "tokio*"];
+const CLOCKS_AND_RANDOMNESS: Patterns =
+    &["chrono", "fastrand", "getrandom", "jiff", "nanorand", "oorandom", "quanta", "rand*", "time"];
 
 /// All forbidden dependencies.
 pub(super) const RULES: &[Rule] = &[
@@ -56,13 +83,18 @@ pub(super) const RULES: &[Rule] = &[
         why: "it knows backends only as a trait; the facade connects them",
     },
     Rule {
+        of: &["catga-transport"],
+        never: &[&["catga*", "!catga-core", "!catga-host", "!catga-journal"], CLIENTS],
+        why: "it carries bytes between nodes, for any log",
+    },
+    Rule {
         of: &["catga-cluster"],
         never: &[&["catga", "catga-saga", "catga-http", "catga-dashboard"], ADAPTERS, CLIENTS],
         why: "it replicates bytes and knows no messages",
     },
     Rule {
         of: &["catga-http"],
-        never: &[&["catga", "catga-cluster"]],
+        never: &[&["catga", "catga-cluster", "catga-transport"]],
         why: "it passes peer connections on without interpreting them",
     },
     Rule {
@@ -98,7 +130,11 @@ pub(super) const RULES: &[Rule] = &[
     Rule {
         of: &["examples/*"],
         never: &[&[
-            "catga-*", "!catga-testkit", "!catga-cli", "!catga-fleet", "!catga-crash-test",
+            "catga-*",
+            "!catga-testkit",
+            "!catga-cli",
+            "!catga-fleet",
+            "!catga-crash-test",
             "!catga-servers",
         ]],
         why: "services depend on `catga` only",

@@ -13,13 +13,13 @@ use catga_journal::{Journal, Log, Replica};
 
 pub use self::options::MemberOptions;
 use self::peer_request_router::PeerRequestRouter;
+#[cfg(feature = "tls")]
+use crate::Credentials;
 use crate::membership::bootstrap::{Bootstrap, agree_on_membership};
 use crate::membership::join::{JoinClient, JoinHandler, JoinedRole};
 use crate::membership::monitor::MembershipMonitor;
 use crate::storage::open::{open_journal, run_on_thread};
 use crate::storage::repair::SegmentFetcher;
-#[cfg(feature = "tls")]
-use crate::transport::Credentials;
 use crate::{
     Address, DataDir, InitialMembership, Options, Peer, PeerTransport, RaftLog, Recipient, Secret,
     Serve,
@@ -89,8 +89,8 @@ impl Member {
         let transport = PeerTransport::new(Arc::clone(&host), link_options);
         let first = bootstrap.clone();
         transport.proofs().set_membership(Arc::new(move |peer| first.contains(peer)));
-        let loaded = transport.proofs().load(&dir, options.keeps_way_back);
-        loaded.map_err(Fault::from).inspect_err(|_| dir.release())?;
+        let proved = dir.proved_members().map_err(Fault::from).inspect_err(|_| dir.release())?;
+        transport.proofs().restore(proved, options.keeps_way_back);
         let router = Arc::new(PeerRequestRouter::new(bootstrap.clone()));
         transport.serve(Arc::clone(&router) as Arc<dyn Serve>);
         Ok(Self { host, options, dir, me, bootstrap, transport, router })

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use catga_core::Fault;
 use catga_host::Host;
+use catga_transport::MemberProofs;
 use openraft::async_runtime::{Select2, WatchReceiver};
 use openraft::{AsyncRuntime, ServerState};
 use tokio::sync::watch;
@@ -15,7 +16,7 @@ use tokio::sync::watch;
 use crate::membership::change::MembershipChanger;
 use crate::membership::join::JoinClient;
 use crate::storage::disk_space::DiskSpace;
-use crate::transport::member_proofs::MemberProofs;
+use crate::storage::open::run_on_thread;
 use crate::{DataDir, Raft, Rt};
 
 /// How often a node asks the leader.
@@ -67,7 +68,11 @@ impl MembershipMonitor {
                 }
                 _ => full = 0,
             }
-            self.proofs.save(&self.host, &self.dir).await;
+            let store = |id| {
+                let dir = self.dir.clone();
+                run_on_thread(&self.host, async move { Ok(dir.note_proved(id).await?) })
+            };
+            self.proofs.save(store).await;
             if let Err(error) = self.join_client.ask().await {
                 tracing::error!(%error, "the cluster rejected this node");
                 self.rejected.send_replace(Some(error.into()));

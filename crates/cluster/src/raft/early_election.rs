@@ -12,7 +12,7 @@ use openraft::async_runtime::WatchReceiver;
 use openraft::errors::Fatal;
 use openraft::metrics::RaftServerMetrics;
 
-use crate::transport::wire::LeaderLost;
+use crate::wire::LeaderLost;
 use crate::{Address, LinkState, LogId, NodeId, Peers, Raft, TypeConfig, Vote};
 
 pub(crate) use self::link_watcher::watch;

@@ -32,7 +32,7 @@ use crate::raft::lost_entries::FollowerAck;
 use crate::raft::runtime::exempt_from_timeout;
 use crate::snapshots::{SnapshotSendError, SnapshotTransfer};
 use crate::storage::full_peers::PeersWithoutSpace;
-use crate::transport::wire::{self, AppendOutcome, WireError};
+use crate::wire::{self, AppendOutcome, WireError};
 use crate::{LogId, Node, NodeId, Peers, Recipient, Rt, Snapshot, Topic, TypeConfig, Vote};
 
 /// Creates the clients of one node for its peers.

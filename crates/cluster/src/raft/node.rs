@@ -1,12 +1,6 @@
 use catga_core::NodeName;
 
-/// The Raft id of a node. It is generated with the data directory, and never reused for another
-/// machine or after the data was lost.
-pub type NodeId = u64;
-
-/// Identifies a data directory.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub struct StoreId(pub u128);
+use crate::StoreId;
 
 /// A node in the membership, and so in the log and in snapshots.
 #[derive(Clone, Debug, PartialEq, Eq)]

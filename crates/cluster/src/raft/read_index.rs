@@ -17,8 +17,7 @@ use crate::raft::batch::log_index;
 use crate::raft::election::SYNC_WAIT_MAX;
 use crate::raft::errors;
 use crate::raft::leader_retry::{READ_INTERVAL, remote_leader, retry_with_lease};
-use crate::transport::wire;
-use crate::{LogId, Options, Peers, Raft, Rt, StorageContext, Topic, TypeConfig, Vote};
+use crate::{LogId, Options, Peers, Raft, Rt, StorageContext, Topic, TypeConfig, Vote, wire};
 
 type Now = <Rt as AsyncRuntime>::Instant;
 

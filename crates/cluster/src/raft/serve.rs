@@ -21,7 +21,7 @@ use crate::raft::lost_entries;
 use crate::raft::read_index::ReadIndexer;
 use crate::snapshots::{SnapshotInstaller, SnapshotTransfer};
 use crate::storage::repair::HistoryRepair;
-use crate::transport::wire::{self, AppendOutcome, LeaderLostResponse, MessageKind, WireError};
+use crate::wire::{self, AppendOutcome, LeaderLostResponse, MessageKind, WireError};
 use crate::{NodeId, Peer, Peers, Raft, Rt, Serve, StorageContext, Topic, TypeConfig, Vote};
 
 /// Handles the peers' requests to the Raft log.

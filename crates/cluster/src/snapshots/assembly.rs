@@ -3,7 +3,7 @@ use catga_journal::LogSnapshot;
 use openraft::alias::SnapshotMetaOf;
 
 use crate::snapshots::ReceivedSnapshot;
-use crate::transport::wire::SnapshotPart;
+use crate::wire::SnapshotPart;
 use crate::{Snapshot, TypeConfig, Vote};
 
 /// Assembles a snapshot from its parts, in the order of its bytes.

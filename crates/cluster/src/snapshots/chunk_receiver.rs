@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 
 use super::SnapshotInstaller;
-use crate::transport::wire::{SnapshotChunk, SnapshotChunkResponse, SnapshotOffer};
+use crate::wire::{SnapshotChunk, SnapshotChunkResponse, SnapshotOffer};
 use crate::{NodeId, Snapshot, TypeConfig, Vote};
 
 /// Receives the files of snapshots and installs the complete ones, on a thread of its own: it waits

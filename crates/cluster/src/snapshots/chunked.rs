@@ -9,9 +9,7 @@ use parking_lot::Mutex;
 use super::chunk_reader::ChunkReader;
 use super::chunk_receiver::{ChunkReceiver, LeaderMessage, ReceiveRequest};
 use super::{SnapshotInstaller, SnapshotSendError, SnapshotTransfer};
-use crate::transport::wire::{
-    self, MessageKind, SnapshotChunk, SnapshotChunkResponse, SnapshotOffer,
-};
+use crate::wire::{self, MessageKind, SnapshotChunk, SnapshotChunkResponse, SnapshotOffer};
 use crate::{NodeId, Peers, Recipient, Snapshot, Topic, Vote};
 
 /// How often a receiver may request the same chunk before the transfer fails.

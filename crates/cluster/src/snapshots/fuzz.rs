@@ -4,7 +4,7 @@ use openraft::SnapshotMeta;
 
 use super::assembly::{AssemblyProgress, SnapshotAssembly};
 use crate::raft::records::id_of;
-use crate::transport::wire::{SnapshotPart, decode_snapshot_part, encode_snapshot_part};
+use crate::wire::{SnapshotPart, decode_snapshot_part, encode_snapshot_part};
 use crate::{Membership, Vote};
 
 const MAX: u64 = 500;

@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 
 use super::assembly::{AssemblyProgress, SnapshotAssembly};
 use super::{ReceivedSnapshot, SnapshotInstaller, SnapshotSendError, SnapshotTransfer};
-use crate::transport::wire::{self, SnapshotPart, SnapshotPartResponse};
+use crate::wire::{self, SnapshotPart, SnapshotPartResponse};
 use crate::{NodeId, Peers, Recipient, Snapshot, Topic, Vote};
 
 /// The largest snapshot to accept: it is assembled in memory.

@@ -243,3 +243,21 @@ fn data_without_identity(
         found => Ok(found),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use catga_testkit::VirtualHost;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn proved_members_are_read_back() {
+        let host: Arc<dyn Host> = VirtualHost::new(1);
+        let dir = DataDir::open(&host, Path::new("/data"), &NodeName::new("n1")).await;
+        let dir = dir.expect("a new directory");
+        for id in [2, u64::MAX, 2] {
+            dir.note_proved(id).await.expect("a writable directory");
+        }
+        assert_eq!(dir.proved_members().expect("a readable directory"), [2, u64::MAX].into());
+    }
+}

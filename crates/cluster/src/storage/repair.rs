@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 pub(crate) use self::fetch::SegmentFetcher;
-use crate::transport::wire::{self, HistoryRequest};
+use crate::wire::{self, HistoryRequest};
 use crate::{Options, Peers, Raft, Recipient};
 
 /// How long to wait before retrying a segment that no peer could supply.

@@ -1,4 +1,4 @@
-//! The Raft log, its storage and its transport, on simulated machines and over real sockets.
+//! The Raft log and its storage, on simulated machines.
 
 mod batching;
 mod conformance;
@@ -16,4 +16,3 @@ mod slow_disks;
 mod snapshots;
 mod storage;
 mod support;
-mod transport;

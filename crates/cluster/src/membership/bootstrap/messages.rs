@@ -1,7 +1,7 @@
 use bytes::Bytes;
 
 use super::initial_membership::{InitialMembership, InitialMembershipRecord};
-use crate::transport::wire::{self, MessageKind, WireError};
+use crate::wire::{self, MessageKind, WireError};
 
 /// A node's bootstrap state. The receiver answers with its own introduction.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -8,7 +8,7 @@ use tokio::sync::{oneshot, watch};
 
 use super::messages::{self, Introduction};
 use super::{BootstrapError, InitialMembership};
-use crate::transport::wire::MessageKind;
+use crate::wire::MessageKind;
 use crate::{Peer, Serve, Topic};
 
 /// A node's part in the bootstrap: the initial membership that it adopted, and its answers to other

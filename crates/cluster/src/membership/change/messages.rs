@@ -1,7 +1,7 @@
 use bytes::Bytes;
 use catga_core::NodeName;
 
-use crate::transport::wire::{self, MessageKind, WireError};
+use crate::wire::{self, MessageKind, WireError};
 use catga_journal::MembershipChange;
 
 /// The outcome of one step of a change.

@@ -2,7 +2,7 @@ use bytes::Bytes;
 
 use crate::LogId;
 use crate::raft::records::{LogIdRecord, log_id, log_id_record};
-use crate::transport::wire::{self, MessageKind, WireError};
+use crate::wire::{self, MessageKind, WireError};
 
 /// A request to join, which members repeat to confirm that they still belong to the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -6,7 +6,7 @@ use catga_host::BoxFuture;
 use crate::membership::bootstrap::Bootstrap;
 use crate::membership::change::MembershipChanger;
 use crate::membership::join::JoinHandler;
-use crate::transport::wire::MessageKind;
+use crate::wire::MessageKind;
 use crate::{Peer, Serve, Topic};
 
 /// Routes each request of a peer to its handler, once the handler is set.

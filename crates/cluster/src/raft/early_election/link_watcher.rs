@@ -14,7 +14,7 @@ use tokio::sync::{mpsc, watch};
 
 use super::agreement::{Agreement, ElectionAction, FollowedLeader};
 use super::{LeaderLostReport, is_down, last_log_id, leader_address};
-use crate::transport::wire::{self, LeaderLost, LeaderLostResponse};
+use crate::wire::{self, LeaderLost, LeaderLostResponse};
 use crate::{
     Address, LinkState, NodeId, Peers, Raft, Receiver, Recipient, Rt, Topic, TypeConfig, Vote,
 };

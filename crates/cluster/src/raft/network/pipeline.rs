@@ -14,7 +14,7 @@ use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, StreamAppendRe
 use openraft::{AsyncRuntime, EntryPayload};
 
 use super::{PeerClient, PendingOutcome, SentAppend};
-use crate::transport::wire::AppendOutcome;
+use crate::wire::AppendOutcome;
 use crate::{LogId, Raft, Receiver, Rt, TypeConfig};
 
 /// The most appends in flight to one follower.

@@ -9,8 +9,7 @@ use openraft::network::RPCTypes;
 use openraft::raft::{VoteRequest, VoteResponse};
 
 use super::PeerClient;
-use crate::transport::wire;
-use crate::{LinkState, Rt, Topic, TypeConfig};
+use crate::{LinkState, Rt, Topic, TypeConfig, wire};
 
 /// How often a voter hears from a candidate within its election timeout.
 const REMINDERS_PER_TIMEOUT: u32 = 3;

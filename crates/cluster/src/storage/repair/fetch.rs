@@ -9,7 +9,7 @@ use catga_host::{Files, Host};
 use catga_journal::{HistoryPart, HistorySegment, Incoming, PieceOffset, RebuildGap};
 
 use super::RETRY_AFTER;
-use crate::transport::wire::{self, HistoryRequest};
+use crate::wire::{self, HistoryRequest};
 use crate::{Options, Peers, Recipient, Topic};
 
 /// How long a start goes on asking without getting a segment. The other members may be starting too.

@@ -1,0 +1,158 @@
+use bytes::Bytes;
+use catga_core::NodeName;
+use prost::Message;
+
+use crate::context::TransportContext;
+use crate::required_proof::{RequiredProof, secret_missing};
+use crate::{Address, Peer, Protocol, StoreId, TransportOptions};
+
+/// Limits the payload of each frame of a handshake.
+pub(crate) const HELLO_MAX: usize = 4 << 10;
+
+const NONCE_BYTES: usize = 32;
+
+/// States the identity of a node and what it can prove.
+#[derive(Clone, PartialEq, prost::Message)]
+pub(crate) struct Hello {
+    #[prost(uint32, tag = "1")]
+    pub(crate) major: u32,
+    #[prost(uint32, tag = "2")]
+    pub(crate) minor: u32,
+    #[prost(string, tag = "3")]
+    pub(crate) cluster: String,
+    #[prost(string, tag = "4")]
+    pub(crate) name: String,
+    #[prost(fixed64, tag = "5")]
+    pub(crate) id: u64,
+    /// Empty if it is sent [with the proof](crate::handshake).
+    #[prost(bytes = "bytes", tag = "6")]
+    pub(crate) store: Bytes,
+    #[prost(string, tag = "7")]
+    pub(crate) address: String,
+    /// Unique, so that no proof is valid twice.
+    #[prost(bytes = "bytes", tag = "8")]
+    pub(crate) nonce: Bytes,
+    /// True if the sender has a configured secret.
+    #[prost(bool, tag = "9")]
+    pub(crate) secret: bool,
+    /// True if the sender can prove the local secret. Builds without that feature ignore this field.
+    #[prost(bool, tag = "10")]
+    pub(crate) local_secret: bool,
+}
+
+/// The result of a handshake.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct PeerIdentity {
+    pub(crate) peer: Peer,
+    /// The address that the peer advertises.
+    pub(crate) address: Address,
+    pub(crate) protocol: Protocol,
+}
+
+impl Hello {
+    /// Creates this node's hello, with a new nonce.
+    pub(crate) fn new(context: &TransportContext) -> Self {
+        let TransportOptions { cluster, me, address, protocol, secret, local_secret, .. } =
+            &context.options;
+        let mut nonce = Vec::with_capacity(NONCE_BYTES);
+        while nonce.len() < NONCE_BYTES {
+            nonce.extend(context.host.random().to_le_bytes());
+        }
+        Self {
+            major: protocol.major,
+            minor: protocol.minor,
+            cluster: cluster.clone(),
+            name: me.name.as_str().to_owned(),
+            id: me.id,
+            store: Bytes::copy_from_slice(&me.store.0.to_le_bytes()),
+            address: address.to_string(),
+            nonce: nonce.into(),
+            secret: secret.is_some(),
+            local_secret: local_secret.is_some(),
+        }
+    }
+
+    pub(crate) fn read(bytes: &[u8]) -> Result<Self, String> {
+        Self::decode(bytes).map_err(|error| format!("cannot decode the hello: {error}"))
+    }
+
+    /// Selects the protocol version, and what the sender must prove, for a node with `options`.
+    ///
+    /// # Errors
+    /// Why the nodes cannot communicate. Both of them log it.
+    pub(crate) fn negotiate(
+        &self,
+        options: &TransportOptions,
+    ) -> Result<(Protocol, RequiredProof), String> {
+        let TransportOptions { cluster, protocol, .. } = options;
+        // First, because other fields may have another meaning in another major version.
+        let theirs = Protocol { major: self.major, minor: self.minor };
+        let Some(common) = protocol.common(theirs) else {
+            let ours = protocol.major;
+            let theirs = self.major;
+            return Err(format!("protocol {theirs} is not supported: this node uses {ours}"));
+        };
+        let texts = [&self.cluster, &self.name, &self.address];
+        if texts.iter().any(|text| text.chars().any(char::is_control)) {
+            return Err("the hello contains control characters".to_owned());
+        }
+        if self.cluster != *cluster {
+            return Err(format!("not of this cluster: `{}` is not `{cluster}`", self.cluster));
+        }
+        if self.nonce.len() != NONCE_BYTES {
+            return Err(format!("the nonce has {} bytes", self.nonce.len()));
+        }
+        Ok((common, self.required_proof(theirs, options)?))
+    }
+
+    fn required_proof(
+        &self,
+        protocol: Protocol,
+        options: &TransportOptions,
+    ) -> Result<RequiredProof, String> {
+        let name = &self.name;
+        let (has_secret, peer_has_secret) = (options.secret.is_some(), self.secret);
+        // A peer whose protocol predates local secrets learns the store id before any proof, so it must be a member.
+        let proves_local = self.local_secret && protocol.has_local_secret();
+        match (has_secret, peer_has_secret) {
+            (true, true) => Ok(RequiredProof::Secret),
+            (false, false) if options.local_secret.is_none() => Ok(RequiredProof::None),
+            _ if proves_local && options.local_secret.is_some() => {
+                match has_secret == peer_has_secret {
+                    true => Ok(RequiredProof::LocalSecret),
+                    false => Ok(RequiredProof::LocalInsteadOfSecret { peer_has_secret }),
+                }
+            }
+            (false, false) if !protocol.has_local_secret() => Ok(RequiredProof::Unsupported),
+            // `crates/catga/src/backend/links/courier.rs` matches on the wording of this error.
+            (false, false) => Err(format!(
+                "node {name} proves no secret, but one is required: set CLUSTER_SECRET to the same value on both"
+            )),
+            _ => Err(secret_missing(name, peer_has_secret)),
+        }
+    }
+
+    /// The identity of the sender, if it can be a peer of a node with `options`.
+    ///
+    /// # Errors
+    /// Why the sender is rejected. Both nodes log it.
+    pub(crate) fn peer(&self, options: &TransportOptions) -> Result<Peer, String> {
+        let me = &options.me;
+        let store = <[u8; 16]>::try_from(&*self.store);
+        let Ok(store) = store.map(|bytes| StoreId(u128::from_le_bytes(bytes))) else {
+            return Err("the hello contains no store id".to_owned());
+        };
+        let name = NodeName::new(self.name.as_str());
+        if self.id == me.id && store == me.store && name == me.name {
+            return Err(format!("this is node {name} itself"));
+        }
+        if self.id == me.id || name == me.name {
+            let (id, my_id, my_name) = (self.id, me.id, &me.name);
+            // `crates/catga/src/backend/links/courier.rs` matches on the id in parentheses in this error.
+            return Err(format!(
+                "node {name} ({id}) has the name or id of node {my_name} ({my_id})"
+            ));
+        }
+        Ok(Peer { name, id: self.id, store })
+    }
+}

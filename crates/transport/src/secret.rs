@@ -1,0 +1,166 @@
+use std::fmt;
+use std::ops::Range;
+
+use hmac::{Hmac, Mac};
+use secrecy::{ExposeSecret, SecretString};
+use sha2::Sha256;
+
+use crate::Protocol;
+
+/// Shorter secrets can be guessed offline from a recorded handshake.
+const BYTES_MIN: usize = 16;
+
+/// The length of a proof, an HMAC-SHA-256.
+pub(crate) const PROOF_BYTES: usize = 32;
+
+/// The shared secret of a cluster. It is neither sent nor logged.
+///
+/// It authenticates nodes when they connect. It neither encrypts nor protects what they send afterwards:
+/// TLS does.
+#[derive(Clone, Debug)]
+pub struct Secret {
+    configured: SecretString,
+    /// The part without surrounding whitespace and quotes, which may differ between the files of two nodes.
+    trimmed: Range<usize>,
+}
+
+/// The secret is short enough to be guessed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SecretTooShort;
+
+impl fmt::Display for SecretTooShort {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "the secret of a cluster must have at least {BYTES_MIN} bytes, chosen at random")
+    }
+}
+
+impl std::error::Error for SecretTooShort {}
+
+impl Secret {
+    /// Takes a secret from the configuration.
+    ///
+    /// # Errors
+    /// When the secret has less than 16 bytes.
+    pub fn new(secret: impl Into<String>) -> Result<Self, SecretTooShort> {
+        let configured = secret.into();
+        if configured.len() < BYTES_MIN {
+            return Err(SecretTooShort);
+        }
+        let trimmed = Some(trimmed(&configured)).filter(|trimmed| trimmed.len() >= BYTES_MIN);
+        let trimmed = trimmed.unwrap_or(0..configured.len());
+        Ok(Self { configured: configured.into(), trimmed })
+    }
+
+    /// The secret as `protocol` uses it. Version 1.0 does not trim it.
+    pub(crate) fn for_protocol(&self, protocol: Protocol) -> Self {
+        match protocol.trims_secrets() {
+            true => self.clone(),
+            false => Self { trimmed: 0..self.configured.expose_secret().len(), ..self.clone() },
+        }
+    }
+
+    #[cfg(test)]
+    pub(crate) fn is(&self, other: &Self) -> bool {
+        self.configured.expose_secret() == other.configured.expose_secret()
+    }
+
+    /// Proves for one handshake that the end with `role` knows the secret.
+    pub(crate) fn prove(&self, role: ConnectionSide, transcript: &[u8]) -> Vec<u8> {
+        self.mac(role, transcript).finalize().into_bytes().to_vec()
+    }
+
+    /// Verifies a proof in constant time.
+    pub(crate) fn verify(&self, role: ConnectionSide, transcript: &[u8], proof: &[u8]) -> bool {
+        self.mac(role, transcript).verify_slice(proof).is_ok()
+    }
+
+    fn mac(&self, role: ConnectionSide, transcript: &[u8]) -> Hmac<Sha256> {
+        let key = &self.configured.expose_secret().as_bytes()[self.trimmed.clone()];
+        let mut mac =
+            <Hmac<Sha256> as Mac>::new_from_slice(key).expect("an HMAC key may have any length");
+        mac.update(role.label());
+        mac.update(transcript);
+        mac
+    }
+}
+
+/// The range of `configured` without surrounding whitespace and quotes.
+fn trimmed(configured: &str) -> Range<usize> {
+    let is_blank = |c: char| c.is_whitespace() || c == '\u{feff}';
+    let trimmed = configured.trim_matches(is_blank);
+    let in_quotes = |quote| trimmed.strip_prefix(quote)?.strip_suffix(quote);
+    let trimmed = in_quotes('"').or_else(|| in_quotes('\'')).unwrap_or(trimmed);
+    let start = configured.find(trimmed).unwrap_or_default();
+    start..start + trimmed.len()
+}
+
+/// One of the two ends of a connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ConnectionSide {
+    Dialler,
+    Acceptor,
+}
+
+impl ConnectionSide {
+    pub(crate) fn other(self) -> Self {
+        match self {
+            Self::Dialler => Self::Acceptor,
+            Self::Acceptor => Self::Dialler,
+        }
+    }
+
+    /// Both labels have the same length, so that no other label and transcript give the same bytes.
+    fn label(self) -> &'static [u8; 17] {
+        match self {
+            Self::Dialler => b"catga link dial 1",
+            Self::Acceptor => b"catga link take 1",
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_proof_is_valid_for_one_secret_one_role_and_one_handshake() {
+        let secret = Secret::new("correct horse battery").expect("long enough");
+        let other = Secret::new("correct horse batters").expect("long enough");
+        let proof = secret.prove(ConnectionSide::Dialler, b"both hellos");
+        assert!(secret.verify(ConnectionSide::Dialler, b"both hellos", &proof));
+        assert!(!secret.verify(ConnectionSide::Acceptor, b"both hellos", &proof));
+        assert!(!secret.verify(ConnectionSide::Dialler, b"other hellos", &proof));
+        assert!(!other.verify(ConnectionSide::Dialler, b"both hellos", &proof));
+        assert!(!secret.verify(ConnectionSide::Dialler, b"both hellos", &proof[..31]));
+        assert!(!secret.verify(ConnectionSide::Dialler, b"both hellos", b""));
+    }
+
+    #[test]
+    fn whitespace_and_quotes_are_trimmed_except_for_protocol_1_0() {
+        let old = Protocol { major: 1, minor: 0 };
+        let proof = |text: &str, protocol| {
+            let secret = Secret::new(text).expect("long enough").for_protocol(protocol);
+            secret.prove(ConnectionSide::Dialler, b"both hellos")
+        };
+        let clean = "correct horse battery";
+        let known = proof(clean, Protocol::CURRENT);
+        assert_eq!(proof(clean, old), known);
+        for padded in
+            ["correct horse battery\r\n", "\"correct horse battery\"", " 'correct horse battery' "]
+        {
+            assert_eq!(proof(padded, Protocol::CURRENT), known, "{padded:?}");
+            assert_ne!(proof(padded, old), known, "{padded:?}");
+        }
+        assert_ne!(
+            proof("\"fifteen letters\"", Protocol::CURRENT),
+            proof("'fifteen letters'", Protocol::CURRENT)
+        );
+    }
+
+    #[test]
+    fn debug_output_hides_the_secret_and_short_secrets_are_rejected() {
+        let secret = Secret::new("correct horse battery").expect("long enough");
+        assert!(!format!("{secret:?}").contains("horse"));
+        assert_eq!(Secret::new("fifteen letters").err(), Some(SecretTooShort));
+    }
+}

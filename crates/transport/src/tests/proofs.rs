@@ -1,0 +1,153 @@
+use std::sync::Arc;
+
+use bytes::BytesMut;
+use prost::Message;
+
+use super::handshake::{run_handshake, secret, send};
+use super::node::{context, options, test_peer};
+use crate::connection::FramedStream;
+use crate::context::TransportContext;
+use crate::frame::FrameType;
+use crate::handshake::{HandshakeError, MAGIC, handshake};
+use crate::hello::Hello;
+use crate::secret::ConnectionSide;
+use crate::{Peer, Protocol, StoreId, TransportOptions};
+
+const GIVEN: &str = "the secret of the shop";
+const OF_ANN: &str = "the local secret of ann";
+const OF_BOB: &str = "the local secret of bob";
+
+/// A node with a local secret.
+fn of_user(id: u64, local: &str) -> TransportOptions {
+    TransportOptions { local_secret: secret(local), ..options(id) }
+}
+
+/// A node whose build does not support local secrets.
+fn old_build(id: u64) -> TransportOptions {
+    TransportOptions { protocol: Protocol { major: 1, minor: 0 }, ..options(id) }
+}
+
+/// A node of a cluster with the members 1 to 3.
+fn member(options: TransportOptions) -> TransportContext {
+    let context = context(options);
+    context.proofs.set_membership(Arc::new(|peer| (1..=3).any(|id| *peer == test_peer(id))));
+    context
+}
+
+/// Connects `dialler` to `acceptor`. The error is the reason of a rejection.
+async fn dial(dialler: &TransportContext, acceptor: &TransportContext) -> Result<(), String> {
+    let (here, there) = tokio::io::duplex(64 << 10);
+    let (mut here, mut there) =
+        (FramedStream::new(here, BytesMut::new()), FramedStream::new(there, BytesMut::new()));
+    let dial = handshake(dialler, &mut here, ConnectionSide::Dialler);
+    let accept = handshake(acceptor, &mut there, ConnectionSide::Acceptor);
+    let (dialled, accepted) = tokio::join!(dial, accept);
+    match (dialled, accepted) {
+        (Ok(dialled), Ok(accepted)) => {
+            assert_eq!(
+                (dialled.peer, accepted.peer),
+                (acceptor.options.me.clone(), dialler.options.me.clone())
+            );
+            Ok(())
+        }
+        (Err(HandshakeError::Rejected(why)), _) => Err(why),
+        other => panic!("{other:?}"),
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_nodes_of_the_same_user_connect_with_a_local_secret() {
+    let result = run_handshake(of_user(1, OF_ANN), of_user(2, OF_ANN)).await;
+    assert_eq!(result, (Ok(Protocol::CURRENT), "n1".to_owned()));
+    let (dialled, accepted) = run_handshake(of_user(1, OF_ANN), of_user(2, OF_BOB)).await;
+    assert_eq!(dialled, Err(format!("the peer rejects: {accepted}")));
+    assert!(
+        accepted.starts_with("node n1 does not know the secret of this node's user"),
+        "{accepted}"
+    );
+    assert!(accepted.contains("CLUSTER_SECRET"), "{accepted}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_peer_without_a_proof_must_be_a_member_with_an_old_build() {
+    let given = TransportOptions { secret: secret(GIVEN), ..options(4) };
+    for (client, expected) in [
+        (given, "node n4 has a secret, and this node has none"),
+        (options(4), "node n4 proves no secret"),
+        (old_build(4), "the build of node n4 cannot prove the cluster's secret"),
+        // The name and id of a member are not secret.
+        (
+            TransportOptions { me: Peer { store: StoreId(7), ..test_peer(2) }, ..old_build(2) },
+            "the build of node n2 cannot prove the cluster's secret",
+        ),
+    ] {
+        let (client, one) = (context(client), member(of_user(1, OF_ANN)));
+        let why = dial(&client, &one).await.expect_err("a rejection");
+        assert!(why.starts_with(&format!("the peer rejects: {expected}")), "{why}");
+        let why = dial(&one, &client).await.expect_err("a rejection");
+        assert!(why.contains(expected) || why.contains("this node has one"), "{why}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn members_can_be_upgraded_one_after_the_other() {
+    let (one, old) = (member(of_user(1, OF_ANN)), member(old_build(2)));
+    assert_eq!((dial(&one, &old).await, dial(&old, &one).await), (Ok(()), Ok(())));
+    let new = member(of_user(2, OF_ANN));
+    assert_eq!((dial(&one, &new).await, dial(&new, &one).await), (Ok(()), Ok(())));
+    // A downgrade is rejected, because any client could pretend to be that member.
+    for result in [dial(&old, &one).await, dial(&one, &old).await] {
+        let why = result.expect_err("the member has proved the secret before");
+        assert!(why.contains("node n2 has proved the cluster's secret before"), "{why}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_secret_can_be_configured_on_one_member_after_the_other_but_new_nodes_need_it() {
+    let given = |id| TransportOptions { secret: secret(GIVEN), ..of_user(id, OF_ANN) };
+    let (one, two) = (member(given(1)), member(of_user(2, OF_ANN)));
+    assert_eq!((dial(&one, &two).await, dial(&two, &one).await), (Ok(()), Ok(())));
+    let new = member(of_user(4, OF_ANN));
+    for result in [dial(&new, &one).await, dial(&one, &new).await] {
+        let why = result.expect_err("the secret is missing");
+        assert!(why.contains("set CLUSTER_SECRET to the same value on both"), "{why}");
+    }
+    assert_eq!(dial(&member(given(4)), &one).await, Ok(()));
+    // If both nodes have a configured secret, the local one is not used.
+    let other = TransportOptions { secret: secret("the secret of the shed"), ..of_user(3, OF_ANN) };
+    let why = dial(&member(other), &one).await.expect_err("their secrets differ");
+    assert!(why.contains("the secret of node n3 differs"), "{why}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_store_id_is_sent_only_after_the_peer_has_proved_the_secret() {
+    let one = member(of_user(1, OF_ANN));
+    let (here, there) = tokio::io::duplex(64 << 10);
+    let mut acceptor = FramedStream::new(here, BytesMut::new());
+    let accept = handshake(&one, &mut acceptor, ConnectionSide::Acceptor);
+    let ask = async {
+        let mut framed = FramedStream::new(there, BytesMut::new());
+        framed.send_magic(&MAGIC).await.expect("buffer space");
+        assert_eq!(framed.reader.mismatch(&MAGIC).await.expect("its magic"), None);
+        let hello = Hello::new(&context(of_user(4, OF_BOB)));
+        send(&mut framed, FrameType::Hello, hello.encode_to_vec()).await;
+        let hello = framed.reader.next().await.expect("its hello").payload;
+        assert!(Hello::read(&hello).expect("a hello").store.is_empty());
+        send(&mut framed, FrameType::Proof, vec![0; 32]).await;
+        assert_eq!(
+            framed.reader.next().await.expect("a rejection").header.kind,
+            FrameType::Rejected
+        );
+    };
+    let (accepted, ()) = tokio::join!(accept, ask);
+    assert!(matches!(accepted, Err(HandshakeError::Rejected(_))), "{accepted:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_store_id_is_not_revealed_to_clients_with_an_old_protocol() {
+    let client = TransportOptions { local_secret: secret(OF_BOB), ..old_build(4) };
+    let result = dial(&context(client), &member(of_user(1, OF_ANN))).await;
+    let why = result.expect_err("not a member");
+    // Rejected before the hello that contains the store id, and not for a wrong proof.
+    assert!(why.contains("the build of node n4 cannot prove the cluster's secret"), "{why}");
+}
