@@ -24,7 +24,7 @@ jobs:
       fail-fast: false
       matrix:
         steps:
-          - format,tidy,reliability,clippy,budget
+          - format,tidy,clippy,budget
           - packages,documentation,doctests
           - servers,tests
     steps:

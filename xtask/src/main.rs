@@ -11,7 +11,6 @@ mod docs;
 mod fuzz;
 mod package;
 mod prerequisites;
-mod reliability;
 mod sanitize;
 mod sim;
 mod step;
@@ -41,8 +40,6 @@ enum Xtask {
     Chaos(chaos::Args),
     /// Run every fuzz target for some time, and add failing inputs to its corpus
     Fuzz(fuzz::Args),
-    /// Write docs/reference/guarantees.md from the counts of test campaigns
-    Reliability(reliability::Args),
     /// Package the crates, and compile the README's program with the packages and as a Git dependency
     Package,
     /// Build the documentation
@@ -60,7 +57,6 @@ fn main() -> ExitCode {
         Xtask::Sim(args) => sim::run(&args),
         Xtask::Chaos(args) => chaos::run(&args),
         Xtask::Fuzz(args) => fuzz::run(&args),
-        Xtask::Reliability(args) => reliability::run(&args),
         Xtask::Package => package::run_steps(),
         Xtask::Docs => docs::run(),
         Xtask::Sanitize => sanitize::run(),

@@ -8,7 +8,7 @@ use anyhow::Result;
 
 use self::tier::Tier;
 use crate::{
-    budget, docs, package, prerequisites, reliability,
+    budget, docs, package, prerequisites,
     step::{Step, cargo, run_all},
     tidy,
     workspace::Workspace,
@@ -54,7 +54,6 @@ fn steps(tier: Tier, tests: Command) -> Result<Vec<Step>> {
     let mut steps = vec![
         Step::program("format", arguments("fmt --all --check")),
         Step::check("tidy", tidy::run),
-        Step::check("reliability", reliability::check),
         Step::program(
             "clippy",
             arguments("clippy --workspace --all-targets --locked -- -D warnings"),
@@ -136,7 +135,7 @@ mod tests {
     #[test]
     fn each_tier_has_the_steps_of_the_one_before() -> Result<()> {
         let (quick, standard) = (names(Tier::Quick, &[])?, names(Tier::Standard, &[])?);
-        assert_eq!(quick, ["format", "tidy", "reliability", "clippy", "tests"]);
+        assert_eq!(quick, ["format", "tidy", "clippy", "tests"]);
         assert!(quick.iter().all(|step| standard.contains(step)));
         assert_eq!(standard.last(), Some(&"tests"));
         assert_eq!(names(Tier::Long, &[])?[..standard.len()], standard);
