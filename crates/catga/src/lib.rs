@@ -33,7 +33,8 @@
 //! #[service]
 //! impl Counters {
 //!     async fn add(&self, cmd: Add, tx: &mut Tx) -> Answer<u64> {
-//!         let counter = tx.open::<Counter>(&cmd.counter).await?; // there, or not yet
+//!         // Loads the counter. Its first event creates it.
+//!         let counter = tx.open::<Counter>(&cmd.counter).await?;
 //!         let added = Added { counter: cmd.counter, amount: cmd.amount };
 //!         Ok(counter.emit(added)?.into_state().0)
 //!     }
@@ -49,6 +50,52 @@
 //! # Ok(())
 //! # }
 //! ```
+//!
+//! # Tour
+//!
+//! A program declares its messages with the derives [`macro@Command`], [`macro@Query`] and [`macro@Event`], and handles
+//! them in a [`macro@service`]. A handler records events in a [`Tx`], or runs the steps of a [`Saga`]. Events are folded
+//! into an [`macro@aggregate`], a [`macro@projection`] or a [`macro@table`]. [`Catga::builder`] starts a [`Node`], which
+//! takes the calls. The manual begins at `docs/README.md` of the repository.
+//!
+//! | module | contents |
+//! |---|---|
+//! | [`prelude`] | the items that most programs need |
+//! | `config` | settings from `catga.toml` and the environment |
+//! | `http` | routes from messages, authentication, and the server that `serve` runs |
+//! | [`history`] | reads of past events and states |
+//! | [`resilience`] | retries, circuit breakers and rate limits for the calls of an [`Outside`] system |
+//! | [`bridges`] | outboxes and inboxes for message brokers |
+//! | [`status`] | what a node reports about itself, its cluster and its work |
+//! | [`admin`] | operator actions on a running node |
+//! | `tools` | checks, dumps and restores without a running node |
+//! | `enrolment` | certificates for new nodes, by one-time join tokens |
+//! | `logging`, `telemetry` | the log; the stages of commands, and traces |
+//! | [`text`] | serializes a field as text |
+//!
+//! # Features
+//!
+//! The first four are on by default. Without any, a node runs in memory.
+//!
+//! | feature | adds | turns on |
+//! |---|---|---|
+//! | `cluster` | a journal on disk, `.data_dir(…)` and `.cluster(…)`; the module `tools` | |
+//! | `config` | the module `config` | `cluster` |
+//! | `http` | the module `http`, and `serve` | |
+//! | `logging` | the modules `logging` and `telemetry` | |
+//! | `https` | HTTPS, and callers with client certificates | `http` |
+//! | `tokens` | callers with JSON Web Tokens | `http` |
+//! | `tls` | mutual TLS between nodes | `cluster` |
+//! | `enrolment` | the module `enrolment` | `http`, `tls` |
+//! | `nats` | `.nats(…)`: nodes that connect through NATS, with the journal in JetStream; bridges to JetStream | `servers` |
+//! | `redis` | the journal of such nodes in Redis or Valkey | `nats` |
+//! | `postgres` | `.postgres(…)`: the journal in PostgreSQL; tables that all nodes share there | `servers` |
+//! | `servers` | the code that those three share; choose one of them instead | `cluster` |
+//! | `sqlite` | tables in SQLite | |
+//! | `kafka`, `rabbitmq` | bridges to these brokers | |
+//! | `personal` | `RootKeys`, for [`Personal`] data that can be erased | |
+//! | `json` | `Json`, as the format of a message | |
+//! | `otlp` | the export of traces to an OpenTelemetry collector | `logging` |
 
 mod catga;
 mod error;
