@@ -59,7 +59,7 @@ impl Tx {
     /// # }
     /// ```
     pub fn unsend(&mut self, name: &(impl StreamKey + ?Sized)) {
-        let invalid = |why| Fault::internal(format!("cannot remove a send: {why}"));
+        let invalid = |why| Fault::invalid(format!("cannot remove a send: {why}"));
         self.stage_send(checked_name(name).map(StagedSend::Unsend).map_err(invalid));
     }
 
@@ -115,7 +115,7 @@ impl SendOptions<'_> {
         if let Some(StagedSend::Send { due, name, .. }) = staged.sends.last_mut()
             && let Err(why) = change(due, name)
         {
-            staged.fail(Fault::internal(format!("cannot send `{}`: {why}", self.command)));
+            staged.fail(Fault::invalid(format!("cannot send `{}`: {why}", self.command)));
         }
         drop(staged);
         self
