@@ -9,7 +9,6 @@ mod chunks;
 mod history;
 mod leader_lost;
 mod read_index;
-mod snapshot;
 mod transfer;
 mod vote;
 
@@ -27,7 +26,6 @@ pub(crate) use self::chunks::*;
 pub(crate) use self::history::*;
 pub(crate) use self::leader_lost::*;
 pub(crate) use self::read_index::*;
-pub(crate) use self::snapshot::*;
 pub(crate) use self::transfer::*;
 pub(crate) use self::vote::*;
 
@@ -53,8 +51,7 @@ pub(crate) enum MessageKind {
     ReadIndexResponse = 9,
     LeaderLost = 10,
     LeaderLostResponse = 11,
-    SnapshotPart = 12,
-    SnapshotPartResponse = 13,
+    // Earlier builds use 12 and 13 for snapshots in memory, so no other message may have these numbers.
     SnapshotOffer = 14,
     SnapshotChunk = 15,
     SnapshotChunkResponse = 16,
@@ -70,7 +67,7 @@ pub(crate) enum MessageKind {
 }
 
 impl MessageKind {
-    const ALL: [Self; 25] = [
+    const ALL: [Self; 23] = [
         Self::Append,
         Self::AppendResponse,
         Self::Vote,
@@ -82,8 +79,6 @@ impl MessageKind {
         Self::ReadIndexResponse,
         Self::LeaderLost,
         Self::LeaderLostResponse,
-        Self::SnapshotPart,
-        Self::SnapshotPartResponse,
         Self::Introduction,
         Self::InitialMembership,
         Self::InitialMembershipResponse,
@@ -123,8 +118,6 @@ impl fmt::Display for MessageKind {
             Self::ReadIndexResponse => "a read index response",
             Self::LeaderLost => "a leader loss report",
             Self::LeaderLostResponse => "a response to a leader loss report",
-            Self::SnapshotPart => "a snapshot part",
-            Self::SnapshotPartResponse => "a response to a snapshot part",
             Self::Introduction => "a member introduction",
             Self::InitialMembership => "an initial membership",
             Self::InitialMembershipResponse => "a response to an initial membership",

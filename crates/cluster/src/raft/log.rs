@@ -24,7 +24,7 @@ use crate::raft::quorum::QuorumMonitor;
 use crate::raft::read_index::ReadIndexer;
 use crate::raft::serve::RaftRequestHandler;
 use crate::raft::start::{RaftStopGuard, RunningRaft, start};
-use crate::snapshots::{self, SnapshotTransfer};
+use crate::snapshots::ChunkedTransfer;
 use crate::storage::disk_space::DiskSpace;
 use crate::storage::repair::HistoryRepair;
 use crate::{
@@ -42,7 +42,7 @@ pub struct RaftLog {
     serve: RaftRequestHandler,
     pub(crate) peers: Arc<dyn Peers>,
     tasks: Tasks,
-    snapshot_transfer: Arc<dyn SnapshotTransfer>,
+    snapshot_transfer: Arc<ChunkedTransfer>,
     repair: Option<Arc<HistoryRepair>>,
     pub(crate) options: Options,
     /// One permit for each pending append. Further appends are rejected, so that a leader without a
@@ -90,7 +90,7 @@ impl RaftLog {
     ) -> Result<Self, OpenError> {
         let config = Arc::new(raft_config(&options).map_err(OpenError::Options)?);
         let Store { log, snapshots, context } = store;
-        let snapshot_transfer = snapshots::transfer_for(host, &options, &*applier);
+        let snapshot_transfer = Arc::new(ChunkedTransfer::new(host, &options, &*applier));
         let repair =
             applier.repairable().map(|history| HistoryRepair::new(host, history, &options));
         let machine = StateMachine::new(host, applier, snapshots);

@@ -30,7 +30,7 @@ use self::pipeline::StreamAnswer;
 use crate::raft::election::Election;
 use crate::raft::lost_entries::FollowerAck;
 use crate::raft::runtime::exempt_from_timeout;
-use crate::snapshots::{SnapshotSendError, SnapshotTransfer};
+use crate::snapshots::{ChunkedTransfer, SnapshotSendError};
 use crate::storage::full_peers::PeersWithoutSpace;
 use crate::wire::{self, AppendOutcome, WireError};
 use crate::{LogId, Node, NodeId, Peers, Recipient, Rt, Snapshot, Topic, TypeConfig, Vote};
@@ -39,7 +39,7 @@ use crate::{LogId, Node, NodeId, Peers, Recipient, Rt, Snapshot, Topic, TypeConf
 pub(crate) struct PeerNetwork {
     pub(crate) me: NodeId,
     pub(crate) peers: Arc<dyn Peers>,
-    pub(crate) snapshot_transfer: Arc<dyn SnapshotTransfer>,
+    pub(crate) snapshot_transfer: Arc<ChunkedTransfer>,
     /// The minimum time that a peer gets to flush entries before they are sent again.
     pub(crate) append_timeout: Duration,
     pub(crate) full_peers: PeersWithoutSpace,
@@ -86,7 +86,7 @@ pub(crate) struct PeerClient {
     /// The topic of appends: entries and heartbeats use different ones.
     append_topic: Topic,
     peers: Arc<dyn Peers>,
-    snapshot_transfer: Arc<dyn SnapshotTransfer>,
+    snapshot_transfer: Arc<ChunkedTransfer>,
     append_timeout: AppendTimeout,
     full_peers: PeersWithoutSpace,
     own_log: OwnLog,

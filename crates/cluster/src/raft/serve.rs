@@ -19,7 +19,7 @@ use crate::raft::early_election::{self, LeaderLostReport};
 use crate::raft::election::{Election, SYNC_WAIT_MAX};
 use crate::raft::lost_entries;
 use crate::raft::read_index::ReadIndexer;
-use crate::snapshots::{SnapshotInstaller, SnapshotTransfer};
+use crate::snapshots::{ChunkedTransfer, SnapshotInstaller};
 use crate::storage::repair::HistoryRepair;
 use crate::wire::{self, AppendOutcome, LeaderLostResponse, MessageKind, WireError};
 use crate::{NodeId, Peer, Peers, Raft, Rt, Serve, StorageContext, Topic, TypeConfig, Vote};
@@ -33,7 +33,7 @@ pub(crate) struct RaftRequestContext {
     pub(crate) raft: Raft,
     pub(crate) me: NodeId,
     pub(crate) peers: Arc<dyn Peers>,
-    pub(crate) snapshot_transfer: Arc<dyn SnapshotTransfer>,
+    pub(crate) snapshot_transfer: Arc<ChunkedTransfer>,
     pub(crate) storage: Arc<dyn StorageContext>,
     pub(crate) repair: Option<Arc<HistoryRepair>>,
     pub(crate) reads: ReadIndexer,
@@ -81,12 +81,9 @@ impl Serve for RaftRequestHandler {
                     context.leader_lost(from, request).await
                 }
                 (Topic::Log, MessageKind::ReadIndex) => context.read_index(request).await,
-                (
-                    Topic::Snapshot,
-                    MessageKind::SnapshotPart
-                    | MessageKind::SnapshotOffer
-                    | MessageKind::SnapshotChunk,
-                ) => context.snapshot(from, request).await,
+                (Topic::Snapshot, MessageKind::SnapshotOffer | MessageKind::SnapshotChunk) => {
+                    context.snapshot(from, request).await
+                }
                 (Topic::Snapshot, MessageKind::HistoryRequest) => match &context.repair {
                     Some(repair) => repair.serve(request).await,
                     None => Err("this node has no history on disk".to_owned()),

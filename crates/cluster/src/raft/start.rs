@@ -12,7 +12,7 @@ use crate::raft::network::{OwnLog, PeerNetwork};
 use crate::raft::quorum::QuorumMonitor;
 use crate::raft::read_index::ReadIndexer;
 use crate::raft::serve::{RaftRequestContext, RaftRequestHandler};
-use crate::snapshots::SnapshotTransfer;
+use crate::snapshots::ChunkedTransfer;
 use crate::storage::full_peers::PeersWithoutSpace;
 use crate::storage::repair::HistoryRepair;
 use crate::{Options, Peers, Raft, Rt, StateMachine, StorageContext, Tasks, TypeConfig};
@@ -40,7 +40,7 @@ pub(crate) async fn start<S: RaftLogStorage<TypeConfig>>(
     peers: Arc<dyn Peers>,
     log: S,
     machine: StateMachine,
-    (snapshot_transfer, repair): (Arc<dyn SnapshotTransfer>, Option<Arc<HistoryRepair>>),
+    (snapshot_transfer, repair): (Arc<ChunkedTransfer>, Option<Arc<HistoryRepair>>),
     storage: Arc<dyn StorageContext>,
 ) -> Result<RunningRaft, Fatal<TypeConfig>> {
     let me = options.id;
@@ -91,7 +91,7 @@ pub(crate) async fn start<S: RaftLogStorage<TypeConfig>>(
 }
 
 /// Aborts the tasks and the snapshot transfers of a node when dropped.
-pub(crate) struct RaftStopGuard(pub(crate) Tasks, pub(crate) Arc<dyn SnapshotTransfer>);
+pub(crate) struct RaftStopGuard(pub(crate) Tasks, pub(crate) Arc<ChunkedTransfer>);
 
 impl Drop for RaftStopGuard {
     fn drop(&mut self) {

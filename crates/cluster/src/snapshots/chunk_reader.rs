@@ -8,6 +8,7 @@ use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 
 use super::SnapshotSendError;
+use super::whole::OutgoingState;
 
 /// Reads the files of a snapshot on a thread of its own: Raft must not wait for the disk.
 pub(super) struct ChunkReader {
@@ -27,14 +28,18 @@ impl ChunkReader {
     /// Opens the files of `snapshot`; returns the reader and the snapshot to offer.
     pub(super) async fn open(
         host: &Arc<dyn Host>,
-        pieces: Arc<dyn SnapshotChunks>,
+        pieces: Option<Arc<dyn SnapshotChunks>>,
         snapshot: LogSnapshot,
     ) -> Result<(Self, LogSnapshot), SnapshotSendError> {
         // One chunk is in flight at a time.
         let (requests, queue) = mpsc::channel(1);
         let (opened, open) = oneshot::channel();
         let run = async move {
-            match pieces.open(&snapshot) {
+            let outgoing = match pieces {
+                Some(pieces) => pieces.open(&snapshot),
+                None => Ok(Box::new(OutgoingState::new(snapshot)) as Box<dyn Outgoing>),
+            };
+            match outgoing {
                 // The caller may have been dropped.
                 Err(fault) => drop(opened.send(Err(fault))),
                 Ok(outgoing) => {

@@ -7,6 +7,7 @@ use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 
 use super::SnapshotInstaller;
+use super::whole::IncomingState;
 use crate::wire::{SnapshotChunk, SnapshotChunkResponse, SnapshotOffer};
 use crate::{NodeId, Snapshot, TypeConfig, Vote};
 
@@ -53,7 +54,7 @@ impl ReceiveRequest {
 impl ChunkReceiver {
     pub(super) fn start(
         host: &Arc<dyn Host>,
-        pieces: Arc<dyn SnapshotChunks>,
+        pieces: Option<Arc<dyn SnapshotChunks>>,
         installer: SnapshotInstaller,
     ) -> Self {
         // One request waits while another is handled; more are answered as busy.
@@ -88,7 +89,7 @@ impl Drop for ChunkReceiver {
 }
 
 struct Receiver {
-    pieces: Arc<dyn SnapshotChunks>,
+    pieces: Option<Arc<dyn SnapshotChunks>>,
     installer: SnapshotInstaller,
     incoming: Option<IncomingSnapshot>,
 }
@@ -101,7 +102,13 @@ struct IncomingSnapshot {
     vote: Vote,
     meta: SnapshotMetaOf<TypeConfig>,
     snapshot: LogSnapshot,
-    files: Box<dyn Incoming>,
+    content: Content,
+}
+
+/// Where the chunks go.
+enum Content {
+    Files(Box<dyn Incoming>),
+    State(IncomingState),
 }
 
 impl Receiver {
@@ -121,8 +128,13 @@ impl Receiver {
                 };
                 // A corrupted chunk is dropped and requested again.
                 if crc32c::crc32c(&part.bytes) == part.checksum {
-                    let taken = incoming.files.take(part.at, &part.bytes).await;
-                    taken.map_err(|fault| fault.to_string())?;
+                    match &mut incoming.content {
+                        Content::Files(files) => files
+                            .take(part.at, &part.bytes)
+                            .await
+                            .map_err(|fault| fault.to_string())?,
+                        Content::State(state) => state.take(part.at, &part.bytes),
+                    }
                 }
             }
         }
@@ -145,21 +157,35 @@ impl Receiver {
             }
         }
         self.incoming = None;
-        let files = self.pieces.receive(snapshot.clone(), from).await;
-        let files = files.map_err(|fault| fault.to_string())?;
-        self.incoming = Some(IncomingSnapshot { from, hash, vote, meta, snapshot, files });
+        let content = match &self.pieces {
+            Some(pieces) => {
+                let files = pieces.receive(snapshot.clone(), from).await;
+                Content::Files(files.map_err(|fault| fault.to_string())?)
+            }
+            None => Content::State(IncomingState::new(&snapshot.data)?),
+        };
+        self.incoming = Some(IncomingSnapshot { from, hash, vote, meta, snapshot, content });
         Ok(())
     }
 
     /// Requests the next missing chunk, or installs the snapshot once it is complete.
     async fn next(&mut self) -> Result<SnapshotChunkResponse, String> {
         let Some(incoming) = &self.incoming else { return Ok(SnapshotChunkResponse::Unknown) };
-        if let Some(at) = incoming.files.wanted() {
+        let wanted = match &incoming.content {
+            Content::Files(files) => files.wanted(),
+            Content::State(state) => state.wanted(),
+        };
+        if let Some(at) = wanted {
             return Ok(SnapshotChunkResponse::Wanted(at));
         }
-        let Some(IncomingSnapshot { vote, meta, snapshot, .. }) = self.incoming.take() else {
+        let Some(IncomingSnapshot { vote, meta, mut snapshot, content, .. }) = self.incoming.take()
+        else {
             return Ok(SnapshotChunkResponse::Unknown);
         };
+        match content {
+            Content::Files(files) => drop(files),
+            Content::State(state) => snapshot.data = state.verified()?,
+        }
         let vote = self.installer.install(vote, Snapshot { meta, snapshot }).await?;
         Ok(SnapshotChunkResponse::Done(vote))
     }

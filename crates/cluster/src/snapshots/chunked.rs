@@ -3,25 +3,28 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use catga_host::{BoxFuture, Host};
-use catga_journal::{PieceOffset, SnapshotChunks};
+use catga_journal::{Applier, PieceOffset, SnapshotChunks};
 use parking_lot::Mutex;
 
 use super::chunk_reader::ChunkReader;
 use super::chunk_receiver::{ChunkReceiver, LeaderMessage, ReceiveRequest};
-use super::{SnapshotInstaller, SnapshotSendError, SnapshotTransfer};
+use super::{SnapshotInstaller, SnapshotSendError};
 use crate::wire::{self, MessageKind, SnapshotChunk, SnapshotChunkResponse, SnapshotOffer};
-use crate::{NodeId, Peers, Recipient, Snapshot, Topic, Vote};
+use crate::{NodeId, Options, Peers, Recipient, Snapshot, Topic, Vote};
 
 /// How often a receiver may request the same chunk before the transfer fails.
 const REPEATS_MAX: u32 = 4;
 
-/// Transfers snapshots that consist of files: the receiver requests the chunks that it lacks.
+/// Sends and receives snapshots: the receiver requests the chunks that it lacks.
 ///
 /// One chunk is in flight at a time, and files are read and written on threads of their own. A slow
 /// receiver replies that it is busy before the request times out, and the sender asks again.
+///
+/// A snapshot is installed whole and unchanged, or not at all. An interrupted transfer resumes after the data that
+/// the receiver has kept, which belongs to one snapshot at a time.
 pub(crate) struct ChunkedTransfer {
     host: Arc<dyn Host>,
-    pieces: Arc<dyn SnapshotChunks>,
+    pieces: Option<Arc<dyn SnapshotChunks>>,
     chunk_bytes: usize,
     /// After this time the receiver answers that it is busy.
     busy_after: Duration,
@@ -36,18 +39,16 @@ enum ReceiverState {
 }
 
 impl ChunkedTransfer {
-    /// Sends chunks of `chunk_bytes` bytes, at least one. A sender waits for an answer for
-    /// `timeout`.
-    pub(crate) fn new(
-        host: Arc<dyn Host>,
-        pieces: Arc<dyn SnapshotChunks>,
-        chunk_bytes: usize,
-        timeout: Duration,
-    ) -> Self {
-        let receiver = Mutex::new(ReceiverState::Idle);
-        // Leaves time for the answer to arrive.
-        let busy_after = timeout / 3;
-        Self { host, pieces, chunk_bytes: chunk_bytes.max(1), busy_after, receiver }
+    /// The transfer for the snapshots of `applier`.
+    pub(crate) fn new(host: &Arc<dyn Host>, options: &Options, applier: &dyn Applier) -> Self {
+        Self {
+            host: Arc::clone(host),
+            pieces: applier.pieces(),
+            chunk_bytes: options.snapshot_part_bytes.max(1),
+            // Leaves time for the answer to arrive.
+            busy_after: options.snapshot_timeout / 3,
+            receiver: Mutex::new(ReceiverState::Idle),
+        }
     }
 
     /// Passes a request to the receiver; false if it is busy.
@@ -58,7 +59,7 @@ impl ChunkedTransfer {
     ) -> Result<bool, String> {
         let mut receiver = self.receiver.lock();
         if matches!(*receiver, ReceiverState::Idle) {
-            let pieces = Arc::clone(&self.pieces);
+            let pieces = self.pieces.clone();
             *receiver =
                 ReceiverState::Running(ChunkReceiver::start(&self.host, pieces, installer.clone()));
         }
@@ -67,10 +68,13 @@ impl ChunkedTransfer {
             _ => Err("the log has stopped".to_owned()),
         }
     }
-}
 
-impl SnapshotTransfer for ChunkedTransfer {
-    fn send(
+    /// Sends `snapshot` in the name of the leader of `vote`, until the receiver has installed it;
+    /// returns the receiver's vote. Fails after `timeout` without progress.
+    ///
+    /// # Cancel safety
+    /// Dropping the future interrupts the transfer.
+    pub(crate) fn send(
         &self,
         peers: Arc<dyn Peers>,
         to: Recipient,
@@ -78,7 +82,7 @@ impl SnapshotTransfer for ChunkedTransfer {
         snapshot: Snapshot,
         timeout: Duration,
     ) -> BoxFuture<'static, Result<Vote, SnapshotSendError>> {
-        let (host, pieces) = (Arc::clone(&self.host), Arc::clone(&self.pieces));
+        let (host, pieces) = (Arc::clone(&self.host), self.pieces.clone());
         let chunk_bytes = self.chunk_bytes;
         Box::pin(async move {
             let Snapshot { meta, snapshot } = snapshot;
@@ -125,7 +129,14 @@ impl SnapshotTransfer for ChunkedTransfer {
         })
     }
 
-    fn receive(
+    /// Answers a request that node `from` [sent](Self::send). A complete snapshot goes to `installer`.
+    ///
+    /// # Errors
+    /// When the request is rejected.
+    ///
+    /// # Cancel safety
+    /// Dropping the future discards the answer.
+    pub(crate) fn receive(
         &self,
         from: NodeId,
         own_vote: Vote,
@@ -160,7 +171,8 @@ impl SnapshotTransfer for ChunkedTransfer {
         })
     }
 
-    fn stop(&self) {
+    /// Aborts the transfer to this node, and accepts no more.
+    pub(crate) fn stop(&self) {
         let mut receiver = self.receiver.lock();
         // Dropping the receiver stops it.
         *receiver = ReceiverState::Stopped;

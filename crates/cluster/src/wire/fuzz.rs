@@ -47,10 +47,6 @@ fn reencode(message: &Bytes) -> Result<Bytes, WireError> {
         MessageKind::LeaderLostResponse => {
             encode_leader_lost_response(&decode_leader_lost_response(bytes())?)
         }
-        MessageKind::SnapshotPart => joined(&encode_snapshot_part(&decode_snapshot_part(bytes())?)),
-        MessageKind::SnapshotPartResponse => {
-            encode_snapshot_part_response(&decode_snapshot_part_response(bytes())?)
-        }
         MessageKind::SnapshotOffer => {
             joined(&encode_snapshot_offer(&decode_snapshot_offer(bytes())?))
         }

@@ -95,35 +95,27 @@ fn transfers() -> impl Strategy<Value = TransferLeaderRequest<TypeConfig>> {
         .prop_map(|(vote, to, last)| TransferLeaderRequest::new(vote, to, last))
 }
 
-fn parts() -> impl Strategy<Value = SnapshotPart> {
-    let upto = prop::option::of((any::<u64>(), any::<u64>()));
-    let bytes = (0..1_u64 << 40, vec(any::<u8>(), 0..40), 0..1_u64 << 40);
-    (votes(true), log_ids(), log_ids(), members(), upto, any::<u32>(), bytes).prop_map(
-        |(vote, last, at, members, upto, checksum, (offset, bytes, after))| SnapshotPart {
+fn snapshot_offers() -> impl Strategy<Value = SnapshotOffer> {
+    let upto = prop::option::of(any::<(u64, u64)>());
+    (votes(true), log_ids(), log_ids(), members(), upto, vec(any::<u8>(), 0..40)).prop_map(
+        |(vote, last, at, members, upto, data)| SnapshotOffer {
             vote,
             meta: SnapshotMeta { last_log_id: last, last_membership: Membership::new(at, members) },
-            upto: upto.map(|(term, index)| LogIndex { term, index }),
-            total: offset + bytes.len() as u64 + after,
-            checksum,
-            offset,
-            bytes: bytes.into(),
+            snapshot: LogSnapshot {
+                upto: upto.map(|(term, index)| LogIndex { term, index }),
+                data: data.into(),
+            },
         },
     )
 }
 
-fn snapshot_offers() -> impl Strategy<Value = SnapshotOffer> {
-    parts().prop_map(|SnapshotPart { vote, meta, upto, bytes, .. }| SnapshotOffer {
-        vote,
-        meta,
-        snapshot: LogSnapshot { upto, data: bytes },
-    })
-}
-
 fn snapshot_chunks() -> impl Strategy<Value = SnapshotChunk> {
-    (parts(), any::<u64>(), any::<u32>()).prop_map(|(part, of, piece)| {
-        let SnapshotPart { vote, checksum, offset, bytes, .. } = part;
-        SnapshotChunk { vote, of, at: PieceOffset { piece, offset }, checksum, bytes }
-    })
+    (votes(true), any::<(u64, u32, u64, u32)>(), vec(any::<u8>(), 0..40)).prop_map(
+        |(vote, (of, piece, offset, checksum), bytes)| {
+            let at = PieceOffset { piece, offset };
+            SnapshotChunk { vote, of, at, checksum, bytes: bytes.into() }
+        },
+    )
 }
 
 fn snapshot_chunk_responses() -> impl Strategy<Value = SnapshotChunkResponse> {
@@ -174,8 +166,6 @@ pub(super) fn decode_with_all(bytes: &Bytes) -> Vec<Result<String, WireError>> {
         decode_read_index_response(of(bytes)).map(debug),
         decode_leader_lost(of(bytes)).map(debug),
         decode_leader_lost_response(of(bytes)).map(debug),
-        decode_snapshot_part(of(bytes)).map(debug),
-        decode_snapshot_part_response(of(bytes)).map(debug),
         decode_snapshot_offer(of(bytes)).map(debug),
         decode_snapshot_chunk(of(bytes)).map(debug),
         decode_snapshot_chunk_response(of(bytes)).map(debug),
@@ -215,15 +205,6 @@ pub(super) fn messages() -> impl Strategy<Value = (Bytes, String)> {
         (any::<bool>(), log_ids()).prop_map(move |(lost, last)| {
             let it = LeaderLostResponse { lost, last };
             (encode_leader_lost_response(&it), debug(&it))
-        }),
-        parts().prop_map(move |it| (joined(&encode_snapshot_part(&it)), debug(&it))),
-        any::<u64>().prop_map(move |received| {
-            let it = SnapshotPartResponse::Received(received);
-            (encode_snapshot_part_response(&it), debug(&it))
-        }),
-        votes(true).prop_map(move |vote| {
-            let it = SnapshotPartResponse::Done(vote);
-            (encode_snapshot_part_response(&it), debug(&it))
         }),
         snapshot_offers().prop_map(move |it| (joined(&encode_snapshot_offer(&it)), debug(&it))),
         snapshot_chunks().prop_map(move |it| (joined(&encode_snapshot_chunk(&it)), debug(&it))),

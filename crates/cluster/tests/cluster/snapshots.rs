@@ -57,7 +57,7 @@ fn snapshot_arrives_in_parts_and_once() {
         assert_eq!(
             cluster.traffic.handled(Topic::Snapshot),
             1 + parts,
-            "the first request is empty, the others have one part each"
+            "an offer, and one request for each part"
         );
     });
 }
@@ -77,7 +77,7 @@ fn interrupted_transfer_resumes() {
             cluster.wait_and_check(&recorder, &tally).await;
             assert_eq!(recorder.installs(follower), 1);
             Rt::sleep(ms(100)).await;
-            // A second empty request, and the missing parts.
+            // A second offer, and the missing parts.
             assert_eq!(cluster.traffic.handled(Topic::Snapshot), 2 + parts, "seed {seed}");
         });
     }
