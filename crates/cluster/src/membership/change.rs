@@ -16,7 +16,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use catga_core::{Fault, FaultCode};
 use catga_host::{BoxFuture, Host};
-use catga_journal::{Log, MembershipChange, MembershipError, PeerError};
+use catga_journal::{MembershipChange, MembershipError, PeerError};
 
 use self::messages::StepOutcome;
 use crate::raft::leader_retry::{STEP_INTERVAL, STEP_TIMEOUT, remote_leader};
@@ -42,6 +42,15 @@ struct Attempts {
 }
 
 impl MembershipChanger {
+    pub(crate) fn of(log: &RaftLog) -> Self {
+        Self {
+            raft: log.raft.clone(),
+            peers: Arc::clone(&log.peers),
+            full_peers: log.disk_space().full_peers,
+            transfer_timeout: log.options.answer_timeout,
+        }
+    }
+
     /// Makes `change` through the leader. Gives up after `timeout`, or when `no_quorum` reports
     /// that the quorum is lost.
     ///
@@ -113,37 +122,6 @@ impl MembershipChanger {
         let request = vec![messages::change(change)];
         let answer = self.peers.call(&to, Topic::Membership, request, STEP_TIMEOUT).await?;
         StepOutcome::read(answer).map_err(|error| PeerError::Unknown(error.to_string()))
-    }
-}
-
-impl RaftLog {
-    pub(crate) fn membership_changer(&self) -> MembershipChanger {
-        MembershipChanger {
-            raft: self.raft.clone(),
-            peers: Arc::clone(&self.peers),
-            full_peers: self.disk_space().full_peers,
-            transfer_timeout: self.options.answer_timeout,
-        }
-    }
-
-    /// Changes the members or the leader of the cluster, through the leader if that is another
-    /// node.
-    ///
-    /// # Errors
-    /// See [`MembershipError`].
-    ///
-    /// # Cancel safety
-    /// After dropping the future, the change may or may not be made; repeat it to complete it.
-    pub fn change<'a>(
-        &'a self,
-        host: &'a dyn Host,
-        change: &'a MembershipChange,
-        timeout: Duration,
-    ) -> BoxFuture<'a, Result<(), MembershipError>> {
-        // Boxed, so that it is compiled once here instead of in each application.
-        Box::pin(async move {
-            self.membership_changer().make(host, change, timeout, || self.unavailable()).await
-        })
     }
 }
 

@@ -16,6 +16,7 @@ use self::peer_request_router::PeerRequestRouter;
 #[cfg(feature = "tls")]
 use crate::Credentials;
 use crate::membership::bootstrap::{Bootstrap, agree_on_membership};
+use crate::membership::change::MembershipChanger;
 use crate::membership::join::{JoinClient, JoinHandler, JoinedRole};
 use crate::membership::monitor::MembershipMonitor;
 use crate::storage::open::{open_journal, run_on_thread};
@@ -211,7 +212,7 @@ impl Member {
             Arc::new(engine),
             log.disk_space(),
         );
-        let changer = log.membership_changer();
+        let changer = MembershipChanger::of(log);
         self.router.set_log(log.serve(), join_handler.clone(), changer.clone());
         let (first, known) = (self.bootstrap.clone(), join_handler.clone());
         self.transport.proofs().set_membership(Arc::new(move |peer| {

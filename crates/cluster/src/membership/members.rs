@@ -1,10 +1,15 @@
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use catga_core::NodeName;
-use catga_journal::{EngineVersions, Log, MemberState, MemberStatus};
+use catga_host::{BoxFuture, Host};
+use catga_journal::{
+    EngineVersions, Log, MemberState, MemberStatus, MembershipChange, MembershipError,
+};
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::Fatal;
 
+use super::change::MembershipChanger;
 use super::join::lag;
 use crate::{Address, LinkState, NodeId, RaftLog, Recipient, TypeConfig};
 
@@ -41,6 +46,26 @@ impl RaftLog {
             .collect();
         all.sort_by(|one, other| one.name.cmp(&other.name));
         all
+    }
+
+    /// Changes the members or the leader of the cluster, through the leader if that is another
+    /// node.
+    ///
+    /// # Errors
+    /// See [`MembershipError`].
+    ///
+    /// # Cancel safety
+    /// After dropping the future, the change may or may not be made; repeat it to complete it.
+    pub fn change<'a>(
+        &'a self,
+        host: &'a dyn Host,
+        change: &'a MembershipChange,
+        timeout: Duration,
+    ) -> BoxFuture<'a, Result<(), MembershipError>> {
+        // Boxed, so that it is compiled once here instead of in each application.
+        Box::pin(async move {
+            MembershipChanger::of(self).make(host, change, timeout, || self.unavailable()).await
+        })
     }
 
     /// Why a node without a quorum rejects commands, and which members it cannot reach.

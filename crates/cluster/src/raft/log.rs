@@ -27,6 +27,7 @@ use crate::raft::start::{RaftStopGuard, RunningRaft, start};
 use crate::snapshots::ChunkedTransfer;
 use crate::storage::disk_space::DiskSpace;
 use crate::storage::repair::HistoryRepair;
+use crate::storage::trim::LogTrimmer;
 use crate::{
     Node, NodeId, Options, Peers, Raft, Rt, Serve, StateMachine, Store, Tasks, TypeConfig,
 };
@@ -39,6 +40,7 @@ pub struct RaftLog {
     reads: ReadIndexer,
     pub(crate) quorum: QuorumMonitor,
     election: Election,
+    trimmer: LogTrimmer,
     serve: RaftRequestHandler,
     pub(crate) peers: Arc<dyn Peers>,
     tasks: Tasks,
@@ -48,7 +50,7 @@ pub struct RaftLog {
     /// One permit for each pending append. Further appends are rejected, so that a leader without a
     /// quorum does not accumulate entries.
     permits: Semaphore,
-    pub(crate) stopped: AtomicBool,
+    stopped: AtomicBool,
     disk_space: DiskSpace,
     /// Why this node cannot stay in its cluster, if there is a reason.
     pub(crate) rejected: watch::Sender<Option<Fault>>,
@@ -132,6 +134,7 @@ impl RaftLog {
         let RunningRaft { raft, reads, quorum, election, serve, full_peers } =
             started.map_err(OpenError::Stored)?;
         let log = Self {
+            trimmer: LogTrimmer { raft: raft.clone(), timeout: options.snapshot_timeout },
             raft,
             reads,
             quorum,

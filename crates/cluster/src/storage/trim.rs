@@ -1,4 +1,5 @@
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use catga_core::Fault;
 use catga_journal::LogIndex;
@@ -7,12 +8,18 @@ use openraft::errors::Fatal;
 use openraft::{AsyncRuntime, LogIdOptionExt};
 
 use crate::raft::log::stopped;
-use crate::{LogId, RaftLog, Rt, TypeConfig};
+use crate::{LogId, Raft, Rt, TypeConfig};
 
-/// Snapshots, and purging of the log below them.
-impl RaftLog {
-    /// Makes a snapshot of the applied entries.
-    pub(crate) async fn make_snapshot(&self) -> Result<(), Fault> {
+/// Makes snapshots, and purges the log below them.
+pub(crate) struct LogTrimmer {
+    pub(crate) raft: Raft,
+    /// How long to wait for one snapshot.
+    pub(crate) timeout: Duration,
+}
+
+impl LogTrimmer {
+    /// Makes a snapshot of the applied entries. Gives up once the log `is_stopped`.
+    pub(crate) async fn make_snapshot(&self, is_stopped: &AtomicBool) -> Result<(), Fault> {
         let applied = self.raft.watch_apply_progress().get();
         let mut snapshots = self.raft.watch_snapshot_progress();
         let covers = move |last: &Option<LogId>| last.index() >= applied.index();
@@ -20,12 +27,12 @@ impl RaftLog {
             // An earlier snapshot may still be in progress, so repeat until one covers the entries.
             self.raft.trigger().snapshot().await.map_err(stopped)?;
             let built = snapshots.wait_until(covers);
-            match Rt::select2(built, Rt::sleep(self.options.snapshot_timeout)).await {
+            match Rt::select2(built, Rt::sleep(self.timeout)).await {
                 Select2::First(Ok(_)) => break,
                 Select2::First(Err(_)) => return Err(stopped(Fatal::Stopped)),
                 Select2::Second(()) => {}
             }
-            if self.stopped.load(Ordering::Acquire) {
+            if is_stopped.load(Ordering::Acquire) {
                 return Err(Fault::internal("the log stopped before its snapshot was made"));
             }
         }
@@ -43,7 +50,7 @@ impl RaftLog {
             // An earlier snapshot may still be in progress. If this one takes too long, the next
             // trim purges.
             let built = snapshots.wait_until(covers);
-            Rt::select2(built, Rt::sleep(self.options.snapshot_timeout)).await;
+            Rt::select2(built, Rt::sleep(self.timeout)).await;
         }
         match upto {
             // openraft never purges beyond the snapshot.

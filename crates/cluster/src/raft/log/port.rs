@@ -130,12 +130,12 @@ impl Log for RaftLog {
     }
 
     async fn snapshot(&self) -> Result<(), Fault> {
-        self.make_snapshot().await
+        self.trimmer.make_snapshot(&self.stopped).await
     }
 
     async fn trim(&self, upto: LogIndex) {
         // After a failure, the next trim purges these entries too.
-        if let Err(error) = self.purge(upto).await {
+        if let Err(error) = self.trimmer.purge(upto).await {
             tracing::debug!(%error, ?upto, "the log was not trimmed");
         }
     }
