@@ -29,7 +29,7 @@ async fn start_cluster(seed: u64) -> (Cluster, Recorder, Tally, usize) {
 
 #[test]
 fn writes_succeed_within_100_ms_after_the_leader_crashes() {
-    let mut longest = ms(0);
+    let mut times = Vec::new();
     for seed in 0..50 {
         simulate(seed, async {
             let (mut cluster, recorder, mut tally, leader) = start_cluster(seed).await;
@@ -42,13 +42,14 @@ fn writes_succeed_within_100_ms_after_the_leader_crashes() {
             let took = cluster.write(&mut tally, "next").await;
             assert!(took <= ms(100), "seed {seed}: {took:?}");
             assert_eq!(cluster.term(), before + 1, "seed {seed}: one election");
-            longest = longest.max(took);
+            times.push(took);
             cluster.restart(leader, &recorder).await;
             cluster.wait_and_check(&recorder, &tally).await;
         });
     }
-    // Otherwise no leader was killed.
-    assert!(longest > ms(10), "{longest:?}");
+    times.sort();
+    assert!(times[times.len() / 2] <= ms(25), "the median is too long: {times:?}");
+    assert!(times.last() > Some(&ms(10)), "no leader was killed: {times:?}");
 }
 
 #[test]
