@@ -36,7 +36,6 @@ mod delivery;
 mod machine;
 mod names;
 mod paths;
-mod power;
 mod sending;
 mod state;
 

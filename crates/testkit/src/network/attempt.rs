@@ -36,7 +36,9 @@ impl NetworkState {
         machine: MachineId,
         address: SocketAddr,
     ) -> io::Result<Option<u64>> {
-        let Some(at) = self.locate(machine, address.ip())? else { return Ok(None) };
+        let Some(at) = self.addresses.locate(&self.machines, machine, address.ip())? else {
+            return Ok(None);
+        };
         let to = (at, address.port());
         let from = (machine, self.machines[machine].take_port()?);
         let number = self.next_id();
@@ -155,8 +157,11 @@ impl NetworkState {
         self.counts.refused += 1;
         let (source, target) = (&self.machines[from.0].name, &self.machines[to.0].name);
         self.note(format_args!("refused {source}:{} {target}:{}", from.1, to.1));
-        let what =
-            format!("no process listens on {target}:{} ({})", to.1, self.address_of(to.0, to.1));
+        let what = format!(
+            "no process listens on {target}:{} ({})",
+            to.1,
+            self.machines[to.0].address(to.1)
+        );
         io::Error::new(io::ErrorKind::ConnectionRefused, what)
     }
 }

@@ -1,3 +1,7 @@
+//! The network as one host sees it: it listens, connects and resolves names as the current process of its machine.
+
+mod power;
+
 use std::future::poll_fn;
 use std::io;
 use std::net::SocketAddr;
@@ -29,11 +33,6 @@ struct ProcessId {
 }
 
 impl NetworkInterface {
-    pub(crate) fn new(network: &SimNetwork, name: &str) -> Self {
-        let (machine, owner) = network.attach(name);
-        Self { network: network.clone(), machine, owner, name: name.to_owned() }
-    }
-
     pub(crate) fn name(&self) -> &str {
         &self.name
     }
@@ -86,34 +85,9 @@ impl NetworkInterface {
         }
     }
 
-    /// Ends the process. The machine keeps running.
-    pub(crate) fn end_process(&self) {
-        self.if_own(|net| net.end_process(self.machine));
-    }
-
-    pub(crate) fn power_off(&self) {
-        self.if_own(|net| {
-            net.note(format_args!("power off {}", self.name));
-            net.power_off(self.machine);
-        });
-    }
-
-    pub(crate) fn power_on(&self) {
-        self.if_own(|net| net.power_on(self.machine));
-    }
-
     fn process(&self) -> ProcessId {
         let generation = self.network.with(|net| net.machines[self.machine].generation);
         ProcessId { machine: self.machine, owner: self.owner, generation }
-    }
-
-    /// Applies `change`, unless another host has replaced the machine.
-    fn if_own(&self, change: impl FnOnce(&mut NetworkState)) {
-        self.network.with(|net| {
-            if net.machines[self.machine].owner == self.owner {
-                change(net);
-            }
-        });
     }
 }
 
@@ -143,7 +117,10 @@ async fn look_up(
     }
     let found = network.with(|net| {
         process.check(net)?;
-        net.look_up(name, service)
+        let found = service.look_up(&net.machines, name);
+        net.counts.lookups += 1;
+        net.counts.failed_lookups += u64::from(found.is_err());
+        found
     })?;
     Ok(found.into_iter().map(|ip| (ip, port).into()).collect())
 }

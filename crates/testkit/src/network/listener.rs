@@ -26,7 +26,7 @@ impl Accept for SimListener {
         Box::pin(async move {
             let call =
                 AcceptCall { listener: self, number: self.network.with(NetworkState::next_id) };
-            let accepted = poll_fn(|cx| self.network.with(|net| net.poll_accept(&call, cx)));
+            let accepted = poll_fn(|cx| self.network.with(|net| call.poll(net, cx)));
             let (socket, peer) = accepted.await?;
             let network = self.network.clone();
             Ok((Connection::new(SimStream { network, socket }), peer))
@@ -51,6 +51,30 @@ struct AcceptCall<'a> {
     number: u64,
 }
 
+impl AcceptCall<'_> {
+    fn poll(
+        &self,
+        net: &mut NetworkState,
+        cx: &Context<'_>,
+    ) -> Poll<io::Result<(Socket, SocketAddr)>> {
+        let SimListener { machine, address, id, .. } = self.listener;
+        let listening = net.machines[*machine].listeners.get_mut(&address.port());
+        let Some(listening) = listening.filter(|listening| listening.id == *id) else {
+            return Poll::Ready(Err(ended()));
+        };
+        let Some(connection) = listening.backlog.pop_front() else {
+            listening.waiting.insert(self.number, cx.waker().clone());
+            return Poll::Pending;
+        };
+        let Some(it) = net.connections.get(&connection) else {
+            return Poll::Ready(Err(io::ErrorKind::ConnectionAborted.into()));
+        };
+        let caller = it.end(Side::Caller);
+        let peer = net.machines[caller.machine].address(caller.port);
+        Poll::Ready(Ok((Socket { connection, side: Side::Listener }, peer)))
+    }
+}
+
 impl Drop for AcceptCall<'_> {
     fn drop(&mut self) {
         let SimListener { machine, address, id, .. } = self.listener;
@@ -60,29 +84,5 @@ impl Drop for AcceptCall<'_> {
                 net.wakes.extend(listening.waiting.remove(&self.number));
             }
         });
-    }
-}
-
-impl NetworkState {
-    fn poll_accept(
-        &mut self,
-        call: &AcceptCall<'_>,
-        cx: &Context<'_>,
-    ) -> Poll<io::Result<(Socket, SocketAddr)>> {
-        let SimListener { machine, address, id, .. } = call.listener;
-        let listening = self.machines[*machine].listeners.get_mut(&address.port());
-        let Some(listening) = listening.filter(|listening| listening.id == *id) else {
-            return Poll::Ready(Err(ended()));
-        };
-        let Some(connection) = listening.backlog.pop_front() else {
-            listening.waiting.insert(call.number, cx.waker().clone());
-            return Poll::Pending;
-        };
-        let Some(it) = self.connections.get(&connection) else {
-            return Poll::Ready(Err(io::ErrorKind::ConnectionAborted.into()));
-        };
-        let caller = it.end(Side::Caller);
-        let peer = self.address_of(caller.machine, caller.port);
-        Poll::Ready(Ok((Socket { connection, side: Side::Listener }, peer)))
     }
 }

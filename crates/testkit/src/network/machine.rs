@@ -1,6 +1,6 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::task::Waker;
 
@@ -56,6 +56,10 @@ impl Machine {
             ports: BTreeSet::new(),
             next_port: *EPHEMERAL.start(),
         }
+    }
+
+    pub(super) fn address(&self, port: u16) -> SocketAddr {
+        (self.ip, port).into()
     }
 
     /// Reserves a free port until [`release_port`](Self::release_port).

@@ -1,9 +1,9 @@
+use std::collections::VecDeque;
 use std::io;
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
 
-use super::machine::MachineId;
-use super::state::NetworkState;
+use super::machine::{Machine, MachineId};
 
 /// The behaviour of the name servers in a simulated network.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -23,7 +23,7 @@ pub enum NameService {
 }
 
 /// An address without a machine, which drops all packets.
-pub(super) const DEAD_ADDRESS: Ipv4Addr = Ipv4Addr::new(10, 255, 255, 1);
+const DEAD_ADDRESS: Ipv4Addr = Ipv4Addr::new(10, 255, 255, 1);
 
 impl NameService {
     /// How long a lookup takes.
@@ -33,51 +33,57 @@ impl NameService {
             Self::Healthy | Self::Stale | Self::DeadAddressFirst => Duration::ZERO,
         }
     }
+
+    /// Resolves the name of one of `machines`.
+    pub(super) fn look_up(self, machines: &[Machine], name: &str) -> io::Result<Vec<Ipv4Addr>> {
+        let unknown = |what| Err(io::Error::new(io::ErrorKind::NotFound, what));
+        match (self, machines.iter().find(|machine| &*machine.name == name)) {
+            (Self::Failing(_), _) => {
+                unknown(format!("cannot resolve `{name}`: the name service fails"))
+            }
+            (_, None) => unknown(format!("no machine of this network is called `{name}`")),
+            (Self::Stale, Some(machine)) => Ok(vec![machine.former_ip.unwrap_or(machine.ip)]),
+            (Self::DeadAddressFirst, Some(machine)) => Ok(vec![DEAD_ADDRESS, machine.ip]),
+            (_, Some(machine)) => Ok(vec![machine.ip]),
+        }
+    }
 }
 
-impl NetworkState {
-    /// Resolves the name of a machine, as `service` does.
-    pub(super) fn look_up(
-        &mut self,
-        name: &str,
-        service: NameService,
-    ) -> io::Result<Vec<Ipv4Addr>> {
-        self.counts.lookups += 1;
-        let machine = self.find(name).map(|machine| &self.machines[machine]);
-        let machine = machine.filter(|_| !matches!(service, NameService::Failing(_)));
-        let Some(machine) = machine else {
-            self.counts.failed_lookups += 1;
-            let what = match service {
-                NameService::Failing(_) => {
-                    format!("cannot resolve `{name}`: the name service fails")
-                }
-                _ => format!("no machine of this network is called `{name}`"),
-            };
+/// The addresses that machines have left, and that other machines may get.
+#[derive(Default)]
+pub(super) struct AddressPool {
+    left: VecDeque<Ipv4Addr>,
+    /// The number of new addresses assigned to moved machines.
+    assigned: u16,
+}
+
+impl AddressPool {
+    /// The machine at `ip`, as seen from `from`; None if packets to it are dropped.
+    pub(super) fn locate(
+        &self,
+        machines: &[Machine],
+        from: MachineId,
+        ip: IpAddr,
+    ) -> io::Result<Option<MachineId>> {
+        if ip.is_loopback() {
+            return Ok(Some(from));
+        }
+        let machine = machines.iter().position(|machine| machine.ip == ip);
+        if machine.is_none() && ip != DEAD_ADDRESS && !self.left.iter().any(|left| *left == ip) {
+            let what = format!("no machine of this network has the address {ip}");
             return Err(io::Error::new(io::ErrorKind::NotFound, what));
-        };
-        Ok(match service {
-            NameService::Stale => vec![machine.former_ip.unwrap_or(machine.ip)],
-            NameService::DeadAddressFirst => vec![DEAD_ADDRESS, machine.ip],
-            _ => vec![machine.ip],
-        })
+        }
+        Ok(machine)
     }
 
-    /// Gives a machine without power another address, preferably the former address of a moved machine.
-    pub(super) fn move_machine(&mut self, machine: MachineId) {
-        assert!(!self.machines[machine].is_up, "only a machine without power can move");
-        let ip = match self.left_ips.pop_front() {
-            Some(ip) => ip,
-            None => {
-                self.moves += 1;
-                let [high, low] = self.moves.to_be_bytes();
-                Ipv4Addr::new(10, 1, high, low)
-            }
-        };
-        let it = &mut self.machines[machine];
-        let former = std::mem::replace(&mut it.ip, ip);
-        it.former_ip = Some(former);
-        self.left_ips.push_back(former);
-        self.counts.moves += 1;
-        self.note(format_args!("{} moves from {former} to {ip}", self.machines[machine].name));
+    /// Takes `former` back and returns another address, preferably one that a machine has left.
+    pub(super) fn exchange(&mut self, former: Ipv4Addr) -> Ipv4Addr {
+        let ip = self.left.pop_front().unwrap_or_else(|| {
+            self.assigned += 1;
+            let [high, low] = self.assigned.to_be_bytes();
+            Ipv4Addr::new(10, 1, high, low)
+        });
+        self.left.push_back(former);
+        ip
     }
 }

@@ -8,7 +8,6 @@ use parking_lot::Mutex;
 
 use super::connection::Side;
 use super::counts::Counts;
-use super::event_loop::EventLoop;
 use super::machine::MachineId;
 use super::names::NameService;
 use super::state::NetworkState;
@@ -85,8 +84,7 @@ impl SimNetwork {
     /// If there are no such machines.
     #[track_caller]
     pub fn cut(&self, from: &str, to: &str) {
-        let (from, to) = (self.machine(from), self.machine(to));
-        self.with(|net| net.cut(from, to));
+        self.cut_direction(self.machine(from), self.machine(to));
     }
 
     /// Unblocks the direction from `from` to `to`. Blocked data is retransmitted, and arrives up to 200 ms
@@ -96,8 +94,7 @@ impl SimNetwork {
     /// If there are no such machines.
     #[track_caller]
     pub fn heal(&self, from: &str, to: &str) {
-        let (from, to) = (self.machine(from), self.machine(to));
-        self.with(|net| net.heal(&[(from, to)]));
+        self.heal_directions(&[(self.machine(from), self.machine(to))]);
     }
 
     /// Cuts both directions between `name` and every other machine that is attached now.
@@ -107,20 +104,15 @@ impl SimNetwork {
     #[track_caller]
     pub fn isolate(&self, name: &str) {
         let one = self.machine(name);
-        self.with(|net| {
-            for other in 0..net.machines.len() {
-                net.cut(one, other);
-                net.cut(other, one);
-            }
-        });
+        for other in 0..self.with(|net| net.machines.len()) {
+            self.cut_direction(one, other);
+            self.cut_direction(other, one);
+        }
     }
 
     /// Heals all directions.
     pub fn heal_all(&self) {
-        self.with(|net| {
-            let cuts = net.paths.cuts();
-            net.heal(&cuts);
-        });
+        self.heal_directions(&self.with(|net| net.paths.cuts()));
     }
 
     /// Resets all connections between two machines, like a firewall that loses its state. Data in flight is
@@ -131,7 +123,18 @@ impl SimNetwork {
     #[track_caller]
     pub fn reset(&self, a: &str, b: &str) {
         let (a, b) = (self.machine(a), self.machine(b));
-        self.with(|net| net.reset(a, b));
+        self.with(|net| {
+            let between = net
+                .connections
+                .iter()
+                .filter(|(_, it)| [(a, b), (b, a)].contains(&it.direction(Side::Caller)));
+            let between: Vec<_> = between.map(|(connection, _)| *connection).collect();
+            for connection in between {
+                for side in [Side::Caller, Side::Listener] {
+                    net.receive_reset(connection, side);
+                }
+            }
+        });
     }
 
     /// Sets how names are resolved.
@@ -160,7 +163,14 @@ impl SimNetwork {
     #[track_caller]
     pub fn move_machine(&self, name: &str) {
         let machine = self.machine(name);
-        self.with(|net| net.move_machine(machine));
+        self.with(|net| {
+            let it = &mut net.machines[machine];
+            assert!(!it.is_up, "only a machine without power can move");
+            let (former, ip) = (it.ip, net.addresses.exchange(it.ip));
+            (it.former_ip, it.ip) = (Some(former), ip);
+            net.counts.moves += 1;
+            net.note(format_args!("{name} moves from {former} to {ip}"));
+        });
     }
 
     /// How many ends of connections the process on a machine has open.
@@ -183,14 +193,6 @@ impl SimNetwork {
         self.with(|net| net.trace.clone())
     }
 
-    /// Adds a machine. The first one starts the event loop on its runtime.
-    pub(super) fn attach(&self, name: &str) -> (MachineId, u64) {
-        if self.with(|net| net.machines.is_empty()) {
-            drop(tokio::spawn(EventLoop::new(self)));
-        }
-        self.with(|net| net.attach(name))
-    }
-
     /// Locks the network for `change`, and then wakes the tasks that are affected.
     pub(super) fn with<T>(&self, change: impl FnOnce(&mut NetworkState) -> T) -> T {
         let mut net = self.net.lock();
@@ -205,6 +207,30 @@ impl SimNetwork {
         WeakNetwork(Arc::downgrade(&self.net))
     }
 
+    fn cut_direction(&self, from: MachineId, to: MachineId) {
+        self.with(|net| {
+            if net.paths.set_cut(from, to, true) {
+                net.counts.cuts += 1;
+                let (from, to) = (&net.machines[from].name, &net.machines[to].name);
+                net.note(format_args!("cut {from} {to}"));
+            }
+        });
+    }
+
+    fn heal_directions(&self, directions: &[(MachineId, MachineId)]) {
+        self.with(|net| {
+            for &(from, to) in directions {
+                if net.paths.set_cut(from, to, false) {
+                    net.counts.heals += 1;
+                    let (from, to) = (&net.machines[from].name, &net.machines[to].name);
+                    net.note(format_args!("heal {from} {to}"));
+                }
+            }
+            // Releases all directions together, because a connection attempt needs both.
+            net.release(|from, to| directions.contains(&(from, to)));
+        });
+    }
+
     #[track_caller]
     fn machine(&self, name: &str) -> MachineId {
         match self.with(|net| net.find(name)) {
@@ -217,41 +243,6 @@ impl SimNetwork {
 impl WeakNetwork {
     pub(super) fn upgrade(&self) -> Option<SimNetwork> {
         self.0.upgrade().map(|net| SimNetwork { net })
-    }
-}
-
-impl NetworkState {
-    fn cut(&mut self, from: MachineId, to: MachineId) {
-        if self.paths.set_cut(from, to, true) {
-            self.counts.cuts += 1;
-            let (from, to) = (&self.machines[from].name, &self.machines[to].name);
-            self.note(format_args!("cut {from} {to}"));
-        }
-    }
-
-    fn heal(&mut self, directions: &[(MachineId, MachineId)]) {
-        for &(from, to) in directions {
-            if self.paths.set_cut(from, to, false) {
-                self.counts.heals += 1;
-                let (from, to) = (&self.machines[from].name, &self.machines[to].name);
-                self.note(format_args!("heal {from} {to}"));
-            }
-        }
-        // Releases all directions together, because a connection attempt needs both.
-        self.release(|from, to| directions.contains(&(from, to)));
-    }
-
-    fn reset(&mut self, a: MachineId, b: MachineId) {
-        let between = self.connections.iter().filter(|(_, it)| {
-            let ends = it.direction(Side::Caller);
-            ends == (a, b) || ends == (b, a)
-        });
-        let between: Vec<_> = between.map(|(connection, _)| *connection).collect();
-        for connection in between {
-            for side in [Side::Caller, Side::Listener] {
-                self.receive_reset(connection, side);
-            }
-        }
     }
 }
 

@@ -1,6 +1,5 @@
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::fmt;
-use std::net::Ipv4Addr;
 use std::task::Waker;
 use std::time::Duration;
 
@@ -11,7 +10,7 @@ use super::attempt::Attempt;
 use super::connection::{Connection, Side};
 use super::counts::Counts;
 use super::machine::{Machine, MachineId};
-use super::names::NameService;
+use super::names::{AddressPool, NameService};
 use super::paths::Paths;
 use crate::Trace;
 
@@ -22,10 +21,7 @@ pub(super) struct NetworkState {
     pub(super) paths: Paths,
     pub(super) machines: Vec<Machine>,
     pub(super) name_service: NameService,
-    /// The former addresses of machines that have moved.
-    pub(super) left_ips: VecDeque<Ipv4Addr>,
-    /// The number of new addresses assigned to moved machines.
-    pub(super) moves: u16,
+    pub(super) addresses: AddressPool,
     pub(super) attempts: BTreeMap<u64, Attempt>,
     pub(super) connections: BTreeMap<u64, Connection>,
     /// Ordered by time, and then by the order in which they were scheduled.
@@ -68,8 +64,7 @@ impl NetworkState {
             paths: Paths::new(Rng::with_seed(seed)),
             machines: Vec::new(),
             name_service: NameService::default(),
-            left_ips: VecDeque::new(),
-            moves: 0,
+            addresses: AddressPool::default(),
             attempts: BTreeMap::new(),
             connections: BTreeMap::new(),
             events: BTreeMap::new(),
