@@ -1,10 +1,19 @@
 //! A Raft cluster: [`RaftLog`] implements [`Log`](catga_journal::Log) with openraft.
 //!
-//! openraft commits entries and [`StateMachine`] passes them to the applier; no other crate depends
-//! on openraft. Storage and transport are passed in when a log is opened. A node without peers needs no
+//! Entries go in as opaque bytes, and come out in their committed order at the applier of each node. This crate knows
+//! nothing of effects, messages or domains, and no other crate depends on openraft. A node without peers needs no
 //! consensus: [`SingleNodeLog`] writes the same records to the same files, on one thread.
 //!
-//! Entries are opaque bytes here: this crate knows nothing of effects, messages or domains.
+//! | module | owns |
+//! |---|---|
+//! | `membership` | the start of a [`Member`], and who belongs to the cluster |
+//! | `raft` | the running log: appends, reads, elections and quorum |
+//! | `storage` | the [`DataDir`] and the files of the log |
+//! | `snapshots` | the stored snapshots, and their transfer |
+//! | `wire` | the messages between members |
+//! | `single_node` | the log of a node without peers |
+//!
+//! The connections between nodes are in [`catga_transport`], and are re-exported here.
 
 mod membership;
 mod raft;

@@ -1,4 +1,14 @@
-//! Cluster membership: bootstrap, join, and membership changes.
+//! Decides which nodes belong to the cluster. Configured addresses and the requests of operators go in; membership
+//! entries of the Raft log come out.
+//!
+//! | subject | module |
+//! |---|---|
+//! | the start of a member | [`member`] |
+//! | a new cluster | [`bootstrap`] |
+//! | joining, automatic promotion of a learner, and the engine version that each member supports | [`join`] |
+//! | promotion, removal and leadership transfer by an operator | [`change`] |
+//! | a node that was removed | [`monitor`] |
+//! | the members as this node sees them | [`members`] |
 
 pub(crate) mod bootstrap;
 pub(crate) mod change;

@@ -1,4 +1,17 @@
-//! Raft on openraft: the log, the state machine, reads, elections and leadership transfer.
+//! Runs openraft on one node. Entries and the requests of peers go in; committed entries go out to the applier, and
+//! requests to the peers. Storage and transport are passed in when the [`log`] is opened.
+//!
+//! | subject | modules |
+//! |---|---|
+//! | start and stop | [`log`], [`start`]; election timeout and heartbeat in [`options`] |
+//! | committed entries | [`state_machine`] passes each [`batch`] to the thread of [`apply`] |
+//! | messages | [`network`] sends them, and [`serve`] answers them |
+//! | linearizable reads | [`read_index`] |
+//! | who leads, and whether a majority confirms it | [`leadership`], [`quorum`], [`leadership_transfer`] |
+//! | elections after a leader's crash | [`early_election`] |
+//! | elections on slow disks | [`election`] |
+//! | a member whose disk was replaced by an older copy | [`lost_entries`] |
+//! | what makes openraft deterministic | [`runtime`], [`tasks`], [`watch`] |
 
 pub(crate) mod apply;
 pub(crate) mod batch;

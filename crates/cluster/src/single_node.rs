@@ -1,4 +1,6 @@
 //! A single node without peers, on a data directory.
+//!
+//! [`open_single_node`] returns a journal on a [`SingleNodeLog`], which passes its entries to the [`committer`].
 
 mod committer;
 mod log;

@@ -1,5 +1,13 @@
-//! Storage of a node: its data directory, the Raft log, and the handling of full disks and
-//! corrupted history.
+//! Owns the files of a node. A path goes in; an open journal comes out, with the log and the snapshots that Raft needs.
+//!
+//! | subject | modules |
+//! |---|---|
+//! | identity, lock and layout | [`data_dir`] |
+//! | opening the journal on it | [`open`] |
+//! | entries and votes | [`log`]; [`trim`] purges them, after which a follower that needs them gets a snapshot |
+//! | full disks | [`disk_space`], [`full_peers`] |
+//! | corrupt history | [`repair`] |
+//! | a backup as the data of a new node | [`restore`] |
 
 pub(crate) mod context;
 pub(crate) mod data_dir;

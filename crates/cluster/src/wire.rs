@@ -1,4 +1,4 @@
-//! Encodes the messages between nodes.
+//! Encodes the messages between nodes: the types of openraft go in, and the bytes for the transport come out.
 //!
 //! A message begins with its kind and its version, one byte each. A protobuf message follows. If log entries
 //! or snapshot data follow that, its length precedes it. No input makes a decoder panic, recurse or allocate

@@ -1,4 +1,8 @@
 //! A member of a cluster, on a data directory.
+//!
+//! [`MemberOptions`] go in. [`Member::prepare`] locks the directory and creates the transport, and [`Member::open`]
+//! returns the journal once the node has bootstrapped or joined its cluster. The [`peer_request_router`] passes each
+//! request of a peer to the handler of its topic.
 
 mod options;
 mod peer_request_router;

@@ -1,4 +1,5 @@
-//! openraft's network: sends its requests to the peers through [`Peers`].
+//! openraft's network: sends its requests to the peers through [`Peers`], and checks their answers before openraft sees
+//! them. Appends go through a [`pipeline`], and requests for [`votes`] wait for slow disks.
 
 mod append_timeout;
 mod pipeline;

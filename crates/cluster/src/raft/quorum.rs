@@ -1,4 +1,6 @@
 //! Whether a majority of the voters confirms the leader that this node knows, and whether this node keeps up.
+//!
+//! Regular read indexes go in. The result decides whether the log is unavailable, or behind.
 
 mod checks;
 mod commits;

@@ -1,3 +1,5 @@
+//! The tasks, timers, channels and random numbers that openraft uses. A seed goes in, and decides the whole run.
+
 mod timeout;
 
 use std::io;

@@ -1,4 +1,6 @@
 //! The newest snapshots of a node, in files.
+//!
+//! Each new snapshot is saved here. At startup the newest one that fits the applier's state and the log comes out.
 
 mod verify;
 

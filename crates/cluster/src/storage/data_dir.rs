@@ -1,4 +1,7 @@
 //! The data directory of a node: its identity, its lock and its layout.
+//!
+//! A path and the node's name go in, and a locked [`DataDir`] comes out. An [`Inspection`] reads a directory without
+//! changing it.
 
 mod access;
 mod contents;

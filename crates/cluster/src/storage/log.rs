@@ -1,8 +1,10 @@
 //! The Raft log in segment files, for openraft and for a node without peers.
 //!
-//! One task writes everything in one order: entries, votes, truncations and purges. It writes all
+//! One task, the [`writer`], writes everything in one order: entries, votes, truncations and purges. It writes all
 //! queued jobs together, syncs once, and then answers them. So a vote never becomes durable before
 //! an earlier entry.
+//!
+//! At startup, [`survey`] finds the segments and [`replay`] reads their records, both for [`recover`].
 
 mod entries;
 mod error;

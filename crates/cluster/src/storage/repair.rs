@@ -1,4 +1,7 @@
 //! Repairs corrupt history segments with copies from other nodes.
+//!
+//! The journal reports a corrupt segment, and [`fetch`] requests it from the peers in parts. This node answers their
+//! requests in the same way.
 
 mod fetch;
 

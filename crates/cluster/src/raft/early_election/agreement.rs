@@ -1,3 +1,6 @@
+//! Decides when a quorum has lost the leader, without I/O. Link states, reports and times go in; [`ElectionAction`]s
+//! come out.
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 

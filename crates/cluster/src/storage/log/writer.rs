@@ -1,4 +1,5 @@
-//! The task that writes and syncs the log.
+//! The task that writes and syncs the log. It takes [`WriteJob`]s in order, and answers each once it is durable. While
+//! the disk is full it repeats the write. [`roll`] creates and removes segments.
 
 mod roll;
 
