@@ -29,7 +29,7 @@ async fn start_cluster(seed: u64) -> (Cluster, Recorder, Tally, usize) {
 
 #[test]
 fn writes_succeed_within_100_ms_after_the_leader_crashes() {
-    let mut times = Vec::new();
+    let mut longest = ms(0);
     for seed in 0..50 {
         simulate(seed, async {
             let (mut cluster, recorder, mut tally, leader) = start_cluster(seed).await;
@@ -42,14 +42,42 @@ fn writes_succeed_within_100_ms_after_the_leader_crashes() {
             let took = cluster.write(&mut tally, "next").await;
             assert!(took <= ms(100), "seed {seed}: {took:?}");
             assert_eq!(cluster.term(), before + 1, "seed {seed}: one election");
-            times.push(took);
+            longest = longest.max(took);
             cluster.restart(leader, &recorder).await;
             cluster.wait_and_check(&recorder, &tally).await;
         });
     }
-    times.sort();
-    assert!(times[times.len() / 2] <= ms(25), "the median is too long: {times:?}");
-    assert!(times.last() > Some(&ms(10)), "no leader was killed: {times:?}");
+    // Otherwise no leader was killed.
+    assert!(longest > ms(10), "{longest:?}");
+}
+
+/// Each sync and each message takes a millisecond, the resolution of the virtual clock. A failover is about six syncs
+/// and twelve messages in a row, so the bound leaves no room for a wait that is meant for slow disks.
+#[test]
+fn median_failover_on_fast_disks_takes_at_most_25_ms() {
+    for former_sync_time in [ms(1), ms(700)] {
+        let mut times = Vec::new();
+        for seed in 0..5 {
+            simulate(seed, async {
+                let (cluster, _, mut tally, leader) = start_cluster(seed).await;
+                cluster.network.set_latency(ms(1)..=ms(1));
+                for (entry, time) in [("former", former_sync_time), ("fast", ms(1))] {
+                    (0..3).for_each(|node| cluster.set_sync_time(node, time));
+                    cluster.write(&mut tally, entry).await;
+                    // Until the slower follower has synced too.
+                    Rt::sleep(time * 2).await;
+                }
+                cluster.crash_losing(leader, Lost::All).await;
+                times.push(cluster.write(&mut tally, "next").await);
+            });
+        }
+        times.sort();
+        let median = times[times.len() / 2];
+        assert!(
+            (ms(10)..=ms(25)).contains(&median),
+            "after syncs of {former_sync_time:?}: {times:?}"
+        );
+    }
 }
 
 #[test]
