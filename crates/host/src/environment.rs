@@ -1,3 +1,5 @@
+//! Reads environment variables into typed values, with errors that name the variable.
+
 #[cfg(test)]
 mod tests;
 

@@ -15,15 +15,21 @@ mod environment;
 mod file_size_limit;
 mod files;
 mod host;
+#[cfg(feature = "io-thread")]
+mod io_thread;
 mod localhost;
 mod machine;
 mod name_resolver;
 mod network;
 mod open_files;
+#[cfg(feature = "pem")]
+pub mod pem;
 mod stop_signals;
 mod task;
 mod text;
 mod timeout;
+#[cfg(feature = "tls-client")]
+pub mod tls_client;
 mod tokio_host;
 mod variable_name;
 
@@ -35,6 +41,8 @@ pub use disk::Disk;
 pub use environment::{Environment, VariableError};
 pub use files::{File, Files, Lock, Open};
 pub use host::Host;
+#[cfg(feature = "io-thread")]
+pub use io_thread::IoThread;
 pub use localhost::listen_with_localhost;
 pub use machine::{MachineCheck, MachineNeeds, Severity};
 pub use network::{Accept, Connection, Duplex, Listener};

@@ -79,12 +79,17 @@ pub fn saved_text(bytes: &[u8]) -> Result<String, NotUtf8> {
 /// # Errors
 /// When the file cannot be read, is larger than 1 MiB, or is not encoded in UTF-8.
 pub fn read_text(path: &Path) -> io::Result<String> {
+    saved_text(&read_bytes(path)?)
+        .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
+}
+
+pub(crate) fn read_bytes(path: &Path) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     std::fs::File::open(path)?.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes)?;
     if bytes.len() as u64 > FILE_BYTES_MAX {
         return Err(io::Error::other("it is larger than 1 MiB"));
     }
-    saved_text(&bytes).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
+    Ok(bytes)
 }
 
 #[cfg(test)]

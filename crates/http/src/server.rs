@@ -10,8 +10,6 @@ pub(crate) mod from_env;
 pub(crate) mod https;
 pub(crate) mod observer;
 pub(crate) mod origins;
-#[cfg(any(feature = "https", feature = "tokens"))]
-pub(crate) mod pem;
 mod run;
 pub(crate) mod settings;
 mod shutdown_signal;

@@ -1,17 +1,19 @@
+//! Owns the links to NATS and their thread. Stores, couriers and bridges send their requests through it.
+
 mod connect;
 pub(crate) mod link;
 mod requests;
-mod thread;
 
 use std::fmt;
 use std::sync::Arc;
 
 use async_nats::Client;
+use catga_host::IoThread;
 use catga_tape::{Address, Courier, StoreError};
 use tokio::sync::OnceCell;
+use tokio::task::{AbortHandle, JoinError};
 
 use self::link::Link;
-use self::thread::IoThread;
 use crate::NatsOptions;
 use crate::courier::NatsCourier;
 use crate::names::Application;
@@ -41,8 +43,10 @@ struct Shared {
 
 impl NatsConnection {
     pub(crate) async fn open(options: NatsOptions) -> Result<Self, StoreError> {
-        let thread = IoThread::start()?;
-        let link = thread.run(Link::open(options.clone(), "catga")).await??;
+        let thread = IoThread::start("nats", 1).map_err(|error| {
+            StoreError::Unavailable(format!("cannot start a thread for NATS: {error}"))
+        })?;
+        let link = thread.spawn(Link::open(options.clone(), "catga")).await.map_err(failed)??;
         Ok(Self(Arc::new(Shared { options, link, reader_link: OnceCell::new(), thread })))
     }
 
@@ -75,10 +79,11 @@ impl NatsConnection {
     where
         F: Future<Output: Send + 'static> + Send + 'static,
     {
-        let (connection, running) = (self.clone(), self.0.thread.run(task));
+        let task = self.0.thread.spawn(task);
+        let (connection, abort) = (self.clone(), AbortOnDrop(task.abort_handle()));
         async move {
-            let _keeps_the_thread = connection;
-            running.await
+            let (_keeps_the_thread, _abort) = (connection, abort);
+            task.await.map_err(failed)
         }
     }
 
@@ -95,6 +100,18 @@ impl NatsConnection {
         let open = async || self.spawn(Link::open(self.options().clone(), "catga reader")).await?;
         self.0.reader_link.get_or_try_init(open).await
     }
+}
+
+struct AbortOnDrop(AbortHandle);
+
+impl Drop for AbortOnDrop {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
+}
+
+fn failed(error: JoinError) -> StoreError {
+    StoreError::Unavailable(format!("the NATS client failed: {error}"))
 }
 
 impl fmt::Debug for NatsConnection {

@@ -78,7 +78,8 @@ impl NatsCourier {
         let requests = link.subscribe(self.application.process(&self.address))?;
         let server =
             serve::RequestServer::new(self.connection.client().clone(), &self.address, handler);
-        self.replace_task(Some(self.connection.thread().detach(server.run(requests, discoveries))));
+        let task = self.connection.thread().spawn(server.run(requests, discoveries));
+        self.replace_task(Some(task.abort_handle()));
         self.probe().await.map(drop)
     }
 

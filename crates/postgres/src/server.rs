@@ -1,12 +1,12 @@
+//! Opens sessions to a PostgreSQL server, on threads of their own. Among several hosts it finds the primary.
+
 mod hosts;
 mod primary;
 
 use std::sync::{Arc, OnceLock};
-use std::time::Duration;
 
 use catga_core::TableError;
-use tokio::runtime::{Builder, Runtime};
-use tokio::time::{Timeout, timeout};
+use catga_host::IoThread;
 use tokio_postgres::Config;
 
 use self::hosts::Hosts;
@@ -27,8 +27,7 @@ pub(crate) struct Server {
     pub(crate) location: Arc<Location>,
     tls: Tls,
     hosts: Arc<Hosts>,
-    /// None once this is dropped.
-    runtime: Option<Runtime>,
+    pub(crate) thread: IoThread,
 }
 
 /// Why no connection was opened.
@@ -47,20 +46,10 @@ impl Server {
     /// When a certificate cannot be used, or the machine has no thread left.
     pub(crate) fn new(location: Arc<Location>) -> Result<Self, TableError> {
         let tls = location.tls.load().map_err(TableError::Settings)?;
-        let runtime = Builder::new_multi_thread()
-            .worker_threads(THREADS)
-            .thread_name("postgres")
-            .enable_all()
-            .build()
-            .map_err(|error| {
-                TableError::Unavailable(format!("cannot start a thread for PostgreSQL: {error}"))
-            })?;
-        Ok(Self {
-            location,
-            tls: Tls(Arc::new(tls)),
-            hosts: Arc::default(),
-            runtime: Some(runtime),
-        })
+        let thread = IoThread::start("postgres", THREADS).map_err(|error| {
+            TableError::Unavailable(format!("cannot start a thread for PostgreSQL: {error}"))
+        })?;
+        Ok(Self { location, tls: Tls(Arc::new(tls)), hosts: Arc::default(), thread })
     }
 
     /// Opens a connection, and applies `settings` to it.
@@ -90,7 +79,7 @@ impl Server {
         // For each host: one timeout for connecting, and one for the login and the settings.
         let limit = self.location.connect_timeout() * 2;
         let (tls, hosts) = (self.tls.clone(), self.hosts.clone());
-        let connecting = self.runtime().spawn(async move {
+        let connecting = self.thread.spawn(async move {
             // Boxed, since it is large.
             let attempt = |config| Box::pin(open_session(config, tls.clone(), settings.clone()));
             hosts.connect(&config, limit, attempt).await
@@ -101,12 +90,6 @@ impl Server {
         }
     }
 
-    /// Wraps `future` in a timeout on this runtime, so that the caller needs no tokio timer.
-    pub(crate) fn timeout<F: Future>(&self, limit: Duration, future: F) -> Timeout<F> {
-        let _context = self.runtime().enter();
-        timeout(limit, future)
-    }
-
     /// Cancels the running statement of `session`.
     pub(crate) async fn cancel(&self, session: &Session) {
         let cancelled = session.client.cancel_token().cancel_query(self.tls.clone()).await;
@@ -114,15 +97,6 @@ impl Server {
             let (server, reason) = (&self.location, reason(&error));
             tracing::debug!(%server, reason, "cannot cancel a query of a table");
         }
-    }
-
-    /// Runs `task` on the threads of the connections.
-    pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        drop(self.runtime().spawn(task));
-    }
-
-    pub(crate) fn runtime(&self) -> &Runtime {
-        self.runtime.as_ref().expect("the runtime is only taken in `drop`")
     }
 }
 
@@ -144,13 +118,4 @@ async fn open_session(
         client.batch_execute(&settings).await?;
     }
     Ok(Session::new(client, end))
-}
-
-impl Drop for Server {
-    fn drop(&mut self) {
-        // Unlike a drop, this is allowed on threads of other runtimes.
-        if let Some(runtime) = self.runtime.take() {
-            runtime.shutdown_background();
-        }
-    }
 }

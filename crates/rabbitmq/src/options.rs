@@ -1,9 +1,9 @@
 use std::fmt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use catga_broker::Unavailable;
-use catga_host::read_text;
+use catga_host::pem;
 use lapin::tcp::{OwnedIdentity, OwnedTLSConfig};
 use lapin::types::ShortString;
 use lapin::uri::{AMQPScheme, AMQPUri};
@@ -113,12 +113,16 @@ impl RabbitMq {
         if url.scheme == AMQPScheme::AMQP && (self.ca.is_some() || self.identity.is_some()) {
             return Err("it has TLS files, so its URL must begin with `amqps://`".to_owned());
         }
+        // The client parses the files too, but its errors do not name them.
         let mut tls = OwnedTLSConfig::default();
         if let Some(ca) = &self.ca {
-            tls.cert_chain = Some(pem(ca)?);
+            pem::read_certificates(ca)?;
+            tls.cert_chain = Some(pem::read(ca)?);
         }
         if let Some((certificate, key)) = &self.identity {
-            let (pem, key) = (pem(certificate)?.into(), pem(key)?.into());
+            pem::read_certificates(certificate)?;
+            pem::read_private_key(key)?;
+            let (pem, key) = (pem::read(certificate)?.into(), pem::read(key)?.into());
             tls.identity = Some(OwnedIdentity::PKCS8 { pem, key });
         }
         Ok((url, tls))
@@ -133,15 +137,6 @@ fn with_defaults(mut url: AMQPUri) -> AMQPUri {
     url.query.heartbeat.get_or_insert(HEARTBEAT);
     url.query.connection_timeout.get_or_insert(CONNECT_TIMEOUT_MS);
     url
-}
-
-fn pem(path: &Path) -> Result<String, String> {
-    let file = path.display();
-    let text = read_text(path).map_err(|error| format!("cannot read {file}: {error}"))?;
-    match text.contains("-----BEGIN ") {
-        true => Ok(text),
-        false => Err(format!("{file} is no PEM file")),
-    }
 }
 
 /// Without the user and the password.

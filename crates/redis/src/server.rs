@@ -1,11 +1,11 @@
 use std::io;
 use std::sync::Arc;
 
+use catga_host::IoThread;
 use catga_tape::StoreError;
 use redis::RedisResult;
 use rustls::pki_types::ServerName;
 use tokio::net::TcpStream;
-use tokio::runtime::{Builder, Runtime};
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 
@@ -16,8 +16,7 @@ use crate::session::{ANSWER_TIMEOUT, Session};
 pub(crate) struct Server {
     pub(crate) location: Arc<Location>,
     tls: Option<TlsConnector>,
-    /// None once this is dropped.
-    runtime: Option<Runtime>,
+    pub(crate) thread: IoThread,
 }
 
 impl Server {
@@ -29,12 +28,10 @@ impl Server {
         let tls = location.tls.as_ref().map(|tls| tls.load()).transpose();
         let tls =
             tls.map_err(|why| StoreError::Unusable(format!("TLS to Redis at {location}: {why}")))?;
-        let runtime =
-            Builder::new_multi_thread().worker_threads(1).thread_name("redis").enable_all().build();
-        let runtime = runtime.map_err(|error| {
+        let thread = IoThread::start("redis", 1).map_err(|error| {
             StoreError::Unavailable(format!("cannot start a thread for Redis: {error}"))
         })?;
-        Ok(Self { location, tls, runtime: Some(runtime) })
+        Ok(Self { location, tls, thread })
     }
 
     /// Opens a connection. It must be polled on the thread of the server.
@@ -52,18 +49,5 @@ impl Server {
             Session::open(tls.connect(name, stream).await?, location).await
         });
         timeout(ANSWER_TIMEOUT, connect).await.map_err(io::Error::from)?
-    }
-
-    pub(crate) fn runtime(&self) -> &Runtime {
-        self.runtime.as_ref().expect("the runtime is only taken in `drop`")
-    }
-}
-
-impl Drop for Server {
-    fn drop(&mut self) {
-        // Unlike a drop, this is allowed on threads of other runtimes.
-        if let Some(runtime) = self.runtime.take() {
-            runtime.shutdown_background();
-        }
     }
 }

@@ -1,3 +1,5 @@
+//! Encrypts the connections of clients, with certificates from files that may change while the server runs.
+
 mod client_certificate;
 mod common_name;
 #[cfg(test)]
@@ -8,9 +10,7 @@ use std::sync::Arc;
 use std::{fmt, io};
 
 use axum::http::Extensions;
-use catga_host::{BoxFuture, Connection, Host};
-use rustls::pki_types::PrivateKeyDer;
-use rustls::pki_types::pem::PemObject;
+use catga_host::{BoxFuture, Connection, Host, pem};
 use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::ClientCertVerifier;
 use rustls::{RootCertStore, ServerConfig};
@@ -18,7 +18,6 @@ use tokio_rustls::TlsAcceptor;
 
 pub(crate) use self::client_certificate::ClientCertificate;
 use crate::server::connections::Encryption;
-use crate::server::pem;
 use crate::server::watched_files::WatchedFiles;
 
 /// The certificate with which a [`Server`](crate::Server) serves HTTPS, by TLS 1.2 and 1.3.
@@ -101,14 +100,15 @@ impl Https {
     /// `texts` are the contents of the certificate, key and client CA files, in this order.
     fn configure(&self, texts: &[String]) -> Result<TlsConfig, String> {
         let provider = Arc::new(rustls::crypto::ring::default_provider());
-        let chain = pem::certificates(&self.certificate, &texts[0])?;
-        let key = PrivateKeyDer::from_pem_slice(texts[1].as_bytes()).map_err(|_| {
-            format!("{} must contain a private key as PEM, without a password", self.key.display())
-        })?;
+        let chain = pem::certificates_in(texts[0].as_bytes(), self.certificate.display())?;
+        let key = pem::private_key_in(texts[1].as_bytes(), self.key.display())?;
         let clients = match &self.clients {
             Some(path) => {
                 let mut roots = RootCertStore::empty();
-                roots.add_parsable_certificates(pem::certificates(path, &texts[2])?);
+                roots.add_parsable_certificates(pem::certificates_in(
+                    texts[2].as_bytes(),
+                    path.display(),
+                )?);
                 let verifier =
                     WebPkiClientVerifier::builder_with_provider(roots.into(), provider.clone());
                 let verifier = verifier.allow_unauthenticated().build();

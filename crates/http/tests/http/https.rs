@@ -211,9 +211,9 @@ async fn unusable_files_and_half_of_the_options_for_clients_are_errors() {
         ["cert.pem", "key.pem", "no.pem"].map(|it| dir.path().join(it));
     let node = builder().start().await.expect("it starts");
     for (routes, https, expected) in [
-        (routes(), Https::from_files(&missing, &key), "no.pem: No such file"),
-        (routes(), Https::from_files(&key, &certificate), "key.pem must contain certificates"),
-        (routes(), Https::from_files(&certificate, &certificate), "must contain a private key"),
+        (routes(), Https::from_files(&missing, &key), "no.pem cannot be read: No such file"),
+        (routes(), Https::from_files(&key, &certificate), "key.pem holds no certificate"),
+        (routes(), Https::from_files(&certificate, &certificate), "holds no private key"),
         (routes(), https.clone().clients(&certificate), "`Https::clients` has no effect"),
         (routes().callers(Certificates::new()), https, "`Certificates` needs"),
     ] {

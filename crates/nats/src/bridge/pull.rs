@@ -177,7 +177,7 @@ impl Drop for QueueReader {
             }
             Some(())
         };
-        self.connection.thread().detach(async {
+        self.connection.thread().spawn(async {
             let _ = timeout(IDLE, hand_back).await;
         });
     }

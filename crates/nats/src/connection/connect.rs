@@ -9,6 +9,7 @@ use async_nats::rustls::crypto::{CryptoProvider, ring};
 use async_nats::{
     Auth, AuthError, Client, ConnectError, ConnectErrorKind, ConnectOptions, Event, rustls,
 };
+use catga_host::{pem, tls_client};
 use catga_tape::StoreError;
 use nkeys::KeyPair;
 
@@ -74,8 +75,8 @@ fn with_login(options: &NatsOptions) -> Result<ConnectOptions, StoreError> {
 
 /// Signs the `nonce` of a server with a `.creds` file. It reads the file each time, so that it can be renewed.
 fn sign_in(path: &Path, nonce: &[u8]) -> Result<Auth, StoreError> {
-    let invalid = |why| unreadable(path, "Nats__Credentials", &io::Error::other(why));
-    let text = read(path, "Nats__Credentials")?;
+    let invalid = |why| unreadable(path, &io::Error::other(why));
+    let text = catga_host::read_text(path).map_err(|error| unreadable(path, &error))?;
     let lines: Vec<_> = text.lines().map(str::trim).collect();
     let is_marker = |line: &str| line.contains("---") && line.ends_with("---");
     // The JWT and then the seed, each on one line between two markers.
@@ -105,33 +106,42 @@ fn with_tls(
         // It fails if another thread was faster.
         let _ = ring::default_provider().install_default();
     }
-    // The client reads the files for each connection, so they can be renewed. Its errors do not name them.
-    if let Some(ca) = &options.tls_ca {
-        check_pem(ca, "Nats__TlsCa", "CERTIFICATE")?;
-        client = client.add_root_certificates(ca.clone());
+    let invalid = |variables| move |why| StoreError::Unusable(format!("{why}: check {variables}"));
+    let identity = options.tls_identity.as_ref().map(|(certificate, key)| (&**certificate, &**key));
+    let ca = options.tls_ca.as_deref();
+    let roots = tls_client::roots(ca).map_err(invalid("Nats__TlsCa"))?;
+    let config =
+        tls_client::config(roots, identity).map_err(invalid("Nats__TlsCert and Nats__TlsKey"))?;
+    let mut files = ca.into_iter().chain(identity.into_iter().flat_map(<[_; 2]>::from));
+    if let Some(file) = files.find(|file| has_hidden_block(file)) {
+        tracing::warn!(
+            file = %file.display(),
+            "the file has a byte-order mark or indentation, so renewed TLS files for NATS are read only \
+             at the next start: save it without them"
+        );
+        return Ok(client.tls_client_config(config).require_tls(true));
     }
-    if let Some((certificate, key)) = &options.tls_identity {
-        check_pem(certificate, "Nats__TlsCert", "CERTIFICATE")?;
-        check_pem(key, "Nats__TlsKey", "PRIVATE KEY")?;
-        client = client.add_client_certificate(certificate.clone(), key.clone());
+    // The client reads the files for each connection, so they can be renewed.
+    if let Some(ca) = ca {
+        client = client.add_root_certificates(ca.into());
+    }
+    if let Some((certificate, key)) = identity {
+        client = client.add_client_certificate(certificate.into(), key.into());
     }
     Ok(client.require_tls(true))
 }
 
-fn check_pem(path: &Path, variable: &str, label: &str) -> Result<(), StoreError> {
-    if read(path, variable)?.contains(&format!("{label}-----")) {
-        return Ok(());
-    }
-    let error = io::Error::other(format!("it has no {} in the PEM format", label.to_lowercase()));
-    Err(unreadable(path, variable, &error))
+/// Whether the client would skip a PEM block of the file, because its first line begins with something else.
+fn has_hidden_block(path: &Path) -> bool {
+    let blocks = |text: &str| text.lines().filter(|line| line.starts_with("-----BEGIN ")).count();
+    let saved = std::fs::read(path).unwrap_or_default();
+    pem::decode(&saved, "")
+        .is_ok_and(|text| blocks(&text) > blocks(&String::from_utf8_lossy(&saved)))
 }
 
-fn read(path: &Path, variable: &str) -> Result<String, StoreError> {
-    catga_host::read_text(path).map_err(|error| unreadable(path, variable, &error))
-}
-
-fn unreadable(path: &Path, variable: &str, error: &io::Error) -> StoreError {
-    StoreError::Unusable(format!("cannot read {} ({error}): check {variable}", path.display()))
+fn unreadable(path: &Path, error: &io::Error) -> StoreError {
+    let path = path.display();
+    StoreError::Unusable(format!("cannot read {path} ({error}): check Nats__Credentials"))
 }
 
 fn not_connected(error: &ConnectError, options: &NatsOptions) -> StoreError {

@@ -8,6 +8,7 @@ use async_nats::{
 };
 use bytes::Bytes;
 use catga_host::Backoff;
+use catga_host::IoThread;
 use catga_tape::StoreError;
 use futures_util::{FutureExt, StreamExt};
 use parking_lot::{Mutex, MutexGuard};
@@ -18,7 +19,6 @@ use tokio::time::{sleep, timeout};
 use super::connect::connect;
 pub(crate) use super::requests::PendingRequest;
 use super::requests::{RequestTable, WAITING_MAX};
-use super::thread::IoThread;
 use crate::NatsOptions;
 
 /// How long failed requests are attributed to the last permissions violation.

@@ -161,7 +161,7 @@ async fn tls_verifies_both_ends() {
     let plain = Nats::start("").expect("NATS");
     for (options, cause) in [
         (identity(&certificates).tls_ca(others.ca()), "invalid peer certificate"),
-        (identity(&certificates).tls_ca(others.file("key")), "it has no certificate"),
+        (identity(&certificates).tls_ca(others.file("key")), "holds no certificate"),
         (identity(&certificates).tls_ca(others.file("missing")), "missing"),
         (NatsOptions::new(plain.url().replace("nats:", "tls:")), "does not offer TLS"),
     ] {

@@ -53,7 +53,7 @@ impl Connections {
         F: for<'c> FnOnce(&'c Client) -> BoxFuture<'c, Result<T, Error>> + Send + 'static,
     {
         let this = self.clone();
-        let task = self.server.runtime().spawn(async move {
+        let task = self.server.thread.spawn(async move {
             let location = &this.server.location;
             let Ok(Ok(permit)) = timeout(ANSWER_TIMEOUT, this.permits.clone().acquire_owned()).await
             else {

@@ -103,7 +103,7 @@ impl TapeReader {
         let announced = async {
             while announcements.changed().await.is_ok() && *announcements.borrow() <= *after {}
         };
-        let _ = connections.server.timeout(POLL_INTERVAL, announced).await;
+        connections.server.thread.timeout(POLL_INTERVAL, announced).await;
     }
 
     async fn read_page(&mut self) -> Result<(), StoreError> {

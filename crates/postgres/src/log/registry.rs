@@ -178,7 +178,7 @@ impl Registry {
             return None;
         };
         let port = server.location.config.get_ports().first().copied().unwrap_or(5432);
-        let route = server.runtime().spawn(async move {
+        let route = server.thread.spawn(async move {
             let to = lookup_host((host, port)).await.ok()?.find(|to| may_be_v6 || to.is_ipv4())?;
             let any: IpAddr = if to.is_ipv4() {
                 Ipv4Addr::UNSPECIFIED.into()
@@ -190,7 +190,7 @@ impl Registry {
             socket.connect(to).await.ok()?;
             Some(socket.local_addr().ok()?.ip())
         });
-        server.timeout(server.location.connect_timeout(), route).await.ok()?.ok()?
+        server.thread.timeout(server.location.connect_timeout(), route).await?.ok()?
     }
 }
 

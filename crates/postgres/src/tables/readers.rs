@@ -128,7 +128,7 @@ impl Drop for Lease {
             return;
         }
         let (readers, permit) = (self.readers.clone(), self.permit.take());
-        self.readers.server.spawn(async move {
+        self.readers.server.thread.spawn(async move {
             // The server answers this empty statement after all earlier requests.
             match timeout(SETTLE_WAIT, reader.session.client.batch_execute("")).await {
                 Ok(Ok(())) => readers.give_back(reader),

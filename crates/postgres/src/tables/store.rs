@@ -72,7 +72,7 @@ impl PostgresTableStore {
         open(session, place, store.location()).await?;
         remove_former(session, place, store.location()).await;
         drop(writer);
-        store.readers.server.spawn(touch_while_used(Arc::downgrade(&store)));
+        store.readers.server.thread.spawn(touch_while_used(Arc::downgrade(&store)));
         Ok(store)
     }
 

@@ -1,10 +1,10 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use catga_host::{pem, tls_client};
 use rustls::client::WebPkiServerVerifier;
 use rustls::crypto::ring::default_provider;
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::pki_types::CertificateDer;
 use rustls::{ClientConfig, RootCertStore};
 
 use super::verifier::{Authorities, Verifier};
@@ -107,21 +107,9 @@ impl TlsSettings {
         };
         let verifier =
             Verifier { algorithms: provider.signature_verification_algorithms, authorities };
-        let config = ClientConfig::builder_with_provider(provider)
-            .with_safe_default_protocol_versions()
-            .map_err(|error| error.to_string())?
-            .dangerous()
-            .with_custom_certificate_verifier(Arc::new(verifier));
-        let mut config = match (&self.certificate, &self.key) {
-            (Some(certificate), Some(key)) => {
-                let chain = certificates(certificate)?;
-                let secret = PrivateKeyDer::from_pem_file(key);
-                let secret = secret.map_err(|error| format!("{}: {error}", key.display()))?;
-                let config = config.with_client_auth_cert(chain, secret);
-                config.map_err(|error| format!("{}: {error}", certificate.display()))?
-            }
-            _ => config.with_no_client_auth(),
-        };
+        let identity = self.certificate.as_deref().zip(self.key.as_deref());
+        let mut config = tls_client::config(RootCertStore::empty(), identity)?;
+        config.dangerous().set_certificate_verifier(Arc::new(verifier));
         // Servers from version 17 on expect it.
         config.alpn_protocols = vec![b"postgresql".to_vec()];
         Ok(config)
@@ -154,7 +142,7 @@ fn mode(value: &str) -> Result<Mode, String> {
 impl Roots {
     fn read(&self) -> Result<Vec<CertificateDer<'static>>, String> {
         match self {
-            Self::File(path) => certificates(path),
+            Self::File(path) => pem::read_certificates(path),
             Self::System => {
                 let found = rustls_native_certs::load_native_certs();
                 match found.certs.is_empty() {
@@ -172,16 +160,5 @@ impl std::fmt::Display for Roots {
             Self::File(path) => path.display().fmt(f),
             Self::System => f.write_str("the CAs of the system"),
         }
-    }
-}
-
-/// Reads all certificates of a PEM file.
-fn certificates(path: &std::path::Path) -> Result<Vec<CertificateDer<'static>>, String> {
-    let read = CertificateDer::pem_file_iter(path).and_then(Iterator::collect::<Result<Vec<_>, _>>);
-    match read {
-        Ok(found) if found.is_empty() => {
-            Err(format!("{} has no certificate in PEM format", path.display()))
-        }
-        read => read.map_err(|error| format!("{}: {error}", path.display())),
     }
 }

@@ -4,15 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_host::Connection;
+use catga_host::{Connection, tls_client};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::client::conn::http1::handshake;
 use hyper::header::{CONTENT_TYPE, HOST, RETRY_AFTER, USER_AGENT};
 use hyper::{Request, Response};
 use hyper_util::rt::TokioIo;
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, ServerName};
-use rustls::{ClientConfig, RootCertStore};
+use rustls::pki_types::ServerName;
 use tokio::net::TcpStream;
 use tokio::runtime::{Builder, Runtime};
 use tokio::time::timeout;
@@ -109,23 +107,11 @@ impl Drop for CollectorClient {
 
 /// Trusts the CAs in the file `certificate`, or else those of the system.
 fn connector(certificate: Option<&Path>) -> Result<TlsConnector, String> {
-    let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(match certificate {
-        Some(path) => {
-            CertificateDer::pem_file_iter(path).and_then(Iterator::collect).map_err(|error| {
-                format!("cannot read the certificates in {}: {error}", path.display())
-            })?
-        }
-        None => rustls_native_certs::load_native_certs().certs,
-    });
+    let roots = tls_client::roots(certificate)?;
     if roots.is_empty() {
         return Err("there is no CA certificate for https: install those of the system, or name \
                     a PEM file in OTEL_EXPORTER_OTLP_CERTIFICATE"
             .to_owned());
     }
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
-    let config = ClientConfig::builder_with_provider(provider)
-        .with_safe_default_protocol_versions()
-        .map_err(|error| error.to_string())?;
-    Ok(Arc::new(config.with_root_certificates(roots).with_no_client_auth()).into())
+    Ok(Arc::new(tls_client::config(roots, None)?).into())
 }

@@ -10,15 +10,12 @@ use std::time::Duration;
 use axum::http::header::{ACCEPT, HOST, USER_AGENT};
 use axum::http::{Request, StatusCode, Uri};
 use bytes::Bytes;
-use catga_host::{Connection, Host, timeout};
+use catga_host::{Connection, Host, timeout, tls_client};
 use http_body_util::{BodyExt, Empty, Limited};
 use hyper::client::conn::http1::handshake;
 use hyper_util::rt::TokioIo;
 use rustls::pki_types::ServerName;
-use rustls::{ClientConfig, RootCertStore};
 use tokio_rustls::TlsConnector;
-
-use crate::server::pem;
 
 const FETCH_WAIT: Duration = Duration::from_secs(5);
 
@@ -77,19 +74,9 @@ pub(super) struct Fetcher {
 impl Fetcher {
     /// Trusts the CAs in the file `ca`, or else those of the system.
     pub(super) fn new(ca: Option<&Path>) -> Result<Self, String> {
-        let mut roots = RootCertStore::empty();
-        roots.add_parsable_certificates(match ca {
-            Some(path) => pem::certificates(path, &pem::read(path)?)?,
-            None => rustls_native_certs::load_native_certs().certs,
-        });
+        let roots = tls_client::roots(ca)?;
         let has_roots = !roots.is_empty();
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
-        let config = ClientConfig::builder_with_provider(provider)
-            .with_safe_default_protocol_versions()
-            .map_err(|error| error.to_string())?
-            .with_root_certificates(roots)
-            .with_no_client_auth();
-        Ok(Self { tls: Arc::new(config).into(), has_roots })
+        Ok(Self { tls: Arc::new(tls_client::config(roots, None)?).into(), has_roots })
     }
 
     pub(super) async fn get(&self, host: &dyn Host, url: &SecureUrl) -> Result<Bytes, String> {

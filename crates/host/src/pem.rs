@@ -1,0 +1,124 @@
+//! Reads certificates and private keys in the PEM format, as editors and tools save them.
+//!
+//! Byte-order marks, any line ends, indentation and text around the blocks are ignored. Errors name the source and the
+//! cause. They never quote the content, because any file may be a private key by mistake.
+
+#[cfg(test)]
+mod fuzz;
+
+use std::fmt::Display;
+use std::path::Path;
+
+use rustls::pki_types::pem::{Error, PemObject};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+
+use crate::text::{NotUtf8, read_bytes};
+
+/// Reads the file at `path` as [`decode`] does. Blocks.
+///
+/// # Errors
+/// When the file cannot be read, is larger than 1 MiB, or is encoded as UTF-16 or UTF-32.
+pub fn read(path: &Path) -> Result<String, String> {
+    let from = path.display();
+    decode(&read_bytes(path).map_err(|error| format!("{from} cannot be read: {error}"))?, from)
+}
+
+/// Returns `pem` without the marks and blanks around its lines: PEM parsers skip a block whose first line does not
+/// start with `-----BEGIN`. `from` describes the source in errors.
+///
+/// # Errors
+/// When it is encoded as UTF-16 or UTF-32. Text between the blocks may have any other encoding.
+pub fn decode(pem: &[u8], from: impl Display) -> Result<String, String> {
+    if let Some(encoding) = NotUtf8::of(pem) {
+        return Err(format!("{from} cannot be read: {encoding}"));
+    }
+    // Concatenated files have a byte-order mark each.
+    let is_blank = |char: char| char.is_whitespace() || char == '\u{feff}';
+    let text = String::from_utf8_lossy(pem);
+    let lines = text.split(['\r', '\n']).map(|line| line.trim_matches(is_blank));
+    Ok(lines.filter(|line| !line.is_empty()).collect::<Vec<_>>().join("\n"))
+}
+
+/// Parses all certificates in `pem`. `from` describes the source in errors.
+///
+/// # Errors
+/// When there is none, or a block is damaged.
+pub fn certificates_in(
+    pem: &[u8],
+    from: impl Display,
+) -> Result<Vec<CertificateDer<'static>>, String> {
+    let text = decode(pem, &from)?;
+    let all: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(text.as_bytes()).collect();
+    match all.map_err(|error| damaged(&from, &error))? {
+        none if none.is_empty() => Err(format!("{from} holds no certificate in PEM format")),
+        all => Ok(all),
+    }
+}
+
+/// Parses the first private key in `pem`. `from` describes the source in errors.
+///
+/// # Errors
+/// When there is none, it is encrypted, or a block is damaged.
+pub fn private_key_in(pem: &[u8], from: impl Display) -> Result<PrivateKeyDer<'static>, String> {
+    let text = decode(pem, &from)?;
+    PrivateKeyDer::from_pem_slice(text.as_bytes()).map_err(|error| {
+        // The headers of a key that is encrypted in the old way are not Base64.
+        match matches!(error, Error::NoItemsFound) || text.contains("4,ENCRYPTED") {
+            true => format!("{from} holds no private key in PEM format, or an encrypted one"),
+            false => damaged(&from, &error),
+        }
+    })
+}
+
+/// Reads all certificates of the file at `path`. Blocks.
+///
+/// # Errors
+/// As for [`read`] and [`certificates_in`].
+pub fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
+    certificates_in(read(path)?.as_bytes(), path.display())
+}
+
+/// Reads the first private key of the file at `path`. Blocks.
+///
+/// # Errors
+/// As for [`read`] and [`private_key_in`].
+pub fn read_private_key(path: &Path) -> Result<PrivateKeyDer<'static>, String> {
+    private_key_in(read(path)?.as_bytes(), path.display())
+}
+
+fn damaged(from: &dyn Display, error: &Error) -> String {
+    let cause = match error {
+        Error::MissingSectionEnd { .. } => "has no END line",
+        Error::IllegalSectionStart { .. } => "has an invalid BEGIN line",
+        _ => "is not valid Base64",
+    };
+    format!("{from} is damaged: a PEM block {cause}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn errors_name_the_source_and_the_cause() {
+        let begin = "-----BEGIN CERTIFICATE-----";
+        for (pem, cause) in [
+            (String::new(), "holds no certificate in PEM format"),
+            ("-\0-\0".to_owned(), "cannot be read: it is encoded as UTF-16, and must be UTF-8"),
+            (format!("{begin}\nAQID"), "is damaged: a PEM block has no END line"),
+            (format!("{begin} AQID"), "is damaged: a PEM block has an invalid BEGIN line"),
+            (
+                format!("{begin}\nA?ID\n-----END CERTIFICATE-----"),
+                "is damaged: a PEM block is not valid Base64",
+            ),
+        ] {
+            assert_eq!(certificates_in(pem.as_bytes(), "ca.pem"), Err(format!("ca.pem {cause}")));
+        }
+        for (label, headers) in [("ENCRYPTED", ""), ("RSA", "Proc-Type: 4,ENCRYPTED\n")] {
+            let label = format!("{label} PRIVATE KEY-----");
+            let pem = format!("-----BEGIN {label}\n{headers}AQID\n-----END {label}");
+            let error = private_key_in(pem.as_bytes(), "key.pem").expect_err("it is encrypted");
+            assert_eq!(error, "key.pem holds no private key in PEM format, or an encrypted one");
+        }
+    }
+}
