@@ -7,3 +7,7 @@ pub(crate) mod race;
 pub(crate) mod status;
 pub(crate) mod supervisor;
 pub(crate) mod telemetry;
+pub(crate) mod lifecycle;
+pub(crate) mod start_error;
+pub(crate) mod error_texts;
+pub(crate) mod misses;

@@ -8,3 +8,8 @@ pub(crate) mod payload_order;
 pub(crate) mod releases;
 pub(crate) mod snapshots;
 pub(crate) mod views;
+pub(crate) mod stored;
+pub(crate) mod catalog;
+pub(crate) mod schemas;
+pub(crate) mod sends;
+pub(crate) mod people;

@@ -7,3 +7,4 @@ pub(crate) mod provenance;
 pub(crate) mod subscription;
 pub(crate) mod tables;
 pub(crate) mod view_store;
+pub(crate) mod read_upto;

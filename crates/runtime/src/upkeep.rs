@@ -3,3 +3,6 @@
 pub(crate) mod backup;
 pub(crate) mod people;
 pub(crate) mod retention;
+pub(crate) mod compaction;
+pub(crate) mod engine_upgrade;
+pub(crate) mod single_node_upgrade;

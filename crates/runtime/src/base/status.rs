@@ -1,10 +1,5 @@
 mod certificate;
-pub(crate) mod checks;
-mod disk_space;
 mod finding;
-pub(crate) mod health;
-pub(crate) mod modules;
-pub(crate) mod nearly_full;
 
 use std::fmt;
 
@@ -13,8 +8,8 @@ use catga_journal::{EngineVersions, Guarantees, Role};
 
 pub use self::certificate::CertificateStatus;
 pub use self::finding::Finding;
-pub use self::health::Health;
-pub use self::modules::ModuleStatus;
+pub use crate::node::health::Health;
+pub use crate::node::modules::ModuleStatus;
 use crate::{MemberState, MemberStatus, Node};
 
 /// The cluster as one node sees it. A node that runs alone is its own leader.

@@ -6,8 +6,6 @@ mod backlog;
 mod boundaries;
 mod call_context;
 mod clock_check;
-mod compaction;
-mod engine_upgrade;
 mod faults;
 mod forwarding;
 mod in_flight;
@@ -19,10 +17,8 @@ mod overload;
 mod overload_detector;
 mod pace;
 mod payload_hashes;
-mod people;
 pub(crate) mod session;
 mod session_recovery;
-mod single_node_upgrade;
 pub(crate) mod stream_queues;
 mod streams;
 mod writes;
@@ -47,7 +43,7 @@ use self::backlog::Backlog;
 pub(crate) use self::boundaries::not_ended;
 use self::call_context::metadata;
 use self::clock_check::ClockCheck;
-pub(crate) use self::engine_upgrade::EngineUpgrade;
+pub(crate) use crate::upkeep::engine_upgrade::EngineUpgrade;
 use self::faults::in_doubt;
 pub(crate) use self::faults::{invalid_effect, too_late, unencodable};
 pub(crate) use self::forwarding::CommandParts;
@@ -61,11 +57,9 @@ pub(crate) use self::overload::is_of_backlog;
 pub(crate) use self::payload_hashes::{
     InspectPayload, PayloadHashes, PayloadShape, with_tuple_order,
 };
-pub(crate) use self::people::{
-    ADDED, ERASED, RecordedPerson, is_of_person, key_record, people_added, person_erased, person_of,
-};
+pub(crate) use crate::command::people::keys::{ADDED, ERASED, RecordedPerson, is_of_person, key_record, people_added, person_erased, person_of};
 use self::session::{Session, SessionAcks};
-pub(crate) use self::single_node_upgrade::SingleNodeUpgrade;
+pub(crate) use crate::upkeep::single_node_upgrade::SingleNodeUpgrade;
 use self::stream_queues::StreamQueues;
 pub(crate) use self::writes::{JoinedJob, Writes, changed_meanwhile};
 use crate::base::supervisor::Supervisor;

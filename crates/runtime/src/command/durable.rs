@@ -4,13 +4,12 @@ pub(crate) mod command_log;
 mod encoding;
 mod joined;
 mod outcome;
-mod remote_dispatch;
 mod routing;
 mod stream_reader;
 mod untyped_dispatch;
 mod versions;
 
-pub(crate) use self::remote_dispatch::RemoteDispatch;
+pub(crate) use crate::node::remote_dispatch::RemoteDispatch;
 pub(crate) use self::untyped_dispatch::UntypedDispatch;
 pub(crate) use self::versions::CommandVersions;
 

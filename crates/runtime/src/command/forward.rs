@@ -11,7 +11,6 @@ mod release;
 mod remote_handler;
 mod request;
 mod request_batcher;
-mod request_handler;
 mod response;
 mod wall_clock;
 mod wire;

@@ -6,7 +6,6 @@
 //! the records.
 
 mod backlogs;
-pub(crate) mod catalog;
 mod census;
 pub(crate) mod downtime;
 pub(crate) mod failures;
@@ -19,9 +18,7 @@ pub(crate) mod pointer;
 pub(crate) mod prefixes;
 pub(crate) mod restore;
 mod scanner;
-pub(crate) mod schemas;
 mod slots;
-pub(crate) mod stored;
 mod supervision;
 pub(crate) mod time;
 pub(crate) mod workers;
@@ -34,7 +31,7 @@ use catga_core::{Offset, Timestamp};
 use catga_journal::Watermark;
 use parking_lot::{Mutex, MutexGuard};
 
-use self::catalog::{Catalog, JoinedHandlers};
+use crate::command::catalog::{Catalog, JoinedHandlers};
 use self::downtime::LastReading;
 use self::metrics::AgendaMetrics;
 pub(crate) use self::supervision::NO_TIME_LIMIT;

@@ -15,7 +15,7 @@ use prost::Message;
 use self::cron::Cron;
 pub use self::status::ScheduleStatus;
 use crate::StartFault;
-use crate::jobs::agenda::catalog::Catalog;
+use crate::command::catalog::Catalog;
 
 pub(crate) const PREFIX: &str = "catga.schedule/";
 

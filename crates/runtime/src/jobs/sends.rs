@@ -1,15 +1,13 @@
 //! Sends: commands that a transaction records, and that the leader runs when they are due.
 
-mod cause;
-mod count;
 mod handle;
 mod record;
 mod staging;
 pub(crate) mod stored;
 mod worker;
 
-pub(crate) use self::cause::Cause;
-pub(crate) use self::count::SendCount;
+pub(crate) use crate::command::sends::cause::Cause;
+pub(crate) use crate::command::sends::count::SendCount;
 pub use self::handle::{SendStatus, Sends};
 pub(crate) use self::record::{PREFIX, SendRecord, key};
 pub(crate) use self::staging::SendOrigin;

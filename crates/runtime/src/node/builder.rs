@@ -5,7 +5,6 @@ mod module;
 mod overrides;
 mod schedules;
 mod start;
-mod start_error;
 mod testing;
 mod wiring;
 
@@ -20,7 +19,7 @@ use catga_host::{Host, StopSignals};
 use self::assembly::Assembly;
 pub use self::module::Module;
 pub use self::overrides::{AnyBackend, Overridable};
-pub use self::start_error::{StartError, StartFault};
+pub use crate::base::start_error::{StartError, StartFault};
 pub use self::wiring::Wiring;
 use crate::{Backend, Inbox, Limits, Memory, Schedule};
 

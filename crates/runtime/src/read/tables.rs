@@ -32,7 +32,7 @@ use parking_lot::Mutex;
 use self::dead_letters::DeadLetters;
 use self::queries::Queries;
 use crate::read::provenance::Provenance;
-use crate::upkeep::retention::read_upto;
+use crate::read::read_upto;
 use crate::{Finding, ProjectionStatus};
 
 pub(crate) use self::opening::open;

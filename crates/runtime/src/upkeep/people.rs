@@ -1,5 +1,4 @@
 mod erasures;
-mod error_texts;
 mod root_key_check;
 mod rotation;
 mod typed_id;
@@ -13,7 +12,7 @@ use catga_core::{
 };
 
 pub(crate) use self::erasures::{erase_again, with_erased};
-pub(crate) use self::error_texts::{ErrorTexts, ErrorWatch};
+pub(crate) use crate::base::error_texts::{ErrorTexts, ErrorWatch};
 pub(crate) use self::root_key_check::check_root_keys;
 use crate::command::commit::{RecordedPerson, person_erased};
 use crate::node::{NodeInner, shutting_down};

@@ -8,10 +8,8 @@
 mod forgetting;
 #[cfg(test)]
 mod fuzz;
-mod misses;
 mod progress;
 mod queue;
-mod read_upto;
 mod readers;
 
 use std::sync::Arc;
@@ -20,12 +18,12 @@ use std::time::Duration;
 
 use catga_core::{Fault, Offset};
 
-pub(crate) use self::misses::{MissCheck, Misses};
+pub(crate) use crate::base::misses::{MissCheck, Misses};
 use self::progress::REPORTS;
 pub(crate) use self::progress::withdraw_report;
 pub(crate) use self::queue::RetentionQueue;
 use self::queue::{QUEUES, RetentionQueues};
-pub(crate) use self::read_upto::read_upto;
+pub(crate) use crate::read::read_upto::read_upto;
 pub(crate) use self::readers::Readers;
 use crate::base::race::unless;
 use crate::base::supervisor::WorkKind;

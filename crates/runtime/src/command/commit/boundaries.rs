@@ -7,7 +7,7 @@ use catga_engine::FORGETS_EVENTS;
 
 use super::writes::ACTIVATION_WAIT;
 use super::{Committer, Writes};
-use crate::jobs::agenda::stored::encode;
+use crate::command::stored::encode;
 use crate::upkeep::retention::RetentionQueue;
 
 /// The key of the record with the last version of an ended stream. The record is never deleted.

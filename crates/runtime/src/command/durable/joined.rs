@@ -6,7 +6,7 @@ use catga_host::BoxFuture;
 use super::{Execution, UntypedDispatch};
 use crate::base::telemetry::{CommandOrigin, CommandResult};
 use crate::command::commit::{JoinedJob, PayloadHashes};
-use crate::jobs::agenda::catalog::{JoinedError, JoinedHandler};
+use crate::command::catalog::{JoinedError, JoinedHandler};
 
 impl<M, S, E, H> JoinedHandler for UntypedDispatch<M, S, E, H>
 where

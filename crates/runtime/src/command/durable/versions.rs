@@ -16,7 +16,7 @@ use self::added_fields::has_added_field;
 use super::outcome::unreadable_outcome;
 use crate::command::commit::{AdmittedCommand, Committer};
 use crate::command::forward::SentVersion;
-use crate::jobs::agenda::schemas::{unversioned, upcast};
+use crate::command::schemas::{unversioned, upcast};
 
 /// The past schemas of one command. All methods take that command as `M`.
 pub(crate) struct CommandVersions(LazyLock<PastVersions>);

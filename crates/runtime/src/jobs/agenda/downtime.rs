@@ -13,7 +13,7 @@ use catga_journal::Journal;
 use prost::Message;
 
 use super::pointer::JobKind;
-use super::stored::{encode, read};
+use crate::command::stored::{encode, read};
 use super::time::{Clock, Now, Time};
 use crate::command::commit::{Committer, Writes};
 

@@ -5,7 +5,7 @@ use prost::Message;
 
 use super::downtime::{Downtimes, Reading};
 use super::pointer::{JobKind, PointerValue, parse};
-use super::stored::{decode, encode};
+use crate::command::stored::{decode, encode};
 use super::time::{Clock, Time};
 use crate::jobs::saga::SagaRecord;
 use crate::jobs::saga::event::SagaEvent;

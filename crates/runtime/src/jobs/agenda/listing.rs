@@ -4,7 +4,7 @@ use catga_journal::Journal;
 use prost::Message;
 use serde::Serialize;
 
-use super::stored::decode;
+use crate::command::stored::decode;
 use crate::base::race::yield_now;
 
 /// The number of records per read.

@@ -4,7 +4,7 @@
 use catga_core::{Fault, StreamName};
 
 use super::Agenda;
-use super::stored::{encode, read};
+use crate::command::stored::{encode, read};
 use crate::Node;
 use crate::command::commit::Writes;
 

@@ -16,7 +16,7 @@ use super::owner::Owner;
 use super::pointer::{JobKind, PointerValue, parse};
 use super::restore::RESUMED;
 use super::slots::{Slot, Slots};
-use super::stored::read;
+use crate::command::stored::read;
 use super::time::{Clock, Now, Time};
 use crate::base::race::{unless, yield_now};
 use crate::jobs::sends;

@@ -11,7 +11,7 @@ use super::event::{EventCursor, Plan, RunStart, SagaChange, StepKind};
 use super::instance::Instance;
 use crate::jobs::agenda::listing::RecordScan;
 use crate::jobs::agenda::pointer::PREFIX;
-use crate::jobs::agenda::stored::{derived_key, encode};
+use crate::command::stored::{derived_key, encode};
 use crate::jobs::agenda::time::Now;
 use crate::jobs::sends::Cause;
 

@@ -11,7 +11,7 @@ use catga_core::{
 use prost::{Enumeration, Message, Oneof};
 
 use crate::command::payload_order::PayloadOrder;
-use crate::jobs::agenda::stored::{StoredCommand, StoredContext, encode};
+use crate::command::stored::{StoredCommand, StoredContext, encode};
 use crate::jobs::agenda::time::Time;
 use crate::jobs::sends::Cause;
 

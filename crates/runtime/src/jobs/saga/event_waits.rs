@@ -15,7 +15,7 @@ use crate::base::race::yield_now;
 use crate::command::commit::{Committer, Writes};
 use crate::jobs::agenda::Agenda;
 use crate::jobs::agenda::listing::{RecordScan, ScannedRecord};
-use crate::jobs::agenda::stored::{encode, read};
+use crate::command::stored::{encode, read};
 
 pub(crate) const WAIT_PREFIX: &str = "catga.wait/";
 

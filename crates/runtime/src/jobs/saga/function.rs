@@ -11,7 +11,7 @@ use super::run_history::RunHistory;
 use super::stand_ins::{Place, StandIns, changed_input};
 use super::unclaimed::{Likeness, UnclaimedSteps, has_same_kind};
 use super::upcast::current_result;
-use crate::jobs::agenda::catalog::{Catalog, Handler};
+use crate::command::catalog::{Catalog, Handler};
 
 /// The running function of a saga, with the recorded step of each of its requests.
 pub(super) struct Function {

@@ -7,7 +7,7 @@ use catga_journal::failpoints::Failpoint;
 
 use crate::command::commit::{Committer, Writes};
 use crate::jobs::agenda::pointer::JobKind;
-use crate::jobs::agenda::stored::derived_key;
+use crate::command::stored::derived_key;
 use crate::jobs::agenda::time::{Now, Time};
 
 pub(crate) const PREFIX: &str = "catga.saga/";

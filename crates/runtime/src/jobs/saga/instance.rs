@@ -8,7 +8,7 @@ use super::{SagaId, SagaRecord};
 use crate::command::commit::{Committer, Writes, changed_meanwhile};
 use crate::jobs::agenda::downtime::Downtimes;
 use crate::jobs::agenda::pointer::{JobKind, PointerValue};
-use crate::jobs::agenda::stored::{StoredCommand, decode, read, unreadable};
+use crate::command::stored::{StoredCommand, decode, read, unreadable};
 use crate::jobs::agenda::time::{Clock, Now, Time};
 use crate::jobs::sends::SendRecord;
 

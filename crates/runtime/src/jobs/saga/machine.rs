@@ -22,7 +22,7 @@ use super::instance::Instance;
 use super::record::Blocker;
 use crate::base::supervisor::Interrupted;
 use crate::jobs::agenda::Agenda;
-use crate::jobs::agenda::catalog::AttemptResult;
+use crate::command::catalog::AttemptResult;
 use crate::jobs::agenda::downtime::record_clocks;
 use crate::jobs::agenda::time::{Clock, Now, Time};
 use crate::upkeep::people::ErrorWatch;

@@ -18,7 +18,7 @@ use super::upcast::current_result;
 use super::{PREFIX, SagaId, SagaRecord};
 use crate::base::supervisor::{Interrupted, Work, WorkKind};
 use crate::jobs::agenda::Agenda;
-use crate::jobs::agenda::catalog::Catalog;
+use crate::command::catalog::Catalog;
 use crate::jobs::agenda::listing::RecordScan;
 use crate::jobs::sends;
 use crate::jobs::sends::SendRecord;

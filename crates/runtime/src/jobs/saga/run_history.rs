@@ -9,7 +9,7 @@ use serde::Serialize;
 
 use super::event::{Plan, ResultKind, RunStart, SagaChange, SagaEvent, StepKind, StoredResult};
 use crate::jobs::agenda::downtime::Downtimes;
-use crate::jobs::agenda::stored::StoredCommand;
+use crate::command::stored::StoredCommand;
 use crate::jobs::agenda::time::Time;
 
 /// The current run of a saga, folded from its events.

@@ -14,7 +14,7 @@ use super::event::{Plan, StepKind};
 use super::record::Blocker;
 use super::run_history::RunHistory;
 use super::unclaimed::{Likeness, UnclaimedSteps, has_same_kind};
-use crate::jobs::agenda::catalog::Catalog;
+use crate::command::catalog::Catalog;
 use crate::payload_json;
 
 /// The maximum length of an input in an error message.

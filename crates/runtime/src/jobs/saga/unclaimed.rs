@@ -10,8 +10,8 @@ use super::event::{Plan, StepKind};
 use super::run_history::RunHistory;
 use super::upcast::{current_digests, current_order, may_be_same};
 use crate::command::payload_order::{PayloadOrder, tuples_differ};
-use crate::jobs::agenda::catalog::Catalog;
-use crate::jobs::agenda::stored::StoredCommand;
+use crate::command::catalog::Catalog;
+use crate::command::stored::StoredCommand;
 
 /// The kind of a step and the hash of its operation. All commands and children have the kind `Command`.
 type Operation = (StepKind, u64);

@@ -6,9 +6,9 @@ use catga_core::{Answer, EncodedCommand, Fault, FaultCode, Outcome, Request};
 use super::event::{Plan, StoredResult};
 use super::run_history::RecordedStep;
 use crate::command::payload_order::PayloadOrder;
-use crate::jobs::agenda::catalog::Catalog;
-use crate::jobs::agenda::schemas::CommandSchemas;
-use crate::jobs::agenda::stored::StoredCommand;
+use crate::command::catalog::Catalog;
+use crate::command::schemas::CommandSchemas;
+use crate::command::stored::StoredCommand;
 
 /// Encodes the result of the command `name`, or of a step that is no command.
 pub(super) fn stored_result(

@@ -25,7 +25,7 @@ use super::{EventWaits, SagaId};
 use crate::base::race::{unless, yield_now};
 use crate::base::supervisor::Interrupted;
 use crate::command::commit::{JoinedJob, changed_meanwhile};
-use crate::jobs::agenda::stored::{StoredCommand, unreadable};
+use crate::command::stored::{StoredCommand, unreadable};
 use crate::jobs::agenda::time::Now;
 use crate::jobs::agenda::workers::Mailbox;
 use crate::jobs::agenda::{Agenda, NO_TIME_LIMIT};

@@ -9,7 +9,7 @@ use crate::base::supervisor::{Work, WorkKind};
 use crate::command::commit::{Committer, Writes};
 use crate::jobs::agenda::Agenda;
 use crate::jobs::agenda::restore::RESUMED;
-use crate::jobs::agenda::stored::{StoredCommand, StoredContext, encode, read};
+use crate::command::stored::{StoredCommand, StoredContext, encode, read};
 use crate::jobs::agenda::time::{Clock, Now, Time};
 use crate::jobs::saga::SagaId;
 use crate::jobs::sends;

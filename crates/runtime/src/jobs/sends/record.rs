@@ -7,7 +7,7 @@ use crate::command::commit::{Committer, Writes};
 use crate::jobs::agenda::downtime::record_clocks;
 use crate::jobs::agenda::failures::Failures;
 use crate::jobs::agenda::pointer::{JobKind, PointerValue};
-use crate::jobs::agenda::stored::{StoredCommand, StoredContext, derived_key, encode};
+use crate::command::stored::{StoredCommand, StoredContext, derived_key, encode};
 use crate::jobs::agenda::time::{Now, Time};
 
 pub(crate) const PREFIX: &str = "catga.send/";

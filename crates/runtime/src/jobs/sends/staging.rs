@@ -4,7 +4,7 @@ use catga_core::{Context, Due, Fault, FaultCode, MessageId, StagedSend, payload_
 
 use super::{Cause, SendRecord, key};
 use crate::command::commit::{Committer, Writes};
-use crate::jobs::agenda::stored::{StoredCommand, StoredContext};
+use crate::command::stored::{StoredCommand, StoredContext};
 use crate::jobs::agenda::time::Now;
 
 /// The command or delivery whose transaction has sends.

@@ -12,7 +12,7 @@ use super::{SendRecord, key};
 use crate::command::commit::{Committer, Writes};
 use crate::jobs::agenda::failures::Failures;
 use crate::jobs::agenda::pointer::{JobKind, PointerValue};
-use crate::jobs::agenda::stored::{encode, read};
+use crate::command::stored::{encode, read};
 use crate::jobs::agenda::time::Time;
 
 pub(crate) const FAILURES_PREFIX: &str = "catga.agenda/send-failures/";

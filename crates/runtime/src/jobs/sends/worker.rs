@@ -10,7 +10,7 @@ use super::stored::{StoredSend, failures_key};
 use crate::base::supervisor::{Interrupted, Work};
 use crate::command::balance::Workload;
 use crate::command::commit::{JoinedJob, Writes, changed_meanwhile};
-use crate::jobs::agenda::catalog::{AttemptResult, Handler};
+use crate::command::catalog::{AttemptResult, Handler};
 use crate::jobs::agenda::workers::Mailbox;
 use crate::jobs::agenda::{Agenda, NO_TIME_LIMIT};
 use crate::jobs::saga;

@@ -11,8 +11,8 @@ use catga_core::{
 use catga_host::{Environment, Host, Task};
 use parking_lot::Mutex;
 
-use crate::base::status::checks::Checks;
-use crate::base::status::modules::ModuleParts;
+use crate::node::health::checks::Checks;
+use crate::node::modules::ModuleParts;
 use crate::command::balance::Announcement;
 use crate::command::commit::{Committer, EngineUpgrade, SingleNodeUpgrade};
 use crate::command::durable::{CommandVersions, DurableDispatch, RemoteDispatch, UntypedDispatch};
@@ -20,11 +20,11 @@ use crate::command::forward::{PeerRequestHandler, RemoteHandlers};
 use crate::command::releases::Release;
 use crate::command::views::Views;
 use crate::jobs::agenda::Agenda;
-use crate::jobs::agenda::catalog::{Catalog, Handler, JoinedHandlers};
+use crate::command::catalog::{Catalog, Handler, JoinedHandlers};
 use crate::jobs::saga::SagaDispatch;
 use crate::jobs::schedule::CheckedSchedule;
 use crate::node::NodeInner;
-use crate::node::lifecycle::Lifecycle;
+use crate::base::lifecycle::Lifecycle;
 use crate::node::metrics::Metrics;
 use crate::read::projector::Projections;
 use crate::read::subscription::{Subscription, Subscriptions};

@@ -5,7 +5,7 @@ use catga_core::{Command, Contract, Identity, Layer, Service, Stack, Subscriber}
 
 use super::assembly::Assembly;
 use super::{Builder, Options};
-use crate::base::status::modules::ModuleParts;
+use crate::node::modules::ModuleParts;
 use crate::{Backend, Memory, Schedule, StartFault, Wiring};
 
 /// Collects the services, subscribers, schedules and layers of one [module](Builder::module).

@@ -9,7 +9,7 @@ use futures_util::future::{Either, select};
 
 use super::assembly::Assembly;
 use super::{Builder, DEFAULT_NAME, Options, balancing};
-use crate::base::status::health::keep_checking;
+use crate::node::health::keep_checking;
 use crate::base::supervisor::{Supervisor, is_hold_requested};
 use crate::command::commit::Committer;
 use crate::command::snapshots::Snapshots;

@@ -4,7 +4,7 @@ use catga_engine::{IdempotencyKey, RecordedAnswer, Verdict};
 
 use crate::command::commit::{JoinedJob, PayloadHashes, Writes, changed_meanwhile, invalid_effect};
 use crate::jobs::agenda::Agenda;
-use crate::jobs::agenda::catalog::{Handler, JoinedError};
+use crate::command::catalog::{Handler, JoinedError};
 use crate::jobs::sends::SendOrigin;
 
 /// Commits the single effect of a broker message.

@@ -11,7 +11,7 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use super::cloud_event::{is_from_outbox, type_of};
 use crate::command::commit::PayloadHashes;
-use crate::jobs::agenda::stored::derived_key;
+use crate::command::stored::derived_key;
 
 /// A number with more digits may be rounded in a [`Value`].
 const EXACT_DIGITS: usize = 15;

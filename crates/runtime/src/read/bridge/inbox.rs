@@ -9,7 +9,7 @@ use catga_core::{Command, Context, EncodedCommand, StreamName, panic_message};
 use super::MapError;
 use super::cloud_event::{context_of, type_of};
 use crate::command::commit::check_key_retention;
-use crate::jobs::agenda::catalog::Catalog;
+use crate::command::catalog::Catalog;
 use crate::{StartFault, Wiring};
 
 /// The reserved category of the offsets of inboxes, and of the streams of their failed messages.

@@ -18,7 +18,7 @@ use crate::base::race::unless;
 use crate::base::supervisor::{BACKOFF, Interrupted, Work, WorkKind};
 use crate::command::commit::Writes;
 use crate::jobs::agenda::Agenda;
-use crate::jobs::agenda::catalog::JoinedError;
+use crate::command::catalog::JoinedError;
 
 /// How often a full dead letter queue is checked for room.
 const PAUSE_INTERVAL: Duration = Duration::from_millis(200);

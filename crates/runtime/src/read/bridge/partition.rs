@@ -15,7 +15,7 @@ use super::intake::{MessageOrigin, MessageOutcome};
 use super::{FailedMessage, Inbox, Intake, with_call_timeout};
 use crate::base::race::yield_now;
 use crate::command::commit::Writes;
-use crate::jobs::agenda::stored::{encode, read};
+use crate::command::stored::{encode, read};
 use crate::read::subscription::is_settled;
 
 /// The minimum interval between offset commits for ignored messages.

@@ -5,7 +5,7 @@ use catga_host::Host;
 use catga_journal::Journal;
 
 use super::Projector;
-use crate::upkeep::retention::read_upto;
+use crate::read::read_upto;
 
 impl Projector {
     /// The offset up to which a restart needs no events. Forces a checkpoint if that helps to reach `needed`.

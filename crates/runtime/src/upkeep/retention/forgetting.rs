@@ -12,7 +12,7 @@ use super::progress::{REPORTS, ReaderProgress, report_key};
 use super::queue::{RetentionEntry, RetentionQueue, RetentionQueues};
 use crate::command::commit::{Committer, Writes};
 use crate::jobs::agenda::listing::RecordScan;
-use crate::jobs::agenda::stored::unreadable;
+use crate::command::stored::unreadable;
 use crate::jobs::saga::event::ANSWERED;
 use crate::jobs::saga::saga_needing;
 use crate::read::subscription::{recorded_subscribers, streams_with_dead_letters};

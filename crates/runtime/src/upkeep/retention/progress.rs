@@ -5,7 +5,7 @@ use prost::Message;
 
 use super::Demand;
 use crate::command::commit::{Committer, Writes};
-use crate::jobs::agenda::stored::{encode, read};
+use crate::command::stored::{encode, read};
 
 /// The prefix of the records in which members report their progress to the leader.
 pub(super) const REPORTS: &str = "catga.agenda/progress/";

@@ -4,7 +4,7 @@
 use catga_core::{Format, ReadPast, Wire};
 use rmpv::Value;
 
-use crate::jobs::agenda::schemas::upcast;
+use crate::command::schemas::upcast;
 
 /// True if `payload` has exactly the fields of the current schema, and the past schema of `read` lacks one of them.
 pub(super) fn has_added_field<F: Format, T: Wire>(read: ReadPast<T>, payload: &[u8]) -> bool {

@@ -8,7 +8,7 @@ use catga_journal::failpoints::Failpoint;
 
 use super::Machine;
 use super::open_steps::OpenSteps;
-use crate::jobs::agenda::catalog::Handler;
+use crate::command::catalog::Handler;
 use crate::jobs::agenda::failures::shortened;
 use crate::jobs::saga::SagaId;
 use crate::jobs::saga::cursors::CursorRecords;

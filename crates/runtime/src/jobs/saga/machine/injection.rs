@@ -4,7 +4,7 @@ use std::future::poll_fn;
 use std::task::Poll;
 
 use super::Machine;
-use crate::jobs::agenda::catalog::Handler;
+use crate::command::catalog::Handler;
 use crate::jobs::saga::function::Function;
 use crate::{AttemptFuture, DueAttempt, SagaHook};
 

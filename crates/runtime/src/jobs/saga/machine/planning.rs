@@ -3,8 +3,8 @@ use catga_core::saga::{Action, RequestId, StepRequest};
 use catga_journal::failpoints::Failpoint;
 
 use super::Machine;
-use crate::jobs::agenda::catalog::Handler;
-use crate::jobs::agenda::stored::StoredCommand;
+use crate::command::catalog::Handler;
+use crate::command::stored::StoredCommand;
 use crate::jobs::agenda::time::{Clock, Time};
 use crate::jobs::saga::SagaId;
 use crate::jobs::saga::event::{Plan, RunStart, SagaChange, StepKind};

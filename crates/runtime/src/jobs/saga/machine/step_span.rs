@@ -2,7 +2,7 @@ use catga_core::saga::{AttemptError, StepResult};
 
 use super::Machine;
 use crate::base::telemetry::job_span;
-use crate::jobs::agenda::catalog::AttemptResult;
+use crate::command::catalog::AttemptResult;
 
 impl Machine<'_> {
     /// Exports the span of the finished attempt at `step`, if sampled. A command with a `Tx` has its own spans.

@@ -9,9 +9,9 @@ use catga_core::{
     Outcome, Report, Request, Slot, check,
 };
 
-use super::command_log::log;
-use super::encoding::payload;
-use super::versions::CommandVersions;
+use crate::command::durable::command_log::log;
+use crate::command::durable::encoding::payload;
+use crate::command::durable::versions::CommandVersions;
 use crate::base::telemetry::{CommandOrigin, CommandResult, Stage, Stopwatch};
 use crate::command::views::Views;
 use crate::jobs::agenda::Agenda;

@@ -7,7 +7,7 @@ use catga_core::{Condition, Context, Fault, Offset, Timestamp};
 use catga_engine::{RecordWrite, Verdict};
 use catga_journal::Compaction;
 
-use super::{Committer, InternalEffect};
+use crate::command::commit::{Committer, InternalEffect};
 
 /// The time before the first pass over the history, and between two checks of the leadership.
 const FIRST_PASS: Duration = Duration::from_secs(60);

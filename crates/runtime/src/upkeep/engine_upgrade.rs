@@ -7,7 +7,7 @@ use catga_engine::{Directive, Verdict};
 use catga_journal::EngineVersions;
 use catga_journal::failpoints::Failpoint;
 
-use super::{Committer, InternalEffect};
+use crate::command::commit::{Committer, InternalEffect};
 use crate::MemberStatus;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);

@@ -6,7 +6,7 @@ use catga_core::{Context, Fault, StreamName, Timestamp};
 use catga_engine::{Directive, RecordWrite, Verdict};
 use prost::Message;
 
-use super::{Committer, InternalEffect};
+use crate::command::commit::{Committer, InternalEffect};
 
 /// The rollback window after the upgrade of a single node, in which the former build can still open the data.
 const TRIAL: Duration = Duration::from_secs(24 * 3600);

@@ -1,3 +1,7 @@
+pub(crate) mod nearly_full;
+pub(crate) mod disk_space;
+pub(crate) mod checks;
+
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 

@@ -9,11 +9,11 @@ use catga_journal::Journal;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 
-use super::release::release_response;
-use super::request::{IncomingRequest, PeerRequest, ReadRequestError, RequestBody};
-use super::response::batch_response;
-use super::wall_clock::wall_clock_response;
-use super::{ForwardResponse, Placement};
+use crate::command::forward::release::release_response;
+use crate::command::forward::request::{IncomingRequest, PeerRequest, ReadRequestError, RequestBody};
+use crate::command::forward::response::batch_response;
+use crate::command::forward::wall_clock::wall_clock_response;
+use crate::command::forward::{ForwardResponse, Placement};
 use crate::PeerRequests;
 use crate::node::{NodeInner, shutting_down};
 

@@ -9,7 +9,7 @@ use catga_core::{
 use catga_engine::RecordWrite;
 use prost::Message;
 
-use super::Committer;
+use crate::command::commit::Committer;
 
 /// The event that records the creation of a person's key. Scanning for it lists all people.
 pub(crate) const ADDED: &str = "catga.person.added";

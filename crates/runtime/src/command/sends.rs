@@ -1,0 +1,2 @@
+pub(crate) mod cause;
+pub(crate) mod count;
