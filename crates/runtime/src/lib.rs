@@ -15,9 +15,12 @@ mod read;
 mod upkeep;
 
 pub use base::limits::Limits;
+pub use base::payload_json::payload_json;
+pub use base::peers::{PeerCalls, PeerRequests};
+pub use base::start_error::{StartError, StartFault};
 pub use base::status::{
-    CertificateStatus, ClusterStatus, ClusterView, Finding, Health, ModuleStatus, NodeState,
-    ProjectionStatus, SubscriberState, SubscriberStatus,
+    CertificateStatus, ClusterStatus, Finding, NodeState, ProjectionStatus, SubscriberState,
+    SubscriberStatus,
 };
 pub use catga_journal::{
     Backup, BackupError, Backups, MemberState, MemberStatus, MembershipChange, MembershipError,
@@ -25,6 +28,7 @@ pub use catga_journal::{
 };
 #[doc(hidden)]
 pub use command::commit::check_key_retention;
+pub use command::people::People;
 pub use jobs::agenda::listing::Listing;
 pub use jobs::outside::{Breaker, Outside, OutsideError, Rate, Retry};
 #[doc(hidden)]
@@ -37,17 +41,19 @@ pub use jobs::schedule::{Missed, Schedule, ScheduleStatus};
 pub use jobs::sends::{SendStatus, Sends};
 #[allow(deprecated, reason = "programs may still use the old name")]
 pub use node::OwnNode;
-pub use node::backend::{Backend, Memory, OpenListener, Parts, PeerCalls, PeerRequests};
+pub use node::backend::{Backend, Memory, OpenListener, Parts};
 #[doc(hidden)]
 pub use node::builder::{AnyBackend, Overridable};
-pub use node::builder::{Builder, Module, StartError, StartFault, Wiring};
+pub use node::builder::{Builder, Module, Wiring};
 pub use node::call::{Asking, CallOptions, Client, Sending};
+pub use node::cluster_view::ClusterView;
+pub use node::health::Health;
+pub use node::modules::ModuleStatus;
 pub use node::{Node, NodeHandle};
 pub use read::bridge::{EventSet, Inbox, MapError, Outbox};
 pub use read::events::{
     At, EventPage, Events, HistoryCursor, LiveEvents, ParseCursorError, PastState, StateError,
-    StateHistory, payload_json,
+    StateHistory,
 };
 pub use read::subscription::{CursorStore, DeadLetter, OwnerlessSubscriber};
 pub use read::view_store::ViewStore;
-pub use upkeep::people::People;

@@ -1,51 +1,59 @@
+//! `Node` and its builder: the only layer that programs call. Services and a backend go in; a running node comes out,
+//! which hands each call to the layer that owns it.
+
 pub(crate) mod backend;
 pub(crate) mod builder;
 pub(crate) mod call;
+pub(crate) mod cluster_view;
+mod features;
 mod handle;
-pub(crate) mod metrics;
-mod shutdown;
 pub(crate) mod health;
+pub(crate) mod metrics;
 pub(crate) mod modules;
 pub(crate) mod peer_requests;
 pub(crate) mod remote_dispatch;
-pub(crate) mod cluster_view;
+mod shutdown;
+mod subscribers;
 
 use std::any::TypeId;
 use std::collections::HashMap;
-use std::fmt;
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::pin::Pin;
 use std::sync::{Arc, OnceLock};
-use std::task::{self, Poll};
-use std::time::Duration;
+use std::task::Poll;
+use std::{fmt, task};
 
 use catga_core::{
-    Answer, Command, Contract, Envelope, Event, Failure, Fault, FaultCode, Message, NodeName,
-    Position, Query, ReadLevel, Registry, Request, Slot,
+    Answer, Command, Contract, Envelope, Event, Failure, Fault, Message, NodeName, Position, Query,
+    ReadLevel, Registry, Request, Slot,
 };
-use catga_host::{Connection, Environment, Host, StopSignals, Task, timeout};
-use catga_journal::Journal;
+use catga_host::{Connection, Environment, Host, Listener, StopSignals, Task, timeout};
 use futures_util::future::{Either, select};
 use parking_lot::Mutex;
 
 pub use self::handle::NodeHandle;
 #[allow(deprecated, reason = "programs may still use the old name")]
 pub use self::handle::OwnNode;
-use crate::base::lifecycle::Lifecycle;
+use self::metrics::Gauges;
+use crate::base::context::{NodeContext, check_incarnation, not_reached};
+use crate::base::lifecycle::shutting_down;
+use crate::base::metrics::Metrics;
 use crate::base::status::NodeState;
-use crate::node::health::checks::Checks;
-use crate::node::modules::ModuleParts;
+use crate::command::Running;
 use crate::command::commit::Committer;
-use crate::command::forward::{RemoteHandlers, confirmed_head};
+use crate::command::forward::RemoteHandlers;
 use crate::command::views::Views;
 use crate::jobs::agenda::Agenda;
 use crate::jobs::outside::Dependencies;
 use crate::node::call::future::CallFuture;
-use crate::node::metrics::Metrics;
+use crate::node::health::checks::Checks;
+use crate::node::modules::ModuleParts;
 use crate::read::projector::Projections;
 use crate::read::subscription::Subscriptions;
 use crate::read::tables::Tables;
-use crate::{Asking, Client, ClusterView, Limits, OpenListener, Sending, SubscriberStatus};
+use crate::upkeep::backup::BackupMaker;
+use crate::{Asking, Client, ClusterView, Limits, OpenListener, Sending};
 
 /// A running node, to which commands, queries and events are sent.
 ///
@@ -55,10 +63,7 @@ use crate::{Asking, Client, ClusterView, Limits, OpenListener, Sending, Subscrib
 pub struct Node(pub(crate) Arc<NodeInner>);
 
 pub(crate) struct NodeInner {
-    pub(crate) name: NodeName,
-    pub(crate) host: Arc<dyn Host>,
-    pub(crate) limits: Limits,
-    pub(crate) journal: Arc<dyn Journal>,
+    pub(crate) context: Arc<NodeContext>,
     pub(crate) registry: Registry,
     /// Runs the commands that peers forward.
     pub(crate) remote_handlers: RemoteHandlers,
@@ -75,9 +80,10 @@ pub(crate) struct NodeInner {
     pub(crate) variables: Option<Environment>,
     pub(crate) subscriptions: Subscriptions,
     pub(crate) agenda: Arc<Agenda>,
-    pub(crate) metrics: Metrics,
+    pub(crate) backups: Arc<BackupMaker>,
+    pub(crate) metrics: Arc<Metrics>,
+    pub(crate) gauges: Gauges,
     pub(crate) checks: Checks,
-    pub(crate) lifecycle: Arc<Lifecycle>,
     pub(crate) tasks: Mutex<Vec<Task>>,
     /// Set by the server of the node.
     pub(crate) endpoint: OnceLock<String>,
@@ -116,9 +122,7 @@ impl Node {
     /// # Cancel safety
     /// After dropping the future, some subscribers may have got the event, or it may be recorded.
     pub async fn publish<E: Event>(&self, event: E) -> Result<(), Fault> {
-        if !self.0.lifecycle.is_running() {
-            return Err(shutting_down());
-        }
+        self.0.context.lifecycle.check()?;
         catga_core::count_side_effects(1);
         if E::EPHEMERAL {
             return self.0.registry.publish(&event).await.map_err(|errors| {
@@ -145,22 +149,22 @@ impl Node {
 
     /// The position up to which this node has applied the journal.
     pub fn position(&self) -> Position {
-        self.0.position_at(self.0.journal.applied().get())
+        self.0.context.position(self.0.context.journal.applied().get())
     }
 
     /// The name of the node (`NODE_ID`).
     pub fn name(&self) -> NodeName {
-        self.0.name.clone()
+        self.0.context.name.clone()
     }
 
     /// The host that the node runs on.
     pub fn host(&self) -> &Arc<dyn Host> {
-        &self.0.host
+        &self.0.context.host
     }
 
     /// The limits of the node.
     pub fn limits(&self) -> &Limits {
-        &self.0.limits
+        &self.0.context.limits
     }
 
     /// The cluster as this node sees it.
@@ -201,21 +205,11 @@ impl Node {
         *self.0.signals.lock() = Some(signals);
     }
 
-    /// The status of each subscriber.
-    pub fn subscribers(&self) -> Vec<SubscriberStatus> {
-        self.0.subscriptions.status(self.0.journal.applied().get())
-    }
-
-    /// Resumes a paused subscriber. Returns false if none of that name is paused on this node.
-    pub fn resume_subscriber(&self, name: &str) -> bool {
-        self.0.subscriptions.resume(name)
-    }
-
     /// The rolling hash of everything that is applied, with its position. Nodes with equal positions have equal
     /// hashes.
     pub fn rolling_hash(&self) -> (Position, u64) {
-        let (offset, hash) = self.0.journal.rolling_hash();
-        (self.0.position_at(offset), hash)
+        let (offset, hash) = self.0.context.journal.rolling_hash();
+        (self.0.context.position(offset), hash)
     }
 
     /// Ready when the node has failed permanently, such as after a disk error. It records nothing then, and the
@@ -225,7 +219,7 @@ impl Node {
     /// Dropping the future loses nothing.
     pub async fn failed(&self) -> Fault {
         let superseded = std::pin::pin!(self.0.committer.superseded.wait());
-        match select(self.0.journal.failed(), superseded).await {
+        match select(self.0.context.journal.failed(), superseded).await {
             Either::Left((fault, _)) => fault,
             Either::Right((fault, _)) => fault.clone(),
         }
@@ -233,7 +227,7 @@ impl Node {
 
     /// True until the node drains.
     pub fn is_running(&self) -> bool {
-        self.0.lifecycle.is_running()
+        self.0.context.lifecycle.is_running()
     }
 
     /// Serves the connection of a peer, which was upgraded from HTTP, until it ends. Returns false if the node
@@ -254,9 +248,38 @@ impl Node {
         }
     }
 
+    /// The address of the listener that was opened at startup, if any.
+    pub fn listening_at(&self) -> Option<SocketAddr> {
+        self.0.listener.as_ref().map(|listener| listener.local_addr())
+    }
+
+    /// Takes over the listener that was opened while the node started. None if there is none, it was taken
+    /// before or the node has stopped.
+    ///
+    /// # Cancel safety
+    /// Dropping the future may close the listener.
+    pub async fn take_listener(&self) -> Option<Listener> {
+        match &self.0.listener {
+            Some(listener) => listener.take().await,
+            None => None,
+        }
+    }
+
+    /// The variables of the node's configuration; none without a configuration.
+    #[doc(hidden)]
+    pub fn configured_variables(&self) -> Option<&Environment> {
+        self.0.variables.as_ref()
+    }
+
     /// True if the node accepts the connections of peers.
     pub fn has_peers(&self) -> bool {
         self.0.committer.peers.is_some()
+    }
+}
+
+impl Running for NodeInner {
+    fn committer(&self) -> &Committer {
+        &self.committer
     }
 }
 
@@ -272,7 +295,7 @@ impl Drop for NodeInner {
 impl fmt::Debug for Node {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Node")
-            .field("name", &self.0.name)
+            .field("name", &self.0.context.name)
             .field("position", &self.position())
             .finish_non_exhaustive()
     }
@@ -288,7 +311,7 @@ impl NodeInner {
         slot: Pin<&mut Slot<'a, Answer<M::Reply, M::Error>>>,
         cx: &mut task::Context<'_>,
     ) -> Poll<Answer<M::Reply, M::Error>> {
-        if self.lifecycle.is_running() {
+        if self.context.lifecycle.is_running() {
             self.registry.start(message, envelope, slot, cx)
         } else {
             Poll::Ready(Err(Failure::Fault(shutting_down())))
@@ -306,81 +329,32 @@ impl NodeInner {
         let context = envelope.as_ref().map(|envelope| &envelope.context);
         let limit = context
             .and_then(|context| context.deadline)
-            .unwrap_or(self.limits.deadline)
-            .min(self.limits.deadline);
+            .unwrap_or(self.context.limits.deadline)
+            .min(self.context.limits.deadline);
         let mut wanted = context.and_then(|context| context.after);
         if let Some(seen) = wanted {
-            check_incarnation(&*self.journal, seen)?;
+            check_incarnation(&*self.context.journal, seen)?;
         }
         if level == ReadLevel::Linearizable {
-            let head = self.confirmed_head(limit).await?;
+            let head = self.context.confirmed_head(limit).await?;
             wanted = Some(wanted.map_or(head, |seen| seen.max(head)));
         }
         if let Some(position) = wanted {
             let views = self.views.get(&TypeId::of::<M>());
             let reached = async {
-                self.journal.applied().reach(position.offset).await;
+                self.context.journal.applied().reach(position.offset).await;
                 if let Some(views) = views {
                     views.reach(position.offset).await;
                 }
             };
-            timeout(&*self.host, limit.min(self.limits.visible_wait), reached)
+            timeout(&*self.context.host, limit.min(self.context.limits.visible_wait), reached)
                 .await
                 .map_err(|_| not_reached(&format!("position {position}")))?;
         }
         CallFuture::new(self, message, envelope).await
     }
 
-    /// Returns the head of the journal once a leader has confirmed it and this node has applied it.
-    pub(crate) async fn confirmed_head(&self, limit: Duration) -> Result<Position, Fault> {
-        let head = async {
-            match self.committer.forward_context() {
-                Some(context) => Box::pin(confirmed_head(context)).await,
-                None => self.journal.head(ReadLevel::Linearizable).await,
-            }
-        };
-        let head = timeout(&*self.host, limit, head).await;
-        head.map_err(|_| not_reached("a confirmed head of the journal"))?
-    }
-
-    /// Returns the journal once this node has applied everything that was acknowledged.
-    pub(crate) async fn current_journal(&self) -> Result<&dyn Journal, Fault> {
-        if !self.lifecycle.is_running() {
-            return Err(shutting_down());
-        }
-        self.confirmed_head(self.limits.deadline).await.map(|_| &*self.journal)
-    }
-
-    pub(crate) fn position_at(&self, offset: catga_core::Offset) -> Position {
-        Position { incarnation: self.journal.incarnation(), partition: 0, offset }
-    }
-
     pub(crate) fn state(&self) -> NodeState {
-        if self.lifecycle.is_running() { NodeState::Follower } else { NodeState::Draining }
+        if self.context.lifecycle.is_running() { NodeState::Follower } else { NodeState::Draining }
     }
-}
-
-/// Rejects a position of another incarnation of the journal.
-pub(crate) fn check_incarnation(journal: &dyn Journal, seen: Position) -> Result<(), Fault> {
-    if seen.incarnation == journal.incarnation() && seen.partition == 0 {
-        return Ok(());
-    }
-    Err(Fault::new(
-        FaultCode::PositionUnknown,
-        format!(
-            "position {seen} belongs to another incarnation of the journal, which may lack what \
-             you have seen; read again without a position"
-        ),
-    ))
-}
-
-pub(crate) fn shutting_down() -> Fault {
-    Fault::new(FaultCode::ShuttingDown, "the node is draining and rejects new calls")
-}
-
-fn not_reached(what: &str) -> Fault {
-    Fault::new(
-        FaultCode::PositionNotReached,
-        format!("this node did not reach {what} in time; try again, or try another node"),
-    )
 }

@@ -4,7 +4,7 @@ pub(crate) mod bridge;
 pub(crate) mod events;
 pub(crate) mod projector;
 pub(crate) mod provenance;
+pub(crate) mod read_upto;
 pub(crate) mod subscription;
 pub(crate) mod tables;
 pub(crate) mod view_store;
-pub(crate) mod read_upto;

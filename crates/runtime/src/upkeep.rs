@@ -1,8 +1,8 @@
 //! Keeps the journal small, current and lawful: retention, compaction, engine versions, erasure and backups.
 
 pub(crate) mod backup;
-pub(crate) mod people;
-pub(crate) mod retention;
 pub(crate) mod compaction;
 pub(crate) mod engine_upgrade;
+pub(crate) mod people;
+pub(crate) mod retention;
 pub(crate) mod single_node_upgrade;

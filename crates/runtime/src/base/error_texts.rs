@@ -18,6 +18,9 @@ use parking_lot::Mutex;
 
 use self::words::PersonalWords;
 
+/// The most characters of an error that a record keeps.
+const ERROR_CHARS_MAX: usize = 500;
+
 /// The most bytes of remembered values.
 const BYTES_MAX: usize = 1 << 20;
 
@@ -142,6 +145,11 @@ impl fmt::Debug for WatchedCipher {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.inner.fmt(f)
     }
+}
+
+/// The beginning of an error, as a record keeps it.
+pub(crate) fn shortened(text: &str) -> String {
+    text.chars().take(ERROR_CHARS_MAX).collect()
 }
 
 #[cfg(test)]

@@ -1,5 +1,6 @@
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
+
+use catga_core::{Fault, FaultCode};
 
 /// The state of a node: it accepts calls, drains or has stopped.
 #[derive(Debug)]
@@ -10,13 +11,18 @@ const DRAINING: u8 = 1;
 const STOPPED: u8 = 2;
 
 impl Lifecycle {
-    pub(crate) fn running() -> Arc<Self> {
-        Arc::new(Self(AtomicU8::new(RUNNING)))
+    pub(crate) fn running() -> Self {
+        Self(AtomicU8::new(RUNNING))
     }
 
     #[inline]
     pub(crate) fn is_running(&self) -> bool {
         self.0.load(Ordering::Relaxed) == RUNNING
+    }
+
+    /// Fails once the node drains.
+    pub(crate) fn check(&self) -> Result<(), Fault> {
+        if self.is_running() { Ok(()) } else { Err(shutting_down()) }
     }
 
     /// Rejects new calls from now on. Returns false if the node is already draining or stopped.
@@ -27,4 +33,8 @@ impl Lifecycle {
     pub(crate) fn stop(&self) {
         self.0.store(STOPPED, Ordering::Release);
     }
+}
+
+pub(crate) fn shutting_down() -> Fault {
+    Fault::new(FaultCode::ShuttingDown, "the node is draining and rejects new calls")
 }

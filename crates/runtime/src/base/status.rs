@@ -2,99 +2,14 @@ mod certificate;
 mod finding;
 
 use std::fmt;
+use std::time::Duration;
 
-use catga_core::{Each, Fault, NodeName, Offset, Position, Quarantined};
-use catga_journal::{EngineVersions, Guarantees, Role};
+use catga_core::{Each, NodeName, Offset, Position, Quarantined};
+use catga_journal::{EngineVersions, Guarantees};
 
 pub use self::certificate::CertificateStatus;
 pub use self::finding::Finding;
-pub use crate::node::health::Health;
-pub use crate::node::modules::ModuleStatus;
-use crate::{MemberState, MemberStatus, Node};
-
-/// The cluster as one node sees it. A node that runs alone is its own leader.
-#[derive(Clone, Debug)]
-pub struct ClusterView {
-    node: Node,
-}
-
-impl ClusterView {
-    pub(crate) fn new(node: Node) -> Self {
-        Self { node }
-    }
-
-    pub(crate) fn node(&self) -> &Node {
-        &self.node
-    }
-
-    /// Returns the current status of the cluster, as this node sees it.
-    pub fn status(&self) -> ClusterStatus {
-        let leadership = self.node.0.journal.leadership();
-        let state = match (self.node.0.state(), leadership.role) {
-            (NodeState::Starting, _) => NodeState::Starting,
-            (NodeState::Draining, _) => NodeState::Draining,
-            (_, Role::Leader) => NodeState::Leader,
-            (_, _) if leadership.leader.is_none() => NodeState::NoQuorum,
-            (_, Role::Learner) => NodeState::Learner,
-            (_, Role::Candidate) => NodeState::Candidate,
-            (_, _) => NodeState::Follower,
-        };
-        let name = self.node.name();
-        let is_leader = leadership.role == Role::Leader;
-        let endpoint = self.node.endpoint().map(ToOwned::to_owned);
-        let peers = self.node.0.committer.peers.as_ref();
-        let mut members = peers.map_or_else(Vec::new, |peers| peers.members());
-        if let Some(balance) = &self.node.0.committer.balance {
-            for member in members.iter_mut().filter(|member| member.endpoint.is_none()) {
-                member.endpoint = balance.directory.endpoint_of(&member.name);
-            }
-        }
-        match members.iter_mut().find(|member| member.name == name) {
-            Some(own) => own.endpoint = own.endpoint.take().or(endpoint),
-            None => {
-                let own = MemberStatus::new(name.clone(), MemberState::Available, is_leader)
-                    .with_engine_version(self.node.0.journal.engine().supported);
-                members.push(match endpoint {
-                    Some(endpoint) => own.with_endpoint(endpoint),
-                    None => own,
-                });
-            }
-        }
-        ClusterStatus {
-            node: name,
-            is_leader,
-            leader: leadership.leader,
-            term: leadership.term,
-            state,
-            members,
-            is_changing: peers.is_some_and(|peers| peers.is_changing()),
-            guarantees: self.node.0.journal.guarantees(),
-            engine: self.node.0.journal.engine(),
-            sessions: self.node.0.journal.nodes().into_iter().map(NodeName::new).collect(),
-            certificate: CertificateStatus::of(&self.node),
-        }
-    }
-
-    /// True if this node accepts peers at its port without authenticating them.
-    pub fn trusts_network(&self) -> bool {
-        self.node.0.committer.peers.as_ref().is_some_and(|peers| peers.trusts_network())
-    }
-
-    /// Reloads the TLS files at once, as the node does periodically. Returns true if they have changed, and
-    /// false without TLS.
-    ///
-    /// # Errors
-    /// Why the new files were rejected. The old ones stay in use.
-    ///
-    /// # Cancel safety
-    /// After dropping the future, the new files may or may not be in use.
-    pub async fn reload_certificate(&self) -> Result<bool, Fault> {
-        match &self.node.0.committer.peers {
-            Some(peers) => peers.reload_certificate().await.map_err(Fault::invalid),
-            None => Ok(false),
-        }
-    }
-}
+use crate::MemberStatus;
 
 /// The status of a cluster, as one node sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -175,15 +90,6 @@ pub struct ProjectionStatus {
     pub checkpointed: Option<Offset>,
     /// Why the projection is quarantined, if it is.
     pub quarantined: Option<Quarantined>,
-}
-
-impl Node {
-    /// The status of each projection, and then of each table.
-    pub fn projections(&self) -> Vec<ProjectionStatus> {
-        let mut status = self.0.projections.status(&*self.0.journal);
-        status.extend(self.0.tables.status(&*self.0.journal));
-        status
-    }
 }
 
 /// The status of a subscriber.
@@ -280,4 +186,13 @@ pub enum SubscriberState {
         /// The reason for the pause.
         error: String,
     },
+}
+
+/// Formats a duration for operators, rounded up.
+pub(crate) fn approximately(time: Duration) -> String {
+    match time.as_secs() {
+        0..120 => format!("{} s", time.as_millis().div_ceil(1000)),
+        seconds @ 120..7200 => format!("about {} min", seconds.div_ceil(60)),
+        seconds => format!("about {} h", seconds.div_ceil(3600)),
+    }
 }

@@ -16,7 +16,7 @@ use catga_host::BoxFuture;
 
 use super::schemas::{CommandSchemas, reply_since};
 use super::stored::StoredCommand;
-use crate::command::commit::{JoinedJob, PayloadHashes};
+use crate::command::commit::{Committer, JoinedJob, PayloadHashes};
 use crate::command::views::Views;
 
 /// The result of one attempt at a send or a step.
@@ -167,4 +167,11 @@ impl Catalog {
 fn decode<M: Request>(payload: &[u8]) -> Result<M, String> {
     M::Format::decode(payload)
         .map_err(|error| format!("cannot decode the stored command `{}`: {error}", M::NAME))
+}
+
+/// Runs the commands that come from the journal or from a broker.
+pub(crate) struct Handlers {
+    pub(crate) committer: Arc<Committer>,
+    pub(crate) catalog: Arc<Catalog>,
+    pub(crate) joined: Arc<JoinedHandlers>,
 }

@@ -27,13 +27,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use catga_core::{
-    AttemptId, Condition, Context, Fault, FaultCode, MessageId, NewEvent, NodeName, Offset,
-    Outcome, PersonCipher, Position,
+    AttemptId, Condition, Context, Fault, FaultCode, MessageId, NewEvent, Outcome, PersonCipher,
+    StagedSend,
 };
 use catga_engine::{Effect, RecordedAnswer};
-use catga_host::{Deadlines, Host};
-use catga_journal::{Committed, FillLevel, Journal, RecordedOutcome, Role};
-use catga_telemetry::NodeTracer;
+use catga_journal::{Committed, FillLevel, Role};
 use tokio::sync::{Semaphore, SetOnce};
 
 use self::admitted_command::SessionGuard;
@@ -43,7 +41,6 @@ use self::backlog::Backlog;
 pub(crate) use self::boundaries::not_ended;
 use self::call_context::metadata;
 use self::clock_check::ClockCheck;
-pub(crate) use crate::upkeep::engine_upgrade::EngineUpgrade;
 use self::faults::in_doubt;
 pub(crate) use self::faults::{invalid_effect, too_late, unencodable};
 pub(crate) use self::forwarding::CommandParts;
@@ -57,40 +54,27 @@ pub(crate) use self::overload::is_of_backlog;
 pub(crate) use self::payload_hashes::{
     InspectPayload, PayloadHashes, PayloadShape, with_tuple_order,
 };
-pub(crate) use crate::command::people::keys::{ADDED, ERASED, RecordedPerson, is_of_person, key_record, people_added, person_erased, person_of};
 use self::session::{Session, SessionAcks};
-pub(crate) use crate::upkeep::single_node_upgrade::SingleNodeUpgrade;
 use self::stream_queues::StreamQueues;
 pub(crate) use self::writes::{JoinedJob, Writes, changed_meanwhile};
-use crate::base::supervisor::Supervisor;
+use crate::base::context::NodeContext;
 use crate::base::telemetry::Stage;
 use crate::command::balance::{Announcement, Balance, Reservations};
 use crate::command::forward::{ForwardContext, LeaderCall, RequestBatcher, catch_up, open_session};
 use crate::command::releases::{Release, Releases};
+use crate::command::sends::{SendCount, SendOrigin, StageSends};
 use crate::command::snapshots::Snapshots;
-use crate::jobs::sends::SendCount;
-use crate::upkeep::people::ErrorTexts;
-use crate::upkeep::retention::Misses;
-use crate::{Limits, PeerCalls};
 
 /// Commits effects to the journal: admits commands, assigns ids, finds duplicates and enforces
 /// deadlines. It knows no message types.
 #[derive(Debug)]
 pub(crate) struct Committer {
-    pub(crate) host: Arc<dyn Host>,
-    pub(crate) journal: Arc<dyn Journal>,
-    pub(crate) limits: Limits,
-    pub(crate) deadlines: Arc<Deadlines>,
-    pub(crate) supervisor: Arc<Supervisor>,
-    pub(crate) node: NodeName,
-    /// None for a single process.
-    pub(crate) peers: Option<Arc<dyn PeerCalls>>,
+    pub(crate) node: Arc<NodeContext>,
     /// None without peers.
     requests: Option<Arc<RequestBatcher>>,
     /// Some on a balanced node, which runs handlers even as a follower.
     pub(crate) balance: Option<Balance>,
     pub(crate) releases: Arc<Releases>,
-    pub(crate) misses: Misses,
     reservations: Reservations,
     session: Session,
     /// Set once another process has taken the name of this node.
@@ -108,91 +92,81 @@ pub(crate) struct Committer {
     pub(crate) sends: SendCount,
     clock_check: ClockCheck,
     /// None if the program has no root keys.
-    person_cipher: Option<Arc<dyn PersonCipher>>,
-    pub(crate) error_texts: ErrorTexts,
-    /// None without telemetry.
-    pub(crate) tracer: Option<Arc<NodeTracer>>,
+    pub(super) person_cipher: Option<Arc<dyn PersonCipher>>,
+    /// Makes the records of the sends of a transaction.
+    stage_sends: StageSends,
+}
+
+impl std::ops::Deref for Committer {
+    type Target = NodeContext;
+
+    fn deref(&self) -> &NodeContext {
+        &self.node
+    }
 }
 
 impl Committer {
-    /// Opens this node's session in the journal. The task of `deadlines` must already be running. A balanced node has
-    /// an announcement.
+    /// Opens this node's session in the journal. A balanced node has an announcement.
     pub(crate) async fn open(
-        host: Arc<dyn Host>,
-        journal: Arc<dyn Journal>,
-        (peers, balanced, release): (Option<Arc<dyn PeerCalls>>, Option<Announcement>, Release),
-        (deadlines, supervisor): (Arc<Deadlines>, Arc<Supervisor>),
-        limits: Limits,
-        node: NodeName,
-        mut person_cipher: Option<Arc<dyn PersonCipher>>,
+        node: Arc<NodeContext>,
+        (balanced, release): (Option<Announcement>, Release),
+        person_cipher: Option<Arc<dyn PersonCipher>>,
+        stage_sends: StageSends,
     ) -> Result<Arc<Self>, Fault> {
-        let requests = peers.clone().map(|peers| RequestBatcher::new(Arc::clone(&host), peers));
+        let NodeContext { name, host, journal, limits, deadlines, peers, .. } = &*node;
+        let requests = peers.clone().map(|peers| RequestBatcher::new(Arc::clone(host), peers));
         let context = requests.as_ref().map(|requests| ForwardContext {
-            node: &node,
-            host: &*host,
-            journal: &*journal,
+            node: name,
+            host: &**host,
+            journal: &**journal,
             requests,
-            deadlines: &deadlines,
+            deadlines,
         });
-        let is_new = journal.applied().get() == Offset::ZERO;
-        let opened = open_session(&*host, &*journal, &node, context, limits.start_wait).await;
+        let opened = open_session(&**host, &**journal, name, context, limits.start_wait).await;
         let session = match opened {
             Ok(session) => Session::new(session),
             Err(fault) if fault.code() == FaultCode::StorageFull => {
-                catch_up(&*host, &*journal, limits.start_wait).await?;
-                tracing::warn!(%node, %fault, "the journal is full: this node serves only reads until there is room");
+                catch_up(&**host, &**journal, limits.start_wait).await?;
+                tracing::warn!(node = %name, %fault, "the journal is full: this node serves only reads until there is room");
                 Session::unopened()
             }
             Err(fault) => return Err(fault),
         };
-        let backlog = Backlog::new(limits.free_backlog);
-        let permits = Arc::new(Semaphore::new(limits.in_flight));
-        let releases = Arc::new(Releases::new(release, &*journal, peers.is_some()));
+        let releases = Arc::new(Releases::new(release, &**journal, peers.is_some()));
         // The error is ignored here, since the first reader hits it again.
-        let _ = releases.read_registrations(&*journal).await;
-        let balance = peers.as_ref().zip(balanced);
-        let committer = Arc::new(Self {
-            tracer: NodeTracer::current(&host, &node).inspect(|_| journal.time_entries()),
-            balance: balance.map(|(peers, own)| Balance::new(&host, peers, own)),
+        let _ = releases.read_registrations(&**journal).await;
+        Ok(Arc::new(Self {
+            balance: peers
+                .as_ref()
+                .zip(balanced)
+                .map(|(peers, own)| Balance::new(host, peers, own)),
             releases,
-            misses: Misses::default(),
             reservations: Reservations::default(),
-            deadlines,
-            supervisor,
-            node,
-            peers,
             requests,
-            host,
-            journal,
-            limits,
             session,
             superseded: SetOnce::new(),
             in_flight: Arc::default(),
-            permits,
-            backlog,
+            permits: Arc::new(Semaphore::new(limits.in_flight)),
+            backlog: Backlog::new(limits.free_backlog),
             attempts: AtomicU64::new(0),
             streams: Arc::default(),
             aggregates: AggregateCache::new(),
             snapshots: OnceLock::new(),
             sends: SendCount::default(),
             clock_check: ClockCheck::default(),
-            error_texts: ErrorTexts::watching(&mut person_cipher),
             person_cipher,
-        });
-        if let Some(upgrade) = SingleNodeUpgrade::of(&committer).filter(|_| is_new) {
-            upgrade.of_new_journal().await;
-        }
-        Ok(committer)
+            stage_sends,
+            node,
+        }))
     }
 
-    /// True if this node runs commands: it leads or has no peers.
-    pub(crate) fn runs_here(&self) -> bool {
-        self.peers.is_none() || self.leads()
-    }
-
-    /// True if this node leads and has applied everything that earlier leaders acknowledged.
-    pub(crate) fn leads(&self) -> bool {
-        self.journal.leadership().role == Role::Leader
+    /// The records for the sends of a transaction.
+    pub(crate) fn send_writes(
+        &self,
+        sends: &[StagedSend],
+        sender: &SendOrigin<'_>,
+    ) -> Result<Writes, Fault> {
+        (self.stage_sends)(self, sends, sender)
     }
 
     /// Binds the effect of `command` to the current leader term, if this node has peers and orders the effect itself.
@@ -220,26 +194,12 @@ impl Committer {
     /// None without peers.
     pub(crate) fn forward_context(&self) -> Option<ForwardContext<'_>> {
         Some(ForwardContext {
-            node: &self.node,
+            node: &self.name,
             host: &*self.host,
             journal: &*self.journal,
             requests: self.requests.as_ref()?,
             deadlines: &self.deadlines,
         })
-    }
-
-    /// Waits a bounded time until this node has applied the effect at `offset`; false if it has not.
-    pub(crate) async fn wait_applied(&self, offset: Offset) -> bool {
-        let applied = self.journal.applied();
-        if applied.get() >= offset {
-            return true;
-        }
-        let until = self.host.now().saturating_add(self.limits.visible_wait);
-        self.deadlines.by(until, applied.reach(offset)).await == Ok(true)
-    }
-
-    pub(crate) fn position(&self, offset: Offset) -> Position {
-        Position { incarnation: self.journal.incarnation(), partition: 0, offset }
     }
 
     pub(crate) fn held(&self) -> Vec<FillLevel> {
@@ -271,15 +231,6 @@ impl Committer {
 
     fn own_acks(&self, id: MessageId) -> SessionAcks {
         self.session.acks(id, || (self.host.now(), self.journal.low_water(id.session)))
-    }
-
-    /// Reads the answer of the command that is recorded at `offset`.
-    ///
-    /// # Errors
-    /// When it cannot be read. The outcome is never `NotExecuted` then, since the command is recorded.
-    pub(crate) async fn outcome(&self, offset: Offset) -> Result<RecordedOutcome, Fault> {
-        let outcome = self.journal.outcome(offset).await;
-        outcome.map_err(|fault| fault.with_outcome(Outcome::Unknown))
     }
 
     /// Proposes the effect of one attempt, unless the deadline has passed.

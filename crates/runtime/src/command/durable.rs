@@ -1,7 +1,7 @@
 mod attempt;
 mod calls;
 pub(crate) mod command_log;
-mod encoding;
+pub(crate) mod encoding;
 mod joined;
 mod outcome;
 mod routing;
@@ -9,7 +9,6 @@ mod stream_reader;
 mod untyped_dispatch;
 mod versions;
 
-pub(crate) use crate::node::remote_dispatch::RemoteDispatch;
 pub(crate) use self::untyped_dispatch::UntypedDispatch;
 pub(crate) use self::versions::CommandVersions;
 
@@ -34,12 +33,12 @@ use self::encoding::{payload, shape_of};
 use self::outcome::{emitted_without_load, undecodable};
 use self::routing::Route;
 use self::stream_reader::StreamReader;
+use crate::base::context::check_incarnation;
+use crate::base::metrics::HandlerMetrics;
 use crate::base::telemetry::{CommandOrigin, CommandResult, Stage, Stopwatch};
 use crate::command::commit::{AdmittedCommand, CommandLookup, Committer};
 use crate::command::forward::is_retried_at_leader;
 use crate::command::views::Views;
-use crate::node::check_incarnation;
-use crate::node::metrics::HandlerMetrics;
 
 /// Runs handlers that take a [`Tx`]. A handler may run several times; its effect is recorded once.
 pub(crate) struct DurableDispatch<S, E, H> {

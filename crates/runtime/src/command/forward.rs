@@ -7,12 +7,12 @@
 mod leader_call;
 mod open_session;
 mod order;
-mod release;
+pub(crate) mod release;
 mod remote_handler;
-mod request;
+pub(crate) mod request;
 mod request_batcher;
-mod response;
-mod wall_clock;
+pub(crate) mod response;
+pub(crate) mod wall_clock;
 mod wire;
 
 #[cfg(test)]
@@ -21,7 +21,7 @@ mod fuzz;
 mod tests;
 
 pub(crate) use leader_call::{
-    ForwardContext, LeaderCall, Resolution, Target, confirmed_head, is_retried_at_leader,
+    ForwardContext, LeaderCall, Resolution, Target, is_retried_at_leader,
 };
 pub(crate) use open_session::{catch_up, open_session};
 pub(crate) use order::Order;
@@ -31,7 +31,6 @@ pub(crate) use request::{
     ForwardedCommand, SentVersion, announce_request, command_request, effect_request, head_request,
 };
 pub(crate) use request_batcher::RequestBatcher;
-pub(crate) use request_handler::{PeerRequestHandler, journal_fault_response};
-pub(crate) use response::{EncodedAnswer, ForwardResponse};
+pub(crate) use response::{EncodedAnswer, ForwardResponse, journal_fault_response};
 pub(crate) use wall_clock::wall_clock_of;
 pub(crate) use wire::{LeaderHead, OnConflict, Placement};

@@ -1,1 +1,100 @@
+//! The people whose data is encrypted: their keys in the journal, decryption and erasure.
+
 pub(crate) mod keys;
+
+use std::fmt;
+use std::sync::Arc;
+
+use catga_core::{
+    Fault, FaultCode, Format, Person, Personal, StreamKey, Wire, person_id, person_record,
+};
+
+use self::keys::{RecordedPerson, person_erased};
+use crate::base::late::Late;
+use crate::command::Running;
+use crate::command::commit::Committer;
+
+/// Decrypts personal data, and erases people.
+///
+/// A service gets it from [`Wiring::people`](crate::Wiring::people), other code from [`Node::people`](crate::Node::people).
+#[derive(Clone)]
+pub struct People(pub(crate) Late<dyn Running>);
+
+impl People {
+    /// Decrypts `data`; none once the person was erased.
+    ///
+    /// # Errors
+    /// When this node lacks a root key, or the data cannot be decoded.
+    ///
+    /// # Cancel safety
+    /// Dropping the future has no effect.
+    pub async fn decrypt<T: Wire, F: Format>(
+        &self,
+        data: &Personal<T, F>,
+    ) -> Result<Option<T>, Fault> {
+        let person = person(self.0.get()?.committer(), data.stored_person()).await?;
+        person.map(|person| person.decrypt(data)).transpose()
+    }
+
+    /// Erases the person `id`: a node that has applied the erasure can no longer decrypt the person's data. The
+    /// `reason` is recorded with the event `catga.person.erased`.
+    ///
+    /// Erasing a person twice has no further effect.
+    ///
+    /// # Errors
+    /// [`InvalidMessage`](FaultCode::InvalidMessage) if there is no data of such a person. A fault if the erasure was
+    /// not recorded.
+    ///
+    /// # Cancel safety
+    /// After dropping the future, the person may or may not be erased.
+    pub async fn erase(&self, id: &(impl StreamKey + ?Sized), reason: &str) -> Result<(), Fault> {
+        let id = person_id(id);
+        erase(self.0.get()?.committer(), &id, reason).await
+    }
+}
+
+impl fmt::Debug for People {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("People")
+    }
+}
+
+pub(crate) async fn erase(committer: &Committer, id: &str, reason: &str) -> Result<(), Fault> {
+    committer.current_journal().await?;
+    match committer.recorded_person(id).await? {
+        RecordedPerson::Erased => return Ok(()),
+        RecordedPerson::Unknown => return Err(no_data(&person_record(id).key())),
+        RecordedPerson::Known { .. } => {}
+    }
+    let (event, record) = person_erased(id, reason.trim());
+    committer.append_with_records(event, vec![record]).await?;
+    tracing::info!(person = id, "erased the data of a person");
+    Ok(())
+}
+
+/// The person `id`; none if erased.
+pub(crate) async fn person(committer: &Committer, id: &str) -> Result<Option<Person>, Fault> {
+    let mut recorded = committer.recorded_person(id).await?;
+    if matches!(recorded, RecordedPerson::Unknown) {
+        // This node may not have applied the effect that recorded the data yet.
+        committer.confirmed_head(committer.limits.visible_wait).await?;
+        recorded = committer.recorded_person(id).await?;
+    }
+    let key = match recorded {
+        RecordedPerson::Known { key, .. } => key,
+        RecordedPerson::Erased => return Ok(None),
+        RecordedPerson::Unknown => {
+            let message = format!(
+                "the key of person `{id}` was never recorded: the command or delivery that encrypted the data \
+                     did not count"
+            );
+            return Err(Fault::new(FaultCode::Unreadable, message));
+        }
+    };
+    let cipher = committer.person_cipher()?;
+    Ok(Some(Person::new(Arc::from(id), key, cipher.clone())))
+}
+
+pub(crate) fn no_data(id: &str) -> Fault {
+    Fault::invalid(format!("there is no data of a person `{id}`"))
+}

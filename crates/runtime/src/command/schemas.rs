@@ -94,7 +94,7 @@ impl CommandSchemas {
 }
 
 /// The first version of `M` with the current reply schema; zero if that schema has never changed.
-pub(super) fn reply_since<M: Request>() -> u32 {
+pub(crate) fn reply_since<M: Request>() -> u32 {
     (1..M::VERSION).rev().find(|past| M::past_reply(*past).is_some()).map_or(0, |past| past + 1)
 }
 

@@ -1,2 +1,26 @@
-pub(crate) mod cause;
-pub(crate) mod count;
+//! What a command knows of the sends of its transaction. The jobs know their records, and run them.
+
+mod cause;
+mod count;
+
+use catga_core::{Context, Fault, MessageId, StagedSend};
+
+pub(crate) use self::cause::Cause;
+pub(crate) use self::count::SendCount;
+use crate::command::commit::{Committer, Writes};
+
+/// Makes the records for the sends of a transaction.
+pub(crate) type StageSends =
+    fn(&Committer, &[StagedSend], &SendOrigin<'_>) -> Result<Writes, Fault>;
+
+/// The command or delivery whose transaction has sends.
+pub(crate) struct SendOrigin<'a> {
+    pub(crate) context: &'a Context,
+    pub(crate) id: MessageId,
+    /// Unique among all committed transactions.
+    pub(crate) origin: String,
+    /// True if a send or a saga runs it.
+    pub(crate) is_job: bool,
+    /// None if the transaction itself is the cause of its sends.
+    pub(crate) cause: Option<&'a Cause>,
+}

@@ -23,7 +23,7 @@ use tokio::sync::Semaphore;
 
 use self::file::SnapshotFile;
 use crate::base::named_files::NamedFiles;
-use crate::read::provenance::stamp;
+use crate::base::stamp::stamp;
 
 /// The number of events between two snapshots of a stream.
 const INTERVAL: u64 = 1000;

@@ -15,7 +15,6 @@ pub(crate) mod listing;
 mod metrics;
 pub(crate) mod owner;
 pub(crate) mod pointer;
-pub(crate) mod prefixes;
 pub(crate) mod restore;
 mod scanner;
 mod slots;
@@ -24,6 +23,7 @@ pub(crate) mod time;
 pub(crate) mod workers;
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
@@ -31,16 +31,15 @@ use catga_core::{Offset, Timestamp};
 use catga_journal::Watermark;
 use parking_lot::{Mutex, MutexGuard};
 
-use crate::command::catalog::{Catalog, JoinedHandlers};
 use self::downtime::LastReading;
 use self::metrics::AgendaMetrics;
 pub(crate) use self::supervision::NO_TIME_LIMIT;
-use crate::Finding;
-use crate::SagaHook;
+use crate::base::metrics::Metrics;
+use crate::command::catalog::{Catalog, Handlers, JoinedHandlers};
 use crate::command::commit::Committer;
 use crate::jobs::saga::Handovers;
 use crate::jobs::schedule::{CheckedSchedule, LATE_MAX_MS};
-use crate::node::metrics::Metrics;
+use crate::{Finding, SagaHook};
 
 /// The value of a watermark that serves as a signal.
 const SIGNALLED: Offset = Offset(1);
@@ -48,8 +47,8 @@ const SIGNALLED: Offset = Offset(1);
 /// The shared state with which a node runs sends, schedules and sagas.
 pub(crate) struct Agenda {
     pub(crate) committer: Arc<Committer>,
-    pub(crate) catalog: Catalog,
-    pub(crate) joined_handlers: JoinedHandlers,
+    pub(crate) catalog: Arc<Catalog>,
+    pub(crate) joined_handlers: Arc<JoinedHandlers>,
     pub(crate) schedules: Vec<CheckedSchedule>,
     pub(crate) metrics: AgendaMetrics,
     pub(crate) hook: Option<Arc<dyn SagaHook>>,
@@ -89,8 +88,8 @@ impl Agenda {
     ) -> Arc<Self> {
         Arc::new(Self {
             committer,
-            catalog,
-            joined_handlers,
+            catalog: Arc::new(catalog),
+            joined_handlers: Arc::new(joined_handlers),
             schedules,
             hook,
             metrics: AgendaMetrics::register(metrics),
@@ -102,6 +101,12 @@ impl Agenda {
             draining: Watermark::default(),
             stopped: Watermark::default(),
         })
+    }
+
+    /// The handlers, for others that run commands by their names.
+    pub(crate) fn handlers(&self) -> Arc<Handlers> {
+        let (catalog, joined) = (self.catalog.clone(), self.joined_handlers.clone());
+        Arc::new(Handlers { committer: self.committer.clone(), catalog, joined })
     }
 
     /// Stops starting attempts, and waits until the results of running attempts are recorded.
@@ -151,5 +156,11 @@ impl Agenda {
 
     pub(crate) fn warnings(&self) -> MutexGuard<'_, Warnings> {
         self.warnings.lock()
+    }
+}
+
+impl fmt::Debug for Agenda {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Agenda").field("node", &self.committer.name).finish_non_exhaustive()
     }
 }

@@ -20,7 +20,6 @@ pub use self::error::OutsideError;
 pub use self::rate::Rate;
 pub(crate) use self::registry::Dependencies;
 pub use self::retry::Retry;
-use crate::Wiring;
 
 /// The default timeout of one attempt.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -61,21 +60,15 @@ pub struct Outside<E = Infallible> {
 
 type Predicate<E> = Arc<dyn Fn(&E) -> bool + Send + Sync>;
 
-impl Wiring {
-    /// Returns a guard for calls to an external system. `name` identifies it in errors, logs and metrics.
-    pub fn outside<E>(&mut self, name: &'static str) -> Outside<E> {
-        Outside::of(self.dependencies.named(name))
-    }
-}
-
 impl<E> Outside<E> {
     /// Creates a guard without a node, for a test that builds a service by hand. It uses the clock of the tokio
     /// runtime of its first call.
     pub fn detached(name: &'static str) -> Self {
-        Self::of(Dependencies::default().named(name))
+        Self::named(&mut Dependencies::default(), name)
     }
 
-    fn of(dependency: Arc<Dependency>) -> Self {
+    pub(crate) fn named(dependencies: &mut Dependencies, name: &'static str) -> Self {
+        let dependency = dependencies.named(name);
         Self { dependency, timeout: TIMEOUT, retry: None, is_outage: None }
     }
 

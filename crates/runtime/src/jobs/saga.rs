@@ -29,10 +29,10 @@ mod upcast;
 mod worker;
 
 pub(crate) use self::dispatch::{SagaDispatch, call_saga};
-pub(crate) use self::event_waits::{EventWaits, WAIT_PREFIX};
+pub(crate) use self::event_waits::EventWaits;
 pub use self::handle::{SagaHandle, Sagas};
 pub(crate) use self::handover::Handovers;
-pub(crate) use self::id::{CANCEL_PREFIX, PREFIX, SagaId};
+pub(crate) use self::id::{PREFIX, SagaId};
 pub(crate) use self::instance::begin_by_send;
 pub(crate) use self::record::SagaRecord;
 pub use self::record::SagaState;

@@ -14,6 +14,7 @@ use prost::Message;
 
 use self::cron::Cron;
 pub use self::status::ScheduleStatus;
+pub(crate) use self::status::Schedules;
 use crate::StartFault;
 use crate::command::catalog::Catalog;
 

@@ -6,9 +6,7 @@ mod staging;
 pub(crate) mod stored;
 mod worker;
 
-pub(crate) use crate::command::sends::cause::Cause;
-pub(crate) use crate::command::sends::count::SendCount;
 pub use self::handle::{SendStatus, Sends};
 pub(crate) use self::record::{PREFIX, SendRecord, key};
-pub(crate) use self::staging::SendOrigin;
+pub(crate) use self::staging::{check_size, stage};
 pub(crate) use self::worker::run;

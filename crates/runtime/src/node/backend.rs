@@ -9,8 +9,7 @@ use catga_host::{BoxFuture, Files, Host};
 use catga_journal::{Journal, LogLimits, MemoryLog, Replica, ReplicaOptions};
 
 pub use self::open_listener::OpenListener;
-pub use crate::base::peers::{PeerCalls, PeerRequests};
-use crate::{CursorStore, ViewStore};
+use crate::{CursorStore, PeerCalls, ViewStore};
 
 /// Opens the journal of a node.
 ///

@@ -1,11 +1,9 @@
 mod assembly;
 mod balancing;
-mod bridges;
+mod features;
 mod module;
 mod overrides;
-mod schedules;
 mod start;
-mod testing;
 mod wiring;
 
 use std::fmt;
@@ -19,7 +17,6 @@ use catga_host::{Host, StopSignals};
 use self::assembly::Assembly;
 pub use self::module::Module;
 pub use self::overrides::{AnyBackend, Overridable};
-pub use crate::base::start_error::{StartError, StartFault};
 pub use self::wiring::Wiring;
 use crate::{Backend, Inbox, Limits, Memory, Schedule};
 

@@ -1,11 +1,94 @@
+//! The cluster as one node sees it, and the changes of its members.
+
 use std::sync::Arc;
 
-use catga_core::NodeName;
+use catga_core::{Fault, NodeName};
+use catga_journal::Role;
 
 use crate::command::forward::{ReleaseAnswer, release_of};
-use crate::{ClusterView, MembershipChange, MembershipError};
+use crate::{
+    ClusterStatus, MemberState, MemberStatus, MembershipChange, MembershipError, Node, NodeState,
+};
+
+/// The cluster as one node sees it. A node that runs alone is its own leader.
+#[derive(Clone, Debug)]
+pub struct ClusterView {
+    node: Node,
+}
 
 impl ClusterView {
+    pub(crate) fn new(node: Node) -> Self {
+        Self { node }
+    }
+
+    /// Returns the current status of the cluster, as this node sees it.
+    pub fn status(&self) -> ClusterStatus {
+        let leadership = self.node.0.context.journal.leadership();
+        let state = match (self.node.0.state(), leadership.role) {
+            (NodeState::Starting, _) => NodeState::Starting,
+            (NodeState::Draining, _) => NodeState::Draining,
+            (_, Role::Leader) => NodeState::Leader,
+            (_, _) if leadership.leader.is_none() => NodeState::NoQuorum,
+            (_, Role::Learner) => NodeState::Learner,
+            (_, Role::Candidate) => NodeState::Candidate,
+            (_, _) => NodeState::Follower,
+        };
+        let name = self.node.name();
+        let is_leader = leadership.role == Role::Leader;
+        let endpoint = self.node.endpoint().map(ToOwned::to_owned);
+        let peers = self.node.0.committer.peers.as_ref();
+        let mut members = peers.map_or_else(Vec::new, |peers| peers.members());
+        if let Some(balance) = &self.node.0.committer.balance {
+            for member in members.iter_mut().filter(|member| member.endpoint.is_none()) {
+                member.endpoint = balance.directory.endpoint_of(&member.name);
+            }
+        }
+        match members.iter_mut().find(|member| member.name == name) {
+            Some(own) => own.endpoint = own.endpoint.take().or(endpoint),
+            None => {
+                let own = MemberStatus::new(name.clone(), MemberState::Available, is_leader)
+                    .with_engine_version(self.node.0.context.journal.engine().supported);
+                members.push(match endpoint {
+                    Some(endpoint) => own.with_endpoint(endpoint),
+                    None => own,
+                });
+            }
+        }
+        ClusterStatus {
+            node: name,
+            is_leader,
+            leader: leadership.leader,
+            term: leadership.term,
+            state,
+            members,
+            is_changing: peers.is_some_and(|peers| peers.is_changing()),
+            guarantees: self.node.0.context.journal.guarantees(),
+            engine: self.node.0.context.journal.engine(),
+            sessions: self.node.0.context.journal.nodes().into_iter().map(NodeName::new).collect(),
+            certificate: peers.and_then(|peers| peers.certificate()),
+        }
+    }
+
+    /// True if this node accepts peers at its port without authenticating them.
+    pub fn trusts_network(&self) -> bool {
+        self.node.0.committer.peers.as_ref().is_some_and(|peers| peers.trusts_network())
+    }
+
+    /// Reloads the TLS files at once, as the node does periodically. Returns true if they have changed, and
+    /// false without TLS.
+    ///
+    /// # Errors
+    /// Why the new files were rejected. The old ones stay in use.
+    ///
+    /// # Cancel safety
+    /// After dropping the future, the new files may or may not be in use.
+    pub async fn reload_certificate(&self) -> Result<bool, Fault> {
+        match &self.node.0.committer.peers {
+            Some(peers) => peers.reload_certificate().await.map_err(Fault::invalid),
+            None => Ok(false),
+        }
+    }
+
     /// Makes the learner `name` a voter once it has caught up. Does nothing if it is already a voter.
     ///
     /// A node that joins an existing cluster starts as a learner.
@@ -53,8 +136,8 @@ impl ClusterView {
     }
 
     async fn reason_to_yield(&self, member: &NodeName) -> Option<String> {
-        let committer = &self.node().0.committer;
-        if *member == committer.node {
+        let committer = &self.node.0.committer;
+        if *member == committer.name {
             return committer.reason_to_yield().filter(|_| !committer.leads());
         }
         match release_of(&**committer.peers.as_ref()?, member).await {
@@ -64,7 +147,7 @@ impl ClusterView {
     }
 
     async fn change(&self, change: MembershipChange) -> Result<(), MembershipError> {
-        match &self.node().0.committer.peers {
+        match &self.node.0.committer.peers {
             Some(peers) => peers.change(change).await,
             None => {
                 let why = "this node runs alone and belongs to no cluster".to_owned();

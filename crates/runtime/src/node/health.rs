@@ -1,15 +1,23 @@
-pub(crate) mod nearly_full;
-pub(crate) mod disk_space;
+//! What a node tells about itself: its health, the state of its views and modules, and its metrics. Each part reports
+//! its own findings; this module collects and dates them.
+
 pub(crate) mod checks;
+pub(crate) mod disk_space;
+pub(crate) mod nearly_full;
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use catga_core::Timestamp;
 use catga_host::Host;
+use catga_journal::FillLevel;
+use catga_telemetry::NodeTracer;
+use prometheus_client::registry::Registry;
 
+use self::disk_space::disk_space_warning;
 use crate::node::NodeInner;
-use crate::{CertificateStatus, Finding, Node, NodeState};
+use crate::node::modules::module_warnings;
+use crate::{CertificateStatus, Finding, ModuleStatus, Node, NodeState, ProjectionStatus};
 
 /// How often a node checks itself, so that a finding has its start time even if no probe asks.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
@@ -31,9 +39,9 @@ pub struct Health {
 impl Node {
     /// Checks the health of the node.
     pub fn health(&self) -> Health {
-        let mut findings: Vec<_> = self.unreadiness().map(Finding::blocking).collect();
-        findings.extend(self.degradations());
-        self.0.checks.date(&mut findings, Timestamp::from_millis(self.0.host.wall_ms()));
+        let mut findings: Vec<_> = unreadiness(self).map(Finding::blocking).collect();
+        findings.extend(degradations(self));
+        self.0.checks.date(&mut findings, Timestamp::from_millis(self.0.context.host.wall_ms()));
         let messages = |is_blocking: bool| -> Vec<String> {
             let chosen = findings.iter().filter(|finding| finding.is_blocking == is_blocking);
             chosen.map(|finding| finding.message.clone()).collect()
@@ -49,67 +57,123 @@ impl Node {
         self.0.checks.add(Arc::new(check));
     }
 
-    fn unreadiness(&self) -> impl Iterator<Item = Finding> {
-        let (journal, committer) = (&self.0.journal, &self.0.committer);
-        let state = match self.0.state() {
-            NodeState::Draining => Some(Finding::new("draining", "the node is draining")),
-            _ if journal.failure().is_some() => {
-                Some(Finding::new("journal-stopped", "the journal has stopped"))
-            }
-            // Commands wait for an election, so a node stays ready during one.
-            _ => journal.unavailable().map(|why| Finding::new("journal-unavailable", why)),
-        };
-        let superseded = committer.superseded.get();
-        let superseded = superseded.map(|fault| Finding::new("node-superseded", fault.message()));
-        let outdated = committer.releases.outdated();
-        let outdated = outdated.map(|fault| Finding::new("release-outdated", fault.message()));
-        let behind = journal.behind().map(|why| Finding::new("node-behind", why));
-        [state, behind, superseded, outdated].into_iter().flatten()
+    /// The status of each projection, and then of each table.
+    pub fn projections(&self) -> Vec<ProjectionStatus> {
+        let mut status = self.0.projections.status(&*self.0.context.journal);
+        status.extend(self.0.tables.status(&*self.0.context.journal));
+        status
     }
 
-    fn degradations(&self) -> Vec<Finding> {
-        let (node, committer) = (&self.0, &self.0.committer);
-        let mut findings = Vec::from_iter(self.module_warnings());
-        findings.extend(node.journal.degraded().map(|why| Finding::new("journal-degraded", why)));
-        findings.extend(self.disk_space_warning().map(|why| Finding::new("disk-space-low", why)));
-        findings.extend(self.nearly_full());
-        findings.extend(node.projections.warnings());
-        findings.extend(node.tables.warnings());
-        findings.extend(node.dependencies.warnings());
-        findings.extend(node.subscriptions.warnings());
-        findings.extend(node.subscriptions.ownerless_findings(&node.committer));
-        findings.extend(node.agenda.health_warnings());
-        findings.extend(committer.supervisor.findings());
-        findings.extend(committer.clock_warning().map(|why| Finding::new("clock-differs", why)));
-        let held = committer.releases.warnings(node.journal.term()).into_iter();
-        findings.extend(held.map(|why| Finding::new("event-schema-held", why)));
-        findings.extend(self.balance_warnings());
-        findings.extend(CertificateStatus::of(self).iter().flat_map(CertificateStatus::warnings));
-        findings.extend(node.checks.run());
-        findings
+    /// The status of each module, in the order in which they were added.
+    pub fn modules(&self) -> Vec<ModuleStatus> {
+        self.0.modules.iter().map(|module| module.status(self)).collect()
     }
 
-    fn balance_warnings(&self) -> Vec<Finding> {
-        let (Some(balance), Some(leader)) =
-            (&self.0.committer.balance, self.0.journal.leadership().leader)
-        else {
-            return Vec::new();
-        };
-        let directory = &balance.directory;
-        let sagas = directory.saga_warning(&self.0.name, &leader);
-        let mut warnings = Vec::from_iter(sagas.map(|why| Finding::new("saga-missing", why)));
-        // A leader that announces no handlers may have any handler.
-        if leader == self.0.name || directory.knows(&leader) {
-            let missing = self.0.remote_commands.iter().filter(|it| !directory.has_handler(it));
-            warnings.extend(missing.map(|command| {
-                let message = format!(
-                    "no running node has a handler for `{command}`: start a node with its service"
-                );
-                Finding::new("handler-missing", message).with("command", command)
-            }));
+    /// The fill levels of all bounded tables and queues. Without load, they return to their idle level.
+    pub fn held(&self) -> Vec<FillLevel> {
+        let mut held = self.0.committer.held();
+        held.extend(self.0.context.journal.held());
+        held.extend(self.0.gauges.tables());
+        held
+    }
+
+    /// Adds an external table to health and metrics, such as the connections of a server.
+    ///
+    /// `held` returns its current and its largest size, and none once the table no longer exists.
+    pub fn register_table(
+        &self,
+        what: &'static str,
+        held: impl Fn() -> Option<(usize, usize)> + Send + Sync + 'static,
+    ) {
+        let held = move || held().map(|(count, most)| FillLevel::new(what, count, most));
+        self.0.gauges.tables.lock().push(Box::new(held));
+    }
+
+    /// Writes the node's metrics as OpenMetrics text.
+    pub fn metrics_text(&self) -> String {
+        self.0.gauges.text(self)
+    }
+
+    /// Registers custom metrics in the node's registry.
+    pub fn register_metrics(&self, register: impl FnOnce(&mut Registry)) {
+        self.0.metrics.register(register);
+    }
+
+    /// The tracer, if the node has started with telemetry.
+    #[doc(hidden)]
+    pub fn tracer(&self) -> Option<&Arc<NodeTracer>> {
+        self.0.committer.tracer.as_ref()
+    }
+
+    /// As [`register_metrics`](Self::register_metrics), without the prefix `catga_` before their names.
+    pub fn register_unprefixed_metrics(&self, register: impl FnOnce(&mut Registry)) {
+        let registry = &self.0.metrics.telemetry.unprefixed;
+        register(&mut registry.lock());
+    }
+}
+
+fn unreadiness(node: &Node) -> impl Iterator<Item = Finding> {
+    let (journal, committer) = (&node.0.context.journal, &node.0.committer);
+    let state = match node.0.state() {
+        NodeState::Draining => Some(Finding::new("draining", "the node is draining")),
+        _ if journal.failure().is_some() => {
+            Some(Finding::new("journal-stopped", "the journal has stopped"))
         }
-        warnings
+        // Commands wait for an election, so a node stays ready during one.
+        _ => journal.unavailable().map(|why| Finding::new("journal-unavailable", why)),
+    };
+    let superseded = committer.superseded.get();
+    let superseded = superseded.map(|fault| Finding::new("node-superseded", fault.message()));
+    let outdated = committer.releases.outdated();
+    let outdated = outdated.map(|fault| Finding::new("release-outdated", fault.message()));
+    let behind = journal.behind().map(|why| Finding::new("node-behind", why));
+    [state, behind, superseded, outdated].into_iter().flatten()
+}
+
+fn degradations(node: &Node) -> Vec<Finding> {
+    let (inner, committer) = (&node.0, &node.0.committer);
+    let mut findings = Vec::from_iter(module_warnings(node));
+    findings
+        .extend(inner.context.journal.degraded().map(|why| Finding::new("journal-degraded", why)));
+    findings.extend(disk_space_warning(node).map(|why| Finding::new("disk-space-low", why)));
+    findings.extend(nearly_full::findings(node));
+    findings.extend(inner.projections.warnings());
+    findings.extend(inner.tables.warnings());
+    findings.extend(inner.dependencies.warnings());
+    findings.extend(inner.subscriptions.warnings());
+    findings.extend(inner.subscriptions.ownerless_findings(&inner.committer));
+    findings.extend(inner.agenda.health_warnings());
+    findings.extend(committer.supervisor.findings());
+    findings.extend(committer.clock_warning().map(|why| Finding::new("clock-differs", why)));
+    let held = committer.releases.warnings(inner.context.journal.term()).into_iter();
+    findings.extend(held.map(|why| Finding::new("event-schema-held", why)));
+    findings.extend(balance_warnings(node));
+    let certificate = committer.peers.as_ref().and_then(|peers| peers.certificate());
+    findings.extend(certificate.iter().flat_map(CertificateStatus::warnings));
+    findings.extend(inner.checks.run());
+    findings
+}
+
+fn balance_warnings(node: &Node) -> Vec<Finding> {
+    let (Some(balance), Some(leader)) =
+        (&node.0.committer.balance, node.0.context.journal.leadership().leader)
+    else {
+        return Vec::new();
+    };
+    let directory = &balance.directory;
+    let sagas = directory.saga_warning(&node.0.context.name, &leader);
+    let mut warnings = Vec::from_iter(sagas.map(|why| Finding::new("saga-missing", why)));
+    // A leader that announces no handlers may have any handler.
+    if leader == node.0.context.name || directory.knows(&leader) {
+        let missing = node.0.remote_commands.iter().filter(|it| !directory.has_handler(it));
+        warnings.extend(missing.map(|command| {
+            let message = format!(
+                "no running node has a handler for `{command}`: start a node with its service"
+            );
+            Finding::new("handler-missing", message).with("command", command)
+        }));
     }
+    warnings
 }
 
 /// Checks the health of `node` now and then, until it is dropped.

@@ -49,7 +49,7 @@ impl ModuleParts {
         }
     }
 
-    fn status(&self, node: &Node) -> ModuleStatus {
+    pub(crate) fn status(&self, node: &Node) -> ModuleStatus {
         let projections = node.projections().into_iter();
         let projections = projections
             .filter(|it| self.projections.contains(it.name) && it.quarantined.is_some())
@@ -67,17 +67,10 @@ impl ModuleParts {
     }
 }
 
-impl Node {
-    /// The status of each module, in the order in which they were added.
-    pub fn modules(&self) -> Vec<ModuleStatus> {
-        self.0.modules.iter().map(|module| module.status(self)).collect()
-    }
-
-    pub(crate) fn module_warnings(&self) -> impl Iterator<Item = Finding> {
-        let degraded = self.modules().into_iter().filter(|module| !module.degraded.is_empty());
-        degraded.map(|it| {
-            let message = format!("module `{}` is degraded: {}", it.name, it.degraded.join(", "));
-            Finding::new("module-degraded", message).with("module", it.name)
-        })
-    }
+pub(crate) fn module_warnings(node: &Node) -> impl Iterator<Item = Finding> {
+    let degraded = node.modules().into_iter().filter(|module| !module.degraded.is_empty());
+    degraded.map(|it| {
+        let message = format!("module `{}` is degraded: {}", it.name, it.degraded.join(", "));
+        Finding::new("module-degraded", message).with("module", it.name)
+    })
 }

@@ -5,17 +5,19 @@ use std::time::Duration;
 use bytes::Bytes;
 use catga_core::{Fault, FaultCode, NodeName};
 use catga_host::BoxFuture;
-use catga_journal::Journal;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 
+use crate::PeerRequests;
+use crate::base::lifecycle::shutting_down;
 use crate::command::forward::release::release_response;
-use crate::command::forward::request::{IncomingRequest, PeerRequest, ReadRequestError, RequestBody};
+use crate::command::forward::request::{
+    IncomingRequest, PeerRequest, ReadRequestError, RequestBody,
+};
 use crate::command::forward::response::batch_response;
 use crate::command::forward::wall_clock::wall_clock_response;
 use crate::command::forward::{ForwardResponse, Placement};
-use crate::PeerRequests;
-use crate::node::{NodeInner, shutting_down};
+use crate::node::NodeInner;
 
 /// How long the response to a batch waits for its last command. One log entry usually completes all of
 /// them, and the sender also completes a recorded command when it applies the effect.
@@ -31,11 +33,11 @@ impl PeerRequests for PeerRequestHandler {
             let Some(node) = node else {
                 return ForwardResponse::retry(shutting_down()).encode();
             };
-            match IncomingRequest::decode(request, node.limits.command_bytes) {
+            match IncomingRequest::decode(request, node.context.limits.command_bytes) {
                 Ok(IncomingRequest::Single(request)) => {
                     node.handle_request(&from, request).await.encode()
                 }
-                Ok(IncomingRequest::WallClock) => wall_clock_response(node.host.wall_ms()),
+                Ok(IncomingRequest::WallClock) => wall_clock_response(node.context.host.wall_ms()),
                 Ok(IncomingRequest::Release) => node.announce_release(),
                 Ok(IncomingRequest::Batch(requests)) => node.handle_batch(from, requests).await,
                 Err(error) => ForwardResponse::failed(unreadable(&from, &error)).encode(),
@@ -47,7 +49,7 @@ impl PeerRequests for PeerRequestHandler {
 impl NodeInner {
     /// A stopping node announces no release, so that it does not block new event schemas.
     fn announce_release(&self) -> Bytes {
-        match self.lifecycle.is_running() && self.journal.failure().is_none() {
+        match self.context.lifecycle.is_running() && self.context.journal.failure().is_none() {
             true => {
                 let subscribers = self.subscriptions.cluster_wide_names().map(Into::into).collect();
                 release_response(
@@ -64,7 +66,7 @@ impl NodeInner {
     /// continues in a task of its own, and the sender asks for its answer again.
     async fn handle_batch(self: Arc<Self>, from: NodeName, requests: Vec<Bytes>) -> Bytes {
         let mut responses = vec![None; requests.len()];
-        let decode = |request| PeerRequest::decode(request, self.limits.command_bytes);
+        let decode = |request| PeerRequest::decode(request, self.context.limits.command_bytes);
         let requests: Vec<_> = requests.into_iter().map(decode).collect();
         // Wait for ordered effects until their deadlines: a resent effect would be logged again. They wait only for
         // the log.
@@ -87,7 +89,7 @@ impl NodeInner {
                 }
             })
             .collect();
-        let until = self.host.now().saturating_add(wait);
+        let until = self.context.host.now().saturating_add(wait);
         let all = async {
             while let Some((index, response)) = running.next().await {
                 responses[index] = Some(response);
@@ -95,7 +97,7 @@ impl NodeInner {
         };
         if self.committer.deadlines.by(until, all).await.is_err() {
             let rest = async move { while running.next().await.is_some() {} };
-            drop(self.host.spawn("forwarded", Box::pin(rest)));
+            drop(self.context.host.spawn("forwarded", Box::pin(rest)));
         }
         let responses = responses.into_iter();
         batch_response(
@@ -112,10 +114,10 @@ impl NodeInner {
             let head = committer.own_head(false);
             return ForwardResponse::Announced { announcement: own.map(Box::new), head };
         }
-        if !self.lifecycle.is_running() {
+        if !self.context.lifecycle.is_running() {
             return ForwardResponse::retry(shutting_down());
         }
-        let leadership = self.journal.leadership();
+        let leadership = self.context.journal.leadership();
         let runs_anywhere = committer.balance.is_some()
             && matches!(&request.body, RequestBody::Command(it) if it.placement != Placement::Leader);
         if leadership.role != catga_journal::Role::Leader && !runs_anywhere {
@@ -138,26 +140,12 @@ impl NodeInner {
                     Some(handler) => handler.run(command).await,
                     // This node reserved the stream for a different command, and lacks this handler.
                     None if command.placement == Placement::Queue => {
-                        ForwardResponse::retry(no_handler(&self.name, &command.name))
+                        ForwardResponse::retry(no_handler(&self.context.name, &command.name))
                     }
-                    None => ForwardResponse::failed(no_handler(&self.name, &command.name)),
+                    None => ForwardResponse::failed(no_handler(&self.context.name, &command.name)),
                 }
             }
         }
-    }
-}
-
-/// The response to a request that failed in the journal, not in a handler.
-pub(crate) fn journal_fault_response(journal: &dyn Journal, fault: Fault) -> ForwardResponse {
-    if let Some(failure) = journal.failure() {
-        // A stopped journal cannot tell whether an effect was recorded.
-        let message = format!("the journal of the leader has stopped: {}", failure.message());
-        return ForwardResponse::retry(Fault::new(FaultCode::InDoubt, message));
-    }
-    match fault.code() {
-        FaultCode::NotLeader => ForwardResponse::not_leader(journal.leadership()),
-        FaultCode::InDoubt | FaultCode::ShuttingDown => ForwardResponse::retry(fault),
-        _ => ForwardResponse::failed(fault),
     }
 }
 

@@ -9,15 +9,15 @@ use catga_core::{
     Outcome, Report, Request, Slot, check,
 };
 
+use crate::base::context::check_incarnation;
+use crate::base::metrics::HandlerMetrics;
+use crate::base::telemetry::{CommandOrigin, CommandResult, Stage, Stopwatch};
+use crate::command::durable::CommandVersions;
 use crate::command::durable::command_log::log;
 use crate::command::durable::encoding::payload;
-use crate::command::durable::versions::CommandVersions;
-use crate::base::telemetry::{CommandOrigin, CommandResult, Stage, Stopwatch};
 use crate::command::views::Views;
 use crate::jobs::agenda::Agenda;
 use crate::jobs::saga::call_saga;
-use crate::node::check_incarnation;
-use crate::node::metrics::HandlerMetrics;
 
 pub(crate) struct RemoteDispatch<E> {
     pub(crate) agenda: Arc<Agenda>,

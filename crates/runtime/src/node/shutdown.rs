@@ -28,28 +28,29 @@ impl Node {
 
     async fn drain_and_stop(&self) -> bool {
         let inner = &self.0;
-        if !inner.lifecycle.drain() {
+        if !inner.context.lifecycle.drain() {
             return true;
         }
-        tracing::info!(node = %inner.name, "draining");
-        let until = inner.host.now().saturating_add(inner.limits.drain_wait);
+        tracing::info!(node = %inner.context.name, "draining");
+        let until = inner.context.host.now().saturating_add(inner.context.limits.drain_wait);
         // Sends and steps are admitted like commands, so they end first.
         let commands = async {
             inner.agenda.stop().await;
             inner.committer.idle().await;
         };
         let idle = join(commands, inner.subscriptions.stop_owned());
-        let drained = timeout(&*inner.host, inner.limits.drain_wait, idle).await.is_ok();
+        let drained =
+            timeout(&*inner.context.host, inner.context.limits.drain_wait, idle).await.is_ok();
         if let Some(peers) = &inner.committer.peers
-            && timeout(&*inner.host, LEADER_TRANSFER_WAIT, peers.hand_over()).await.is_err()
+            && timeout(&*inner.context.host, LEADER_TRANSFER_WAIT, peers.hand_over()).await.is_err()
         {
-            tracing::warn!(node = %inner.name, "leadership was not transferred within {LEADER_TRANSFER_WAIT:?}");
+            tracing::warn!(node = %inner.context.name, "leadership was not transferred within {LEADER_TRANSFER_WAIT:?}");
         }
         drop(self.take_listener().await);
         // Last, so that they get the latest events and a slow delivery delays nothing else.
-        let left = until.saturating_sub(inner.host.now());
+        let left = until.saturating_sub(inner.context.host.now());
         let stopped =
-            timeout(&*inner.host, left, inner.subscriptions.stop_node_subscribers()).await;
+            timeout(&*inner.context.host, left, inner.subscriptions.stop_node_subscribers()).await;
         let drained = drained && stopped.is_ok();
         let tasks = std::mem::take(&mut *inner.tasks.lock());
         for task in &tasks {
@@ -58,13 +59,13 @@ impl Node {
         for task in tasks {
             task.await;
         }
-        inner.subscriptions.finish(&inner.host).await;
-        inner.projections.finish(&inner.host).await;
-        inner.tables.close(&inner.host).await;
+        inner.subscriptions.finish(&inner.context.host).await;
+        inner.projections.finish(&inner.context.host).await;
+        inner.tables.close(&inner.context.host).await;
         inner.committer.supervisor.stop();
-        inner.journal.shutdown().await;
-        inner.lifecycle.stop();
-        tracing::info!(node = %inner.name, drained, "stopped");
+        inner.context.journal.shutdown().await;
+        inner.context.lifecycle.stop();
+        tracing::info!(node = %inner.context.name, drained, "stopped");
         drained
     }
 }

@@ -5,7 +5,6 @@ mod cursor;
 mod fuzz;
 mod live;
 mod past_state;
-mod payload_json;
 mod selection;
 
 use std::fmt;
@@ -20,10 +19,9 @@ use catga_journal::{Journal, PAGE_BYTES, Page, Search};
 pub use self::cursor::{HistoryCursor, ParseCursorError};
 pub use self::live::LiveEvents;
 pub use self::past_state::{At, PastState, StateError, StateHistory};
-pub use self::payload_json::payload_json;
 use self::selection::{EventKind, Selection};
-use crate::Node;
-use crate::node::check_incarnation;
+use crate::base::context::check_incarnation;
+use crate::command::Running;
 
 /// The maximum number of events in a page.
 const PAGE_EVENTS: usize = 1000;
@@ -31,46 +29,13 @@ const PAGE_EVENTS: usize = 1000;
 /// The maximum time spent filling a page when few events match.
 const FILL_WAIT: Duration = Duration::from_secs(1);
 
-impl Node {
-    /// Selects all events that this node has applied. Filter them, then read them in pages or live.
-    ///
-    /// ```
-    /// # use catga_core::{Event, Fault, Stream};
-    /// # use catga_runtime::{HistoryCursor, Node};
-    /// # async fn example<Order: Stream, Placed: Event>(node: Node) -> Result<(), Fault> {
-    /// // The last 50 events of an order.
-    /// let page = node.events().stream::<Order>("o-17").backwards().page(50).await?;
-    /// for event in &page.events {
-    ///     println!("{} {} by {:?}", event.meta.at, event.name, event.meta.principal);
-    /// }
-    ///
-    /// // All placed orders, and then those that come.
-    /// let mut placed = node.events().of::<Placed>().live();
-    /// while let Some(event) = placed.next().await {
-    ///     let placed: Placed = event?.decode().map_err(|error| Fault::internal(error.to_string()))?;
-    /// }
-    /// # Ok(())
-    /// # }
-    /// ```
-    pub fn events(&self) -> Events {
-        Events {
-            node: self.clone(),
-            selection: Selection::default(),
-            after: None,
-            before: None,
-            is_back: false,
-            is_at_end: false,
-        }
-    }
-}
-
-/// Selects recorded events, and reads them. [`Node::events`] returns all of them.
+/// Selects recorded events, and reads them. [`Node::events`](crate::Node::events) returns all of them.
 ///
 /// It holds no resources, but keeps the node running, as a clone of the node does.
 #[derive(Clone)]
 #[must_use = "nothing is read before `page` or `live`"]
 pub struct Events {
-    node: Node,
+    node: Arc<dyn Running>,
     selection: Selection,
     after: Option<HistoryCursor>,
     before: Option<HistoryCursor>,
@@ -92,6 +57,11 @@ pub struct EventPage {
 }
 
 impl Events {
+    pub(crate) fn all(node: Arc<dyn Running>) -> Self {
+        let selection = Selection::default();
+        Self { node, selection, after: None, before: None, is_back: false, is_at_end: false }
+    }
+
     /// The events of one stream.
     pub fn stream<S: Stream>(self, key: &(impl StreamKey + ?Sized)) -> Self {
         self.stream_named(StreamName::of::<S>(key))
@@ -186,13 +156,13 @@ impl Events {
     /// # Errors
     /// When the history cannot be read, or a cursor belongs to another incarnation of the journal.
     pub async fn page(&self, limit: usize) -> Result<EventPage, Fault> {
-        let (journal, host) = (&*self.node.0.journal, &self.node.0.host);
+        let (journal, host) = (&*self.node.committer().journal, &self.node.committer().host);
         let limit = limit.clamp(1, PAGE_EVENTS);
         let started = host.now();
         let (low, high) = self.range(journal)?;
         let mut at = if self.is_back { high.next() } else { low };
         let bound = if self.is_back { self.before } else { self.after };
-        let mut next = bound.unwrap_or_else(|| self.node.0.position_at(at).into());
+        let mut next = bound.unwrap_or_else(|| self.node.committer().position(at).into());
         let is_end = |at: Offset| if self.is_back { at <= low.next() } else { at >= high };
         let (mut events, mut bytes, mut read) = (Vec::<RecordedEvent>::new(), 0, limit);
         let search = self.selection.search();
@@ -205,7 +175,7 @@ impl Events {
             };
             at = page.upto;
             skips |= search.since.is_some();
-            next = self.node.0.position_at(at).into();
+            next = self.node.committer().position(at).into();
             for event in page.events.into_iter().filter(|event| self.has(event)) {
                 let would_be = bytes + event.payload.len();
                 if let Some(last) = events.last()
@@ -243,7 +213,9 @@ impl Events {
     /// When a cursor belongs to another incarnation, as after a restore.
     pub fn check_places(&self) -> Result<(), Fault> {
         let mut places = [self.after, self.before].into_iter().flatten();
-        places.try_for_each(|place| check_incarnation(&*self.node.0.journal, place.position()))
+        places.try_for_each(|place| {
+            check_incarnation(&*self.node.committer().journal, place.position())
+        })
     }
 
     /// The offset range `(low, high]` that may contain matching events.
@@ -292,7 +264,7 @@ impl Events {
         if self.before.is_some_and(|before| before.offset_upto() < next) {
             return false;
         }
-        self.node.0.journal.applied().reach(next).await
+        self.node.committer().journal.applied().reach(next).await
     }
 }
 

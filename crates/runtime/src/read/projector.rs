@@ -19,6 +19,7 @@ use catga_journal::{Journal, Watermark};
 
 use self::checkpointer::Checkpointer;
 use self::erased::ErasedProjection;
+use crate::base::context::NodeContext;
 use crate::base::supervisor::{Work, WorkKind};
 use crate::command::commit::Committer;
 use crate::read::provenance::Provenance;
@@ -79,7 +80,7 @@ impl Projector {
 
     /// Folds all events until the projection is quarantined or the journal closes.
     pub(crate) async fn run(self, committer: Arc<Committer>) {
-        let Committer { host, journal, releases, .. } = &*committer;
+        let (NodeContext { host, journal, .. }, releases) = (&*committer.node, &committer.releases);
         let work = committer.supervisor.work(WorkKind::Projection, self.name());
         let filter = self.cell.filter();
         let wants = |event: &RecordedEvent| filter.wants(&event.name);

@@ -14,9 +14,10 @@ use catga_core::{
 use catga_journal::{Filter, Journal};
 
 use self::forgotten::ForgottenEvents;
-pub(crate) use self::proof::{Proof, has_history, stamp};
+pub(crate) use self::proof::Proof;
 use crate::Finding;
 use crate::base::race::yield_now;
+use crate::base::stamp::stamp;
 
 /// The most events of one read from the journal.
 const PAGE: usize = 1024;

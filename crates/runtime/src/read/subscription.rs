@@ -33,11 +33,12 @@ mod fuzz;
 
 pub use self::cursor_store::CursorStore;
 pub use self::dead_letters::DeadLetter;
+pub(crate) use self::dead_letters::SubscriberAdmin;
 pub(crate) use self::durable_offset::streams_with_dead_letters;
 pub(crate) use self::inbox::is_settled;
 pub use self::ownerless::OwnerlessSubscriber;
 pub(crate) use self::ownerless::recorded_subscribers;
-pub(crate) use self::records::is_of_subscriber;
+pub(crate) use self::requests::DeadLetterRequest;
 
 use std::fmt;
 use std::pin::pin;

@@ -30,14 +30,13 @@ use catga_journal::{Filter, Journal, Watermark};
 use parking_lot::Mutex;
 
 use self::dead_letters::DeadLetters;
-use self::queries::Queries;
-use crate::read::provenance::Provenance;
-use crate::read::read_upto;
-use crate::{Finding, ProjectionStatus};
-
 pub(crate) use self::opening::open;
 pub(crate) use self::projector::TableProjector;
+use self::queries::Queries;
 pub(crate) use self::requests::TableRequests;
+use crate::read::provenance::Provenance;
+use crate::read::read_upto::read_upto;
+use crate::{Finding, ProjectionStatus};
 
 /// How often a starting node logs the progress of its tables.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);

@@ -22,15 +22,18 @@ const REQUEST_PAUSE: Duration = Duration::from_secs(1);
 /// The pause before each of the two empty effects after a pass with requests.
 const CHECKPOINT_PAUSE: Duration = Duration::from_secs(30);
 
-impl Committer {
+/// The task that requests compactions.
+pub(crate) struct Compactions(pub(crate) Arc<Committer>);
+
+impl Compactions {
     /// Scans the history while this node leads. Runs until dropped.
-    pub(crate) async fn request_compactions(self: Arc<Self>) {
+    pub(crate) async fn run(self) {
         // The cursor survives leader changes, so that a leader with short terms reaches all segments.
         let (mut after, mut has_requested) = (Offset::ZERO, false);
         loop {
-            self.host.sleep(FIRST_PASS).await;
-            while self.leads() {
-                let pause = match self.journal.plan_compaction(after).await {
+            self.0.host.sleep(FIRST_PASS).await;
+            while self.0.leads() {
+                let pause = match self.0.journal.plan_compaction(after).await {
                     Ok(Some(compaction)) => {
                         after = compaction.last;
                         has_requested |= !compaction.records.is_empty();
@@ -48,7 +51,7 @@ impl Committer {
                         PASS_INTERVAL
                     }
                 };
-                self.host.sleep(pause).await;
+                self.0.host.sleep(pause).await;
             }
         }
     }
@@ -74,7 +77,7 @@ impl Committer {
     /// checkpoints, each at a new offset.
     async fn allow_checkpoints(&self) {
         for _ in 0..2 {
-            self.host.sleep(CHECKPOINT_PAUSE).await;
+            self.0.host.sleep(CHECKPOINT_PAUSE).await;
             // A failure is harmless, since any later effect advances the offset too.
             let _ = self.commit_records(Vec::new(), Vec::new()).await;
         }
@@ -85,10 +88,10 @@ impl Committer {
         records: Vec<RecordWrite>,
         conditions: Vec<Condition>,
     ) -> Result<Verdict, Fault> {
-        let at = Timestamp::from_millis(self.host.wall_ms());
+        let at = Timestamp::from_millis(self.0.host.wall_ms());
         let (context, events) = (&Context::default(), Vec::new());
         let effect = InternalEffect { at, context, events, records, conditions, directive: None };
-        self.commit_internal(effect).await.1
+        self.0.commit_internal(effect).await.1
     }
 }
 

@@ -7,8 +7,8 @@ use catga_engine::{Directive, Verdict};
 use catga_journal::EngineVersions;
 use catga_journal::failpoints::Failpoint;
 
-use crate::command::commit::{Committer, InternalEffect};
 use crate::MemberStatus;
+use crate::command::commit::{Committer, InternalEffect};
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 

@@ -18,15 +18,13 @@ use std::time::Duration;
 
 use catga_core::{Fault, Offset};
 
-pub(crate) use crate::base::misses::{MissCheck, Misses};
 use self::progress::REPORTS;
 pub(crate) use self::progress::withdraw_report;
-pub(crate) use self::queue::RetentionQueue;
-use self::queue::{QUEUES, RetentionQueues};
-pub(crate) use crate::read::read_upto::read_upto;
+use self::queue::RetentionQueues;
 pub(crate) use self::readers::Readers;
 use crate::base::race::unless;
 use crate::base::supervisor::WorkKind;
+use crate::command::retention_queue::{QUEUES, RetentionQueue};
 use crate::jobs::agenda::Agenda;
 
 /// The pause after a check that found nothing due. It limits the rate of checks, since every saga adds an entry.

@@ -1,6 +1,6 @@
 use std::time::Duration;
 
-use crate::{Finding, Node};
+use crate::Finding;
 
 /// The TLS certificate with which a node identifies itself to its peers.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,10 +29,6 @@ impl CertificateStatus {
     pub fn with_refused(mut self, why: impl Into<String>) -> Self {
         self.refused = Some(why.into());
         self
-    }
-
-    pub(crate) fn of(node: &Node) -> Option<Self> {
-        node.0.committer.peers.as_ref().and_then(|peers| peers.certificate())
     }
 
     /// Problems with the certificate, for the health of the node.

@@ -2,7 +2,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use catga_host::BackgroundWriter;
-use catga_journal::Role;
+use catga_journal::{Journal, Role};
 use catga_telemetry::NodeTracer;
 use parking_lot::Mutex;
 use prometheus_client::encoding::text::encode_registry;
@@ -13,7 +13,6 @@ use prometheus_client::registry::{Registry, Unit};
 
 use super::CommandObserver;
 use super::stages::STAGE_NAMES;
-use crate::Node;
 
 type Label = (&'static str, &'static str);
 
@@ -27,21 +26,7 @@ pub(crate) struct TelemetryMetrics {
     is_leader: Gauge,
     has_leader: Gauge,
     /// The metrics whose names do not begin with `catga`.
-    unprefixed: Mutex<Registry>,
-}
-
-impl Node {
-    /// The tracer, if the node has started with telemetry.
-    #[doc(hidden)]
-    pub fn tracer(&self) -> Option<&Arc<NodeTracer>> {
-        self.0.committer.tracer.as_ref()
-    }
-
-    /// As [`register_metrics`](Self::register_metrics), without the prefix `catga_` before their names.
-    pub fn register_unprefixed_metrics(&self, register: impl FnOnce(&mut Registry)) {
-        let registry = &self.0.metrics.telemetry.unprefixed;
-        register(&mut registry.lock());
-    }
+    pub(crate) unprefixed: Mutex<Registry>,
 }
 
 impl TelemetryMetrics {
@@ -75,11 +60,11 @@ impl TelemetryMetrics {
     }
 
     /// Updates the values that are counted elsewhere, and begins the page with the unprefixed metrics.
-    pub(crate) fn begin_page(&self, node: &Node) -> String {
+    pub(crate) fn begin_page(&self, journal: &dyn Journal) -> String {
         self.lost_lines.inner().fetch_max(BackgroundWriter::lost_lines(), Ordering::Relaxed);
         let lost_spans = self.tracer.as_ref().map_or(0, |tracer| tracer.lost_spans());
         self.lost_spans.inner().fetch_max(lost_spans, Ordering::Relaxed);
-        let leadership = node.0.journal.leadership();
+        let leadership = journal.leadership();
         let is_leader = leadership.role == Role::Leader;
         self.is_leader.set(is_leader.into());
         self.has_leader.set((is_leader || leadership.leader.is_some()).into());

@@ -9,7 +9,6 @@ use parking_lot::Mutex;
 use super::CommandObserver;
 use super::finished::{CommandOrigin, CommandResult, FinishedCommand};
 use super::stages::{PeerStages, Stage, StageClock};
-use crate::command::forward::ForwardResponse;
 
 /// Measures the stages of one command on one node. A command that is dropped before its answer is reported too.
 #[derive(Debug)]
@@ -107,24 +106,18 @@ impl Stopwatch {
         self.report(CommandResult::Done, Some(id));
     }
 
-    /// Ends the command of a peer, and adds its stages to the response.
-    pub(crate) fn finish_for_peer(&self, response: &mut ForwardResponse, id: MessageId) {
-        match response {
-            // The peer has repeated its request for a slow command. The first request reports the command.
-            ForwardResponse::Completed(_) if !self.state.lock().has_run => {
-                self.state.lock().is_reported = true
-            }
-            ForwardResponse::Completed(answer) => {
-                let is_rejected = answer.outcome.refused;
-                let result =
-                    if is_rejected { CommandResult::Rejected(None) } else { CommandResult::Done };
-                answer.stages = self.report(result, Some(id)).map(Box::new);
-            }
-            ForwardResponse::Failed { fault, .. } => {
-                _ = self.report(CommandResult::Failed(fault), Some(id))
-            }
-            _ => _ = self.report(CommandResult::Dropped, Some(id)),
+    /// Ends the command of a peer, and returns the stages for its response.
+    pub(crate) fn finish_for_peer(
+        &self,
+        result: CommandResult<'_>,
+        id: MessageId,
+    ) -> Option<PeerStages> {
+        if matches!(result, CommandResult::Done | CommandResult::Rejected(_)) {
+            // If the peer has repeated its request for a slow command, the first request reports the command.
+            let mut state = self.state.lock();
+            state.is_reported |= !state.has_run;
         }
+        self.report(result, Some(id))
     }
 
     /// None if the command is reported already.

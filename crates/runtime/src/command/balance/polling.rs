@@ -22,12 +22,12 @@ impl Committer {
         let (Some(balance), Some(peers)) = (&self.balance, &self.peers) else { return };
         let directory = &balance.directory;
         let members = peers.members().into_iter().map(|member| member.name);
-        let members: Vec<_> = members.filter(|member| *member != self.node).collect();
+        let members: Vec<_> = members.filter(|member| *member != self.name).collect();
         for former in directory.peers().iter().filter(|peer| !members.contains(peer)) {
             self.note_announcement(former, None);
         }
         // Needed even without members, since the availability of the journal may have changed.
-        directory.update_ownership(&self.node, &*self.journal);
+        directory.update_ownership(&self.name, &*self.journal);
         let request = announce_request(directory.own(), TIMEOUT);
         let exchange = |member| {
             let call = peers.call(member, request.clone(), TIMEOUT);
@@ -50,14 +50,14 @@ impl Committer {
     pub(crate) fn note_announcement(&self, peer: &NodeName, announcement: Option<Announcement>) {
         let Some(balance) = &self.balance else { return };
         balance.directory.set(peer, announcement);
-        balance.directory.update_ownership(&self.node, &*self.journal);
+        balance.directory.update_ownership(&self.name, &*self.journal);
     }
 
     /// Announces the handlers of this node to its peers, and acquires its workloads.
     pub(crate) async fn announce(&self) {
         let Some(balance) = &self.balance else { return };
         balance.directory.set_announced(self.releases.outdated().is_none());
-        balance.directory.update_ownership(&self.node, &*self.journal);
+        balance.directory.update_ownership(&self.name, &*self.journal);
         // Wait only briefly: an unreachable member has already delayed the start once.
         let until = self.host.now() + INTERVAL;
         let _ = self.deadlines.by(until, self.exchange_announcements()).await;
@@ -67,7 +67,7 @@ impl Committer {
     pub(crate) fn withdraw(&self) {
         let Some(balance) = &self.balance else { return };
         balance.directory.set_announced(false);
-        balance.directory.update_ownership(&self.node, &*self.journal);
+        balance.directory.update_ownership(&self.name, &*self.journal);
     }
 
     /// Updates the directory until the journal closes. Withdraws the announcement when it ends or is dropped.
@@ -80,7 +80,7 @@ impl Committer {
             loop {
                 // Read before the leadership, so that no change in between is missed.
                 let seen = changes.get();
-                directory.update_ownership(&self.node, &*self.journal);
+                directory.update_ownership(&self.name, &*self.journal);
                 if !changes.reach(seen.next()).await {
                     break;
                 }

@@ -168,14 +168,14 @@ impl Committer {
         if permit.is_err() {
             entry.got_no_permit();
             if self.backlog.is_warning_due(self.host.now()) {
-                let (node, in_flight) = (&self.node, self.limits.in_flight);
+                let (node, in_flight) = (&self.name, self.limits.in_flight);
                 tracing::warn!(%node, in_flight, "overloaded: commands time out waiting at `limits.in_flight`");
             }
         }
         match permit {
             Ok(Ok(permit)) => Ok(permit),
             // The semaphore closes when the node has drained.
-            Ok(Err(_)) => Err(crate::node::shutting_down()),
+            Ok(Err(_)) => Err(crate::base::lifecycle::shutting_down()),
             Err(_) => Err(Fault::new(
                 FaultCode::Overloaded,
                 format!(

@@ -8,6 +8,7 @@ use catga_journal::RecordedOutcome;
 use super::{
     AdmittedCommand, Committer, PayloadHashes, Writes, changed_meanwhile, invalid_effect, not_ended,
 };
+use crate::base::context::Feature;
 use crate::command::forward::{
     EncodedAnswer, ForwardResponse, Target, effect_request, is_retried_at_leader,
     journal_fault_response,
@@ -20,7 +21,7 @@ impl Committer {
         self.admit_published(&event).await?;
         let stream = event.stream.clone();
         // A leader without the agenda rejects all conditions. No stream can end before that leader is upgraded.
-        let conditions = Vec::from_iter(self.all_have_agenda().then(|| not_ended(&stream)));
+        let conditions = Vec::from_iter(self.has(Feature::Agenda).then(|| not_ended(&stream)));
         match self.append_on(event, Vec::new(), conditions).await {
             Err(fault) if fault.code() == FaultCode::Contention => {
                 Err(Fault::stream_ended(&stream))

@@ -1,14 +1,12 @@
 //! The records for ending a stream or beginning it again, and the condition that blocks appends to an ended stream.
 
-use std::time::Duration;
-
 use catga_core::{Boundary, Condition, Fault, FaultCode, StagedBoundary, StreamName};
 use catga_engine::FORGETS_EVENTS;
 
-use super::writes::ACTIVATION_WAIT;
 use super::{Committer, Writes};
+use crate::base::context::Feature;
+use crate::command::retention_queue::RetentionQueue;
 use crate::command::stored::encode;
-use crate::upkeep::retention::RetentionQueue;
 
 /// The key of the record with the last version of an ended stream. The record is never deleted.
 ///
@@ -23,30 +21,9 @@ pub(crate) fn not_ended(stream: &StreamName) -> Condition {
 }
 
 impl Committer {
-    /// True if the engine version locks out older builds, which would append to ended streams or read forgotten
-    /// events.
-    pub(crate) fn forgets_events(&self) -> bool {
-        self.journal.engine().active >= FORGETS_EVENTS
-    }
-
-    /// Ready once [`forgets_events`](Self::forgets_events), or the journal is closed.
-    pub(crate) async fn forgetting_activated(&self) {
-        let applied = self.journal.applied();
-        let mut seen = applied.get();
-        while !self.forgets_events() && applied.reach(seen.next()).await {
-            seen = applied.get();
-        }
-    }
-
-    /// Waits briefly for [`forgets_events`](Self::forgets_events), until `until` at the latest.
-    pub(crate) async fn wait_for_forgetting(&self, until: Duration) {
-        let until = until.min(self.host.now() + ACTIVATION_WAIT);
-        let _ = self.deadlines.by(until, self.forgetting_activated()).await;
-    }
-
     /// The records for the streams that a transaction ends or begins again.
     pub(crate) fn boundary_writes(&self, boundaries: &[StagedBoundary]) -> Result<Writes, Fault> {
-        if !self.forgets_events() {
+        if !self.has(Feature::Forgetting) {
             let message = format!(
                 "`end` and `begin_again` need engine version {FORGETS_EVENTS}, and the journal has {}; upgrade all \
                  members and unset ENGINE_VERSION_MAX. A single process activates it a day after its upgrade",

@@ -79,7 +79,7 @@ impl Committer {
     /// Succeeds if most of the voters that answer agree with `wall_ms`. This node is one of them.
     async fn compare_clocks(&self, peers: &dyn PeerCalls, wall_ms: u64) -> Result<(), String> {
         let mut others = peers.members();
-        others.retain(|member| member.has_vote && member.name != self.node);
+        others.retain(|member| member.has_vote && member.name != self.name);
         let mut answers = FuturesUnordered::new();
         for member in &others {
             answers.push(

@@ -3,7 +3,7 @@ use std::time::Duration;
 use catga_core::{Fault, FaultCode, MessageId, Outcome};
 use catga_engine::{IdempotencyKey, InvalidEffect};
 
-use crate::node::health::nearly_full::approximately;
+use crate::base::status::approximately;
 
 pub(crate) fn invalid_effect(
     id: MessageId,

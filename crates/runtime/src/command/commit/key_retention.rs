@@ -6,6 +6,7 @@ use catga_core::{Context, Fault, FaultCode};
 use catga_engine::KEYS_IN_STATE;
 
 use super::Committer;
+use crate::base::context::Feature;
 
 /// A compaction removes answers after this time, unless their keys are remembered.
 const RETENTION_MAX: Duration = Duration::from_secs(30 * 24 * 60 * 60);
@@ -34,7 +35,7 @@ impl Committer {
     ) -> Result<(), Fault> {
         check_key_retention(time).map_err(|why| Fault::invalid(format!("`{name}`: {why}")))?;
         if self.journal.engine().active < KEYS_IN_STATE {
-            self.wait_for_forgetting(self.host.now().saturating_add(deadline)).await;
+            self.wait_for(Feature::Forgetting, self.host.now().saturating_add(deadline)).await;
         }
         let active = self.journal.engine().active;
         if active >= KEYS_IN_STATE {

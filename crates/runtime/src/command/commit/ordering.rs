@@ -144,7 +144,7 @@ impl Committer {
             let permit = self.streams.try_get(stream).filter(|it| it.undecided().is_none());
             // Reject the effect before it is logged: recording it would make all queued commands run again.
             let queue_at = match on_conflict {
-                OnConflict::ToLeader if permit.is_none() => Some(self.node.clone()),
+                OnConflict::ToLeader if permit.is_none() => Some(self.name.clone()),
                 OnConflict::ToPeer => reserved,
                 _ => None,
             };
@@ -171,7 +171,7 @@ impl Committer {
         };
         decision.decided(matches!(committed.verdict, Verdict::Counted { .. }));
         let queue_at = match (committed.verdict, on_conflict) {
-            (Verdict::Conflict { .. }, OnConflict::ToLeader) => Some(self.node.clone()),
+            (Verdict::Conflict { .. }, OnConflict::ToLeader) => Some(self.name.clone()),
             (Verdict::Conflict { condition, .. }, OnConflict::ToPeer) => {
                 let failed = streams.iter().find(|(index, _)| *index == condition);
                 let (now, stream) = (self.host.now(), failed.or(streams.first()));

@@ -60,7 +60,7 @@ impl Committer {
         let Overload { commands, wait, .. } = overload;
         let wait_ms = wait.as_millis() as u64;
         if self.backlog.is_warning_due(now) {
-            let node = &self.node;
+            let node = &self.name;
             tracing::warn!(%node, commands, wait_ms, "overloaded: rejecting new commands");
         }
         let message = format!(

@@ -68,26 +68,26 @@ impl Committer {
                     let message = format!(
                         "another process has started as {} while this one did not answer: stop one of them, or \
                          set NODE_ID to another name",
-                        self.node
+                        self.name
                     );
-                    tracing::error!(node = %self.node, "{message}");
+                    tracing::error!(node = %self.name, "{message}");
                     let _ = self.superseded.set(Fault::new(FaultCode::LogUnavailable, message));
                     return peers.hand_over().await;
                 }
                 tracing::warn!(
-                    node = %self.node, session = self.session.id().0,
+                    node = %self.name, session = self.session.id().0,
                     "the session was closed, since this node was removed, or the request of an earlier \
                      process of it was committed late; opening another"
                 );
             }
             let (host, journal) = (&*self.host, &*self.journal);
             let wait = self.limits.start_wait;
-            match open_session(host, journal, &self.node, self.forward_context(), wait).await {
+            match open_session(host, journal, &self.name, self.forward_context(), wait).await {
                 Ok(session) => self.session.replace(session),
                 Err(fault) => {
                     // A full disk is logged where it is noticed.
                     if fault.code() != FaultCode::StorageFull {
-                        tracing::warn!(node = %self.node, %fault, "cannot open a session; trying again");
+                        tracing::warn!(node = %self.name, %fault, "cannot open a session; trying again");
                     }
                     host.sleep(RETRY_AFTER).await;
                 }

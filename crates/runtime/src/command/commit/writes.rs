@@ -1,7 +1,6 @@
 //! Effects of the agenda: alone, or joined to the effect of a command.
 
 use std::fmt;
-use std::time::Duration;
 
 use bytes::Bytes;
 use catga_core::saga::StepResult;
@@ -11,14 +10,8 @@ use catga_core::{
 use catga_engine::{Effect, RecordWrite, RecordedAnswer, Verdict};
 
 use super::{AdmittedCommand, Committer, InternalEffect, PayloadHashes, invalid_effect};
-use crate::jobs::sends::Cause;
-
-/// The first engine version that guarantees support for the agenda.
-const HAS_AGENDA: u32 = 4;
-
-/// How long a command waits for that version. A new cluster proposes it within a second, and slow disks may
-/// need 4 s to commit it.
-pub(super) const ACTIVATION_WAIT: Duration = Duration::from_secs(6);
+use crate::base::context::Feature;
+use crate::command::sends::Cause;
 
 /// The events, records and conditions of an effect.
 #[derive(Clone, Debug, Default)]
@@ -73,44 +66,6 @@ impl fmt::Debug for JoinedJob<'_> {
 }
 
 impl Committer {
-    /// True if every member runs the agenda when it leads.
-    pub(crate) fn all_have_agenda(&self) -> bool {
-        self.peers.is_none() || self.journal.engine().active >= HAS_AGENDA
-    }
-
-    /// Ready once [`all_have_agenda`](Self::all_have_agenda), or the journal is closed.
-    pub(crate) async fn agenda_activated(&self) {
-        let applied = self.journal.applied();
-        let mut seen = applied.get();
-        while !self.all_have_agenda() && applied.reach(seen.next()).await {
-            seen = applied.get();
-        }
-    }
-
-    /// Waits briefly for [`all_have_agenda`](Self::all_have_agenda), until `until` at the latest.
-    pub(crate) async fn wait_for_agenda(&self, until: Duration) {
-        let until = until.min(self.host.now() + ACTIVATION_WAIT);
-        let _ = self.deadlines.by(until, self.agenda_activated()).await;
-    }
-
-    /// Fails if the journal or any member does not support the agenda.
-    pub(crate) fn check_agenda(&self) -> Result<(), Fault> {
-        if self.journal.time_ms().is_none() {
-            return Err(Fault::internal(
-                "the journal of this backend supports no sends, schedules and sagas",
-            ));
-        }
-        if self.all_have_agenda() {
-            return Ok(());
-        }
-        let message = format!(
-            "sends, schedules and sagas need engine version {HAS_AGENDA}, and the cluster has {}; upgrade all \
-             members and unset ENGINE_VERSION_MAX",
-            self.journal.engine().active
-        );
-        Err(Fault::new(FaultCode::UpgradePending, message))
-    }
-
     /// Commits `writes` as the owner of a job. Returns the offset; none if a condition does not hold.
     ///
     /// An outdated node commits nothing, not even a failed attempt: its job may have missed an event.
@@ -136,7 +91,7 @@ impl Committer {
     /// Commits the request of an operator from any node.
     pub(crate) async fn request_writes(&self, writes: Writes) -> Result<(), Fault> {
         let mut call = self.admit("a request", &[], PayloadHashes::default(), &NO_CONTEXT).await?;
-        self.wait_for_agenda(call.until).await;
+        self.wait_for(Feature::Agenda, call.until).await;
         self.check_agenda()?;
         self.append_writes(&mut call, writes, &NO_CONTEXT).await
     }

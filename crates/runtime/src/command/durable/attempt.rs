@@ -12,15 +12,17 @@ use super::calls::HandlerCall;
 use super::encoding::recorded;
 use super::stream_reader::StreamReader;
 use super::{DurableDispatch, Execution};
+use crate::base::context::Feature;
 use crate::base::telemetry::Stage;
 use crate::command::commit::stream_queues::EffectDecision;
 use crate::command::commit::{
     AdmittedCommand, InspectPayload, Proposal, changed_meanwhile, invalid_effect, not_ended,
-    people_added, too_late, with_tuple_order,
+    too_late, with_tuple_order,
 };
 use crate::command::payload_order::tuple_order;
+use crate::command::people::keys::people_added;
+use crate::command::sends::SendOrigin;
 use crate::command::views::Guard;
-use crate::jobs::sends::SendOrigin;
 
 /// An attempt that was not recorded, since another effect came first.
 pub(super) struct Conflict {
@@ -78,13 +80,13 @@ impl<S, E, H> DurableDispatch<S, E, H> {
             Ok((Err(panic), read)) => (handler_panicked::<M, _, _>(&panic), read),
             Err(_) => return Ok(Execution::Failed(too_late())),
         };
-        if !committer.all_have_agenda() && tx.has_sends() {
+        if !committer.has(Feature::Agenda) && tx.has_sends() {
             call.enter(Stage::Queue);
-            Box::pin(committer.wait_for_agenda(call.until)).await;
+            Box::pin(committer.wait_for(Feature::Agenda, call.until)).await;
         }
-        if answer.is_ok() && tx.has_boundaries() && !committer.forgets_events() {
+        if answer.is_ok() && tx.has_boundaries() && !committer.has(Feature::Forgetting) {
             call.enter(Stage::Queue);
-            Box::pin(committer.wait_for_forgetting(call.until)).await;
+            Box::pin(committer.wait_for(Feature::Forgetting, call.until)).await;
         }
         if committer.releases.has_unregistered() && answer.is_ok() {
             let schemas = tx.filter_map_events(|event| committer.releases.unregistered(event));

@@ -13,7 +13,7 @@ use crate::command::payload_order::tuple_order;
 ///
 /// With peers, the message is replaced by the decoded one, so that the handler sees the same value on
 /// every node, and a command that peers cannot decode is rejected at once.
-pub(super) fn payload<M: Request>(
+pub(crate) fn payload<M: Request>(
     message: &mut Option<M>,
     has_peers: bool,
 ) -> Result<(Bytes, PayloadHashes), Fault> {

@@ -5,8 +5,8 @@ use catga_host::BoxFuture;
 
 use super::{Execution, UntypedDispatch};
 use crate::base::telemetry::{CommandOrigin, CommandResult};
-use crate::command::commit::{JoinedJob, PayloadHashes};
 use crate::command::catalog::{JoinedError, JoinedHandler};
+use crate::command::commit::{JoinedJob, PayloadHashes};
 
 impl<M, S, E, H> JoinedHandler for UntypedDispatch<M, S, E, H>
 where

@@ -6,10 +6,10 @@ use catga_core::{
     AggregateSlice, AggregateState, AggregateType, AttemptId, Fault, Offset, SnapshotCodec, Source,
     Staged, StagedPerson, StreamName, StreamSlice,
 };
+use catga_journal::failpoints::Failpoint;
 use parking_lot::{Mutex, MutexGuard};
 
-use catga_journal::failpoints::Failpoint;
-
+use crate::base::context::NodeContext;
 use crate::command::commit::stream_queues::{EffectDecision, StreamPermit, UndecidedEffect};
 use crate::command::commit::{AdmittedCommand, Committer};
 use crate::command::forward::OnConflict;
@@ -110,7 +110,8 @@ impl StreamReader {
         if !self.queues_up {
             return None;
         }
-        let Committer { streams, host, deadlines, .. } = &*self.committer;
+        let (streams, NodeContext { host, deadlines, .. }) =
+            (&self.committer.streams, &*self.committer.node);
         let has_permit = {
             let used = self.used();
             // A transaction reads each stream once, so only the permit from a conflict can be held already.

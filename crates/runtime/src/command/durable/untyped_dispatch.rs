@@ -12,13 +12,13 @@ use catga_journal::{AnswerVersion, RecordedOutcome};
 use super::encoding::unreadable_answer;
 use super::routing::{Route, Routed};
 use super::{DurableDispatch, Execution};
-use crate::base::telemetry::{CommandOrigin, Stopwatch};
+use crate::base::context::check_incarnation;
+use crate::base::telemetry::{CommandOrigin, CommandResult, Stopwatch};
 use crate::command::commit::{AdmittedCommand, PayloadHashes};
 use crate::command::forward::{
     EncodedAnswer, ForwardResponse, ForwardedCommand, Placement, RemoteHandler,
     journal_fault_response,
 };
-use crate::node::check_incarnation;
 
 /// Runs the handler of `M` for encoded commands from peers, sends and sagas.
 pub(crate) struct UntypedDispatch<M, S, E, H> {
@@ -46,7 +46,19 @@ where
             let mut response =
                 self.dispatch.run_for_peer::<M>(&command, stopwatch.as_deref()).await;
             if let Some(stopwatch) = stopwatch {
-                stopwatch.finish_for_peer(&mut response, command.id);
+                let result = match &response {
+                    ForwardResponse::Completed(it) if it.outcome.refused => {
+                        CommandResult::Rejected(None)
+                    }
+                    ForwardResponse::Completed(_) => CommandResult::Done,
+                    ForwardResponse::Failed { fault, .. } => CommandResult::Failed(fault),
+                    _ => CommandResult::Dropped,
+                };
+                let stages = stopwatch.finish_for_peer(result, command.id);
+                if let (ForwardResponse::Completed(answer), Some(stages)) = (&mut response, stages)
+                {
+                    answer.stages = Some(Box::new(stages));
+                }
             }
             response
         }))

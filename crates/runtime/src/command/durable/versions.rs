@@ -36,7 +36,7 @@ impl CommandVersions {
     }
 
     /// The version with which `payload` is sent to a peer.
-    pub(super) fn sent<M: Request>(&self, payload: &Bytes) -> SentVersion {
+    pub(crate) fn sent<M: Request>(&self, payload: &Bytes) -> SentVersion {
         let is_ambiguous = self.has_past::<M>() && self.unversioned_command::<M>(payload).is_err();
         SentVersion { version: M::VERSION, is_ambiguous }
     }
@@ -107,7 +107,7 @@ impl CommandVersions {
     }
 
     /// Decodes the answer to `command` in `outcome`, which is recorded at `recorded_at`, or not recorded if that is none.
-    pub(super) fn decode<M: Request>(
+    pub(crate) fn decode<M: Request>(
         &self,
         command: &[u8],
         outcome: &RecordedOutcome,

@@ -1,19 +1,20 @@
 mod balanced;
 
-use std::future::{pending, poll_fn};
+use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::{Arc, OnceLock};
 use std::task::Poll;
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_core::{Fault, FaultCode, NodeName, Offset, Outcome, Position, ReadLevel};
+use catga_core::{Fault, FaultCode, NodeName, Offset, Outcome};
 use catga_host::{Backoff, BoxFuture, Deadlines, Host};
 use catga_journal::{Counted, Journal, Leadership, Role};
 use futures_util::future::Either;
 
 use super::{EncodedAnswer, ForwardResponse, RequestBatcher};
 use crate::PeerError;
+use crate::base::context::leadership_changed;
 
 /// The delays between attempts at the same leader: short, so that a command continues soon after a failover.
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(2), Duration::from_millis(100));
@@ -341,14 +342,6 @@ impl<'a> LeaderCall<'a> {
     }
 }
 
-/// Ready once leadership has changed more than `changes` times.
-async fn leadership_changed(journal: &dyn Journal, changes: Offset) {
-    if !journal.leadership_changes().reach(changes.next()).await {
-        // The journal is closed: there will be no change.
-        pending().await
-    }
-}
-
 /// Ready once this node knows a newer leader than `called`. It may be of the same term, in which a
 /// candidate can still replace the leader that was elected first.
 async fn superseded(context: ForwardContext<'_>, called: Option<Leader>) {
@@ -365,27 +358,4 @@ async fn superseded(context: ForwardContext<'_>, called: Option<Leader>) {
         }
         leadership_changed(context.journal, changes).await;
     }
-}
-
-/// Returns the head of the journal once a leader has confirmed it. Retries while that may still succeed.
-///
-/// # Errors
-/// Why it cannot be confirmed.
-pub(crate) async fn confirmed_head(context: ForwardContext<'_>) -> Result<Position, Fault> {
-    for repeated in 0.. {
-        if let Some(why) = context.journal.unavailable() {
-            return Err(Fault::new(FaultCode::LogUnavailable, why));
-        }
-        let changes = context.journal.leadership_changes().get();
-        match context.journal.head(ReadLevel::Linearizable).await {
-            Ok(head) => return Ok(head),
-            Err(fault) if !fault.is_retryable() || context.journal.failure().is_some() => {
-                return Err(fault);
-            }
-            Err(_) => {}
-        }
-        let until = context.host.now().saturating_add(BACKOFF.delay(repeated, 0));
-        let _ = context.deadlines.by(until, leadership_changed(context.journal, changes)).await;
-    }
-    unreachable!("it retries without an end")
 }

@@ -63,7 +63,7 @@ fn probe() -> Bytes {
     encode(Body::Command(Command { id, ..Command::default() }), WAIT)
 }
 
-pub(super) fn release_response(
+pub(crate) fn release_response(
     release: &Release,
     reason_to_yield: Option<String>,
     subscribers: Vec<String>,

@@ -3,19 +3,19 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use catga_core::{
-    Condition, Context, MessageId, Offset, Position, SessionId, Timestamp, TraceContext,
+    Condition, Context, MessageId, Offset, Position, SessionId, StreamName, Timestamp, TraceContext,
 };
 use catga_engine::{Directive, Effect, Entry};
 use prost::Message;
 
 use super::order::{ORDER_BYTES_MAX, Order};
-use super::wire::{self, Body, CHECKS_COMMAND_VERSIONS, Placement, VERSION, encode, encode_for};
+use super::wire;
+use super::wire::{Body, CHECKS_COMMAND_VERSIONS, Placement, VERSION, encode, encode_for};
 use crate::command::balance::Announcement;
 use crate::command::commit::session::{KEPT_MAX, SessionAcks};
-use crate::command::commit::{PayloadHashes, is_of_person, key_retention_ms};
+use crate::command::commit::{PayloadHashes, key_retention_ms};
+use crate::command::people::keys::is_of_person;
 use crate::command::releases::is_registration;
-use crate::jobs::agenda::prefixes::is_of_agenda;
-use crate::read::subscription::is_of_subscriber;
 
 /// The most requests of a batch. The leader handles a batch in one task, so a larger one would leave its
 /// other threads idle.
@@ -29,14 +29,14 @@ const FRAME_BYTES_MAX: usize = 64 << 10;
 
 /// A decoded request of a peer.
 #[derive(Debug, PartialEq)]
-pub(super) struct PeerRequest {
-    pub(super) body: RequestBody,
+pub(crate) struct PeerRequest {
+    pub(crate) body: RequestBody,
     /// The time until the deadline.
-    pub(super) remaining: Duration,
+    pub(crate) remaining: Duration,
 }
 
 #[derive(Debug, PartialEq)]
-pub(super) enum RequestBody {
+pub(crate) enum RequestBody {
     /// A command, whose handler runs on this node.
     Command(Box<ForwardedCommand>),
     /// An effect that needs no handler.
@@ -50,7 +50,7 @@ pub(super) enum RequestBody {
 }
 
 #[derive(Debug, PartialEq)]
-pub(super) enum IncomingRequest {
+pub(crate) enum IncomingRequest {
     Single(PeerRequest),
     /// Independent requests, not decoded yet.
     Batch(Vec<Bytes>),
@@ -89,7 +89,7 @@ pub(crate) struct SentVersion {
 
 /// Why a request cannot be decoded.
 #[derive(Debug, PartialEq, thiserror::Error)]
-pub(super) enum ReadRequestError {
+pub(crate) enum ReadRequestError {
     #[error("it has {0} bytes, and the limit is {1}")]
     TooLarge(usize, usize),
     #[error("it is malformed: {0}")]
@@ -170,7 +170,7 @@ pub(super) fn batch_request(
 
 impl IncomingRequest {
     /// Decodes a request with a payload of at most `payload_max` bytes, or a batch of them.
-    pub(super) fn decode(bytes: Bytes, payload_max: usize) -> Result<Self, ReadRequestError> {
+    pub(crate) fn decode(bytes: Bytes, payload_max: usize) -> Result<Self, ReadRequestError> {
         let limit = payload_max + FRAME_BYTES_MAX;
         let most = limit.max(BATCH_BYTES_MAX + BATCH_REQUESTS_MAX * 8);
         let length = bytes.len();
@@ -215,7 +215,7 @@ impl IncomingRequest {
 
 impl PeerRequest {
     /// Decodes a single request; a batch is malformed.
-    pub(super) fn decode(bytes: Bytes, payload_max: usize) -> Result<Self, ReadRequestError> {
+    pub(crate) fn decode(bytes: Bytes, payload_max: usize) -> Result<Self, ReadRequestError> {
         match IncomingRequest::decode(bytes, payload_max)? {
             IncomingRequest::Single(request) => Ok(request),
             IncomingRequest::WallClock => Err(malformed("it asks for the clock within a batch")),
@@ -227,6 +227,17 @@ impl PeerRequest {
 
 fn malformed(why: impl ToString) -> ReadRequestError {
     ReadRequestError::Malformed(why.to_string())
+}
+
+/// True for the records and streams of jobs and subscribers, which a follower may write without a handler.
+///
+/// Older leaders have this list too, so a new kind of record belongs below `catga.agenda/`.
+fn is_forwarded_record(key: &StreamName) -> bool {
+    let below = key.as_str().strip_prefix("catga.").and_then(|rest| rest.split_once('/'));
+    matches!(
+        below,
+        Some(("agenda" | "saga" | "saga-cancel" | "schedule" | "send" | "subscriber" | "wait", _))
+    )
 }
 
 /// Decodes the only effect of `entry`, which must need no handler.
@@ -245,16 +256,13 @@ fn read_effect(entry: &Bytes) -> Result<Effect, ReadRequestError> {
     };
     let is_internal = |condition: &Condition| match condition {
         Condition::RecordAt { key, .. } | Condition::StreamAbsent { stream: key } => {
-            is_of_agenda(key) || is_of_subscriber(key)
+            is_forwarded_record(key)
         }
         _ => false,
     };
     let decided = !effect.conditions.iter().all(is_internal)
         || !effect.records.iter().all(|record| {
-            is_of_person(record)
-                || is_of_agenda(&record.key)
-                || is_registration(&record.key)
-                || is_of_subscriber(&record.key)
+            is_of_person(record) || is_forwarded_record(&record.key) || is_registration(&record.key)
         });
     if decided || (opens && !effect.events.is_empty()) {
         return Err(malformed(

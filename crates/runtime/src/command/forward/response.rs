@@ -2,10 +2,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use catga_core::{Fault, FaultCode, FieldFault, MessageId, NodeName, Offset, Outcome};
-use catga_journal::{AnswerVersion, Committed, Leadership, RecordedOutcome};
+use catga_journal::{AnswerVersion, Committed, Journal, Leadership, RecordedOutcome};
 use prost::Message;
 
-use super::wire::{self, LeaderHead, ResponseBody, VERSION};
+use super::wire;
+use super::wire::{LeaderHead, ResponseBody, VERSION};
 use crate::base::telemetry::PeerStages;
 use crate::command::balance::Announcement;
 
@@ -138,7 +139,7 @@ impl ForwardResponse {
 }
 
 /// Joins the responses to the requests of a batch, in their order.
-pub(super) fn batch_response(parts: Vec<Bytes>) -> Bytes {
+pub(crate) fn batch_response(parts: Vec<Bytes>) -> Bytes {
     encode(ResponseBody::Batch(wire::Batch { parts }))
 }
 
@@ -202,5 +203,19 @@ impl From<wire::AnswerVersion> for AnswerVersion {
 impl From<FieldFault> for wire::Field {
     fn from(fault: FieldFault) -> Self {
         Self { field: fault.field, what: fault.what }
+    }
+}
+
+/// The response to a request that failed in the journal, not in a handler.
+pub(crate) fn journal_fault_response(journal: &dyn Journal, fault: Fault) -> ForwardResponse {
+    if let Some(failure) = journal.failure() {
+        // A stopped journal cannot tell whether an effect was recorded.
+        let message = format!("the journal of the leader has stopped: {}", failure.message());
+        return ForwardResponse::retry(Fault::new(FaultCode::InDoubt, message));
+    }
+    match fault.code() {
+        FaultCode::NotLeader => ForwardResponse::not_leader(journal.leadership()),
+        FaultCode::InDoubt | FaultCode::ShuttingDown => ForwardResponse::retry(fault),
+        _ => ForwardResponse::failed(fault),
     }
 }

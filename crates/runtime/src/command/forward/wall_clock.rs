@@ -15,6 +15,6 @@ pub(crate) async fn wall_clock_of(peers: &dyn PeerCalls, member: &NodeName) -> O
     WallClock::decode(response).ok()?.ms
 }
 
-pub(super) fn wall_clock_response(ms: u64) -> Bytes {
+pub(crate) fn wall_clock_response(ms: u64) -> Bytes {
     WallClock { ms: Some(ms) }.encode_to_vec().into()
 }

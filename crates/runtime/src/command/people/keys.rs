@@ -48,7 +48,7 @@ impl Committer {
     }
 
     /// The person `id` for a transaction. A new person gets a key.
-    pub(super) async fn person_to_encrypt(&self, id: &Arc<str>) -> Result<StagedPerson, Fault> {
+    pub(crate) async fn person_to_encrypt(&self, id: &Arc<str>) -> Result<StagedPerson, Fault> {
         let cipher = self.person_cipher()?;
         let (key, recorded) = match self.recorded_person(id).await? {
             RecordedPerson::Known { key, recorded } => (key, Some(recorded)),

@@ -11,6 +11,7 @@ use catga_journal::Role;
 use futures_util::future::join_all;
 
 use super::assessment::{Assessment, SurveyedPeer};
+use crate::base::context::NodeContext;
 use crate::base::race::unless;
 use crate::command::commit::Committer;
 use crate::command::forward::{ReleaseAnswer, release_of};
@@ -90,7 +91,7 @@ impl Committer {
 impl Survey<'_> {
     /// Returns the time until the next round; none to wait for a new registration or a new leader.
     async fn round(&mut self) -> Option<Duration> {
-        let Committer { releases, journal, .. } = self.committer;
+        let (releases, journal) = (&self.committer.releases, &self.committer.journal);
         if let Err(fault) = releases.read_registrations(&**journal).await {
             tracing::debug!(%fault, "cannot read the registrations of schemas; trying again");
             return Some(INTERVAL);
@@ -125,7 +126,8 @@ impl Survey<'_> {
 
     /// None if the answer of a silent member may change the assessment.
     async fn ask(&mut self, leader: &NodeName) -> Option<Assessment> {
-        let Committer { releases, host, node, .. } = self.committer;
+        let (releases, NodeContext { host, name: node, .. }) =
+            (&self.committer.releases, &*self.committer.node);
         let (asked_at, mut members) = (host.now(), self.peers.members());
         members.retain(|member| member.name != *node);
         let answers = join_all(members.iter().map(|it| release_of(self.peers, &it.name))).await;

@@ -16,7 +16,7 @@ impl SendCount {
     }
 
     /// True if `new` sends stay within `limit`. Asks for a census otherwise.
-    pub(super) fn has_room(&self, new: usize, limit: usize) -> bool {
+    pub(crate) fn has_room(&self, new: usize, limit: usize) -> bool {
         let has_room = new == 0 || self.get() + new <= limit;
         if !has_room {
             self.limit_reached.notify_one();
@@ -24,7 +24,7 @@ impl SendCount {
         has_room
     }
 
-    pub(super) fn add(&self, change: isize) {
+    pub(crate) fn add(&self, change: isize) {
         let add = |count: isize| Some((count + change).max(0));
         let _ = self.count.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add);
     }

@@ -13,9 +13,9 @@ use catga_journal::Journal;
 use prost::Message;
 
 use super::pointer::JobKind;
-use crate::command::stored::{encode, read};
 use super::time::{Clock, Now, Time};
 use crate::command::commit::{Committer, Writes};
+use crate::command::stored::{encode, read};
 
 const READING: &str = "catga.agenda/clocks";
 pub(super) const DOWNTIMES: &str = "catga.agenda/downtimes";

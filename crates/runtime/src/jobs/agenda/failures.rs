@@ -3,14 +3,12 @@ use std::time::Duration;
 use prost::Message;
 
 use super::time::{Now, Time};
+use crate::base::error_texts::shortened;
 use crate::base::supervisor::BACKOFF;
 use crate::command::commit::Committer;
 
 /// The number of failed attempts at which the leader's health warns about a send or a step.
 const WARN_ATTEMPTS: u32 = 10;
-
-/// The most characters of an error that a record keeps.
-const ERROR_CHARS_MAX: usize = 500;
 
 /// The failed attempts at a send or a step. They are recorded, so that waiting for a retry takes no memory.
 #[derive(Clone, PartialEq, Message)]
@@ -49,8 +47,4 @@ impl Failures {
     pub(crate) fn are_many(&self) -> bool {
         self.attempts >= WARN_ATTEMPTS
     }
-}
-
-pub(crate) fn shortened(text: &str) -> String {
-    text.chars().take(ERROR_CHARS_MAX).collect()
 }

@@ -5,8 +5,8 @@ use prost::Message;
 
 use super::downtime::{Downtimes, Reading};
 use super::pointer::{JobKind, PointerValue, parse};
-use crate::command::stored::{decode, encode};
 use super::time::{Clock, Time};
+use crate::command::stored::{decode, encode};
 use crate::jobs::saga::SagaRecord;
 use crate::jobs::saga::event::SagaEvent;
 use crate::jobs::saga::run_history::RunHistory;

@@ -4,8 +4,8 @@ use catga_journal::Journal;
 use prost::Message;
 use serde::Serialize;
 
-use crate::command::stored::decode;
 use crate::base::race::yield_now;
+use crate::command::stored::decode;
 
 /// The number of records per read.
 const PAGE: usize = 256;

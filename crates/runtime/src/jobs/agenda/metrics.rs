@@ -4,7 +4,7 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::Unit;
 
-use crate::node::metrics::Metrics;
+use crate::base::metrics::Metrics;
 
 type Label<V = &'static str> = (&'static str, V);
 

@@ -22,7 +22,6 @@ use crate::base::supervisor::WorkKind;
 use crate::base::supervisor::WorkKind::Task;
 use crate::command::balance::Workload;
 use crate::command::commit::Writes;
-use crate::command::forward::confirmed_head;
 use crate::jobs::saga::EventWaits;
 use crate::jobs::{saga, sends};
 
@@ -89,9 +88,9 @@ impl Owner {
         let _ended = SignalOnDrop(&self.ended);
         let (owner, agenda) = (&self, &*self.agenda);
         let committer = &agenda.committer;
-        if let Some(context) = committer.forward_context().filter(|_| !committer.leads()) {
+        if !committer.runs_here() {
             // Catch up first, so that jobs completed by the former owner do not run again.
-            agenda.supervise((Task, "catching up"), || confirmed_head(context)).await;
+            agenda.supervise((Task, "catching up"), || committer.linearizable_head()).await;
         }
         // The entries just applied may make this node outdated. It must start no job then.
         agenda.supervise((Task, "registrations"), || committer.confirm_release()).await;

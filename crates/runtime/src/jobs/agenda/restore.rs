@@ -4,9 +4,8 @@
 use catga_core::{Fault, StreamName};
 
 use super::Agenda;
-use crate::command::stored::{encode, read};
-use crate::Node;
 use crate::command::commit::Writes;
+use crate::command::stored::{encode, read};
 
 /// The key of the record that stores the incarnation in which an operator resumed the restored jobs.
 pub(crate) const RESUMED: &str = "catga.agenda/resumed";
@@ -17,27 +16,15 @@ impl Agenda {
         Ok(incarnation != self.committer.journal.incarnation() && !self.is_resumed().await?)
     }
 
+    pub(crate) async fn resume_restored(&self) -> Result<(), Fault> {
+        let mut writes = Writes::default();
+        writes.put(StreamName::from_stored(RESUMED), encode(&self.committer.journal.incarnation()));
+        self.committer.request_writes(writes).await
+    }
+
     pub(crate) async fn is_resumed(&self) -> Result<bool, Fault> {
         let journal = &*self.committer.journal;
         let resumed = read::<u64>(journal, &StreamName::from_stored(RESUMED)).await?;
         Ok(resumed.is_some_and(|(_, incarnation)| incarnation == journal.incarnation()))
-    }
-}
-
-impl Node {
-    /// Lets the sends, schedules and sagas of a restored backup run. They are held until then.
-    ///
-    /// ```
-    /// # async fn example(node: catga::Node) -> Result<(), catga::Fault> {
-    /// node.resume_restored().await?;
-    /// # Ok(()) }
-    /// ```
-    ///
-    /// # Errors
-    /// When the request was not recorded.
-    pub async fn resume_restored(&self) -> Result<(), Fault> {
-        let mut writes = Writes::default();
-        writes.put(StreamName::from_stored(RESUMED), encode(&self.0.journal.incarnation()));
-        self.0.committer.request_writes(writes).await
     }
 }

@@ -16,9 +16,9 @@ use super::owner::Owner;
 use super::pointer::{JobKind, PointerValue, parse};
 use super::restore::RESUMED;
 use super::slots::{Slot, Slots};
-use crate::command::stored::read;
 use super::time::{Clock, Now, Time};
 use crate::base::race::{unless, yield_now};
+use crate::command::stored::read;
 use crate::jobs::sends;
 use crate::jobs::sends::SendRecord;
 

@@ -11,7 +11,7 @@ use super::breaker::{Breaker, Circuit, Ticket, Transition};
 use super::metrics::DependencyMetrics;
 use crate::Finding;
 use crate::Rate;
-use crate::jobs::agenda::failures::shortened;
+use crate::base::error_texts::shortened;
 use crate::jobs::outside::rate::TokenBucket;
 
 /// The default limits for running and for waiting attempts.

@@ -7,7 +7,7 @@ use super::dependency::Dependency;
 use super::metrics::MetricFamilies;
 use crate::Finding;
 use crate::StartFault;
-use crate::node::metrics::Metrics;
+use crate::base::metrics::Metrics;
 
 /// The systems that a node calls, by name.
 #[derive(Default)]

@@ -9,11 +9,11 @@ use catga_journal::Journal;
 
 use super::event::{EventCursor, Plan, RunStart, SagaChange, StepKind};
 use super::instance::Instance;
+use crate::command::sends::Cause;
+use crate::command::stored::{derived_key, encode};
 use crate::jobs::agenda::listing::RecordScan;
 use crate::jobs::agenda::pointer::PREFIX;
-use crate::command::stored::{derived_key, encode};
 use crate::jobs::agenda::time::Now;
-use crate::jobs::sends::Cause;
 
 /// The most cursors that the start of a run copies from the former run.
 const COPIED_MAX: usize = 32;

@@ -2,7 +2,8 @@
 
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{self, Poll};
+use std::task;
+use std::task::Poll;
 use std::time::Duration;
 
 use catga_core::{
@@ -17,19 +18,19 @@ use super::instance::Instance;
 use super::machine::Machine;
 use super::upcast::decode_answer;
 use super::{SagaId, SagaRecord};
+use crate::base::context::{Feature, check_incarnation};
+use crate::base::metrics::HandlerMetrics;
 use crate::base::race::unless;
 use crate::base::telemetry::{CommandOrigin, CommandResult};
 use crate::command::commit::{AdmittedCommand, PayloadHashes};
 use crate::command::durable::command_log::log;
 use crate::command::payload_order::{tuple_order, tuples_differ};
+use crate::command::schemas::CommandSchemas;
+use crate::command::sends::Cause;
+use crate::command::stored::{StoredContext, read};
 use crate::command::views::Views;
 use crate::jobs::agenda::Agenda;
-use crate::command::schemas::CommandSchemas;
-use crate::command::stored::{StoredContext, read};
 use crate::jobs::agenda::time::Now;
-use crate::jobs::sends::Cause;
-use crate::node::check_incarnation;
-use crate::node::metrics::HandlerMetrics;
 
 /// The maximum combined size of a saga's key and principal. Each of its events contains both.
 const KEY_BYTES_MAX: usize = 512;
@@ -237,7 +238,7 @@ impl<'a> Caller<'a> {
         call: &mut AdmittedCommand<'_>,
     ) -> Result<Option<Offer<'i>>, Fault> {
         let committer = &self.agenda.committer;
-        committer.wait_for_agenda(call.until).await;
+        committer.wait_for(Feature::Agenda, call.until).await;
         committer.check_agenda()?;
         let has_function = self.agenda.catalog.get(&began.input.name).is_ok();
         let (mut saga, mut function) = (Instance::begin(committer, id.clone(), began), None);

@@ -11,9 +11,9 @@ use catga_core::{
 use prost::{Enumeration, Message, Oneof};
 
 use crate::command::payload_order::PayloadOrder;
+use crate::command::sends::Cause;
 use crate::command::stored::{StoredCommand, StoredContext, encode};
 use crate::jobs::agenda::time::Time;
-use crate::jobs::sends::Cause;
 
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct SagaEvent {

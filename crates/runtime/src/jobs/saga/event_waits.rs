@@ -13,9 +13,9 @@ use tokio::sync::SetOnce;
 use super::SagaId;
 use crate::base::race::yield_now;
 use crate::command::commit::{Committer, Writes};
+use crate::command::stored::{encode, read};
 use crate::jobs::agenda::Agenda;
 use crate::jobs::agenda::listing::{RecordScan, ScannedRecord};
-use crate::command::stored::{encode, read};
 
 pub(crate) const WAIT_PREFIX: &str = "catga.wait/";
 

@@ -11,9 +11,9 @@ use catga_journal::Journal;
 
 use super::{SagaId, SagaRecord};
 use crate::command::commit::Writes;
+use crate::command::stored::{derived_key, encode};
 use crate::jobs::agenda::failures::Failures;
 use crate::jobs::agenda::listing::{RecordScan, ScannedRecord};
-use crate::command::stored::{derived_key, encode};
 
 /// The most failures that stay in the saga's record.
 const INLINE_MAX: usize = 2;

@@ -1,14 +1,15 @@
-use catga_core::{Command, Context, Fault, FaultCode, MessageId};
+use catga_core::{Context, Fault, FaultCode, MessageId};
 
 use super::instance::Instance;
 use super::{PREFIX, SagaId, SagaRecord, SagaState, SagaStatus, SagaSummary};
+use crate::Listing;
+use crate::base::error_texts::shortened;
 use crate::command::commit::Writes;
-use crate::jobs::agenda::failures::shortened;
+use crate::jobs::agenda::Agenda;
 use crate::jobs::agenda::listing::RecordScan;
 use crate::jobs::agenda::time::Now;
-use crate::{Listing, Node};
 
-/// All sagas, from [`Node::sagas`]. It works on any node, and its reads are linearizable.
+/// All sagas, from [`Node::sagas`](crate::Node::sagas). It works on any node, and its reads are linearizable.
 ///
 /// ```
 /// # async fn example(node: catga::Node) -> Result<(), catga::Fault> {
@@ -18,9 +19,9 @@ use crate::{Listing, Node};
 /// # Ok(()) }
 /// ```
 #[derive(Clone, Copy, Debug)]
-pub struct Sagas<'n>(&'n Node);
+pub struct Sagas<'n>(pub(crate) &'n Agenda);
 
-/// One saga, from [`Node::saga`]. Its methods fail with `not-found` if the saga does not exist.
+/// One saga, from [`Node::saga`](crate::Node::saga). Its methods fail with `not-found` if the saga does not exist.
 ///
 /// ```
 /// # async fn example<PlaceOrder: catga::Command>(node: catga::Node) -> Result<(), catga::Fault> {
@@ -32,42 +33,30 @@ pub struct Sagas<'n>(&'n Node);
 /// ```
 #[derive(Clone, Debug)]
 pub struct SagaHandle<'n> {
-    pub(super) node: &'n Node,
+    pub(super) agenda: &'n Agenda,
     pub(super) id: SagaId,
-}
-
-impl Node {
-    /// The saga that the command `C` has begun under the idempotency key `key`.
-    pub fn saga<C: Command>(&self, key: &str) -> SagaHandle<'_> {
-        self.sagas().get(C::NAME, key, None)
-    }
-
-    /// Lists the open sagas, and finds one by the name of its command.
-    pub fn sagas(&self) -> Sagas<'_> {
-        Sagas(self)
-    }
 }
 
 impl<'n> Sagas<'n> {
     /// The saga that `principal` has begun with `command` under `key`.
     pub fn get(self, command: &str, key: &str, principal: Option<&str>) -> SagaHandle<'n> {
-        SagaHandle { node: self.0, id: SagaId::new(command, key, principal) }
+        SagaHandle { agenda: self.0, id: SagaId::new(command, key, principal) }
     }
 
     /// The key of the saga that a call without a key has begun, by the id in its [report](crate::Sending::reported).
     pub fn key_of_call(self, id: MessageId) -> String {
-        SagaId::key_of_call(self.0.0.journal.incarnation(), id)
+        SagaId::key_of_call(self.0.committer.journal.incarnation(), id)
     }
 
     /// Makes callers fail with `saga-running` instead of waiting for an answer. A draining server calls this, and so
-    /// does [`Node::shutdown`].
+    /// does [`Node::shutdown`](crate::Node::shutdown).
     pub fn release_callers(self) {
-        self.0.0.agenda.release_callers();
+        self.0.release_callers();
     }
 
     /// The names of the commands that are sagas on this node.
     pub fn commands(self) -> Vec<&'static str> {
-        self.0.0.agenda.catalog.sagas().collect()
+        self.0.catalog.sagas().collect()
     }
 
     /// Lists at most `limit` sagas that have not ended, all or those in `state`. `from` is empty, or the `next` of the
@@ -86,8 +75,8 @@ impl<'n> Sagas<'n> {
                 "sagas that have ended are not listed; ask for one by its key",
             ));
         }
-        let journal = self.0.0.current_journal().await?;
-        let is_resumed = self.0.0.agenda.is_resumed().await?;
+        let journal = self.0.committer.current_journal().await?;
+        let is_resumed = self.0.is_resumed().await?;
         let summary = |job: &str, record: SagaRecord| {
             let is_wanted = state.is_none_or(|state| state == record.state());
             let is_held = !is_resumed && record.incarnation != journal.incarnation();
@@ -102,7 +91,7 @@ impl SagaHandle<'_> {
     #[must_use]
     pub fn principal(self, principal: &str) -> Self {
         let (command, key, _) = self.id.parts();
-        self.node.sagas().get(&command, &key, Some(principal))
+        Sagas(self.agenda).get(&command, &key, Some(principal))
     }
 
     /// Selects the saga that this authenticated caller has begun over HTTP, such as the caller of
@@ -110,7 +99,7 @@ impl SagaHandle<'_> {
     #[must_use]
     pub fn of(self, caller: &Context) -> Self {
         let (command, key, _) = self.id.parts();
-        self.node.sagas().get(&command, &key, caller.qualified_principal().as_deref())
+        Sagas(self.agenda).get(&command, &key, caller.qualified_principal().as_deref())
     }
 
     /// Reads the state, the steps and the answer.
@@ -119,9 +108,8 @@ impl SagaHandle<'_> {
     /// When the journal cannot be read.
     pub async fn status(&self) -> Result<SagaStatus, Fault> {
         let saga = self.load().await?;
-        let is_held =
-            !saga.has_ended() && self.node.0.agenda.holds(saga.record.incarnation).await?;
-        Ok(SagaStatus::of(&saga, is_held, Now::of(&self.node.0.committer)))
+        let is_held = !saga.has_ended() && self.agenda.holds(saga.record.incarnation).await?;
+        Ok(SagaStatus::of(&saga, is_held, Now::of(&self.agenda.committer)))
     }
 
     /// Requests that the saga stops and compensates its steps. The request is durable when this returns.
@@ -135,13 +123,13 @@ impl SagaHandle<'_> {
             let answer = shortened(&serde_json::to_string(&answer).unwrap_or_default());
             return Err(self.wrong_state("cancel", &format!("it has answered {answer}")));
         }
-        let (committer, mut writes) = (&self.node.0.committer, Writes::default());
+        let (committer, mut writes) = (&self.agenda.committer, Writes::default());
         self.id.cancel(&shortened(reason), committer, &mut writes);
         committer.request_writes(writes).await
     }
 
     pub(super) async fn load(&self) -> Result<Instance, Fault> {
-        let saga = Instance::load(self.node.0.current_journal().await?, &self.id).await?;
+        let saga = Instance::load(self.agenda.committer.current_journal().await?, &self.id).await?;
         saga.ok_or_else(|| Fault::new(FaultCode::NotFound, format!("there is no saga {}", self.id)))
     }
 

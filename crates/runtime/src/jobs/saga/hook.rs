@@ -1,11 +1,8 @@
 //! Fault injection into sagas, for `catga-testkit`. This is not a stable interface.
 
+use catga_core::Fault;
 use catga_core::saga::{AttemptError, StepResult};
-use catga_core::{Fault, NewEvent};
 use catga_host::BoxFuture;
-
-use crate::Node;
-use crate::command::commit::Writes;
 
 /// An attempt at a step or a compensation. It does nothing until it is polled.
 pub type AttemptFuture = BoxFuture<'static, Result<StepResult, AttemptError>>;
@@ -52,12 +49,4 @@ pub struct DueAttempt<'a> {
     pub has_compensation: bool,
     /// True if the step has a `within`.
     pub has_time_limit: bool,
-}
-
-impl Node {
-    /// For `catga-testkit`: records an encoded event.
-    #[doc(hidden)]
-    pub async fn publish_encoded(&self, event: NewEvent) -> Result<(), Fault> {
-        self.0.committer.request_writes(Writes { events: vec![event], ..Writes::default() }).await
-    }
 }

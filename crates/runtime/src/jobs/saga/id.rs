@@ -6,8 +6,8 @@ use catga_core::{MessageId, StreamName};
 use catga_journal::failpoints::Failpoint;
 
 use crate::command::commit::{Committer, Writes};
-use crate::jobs::agenda::pointer::JobKind;
 use crate::command::stored::derived_key;
+use crate::jobs::agenda::pointer::JobKind;
 use crate::jobs::agenda::time::{Now, Time};
 
 pub(crate) const PREFIX: &str = "catga.saga/";

@@ -6,9 +6,9 @@ use super::event::{RunStart, RunSummary, SagaChange, SagaEvent};
 use super::run_history::RunHistory;
 use super::{SagaId, SagaRecord};
 use crate::command::commit::{Committer, Writes, changed_meanwhile};
+use crate::command::stored::{StoredCommand, decode, read, unreadable};
 use crate::jobs::agenda::downtime::Downtimes;
 use crate::jobs::agenda::pointer::{JobKind, PointerValue};
-use crate::command::stored::{StoredCommand, decode, read, unreadable};
 use crate::jobs::agenda::time::{Clock, Now, Time};
 use crate::jobs::sends::SendRecord;
 

@@ -20,12 +20,12 @@ use super::event::{SagaChange, StepKind};
 use super::function::Function;
 use super::instance::Instance;
 use super::record::Blocker;
+use crate::base::error_texts::ErrorWatch;
 use crate::base::supervisor::Interrupted;
-use crate::jobs::agenda::Agenda;
 use crate::command::catalog::AttemptResult;
+use crate::jobs::agenda::Agenda;
 use crate::jobs::agenda::downtime::record_clocks;
 use crate::jobs::agenda::time::{Clock, Now, Time};
-use crate::upkeep::people::ErrorWatch;
 
 /// The size of pending events above which an effect is committed before the saga continues.
 const BATCH_BYTES: usize = 1 << 20;

@@ -3,7 +3,8 @@ use std::collections::BTreeMap;
 use prost::Message;
 use serde::{Deserialize, Serialize};
 
-use crate::jobs::agenda::failures::{Failures, shortened};
+use crate::base::error_texts::shortened;
+use crate::jobs::agenda::failures::Failures;
 use crate::jobs::agenda::time::{Clock, Time};
 
 /// The record of an open saga. Each of its effects writes it, on condition that it is unchanged.

@@ -11,6 +11,7 @@ use super::{PREFIX, SagaHandle, SagaId, SagaRecord};
 use crate::jobs::agenda::Agenda;
 use crate::jobs::agenda::listing::{RecordScan, ScannedRecord};
 use crate::jobs::agenda::time::Now;
+use crate::jobs::sends::check_size;
 
 /// The sagas that a new owner unblocks at once.
 const BATCH: usize = 256;
@@ -76,15 +77,15 @@ impl SagaHandle<'_> {
     /// # Errors
     /// The same as for `replace`.
     pub async fn replace_json(&self, command: &str, json: &str) -> Result<(), Fault> {
-        let entry = self.node.0.agenda.catalog.get(command).map_err(Fault::invalid)?;
+        let entry = self.agenda.catalog.get(command).map_err(Fault::invalid)?;
         self.replace_by((entry.from_json)(json)).await
     }
 
     async fn replace_by(&self, command: Result<EncodedCommand, Fault>) -> Result<(), Fault> {
         let command = (&command.map_err(|fault| Fault::invalid(fault.message()))?).into();
-        let agenda = &self.node.0.agenda;
+        let agenda = self.agenda;
         let checked = agenda.catalog.check_compensation(&command);
-        checked.and(agenda.committer.check_size(&command)).map_err(Fault::invalid)?;
+        checked.and(check_size(&agenda.committer, &command)).map_err(Fault::invalid)?;
         let change = |_: &Blocker, is_stuck: bool| {
             is_stuck.then_some(SagaChange::CompensationReplaced(command)).ok_or("it is not stuck")
         };
@@ -97,7 +98,7 @@ impl SagaHandle<'_> {
         request: &str,
         change: impl FnOnce(&Blocker, bool) -> Result<SagaChange, &'static str>,
     ) -> Result<(), Fault> {
-        let (committer, mut saga) = (&self.node.0.committer, self.load().await?);
+        let (committer, mut saga) = (&self.agenda.committer, self.load().await?);
         let block = saga.record.block.take();
         let block =
             block.ok_or_else(|| self.wrong_state(request, "it is neither paused nor stuck"))?;

@@ -8,8 +8,8 @@ use prost::Message;
 use serde::Serialize;
 
 use super::event::{Plan, ResultKind, RunStart, SagaChange, SagaEvent, StepKind, StoredResult};
-use crate::jobs::agenda::downtime::Downtimes;
 use crate::command::stored::StoredCommand;
+use crate::jobs::agenda::downtime::Downtimes;
 use crate::jobs::agenda::time::Time;
 
 /// The current run of a saga, folded from its events.

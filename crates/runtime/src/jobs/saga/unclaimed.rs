@@ -9,8 +9,8 @@ use catga_core::saga::{Action, StepRequest};
 use super::event::{Plan, StepKind};
 use super::run_history::RunHistory;
 use super::upcast::{current_digests, current_order, may_be_same};
-use crate::command::payload_order::{PayloadOrder, tuples_differ};
 use crate::command::catalog::Catalog;
+use crate::command::payload_order::{PayloadOrder, tuples_differ};
 use crate::command::stored::StoredCommand;
 
 /// The kind of a step and the hash of its operation. All commands and children have the kind `Command`.

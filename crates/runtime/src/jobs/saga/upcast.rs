@@ -5,8 +5,8 @@ use catga_core::{Answer, EncodedCommand, Fault, FaultCode, Outcome, Request};
 
 use super::event::{Plan, StoredResult};
 use super::run_history::RecordedStep;
-use crate::command::payload_order::PayloadOrder;
 use crate::command::catalog::Catalog;
+use crate::command::payload_order::PayloadOrder;
 use crate::command::schemas::CommandSchemas;
 use crate::command::stored::StoredCommand;
 

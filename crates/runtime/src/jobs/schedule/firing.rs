@@ -5,15 +5,16 @@ use catga_core::{Fault, NO_CONTEXT, Timestamp, panic_message};
 use super::cron::Cron;
 use super::{CheckedSchedule, LATE_MAX_MS, Missed, ScheduleRecord, key};
 use crate::Finding;
+use crate::base::context::Feature;
 use crate::base::supervisor::{Work, WorkKind};
 use crate::command::commit::{Committer, Writes};
+use crate::command::stored::{StoredCommand, StoredContext, encode, read};
 use crate::jobs::agenda::Agenda;
 use crate::jobs::agenda::restore::RESUMED;
-use crate::command::stored::{StoredCommand, StoredContext, encode, read};
 use crate::jobs::agenda::time::{Clock, Now, Time};
 use crate::jobs::saga::SagaId;
 use crate::jobs::sends;
-use crate::jobs::sends::SendRecord;
+use crate::jobs::sends::{SendRecord, check_size};
 
 const MISSED_MAX: usize = 100;
 
@@ -26,7 +27,7 @@ impl CheckedSchedule {
         let (committer, journal) = (&agenda.committer, &*agenda.committer.journal);
         let (key, resumed) = (key(&self.name), journal.watch_records(RESUMED));
         let (work, mut started) = (committer.supervisor.work(WorkKind::Schedule, &self.name), None);
-        committer.agenda_activated().await;
+        committer.activated(Feature::Agenda).await;
         loop {
             let (offset, record) = read::<ScheduleRecord>(journal, &key).await?.unzip();
             let new =
@@ -162,7 +163,7 @@ impl CheckedSchedule {
             Fault::internal(format!("making its command panicked: {}", panic_message(&*panic)))
         });
         let command = (&made??).into();
-        committer.check_size(&command).map_err(Fault::internal)?;
+        check_size(committer, &command).map_err(Fault::internal)?;
         Ok(command)
     }
 }

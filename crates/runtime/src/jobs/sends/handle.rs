@@ -3,13 +3,14 @@ use serde::Serialize;
 
 use super::stored::StoredSend;
 use super::{PREFIX, SendRecord};
+use crate::jobs::agenda::Agenda;
 use crate::jobs::agenda::downtime::Downtimes;
 use crate::jobs::agenda::failures::Failures;
 use crate::jobs::agenda::listing::RecordScan;
 use crate::jobs::agenda::time::{Now, Time};
-use crate::{Listing, Node, payload_json};
+use crate::{Listing, payload_json};
 
-/// The sends that have not run, from [`Node::sends`]. It works on any node, and its reads are linearizable.
+/// The sends that have not run, from [`Node::sends`](crate::Node::sends). It works on any node, and its reads are linearizable.
 ///
 /// ```
 /// # async fn example(node: catga::Node) -> Result<(), catga::Fault> {
@@ -19,7 +20,7 @@ use crate::{Listing, Node, payload_json};
 /// # Ok(()) }
 /// ```
 #[derive(Clone, Copy, Debug)]
-pub struct Sends<'n>(&'n Node);
+pub struct Sends<'n>(pub(crate) &'n Agenda);
 
 /// A send that waits or is a dead letter.
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -39,13 +40,6 @@ pub struct SendStatus {
     pub attempts: u32,
     /// The error of the last of them.
     pub last_error: Option<String>,
-}
-
-impl Node {
-    /// Shows the sends that have not run, and retries or discards them.
-    pub fn sends(&self) -> Sends<'_> {
-        Sends(self)
-    }
 }
 
 impl Sends<'_> {
@@ -76,7 +70,7 @@ impl Sends<'_> {
     pub async fn get(self, name: &str) -> Result<SendStatus, Fault> {
         let send = self.read(name).await?;
         let (payload, due) = (Some(payload_json(&send.record.command.payload)), send.due());
-        let downtimes = Downtimes::read(&*self.0.0.journal).await?;
+        let downtimes = Downtimes::read(&*self.0.committer.journal).await?;
         Ok(SendStatus { payload, ..self.status(name, send.record, due, &downtimes) })
     }
 
@@ -85,7 +79,7 @@ impl Sends<'_> {
     /// # Errors
     /// `not-found`, or `wrong-state` if no attempt has failed.
     pub async fn retry(self, name: &str) -> Result<(), Fault> {
-        let (committer, mut send) = (&self.0.0.committer, self.read(name).await?);
+        let (committer, mut send) = (&self.0.committer, self.read(name).await?);
         if send.record.failures.attempts == 0 {
             let message = format!("cannot retry send {name}: no attempt has failed");
             return Err(Fault::new(FaultCode::WrongState, message));
@@ -100,7 +94,7 @@ impl Sends<'_> {
     /// `not-found` if it has run or never existed.
     pub async fn discard(self, name: &str) -> Result<(), Fault> {
         let mut send = self.read(name).await?;
-        self.0.0.committer.request_writes(send.removal()).await?;
+        self.0.committer.request_writes(send.removal()).await?;
         tracing::info!(send = name, command = send.record.command.name, "discarded a send");
         Ok(())
     }
@@ -111,7 +105,7 @@ impl Sends<'_> {
         limit: usize,
         wanted: fn(&SendRecord) -> bool,
     ) -> Result<Listing<SendStatus>, Fault> {
-        let journal = self.0.0.current_journal().await?;
+        let journal = self.0.committer.current_journal().await?;
         let downtimes = &Downtimes::read(journal).await?;
         let item = |name: &str, record: SendRecord| {
             let (is_large, due) = (record.is_large(), record.due);
@@ -130,7 +124,7 @@ impl Sends<'_> {
     }
 
     async fn read(self, name: &str) -> Result<StoredSend, Fault> {
-        let found = StoredSend::read(self.0.0.current_journal().await?, name).await?;
+        let found = StoredSend::read(self.0.committer.current_journal().await?, name).await?;
         found.ok_or_else(|| {
             Fault::new(FaultCode::NotFound, format!("there is no send {name}; it may have run"))
         })
@@ -148,7 +142,7 @@ impl Sends<'_> {
             name: name.to_owned(),
             command: record.command.name,
             payload: None,
-            due: due.map(|due| Now::of(&self.0.0.committer).wall_at(downtimes.apply(due))),
+            due: due.map(|due| Now::of(&self.0.committer).wall_at(downtimes.apply(due))),
             attempts,
             last_error: (attempts > 0).then_some(last_error),
         }

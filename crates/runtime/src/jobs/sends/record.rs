@@ -2,12 +2,12 @@ use catga_core::{Offset, StreamName};
 use catga_journal::failpoints::Failpoint;
 use prost::Message;
 
-use super::Cause;
 use crate::command::commit::{Committer, Writes};
+use crate::command::sends::Cause;
+use crate::command::stored::{StoredCommand, StoredContext, derived_key, encode};
 use crate::jobs::agenda::downtime::record_clocks;
 use crate::jobs::agenda::failures::Failures;
 use crate::jobs::agenda::pointer::{JobKind, PointerValue};
-use crate::command::stored::{StoredCommand, StoredContext, derived_key, encode};
 use crate::jobs::agenda::time::{Now, Time};
 
 pub(crate) const PREFIX: &str = "catga.send/";

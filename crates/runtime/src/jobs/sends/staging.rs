@@ -1,75 +1,62 @@
 use std::collections::{BTreeMap, BTreeSet};
 
-use catga_core::{Context, Due, Fault, FaultCode, MessageId, StagedSend, payload_hash};
+use catga_core::{Due, Fault, FaultCode, StagedSend, payload_hash};
 
-use super::{Cause, SendRecord, key};
+use super::{SendRecord, key};
 use crate::command::commit::{Committer, Writes};
+use crate::command::sends::SendOrigin;
 use crate::command::stored::{StoredCommand, StoredContext};
 use crate::jobs::agenda::time::Now;
 
-/// The command or delivery whose transaction has sends.
-pub(crate) struct SendOrigin<'a> {
-    pub(crate) context: &'a Context,
-    pub(crate) id: MessageId,
-    /// Unique among all committed transactions.
-    pub(crate) origin: String,
-    /// True if a send or a saga runs it.
-    pub(crate) is_job: bool,
-    /// None if the transaction itself is the cause of its sends.
-    pub(crate) cause: Option<&'a Cause>,
+/// The records for the sends of a transaction.
+pub(crate) fn stage(
+    committer: &Committer,
+    sends: &[StagedSend],
+    sender: &SendOrigin<'_>,
+) -> Result<Writes, Fault> {
+    committer.check_agenda()?;
+    let new = sends.iter().filter(|send| matches!(send, StagedSend::Send { .. })).count();
+    // A job may always add one send. Otherwise a chain of sends could not finish once the limit is reached.
+    if !committer.sends.has_room(new.saturating_sub(sender.is_job.into()), committer.limits.sends) {
+        let message = format!(
+            "{new} more sends would exceed the limit of {} that wait (`limits.sends`); try again later",
+            committer.limits.sends
+        );
+        return Err(Fault::new(FaultCode::Overloaded, message));
+    }
+    let (now, context) = (Now::of(committer), StoredContext::new(sender.context, sender.id));
+    let (mut writes, series) = (Writes::default(), series_of(sends));
+    for (index, send) in sends.iter().enumerate() {
+        match send {
+            StagedSend::Send { command, due, name } => {
+                // The origin includes the payload's hash: after a restore, a handler may send another command.
+                let origin =
+                    format!("{}/{index}/{:x}", sender.origin, payload_hash(&command.payload));
+                let is_round = *due != Due::NOW && series.contains(&*command.name);
+                let command = command.into();
+                check_size(committer, &command)
+                    .map_err(|why| Fault::new(FaultCode::AnswerTooLarge, why))?;
+                let mut record = SendRecord::new(committer, &origin, command, context.clone());
+                record.cause = (!is_round).then(|| sender.cause.cloned().unwrap_or_default());
+                let name = name.as_ref().unwrap_or(&record.id).clone();
+                record.write(committer, &name, Some(now.time_of(*due)), &mut writes);
+            }
+            StagedSend::Unsend(name) => writes.delete(key(name)),
+        }
+    }
+    Ok(writes)
 }
 
-impl Committer {
-    /// The records for the sends of a transaction.
-    pub(crate) fn send_writes(
-        &self,
-        sends: &[StagedSend],
-        sender: &SendOrigin<'_>,
-    ) -> Result<Writes, Fault> {
-        self.check_agenda()?;
-        let new = sends.iter().filter(|send| matches!(send, StagedSend::Send { .. })).count();
-        // A job may always add one send. Otherwise a chain of sends could not finish once the limit is reached.
-        if !self.sends.has_room(new.saturating_sub(sender.is_job.into()), self.limits.sends) {
-            let message = format!(
-                "{new} more sends would exceed the limit of {} that wait (`limits.sends`); try again later",
-                self.limits.sends
-            );
-            return Err(Fault::new(FaultCode::Overloaded, message));
-        }
-        let (now, context) = (Now::of(self), StoredContext::new(sender.context, sender.id));
-        let (mut writes, series) = (Writes::default(), series_of(sends));
-        for (index, send) in sends.iter().enumerate() {
-            match send {
-                StagedSend::Send { command, due, name } => {
-                    // The origin includes the payload's hash: after a restore, a handler may send another command.
-                    let origin =
-                        format!("{}/{index}/{:x}", sender.origin, payload_hash(&command.payload));
-                    let is_round = *due != Due::NOW && series.contains(&*command.name);
-                    let command = command.into();
-                    self.check_size(&command)
-                        .map_err(|why| Fault::new(FaultCode::AnswerTooLarge, why))?;
-                    let mut record = SendRecord::new(self, &origin, command, context.clone());
-                    record.cause = (!is_round).then(|| sender.cause.cloned().unwrap_or_default());
-                    let name = name.as_ref().unwrap_or(&record.id).clone();
-                    record.write(self, &name, Some(now.time_of(*due)), &mut writes);
-                }
-                StagedSend::Unsend(name) => writes.delete(key(name)),
-            }
-        }
-        Ok(writes)
+/// Rejects a command that would be too large to run.
+pub(crate) fn check_size(committer: &Committer, command: &StoredCommand) -> Result<(), String> {
+    let (name, bytes, limit) =
+        (&command.name, command.payload.len(), committer.limits.command_bytes);
+    if bytes <= limit {
+        return Ok(());
     }
-
-    /// Rejects a command that would be too large to run.
-    pub(crate) fn check_size(&self, command: &StoredCommand) -> Result<(), String> {
-        let (name, bytes, limit) =
-            (&command.name, command.payload.len(), self.limits.command_bytes);
-        if bytes <= limit {
-            return Ok(());
-        }
-        Err(format!(
-            "command `{name}` has {bytes} bytes, and the limit is {limit} (`limits.command_bytes`)"
-        ))
-    }
+    Err(format!(
+        "command `{name}` has {bytes} bytes, and the limit is {limit} (`limits.command_bytes`)"
+    ))
 }
 
 /// The commands that are sent for several times. Their later sends get no cause, or the sagas of all rounds would get

@@ -10,9 +10,9 @@ use prost::Message;
 
 use super::{SendRecord, key};
 use crate::command::commit::{Committer, Writes};
+use crate::command::stored::{encode, read};
 use crate::jobs::agenda::failures::Failures;
 use crate::jobs::agenda::pointer::{JobKind, PointerValue};
-use crate::command::stored::{encode, read};
 use crate::jobs::agenda::time::Time;
 
 pub(crate) const FAILURES_PREFIX: &str = "catga.agenda/send-failures/";
@@ -164,7 +164,7 @@ mod tests {
     #[tokio::test]
     async fn the_first_pointer_starts_a_large_send_that_has_lost_the_pointer_of_its_retry() {
         let node = Builder::default().start().await.expect("it starts");
-        let (committer, journal) = (&*node.0.committer, &*node.0.journal);
+        let (committer, journal) = (&*node.0.committer, &*node.0.context.journal);
         let commit = async |writes| {
             committer
                 .commit_writes(writes, &NO_CONTEXT)

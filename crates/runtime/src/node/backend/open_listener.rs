@@ -3,8 +3,6 @@ use std::net::SocketAddr;
 
 use catga_host::{BoxFuture, Listener};
 
-use crate::Node;
-
 /// A listener that is open while the node starts, so that peers can reach it. The HTTP server takes it over.
 ///
 /// # Contract
@@ -21,25 +19,6 @@ pub trait OpenListener: fmt::Debug + Send + Sync + 'static {
     fn take(&self) -> BoxFuture<'_, Option<Listener>>;
 }
 
-impl Node {
-    /// The address of the listener that was opened at startup, if any.
-    pub fn listening_at(&self) -> Option<SocketAddr> {
-        self.0.listener.as_ref().map(|listener| listener.local_addr())
-    }
-
-    /// Takes over the listener that was opened while the node started. None if there is none, it was taken
-    /// before or the node has stopped.
-    ///
-    /// # Cancel safety
-    /// Dropping the future may close the listener.
-    pub async fn take_listener(&self) -> Option<Listener> {
-        match &self.0.listener {
-            Some(listener) => listener.take().await,
-            None => None,
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use std::future::pending;
@@ -51,7 +30,7 @@ mod tests {
     use parking_lot::Mutex;
 
     use super::*;
-    use crate::{Backend, Builder, Memory, Parts};
+    use crate::{Backend, Builder, Memory, Node, Parts};
 
     /// Counts as open while anything but the test holds a clone.
     type Open = Arc<()>;

@@ -4,32 +4,39 @@ use std::fmt;
 use std::sync::{Arc, OnceLock};
 
 use catga_core::{
-    Durable, Each, Event, Format, Handle, Journalled, Kind, Layer, Message, NodeName, Offset,
-    PersonCipher, Plain, PlainDispatch, Registrar, Registry, Request, Scope, Service, Stack,
-    Subscriber,
+    Durable, Each, Event, Format, Handle, Journalled, Kind, Layer, Message, Offset, PersonCipher,
+    Plain, PlainDispatch, Registrar, Registry, Request, Scope, Service, Stack, Subscriber,
 };
-use catga_host::{Environment, Host, Task};
+use catga_host::{Environment, Task};
 use parking_lot::Mutex;
 
-use crate::node::health::checks::Checks;
-use crate::node::modules::ModuleParts;
+use crate::base::context::NodeContext;
+use crate::base::metrics::Metrics;
+use crate::command::Running;
 use crate::command::balance::Announcement;
-use crate::command::commit::{Committer, EngineUpgrade, SingleNodeUpgrade};
-use crate::command::durable::{CommandVersions, DurableDispatch, RemoteDispatch, UntypedDispatch};
-use crate::command::forward::{PeerRequestHandler, RemoteHandlers};
+use crate::command::catalog::{Catalog, Handler, JoinedHandlers};
+use crate::command::commit::Committer;
+use crate::command::durable::{CommandVersions, DurableDispatch, UntypedDispatch};
+use crate::command::forward::RemoteHandlers;
 use crate::command::releases::Release;
 use crate::command::views::Views;
 use crate::jobs::agenda::Agenda;
-use crate::command::catalog::{Catalog, Handler, JoinedHandlers};
 use crate::jobs::saga::SagaDispatch;
 use crate::jobs::schedule::CheckedSchedule;
 use crate::node::NodeInner;
-use crate::base::lifecycle::Lifecycle;
-use crate::node::metrics::Metrics;
+use crate::node::health::checks::Checks;
+use crate::node::metrics::Gauges;
+use crate::node::modules::ModuleParts;
+use crate::node::peer_requests::PeerRequestHandler;
+use crate::node::remote_dispatch::RemoteDispatch;
 use crate::read::projector::Projections;
 use crate::read::subscription::{Subscription, Subscriptions};
 use crate::read::tables::{TableProjector, Tables};
-use crate::{Limits, Node, OpenListener, SagaHook, StartFault, Wiring};
+use crate::upkeep::backup::BackupMaker;
+use crate::upkeep::compaction::Compactions;
+use crate::upkeep::engine_upgrade::EngineUpgrade;
+use crate::upkeep::single_node_upgrade::SingleNodeUpgrade;
+use crate::{Node, OpenListener, SagaHook, StartFault, Wiring};
 
 /// The parts of a node before its journal is open.
 pub(super) struct Assembly {
@@ -184,18 +191,17 @@ impl Assembly {
     /// Starts the node, once the journal is open at `now`.
     pub(super) fn launch(
         self,
-        name: NodeName,
-        (host, now): (Arc<dyn Host>, Offset),
-        limits: Limits,
+        now: Offset,
         committer: Arc<Committer>,
         deadlines: Task,
         listener: Option<Arc<dyn OpenListener>>,
     ) -> Node {
-        let journal = committer.journal.clone();
+        let context = committer.node.clone();
+        let NodeContext { name, host, journal, .. } = &*context;
         self.wiring.views.link(&self.views);
-        let metrics = Metrics::new(committer.tracer.clone());
+        let metrics = Arc::new(Metrics::new(committer.tracer.clone()));
         metrics.register(|registry| committer.misses.register(registry));
-        self.wiring.dependencies.start(&host, &metrics);
+        self.wiring.dependencies.start(host, &metrics);
         let mut registry = self.registry;
         let mut remote_handlers = RemoteHandlers::new();
         let mut joined = JoinedHandlers::new();
@@ -214,8 +220,7 @@ impl Assembly {
             register(&mut registry, &agenda, &metrics);
         }
         let session = host.spawn("session", Box::pin(committer.clone().keep_session_open()));
-        let compaction =
-            host.spawn("compaction", Box::pin(committer.clone().request_compactions()));
+        let compaction = host.spawn("compaction", Box::pin(Compactions(committer.clone()).run()));
         let mut tasks = vec![deadlines, session, compaction];
         if committer.peers.is_some() {
             let upgrade = EngineUpgrade(committer.clone()).run();
@@ -237,10 +242,9 @@ impl Assembly {
         tasks.extend(self.subscriptions.start(&committer, now));
         tracing::info!(node = %name, log = journal.guarantees().log, "started");
         let node = Arc::new(NodeInner {
-            name,
-            host,
-            limits,
-            journal,
+            context,
+            backups: BackupMaker::new(committer.clone(), metrics.clone()),
+            gauges: Gauges::new(&metrics),
             registry,
             remote_handlers,
             remote_commands: self.remote,
@@ -255,14 +259,14 @@ impl Assembly {
             agenda,
             metrics,
             checks: Checks::default(),
-            lifecycle: Lifecycle::running(),
             tasks: Mutex::new(tasks),
             endpoint: OnceLock::new(),
             data_dir: OnceLock::new(),
             listener,
             signals: Mutex::default(),
         });
-        self.wiring.node.set(Arc::downgrade(&node)).expect("a builder starts one node");
+        self.wiring.node.set(&node);
+        self.wiring.running.set(&(node.clone() as Arc<dyn Running>));
         if let Some(peers) = &node.committer.peers {
             peers.serve(Arc::new(PeerRequestHandler(Arc::downgrade(&node))));
         }

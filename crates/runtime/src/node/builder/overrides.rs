@@ -8,7 +8,7 @@ use catga_core::{Fault, Layer, NodeName};
 use catga_host::{BoxFuture, Environment, Host};
 
 use super::Builder;
-use crate::{Backend, Limits, Node, Parts, StartFault};
+use crate::{Backend, Limits, Parts, StartFault};
 
 /// The settings that a configuration can override before a node starts.
 #[derive(Debug)]
@@ -59,14 +59,6 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
             assembly.variables = variables;
         }));
         Builder { options, backend, edge, handlers, steps }
-    }
-}
-
-impl Node {
-    /// The variables of the node's configuration; none without a configuration.
-    #[doc(hidden)]
-    pub fn configured_variables(&self) -> Option<&Environment> {
-        self.0.variables.as_ref()
     }
 }
 

@@ -3,22 +3,29 @@
 use std::pin::pin;
 use std::sync::Arc;
 
-use catga_core::{Layer, NodeName, ReadLevel};
+use catga_core::{Layer, NodeName, Offset, ReadLevel};
 use catga_host::{BoxFuture, Deadlines, Environment, Host, StopSignals, TokioHost};
+use catga_telemetry::NodeTracer;
 use futures_util::future::{Either, select};
 
 use super::assembly::Assembly;
 use super::{Builder, DEFAULT_NAME, Options, balancing};
-use crate::node::health::keep_checking;
+use crate::base::context::NodeContext;
+use crate::base::error_texts::ErrorTexts;
+use crate::base::lifecycle::Lifecycle;
+use crate::base::misses::Misses;
 use crate::base::supervisor::{Supervisor, is_hold_requested};
 use crate::command::commit::Committer;
 use crate::command::snapshots::Snapshots;
 use crate::jobs::agenda::downtime::LastReading;
 use crate::jobs::saga::{rehearse, rehearse_at_start};
+use crate::jobs::sends::stage;
+use crate::node::health::keep_checking;
 use crate::read::projector::resume;
 use crate::read::tables::open as open_tables;
 use crate::upkeep::people::{check_root_keys, erase_again};
 use crate::upkeep::retention::{Readers, Retention, withdraw_report};
+use crate::upkeep::single_node_upgrade::SingleNodeUpgrade;
 use crate::{Backend, Limits, Node, Parts, Rehearsal, StartError, StartFault};
 
 impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
@@ -193,16 +200,23 @@ fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> 
         }
         let deadlines = Deadlines::new(host.clone());
         let deadlines_task = host.spawn("deadlines", Box::pin(deadlines.clone().watch()));
-        let opened = Committer::open(
-            host.clone(),
-            journal.clone(),
-            (peers, is_balanced.then(|| assembly.announcement()), assembly.release()),
-            (deadlines, supervisor),
-            limits.clone(),
-            name.clone(),
-            assembly.person_cipher.take(),
-        );
-        let committer = match opened.await {
+        let mut person_cipher = assembly.person_cipher.take();
+        let context = Arc::new(NodeContext {
+            tracer: NodeTracer::current(&host, &name).inspect(|_| journal.time_entries()),
+            name,
+            host: host.clone(),
+            journal: journal.clone(),
+            limits,
+            deadlines,
+            peers,
+            lifecycle: Lifecycle::running(),
+            supervisor,
+            misses: Misses::default(),
+            error_texts: ErrorTexts::watching(&mut person_cipher),
+        });
+        let is_new = journal.applied().get() == Offset::ZERO;
+        let own = (is_balanced.then(|| assembly.announcement()), assembly.release());
+        let committer = match Committer::open(context, own, person_cipher, stage).await {
             Ok(committer) => committer,
             Err(fault) => {
                 deadlines_task.abort();
@@ -210,6 +224,9 @@ fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> 
                 return Err(journal_fault(fault));
             }
         };
+        if let Some(upgrade) = SingleNodeUpgrade::of(&committer).filter(|_| is_new) {
+            upgrade.of_new_journal().await;
+        }
         let people = async {
             check_root_keys(&committer).await?;
             match &data_dir {
@@ -246,14 +263,14 @@ fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> 
         if let Some(cursors) = cursors {
             assembly.subscriptions.resume_cursors(&host, &cursors, (&journal, now)).await;
         }
-        let node = assembly.launch(name, (host, now), limits, committer, deadlines_task, listener);
+        let node = assembly.launch(now, committer, deadlines_task, listener);
         *node.0.agenda.last_reading.lock() = last_reading;
         if let Some(dir) = data_dir {
             let _ = node.0.data_dir.set(dir);
         }
         // Views must catch up, so that no read returns older state than before the restart.
         node.0.projections.reach(node.position().offset).await;
-        node.0.tables.reach(node.position().offset, &node.0.host).await;
+        node.0.tables.reach(node.position().offset, &node.0.context.host).await;
         balancing::join_peers(&node).await?;
         node.0.subscriptions.wait_for_cursors(&node.0.committer).await;
         if let Some(hashing) = hashing {
@@ -262,17 +279,17 @@ fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> 
         }
         // Last, since the handlers that the agenda runs read views and call the node.
         let rehearsals = rehearse_at_start(&node.0.agenda).await;
-        node.0.subscriptions.start_inboxes(&node.0.agenda);
-        let agenda = node.0.host.spawn("agenda", Box::pin(node.0.agenda.clone().run()));
+        node.0.subscriptions.start_inboxes(&node.0.agenda.handlers());
+        let agenda = node.0.context.host.spawn("agenda", Box::pin(node.0.agenda.clone().run()));
         let readers = Readers {
             projectors: node.0.projections.0.clone(),
             tables: node.0.tables.0.clone(),
             subscriptions: node.0.subscriptions.all().to_vec(),
         };
         let retention = Retention { agenda: node.0.agenda.clone(), readers };
-        let retention = node.0.host.spawn("retention", Box::pin(retention.run()));
-        let checks = keep_checking(node.0.host.clone(), Arc::downgrade(&node.0));
-        let checks = node.0.host.spawn("health", Box::pin(checks));
+        let retention = node.0.context.host.spawn("retention", Box::pin(retention.run()));
+        let checks = keep_checking(node.0.context.host.clone(), Arc::downgrade(&node.0));
+        let checks = node.0.context.host.spawn("health", Box::pin(checks));
         let tasks = rehearsals.into_iter().chain([agenda, retention, checks]);
         node.0.tasks.lock().extend(tasks);
         Ok(node)

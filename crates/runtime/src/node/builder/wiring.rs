@@ -1,8 +1,8 @@
-use std::any::{TypeId, type_name};
+use std::any::TypeId;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::marker::PhantomData;
-use std::sync::{Arc, OnceLock, Weak};
+use std::sync::Arc;
 
 use catga_core::{
     Aggregate, Contract, ContractList, Message, Projection, Table, TableBackend, TableProjection,
@@ -10,13 +10,16 @@ use catga_core::{
 };
 use catga_journal::Watermark;
 
+use crate::base::late::Late;
+use crate::base::message_type::MessageType;
+use crate::command::Running;
 use crate::command::releases::EventSchemas;
 use crate::command::views::{ViewReach, Views};
 use crate::jobs::outside::Dependencies;
 use crate::node::NodeInner;
 use crate::read::projector::Projector;
 use crate::read::tables::TableState;
-use crate::{Client, NodeHandle, People, StartFault};
+use crate::{Client, NodeHandle, Outside, People, StartFault};
 
 /// Gives a service its dependencies while it is built: views of projections, tables, and clients of other
 /// services.
@@ -32,11 +35,13 @@ pub struct Wiring {
     /// The event types that the node reads.
     pub(crate) schemas: EventSchemas,
     /// The Rust type of each message name.
-    names: BTreeMap<&'static str, (TypeId, &'static str)>,
+    names: BTreeMap<&'static str, MessageType>,
     /// The contracts of all clients.
     contracts: Vec<(&'static str, ContractList)>,
     pub(crate) views: ViewReach,
-    pub(crate) node: Arc<OnceLock<Weak<NodeInner>>>,
+    pub(crate) node: Late<NodeInner>,
+    /// The same node, for the layers that do not know its type.
+    pub(crate) running: Late<dyn Running>,
     pub(crate) faults: Vec<StartFault>,
 }
 
@@ -52,7 +57,8 @@ impl Wiring {
             names: BTreeMap::new(),
             contracts: Vec::new(),
             views: ViewReach::default(),
-            node: Arc::default(),
+            node: Late::unset(),
+            running: Late::unset(),
             faults: Vec::new(),
         }
     }
@@ -142,18 +148,23 @@ impl Wiring {
     pub fn client<C: Contract>(&mut self) -> Client<C> {
         self.refer_to::<C>();
         self.views.add_client(ContractList::of::<C>().iter().map(|(message, _)| message));
-        Client::wired(NodeHandle::new(self.node.clone()))
+        Client::wired(NodeHandle(self.node.clone()))
+    }
+
+    /// Returns a guard for calls to an external system. `name` identifies it in errors, logs and metrics.
+    pub fn outside<E>(&mut self, name: &'static str) -> Outside<E> {
+        Outside::named(&mut self.dependencies, name)
     }
 
     /// Returns a handle that decrypts personal data and erases people. It works once the node runs.
     pub fn people(&self) -> People {
-        People::wired(NodeHandle::new(self.node.clone()))
+        People(self.running.clone())
     }
 
     /// Returns a handle to the node that is being built. It works once the node runs.
     pub fn node_handle(&self) -> NodeHandle {
         self.views.add_node_handle();
-        NodeHandle::new(self.node.clone())
+        NodeHandle(self.node.clone())
     }
 
     /// The former name of [`node_handle`](Self::node_handle).
@@ -168,11 +179,14 @@ impl Wiring {
 
     /// Registers the name of a message; another type with the same name is a fault.
     pub(crate) fn name<M: Message>(&mut self) {
-        let this = (TypeId::of::<M>(), type_name::<M>());
-        let known = *self.names.entry(M::NAME).or_insert(this);
-        if known.0 != this.0 {
-            let types = [known.1, this.1];
-            self.faults.push(StartFault::SharedName { name: M::NAME, types });
+        self.claim_name(MessageType::of::<M>());
+    }
+
+    pub(crate) fn claim_name(&mut self, this: MessageType) {
+        let known = *self.names.entry(this.name).or_insert(this);
+        if known.id != this.id {
+            let types = [known.rust_name, this.rust_name];
+            self.faults.push(StartFault::SharedName { name: this.name, types });
         }
     }
 

@@ -107,7 +107,7 @@ fn inherit(envelope: Option<Box<Envelope>>) -> Box<Envelope> {
 
 fn current_call(node: &NodeInner, context: &Context) -> CurrentCall {
     let Some(deadline) = context.deadline else { return CurrentCall::of(context) };
-    let host = Arc::clone(&node.host);
+    let host = Arc::clone(&node.context.host);
     let until = host.now().saturating_add(deadline);
     CurrentCall::with_deadline(context, move || until.saturating_sub(host.now()))
 }

@@ -5,19 +5,17 @@ use crate::Node;
 /// Health is degraded below this much free space. A busy node writes this much within a minute.
 const LOW_BYTES: u64 = 256 << 20;
 
-impl Node {
-    /// The free bytes for the data directory; none without one, or if its file system does not report them.
-    pub(crate) fn free_disk_bytes(&self) -> Option<u64> {
-        self.0.host.files().space(self.data_dir()?).ok()
-    }
+/// The free bytes for the data directory; none without one, or if its file system does not report them.
+pub(crate) fn free_disk_bytes(node: &Node) -> Option<u64> {
+    node.0.context.host.files().space(node.data_dir()?).ok()
+}
 
-    pub(crate) fn disk_space_warning(&self) -> Option<String> {
-        let free = self.free_disk_bytes().filter(|free| *free < LOW_BYTES)?;
-        Some(format!(
-            "low disk space: {} MiB are left at {}; on a full disk the node rejects commands. Free some space, or \
+pub(crate) fn disk_space_warning(node: &Node) -> Option<String> {
+    let free = free_disk_bytes(node).filter(|free| *free < LOW_BYTES)?;
+    Some(format!(
+        "low disk space: {} MiB are left at {}; on a full disk the node rejects commands. Free some space, or \
              enlarge the disk",
-            free >> 20,
-            self.data_dir()?.display()
-        ))
-    }
+        free >> 20,
+        node.data_dir()?.display()
+    ))
 }

@@ -3,21 +3,20 @@ use std::time::Duration;
 use catga_engine::RememberedKeys;
 use catga_journal::FillLevel;
 
+use crate::base::status::approximately;
 use crate::{Finding, Node};
 
 /// Warn when a table has this percentage of its limit.
 const WARN_PERCENT: usize = 80;
 
-impl Node {
-    /// Warns of each table that is nearly full and says what to do.
-    pub(crate) fn nearly_full(&self) -> Vec<Finding> {
-        let keys = keys_warning(self.0.journal.keys(), self.0.limits.keys);
-        let held = self.held().into_iter().map(|held| (held.what, warning(&held)));
-        let finding = |(what, warning): (_, Option<String>)| {
-            Some(Finding::new("nearly-full", warning?).with("what", what))
-        };
-        [("keys", keys)].into_iter().chain(held).filter_map(finding).collect()
-    }
+/// Warns of each table that is nearly full and says what to do.
+pub(crate) fn findings(node: &Node) -> Vec<Finding> {
+    let keys = keys_warning(node.0.context.journal.keys(), node.0.context.limits.keys);
+    let held = node.held().into_iter().map(|held| (held.what, warning(&held)));
+    let finding = |(what, warning): (_, Option<String>)| {
+        Some(Finding::new("nearly-full", warning?).with("what", what))
+    };
+    [("keys", keys)].into_iter().chain(held).filter_map(finding).collect()
 }
 
 fn is_nearly_full(count: usize, most: usize) -> bool {
@@ -65,15 +64,6 @@ fn warning(held: &FillLevel) -> Option<String> {
         _ => "new entries are rejected",
     };
     Some(format!("{what}: {count} of {most}; at the limit {then}"))
-}
-
-/// Formats a duration for operators, rounded up.
-pub(crate) fn approximately(time: Duration) -> String {
-    match time.as_secs() {
-        0..120 => format!("{} s", time.as_millis().div_ceil(1000)),
-        seconds @ 120..7200 => format!("about {} min", seconds.div_ceil(60)),
-        seconds => format!("about {} h", seconds.div_ceil(3600)),
-    }
 }
 
 #[cfg(test)]

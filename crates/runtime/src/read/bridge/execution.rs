@@ -2,14 +2,13 @@ use catga_core::saga::StepResult;
 use catga_core::{Context, Due, EncodedCommand, Fault, Offset, StagedSend};
 use catga_engine::{IdempotencyKey, RecordedAnswer, Verdict};
 
+use crate::command::catalog::{Handler, Handlers, JoinedError};
 use crate::command::commit::{JoinedJob, PayloadHashes, Writes, changed_meanwhile, invalid_effect};
-use crate::jobs::agenda::Agenda;
-use crate::command::catalog::{Handler, JoinedError};
-use crate::jobs::sends::SendOrigin;
+use crate::command::sends::SendOrigin;
 
 /// Commits the single effect of a broker message.
 pub(crate) struct MessageEffect<'a> {
-    pub(crate) agenda: &'a Agenda,
+    pub(crate) handlers: &'a Handlers,
     pub(crate) context: &'a Context,
     /// The seed for the ids of the command's sends.
     pub(crate) origin: &'a str,
@@ -22,11 +21,11 @@ pub(crate) struct MessageEffect<'a> {
 impl MessageEffect<'_> {
     /// Makes one attempt at `command`. A command whose handler takes no `Tx` is recorded as a send.
     pub(crate) async fn run(self, command: &EncodedCommand) -> Result<Offset, JoinedError> {
-        let entry = self.agenda.catalog.get(&command.name).map_err(Fault::invalid)?;
+        let entry = self.handlers.catalog.get(&command.name).map_err(Fault::invalid)?;
         if !matches!(entry.handler, Handler::Durable) {
             return Ok(self.commit(Some(command)).await?);
         }
-        let Self { agenda, context, origin, key, writes } = self;
+        let Self { handlers, context, origin, key, writes } = self;
         let writes = |answer| {
             if let StepResult::Rejection(error) = answer {
                 let (command, rejection) = (&*command.name, (entry.rejection)(&error));
@@ -35,15 +34,13 @@ impl MessageEffect<'_> {
             Ok(writes.clone())
         };
         let job = JoinedJob { origin, cause: None, writes: &writes };
-        agenda.joined_handlers[&*command.name]
-            .try_joined(&command.payload, context, &job, key)
-            .await
+        handlers.joined[&*command.name].try_joined(&command.payload, context, &job, key).await
     }
 
     /// Commits the writes, with a send of `command` if there is one.
     pub(super) async fn commit(self, command: Option<&EncodedCommand>) -> Result<Offset, Fault> {
-        let Self { agenda, context, origin, key, mut writes } = self;
-        let committer = &agenda.committer;
+        let Self { handlers, context, origin, key, mut writes } = self;
+        let committer = &handlers.committer;
         let (key, hashes) = key.map_or_else(Default::default, |(key, hashes)| (Some(key), hashes));
         // Committed as a job, since its id is never retried: the key or the conditions reject a duplicate.
         let job = JoinedJob { origin, cause: None, writes: &|_| Ok(Writes::default()) };

@@ -4,7 +4,7 @@ use catga_broker::BrokerMessage;
 use catga_core::{NewEvent, RecordedEvent, StreamName};
 use serde::{Deserialize, Serialize};
 
-use crate::jobs::agenda::failures::shortened;
+use crate::base::error_texts::shortened;
 
 /// The name of the event that keeps a failed message.
 pub(crate) const FAILED: &str = "catga.inbox.failed";

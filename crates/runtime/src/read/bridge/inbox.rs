@@ -8,9 +8,10 @@ use catga_core::{Command, Context, EncodedCommand, StreamName, panic_message};
 
 use super::MapError;
 use super::cloud_event::{context_of, type_of};
-use crate::command::commit::check_key_retention;
+use crate::StartFault;
+use crate::base::message_type::MessageType;
 use crate::command::catalog::Catalog;
-use crate::{StartFault, Wiring};
+use crate::command::commit::check_key_retention;
 
 /// The reserved category of the offsets of inboxes, and of the streams of their failed messages.
 const CATEGORY: &str = "catga.inbox";
@@ -43,7 +44,7 @@ pub struct Inbox {
 /// Turns some messages into commands of one type.
 struct CommandMapping {
     command: &'static str,
-    register: fn(&mut Wiring),
+    message: MessageType,
     /// True if it applies only to messages whose type is the name of the command.
     is_by_type: bool,
     map: Box<Map>,
@@ -120,24 +121,28 @@ impl Inbox {
             let encoded = map(message)?.as_ref().map(EncodedCommand::of).transpose();
             encoded.map_err(|fault| fault.message().into())
         });
-        let register = Wiring::name::<C>;
-        self.mappings.push(CommandMapping { command: C::NAME, register, is_by_type, map });
+        let message = MessageType::of::<C>();
+        self.mappings.push(CommandMapping { command: C::NAME, message, is_by_type, map });
         self
     }
 
-    /// Adds the configuration errors to `wiring`.
-    pub(crate) fn check(&self, wiring: &mut Wiring, catalog: &Catalog) {
+    /// The types of its messages.
+    pub(crate) fn messages(&self) -> impl Iterator<Item = MessageType> {
+        self.mappings.iter().map(|mapping| mapping.message)
+    }
+
+    /// Adds the configuration errors to `faults`.
+    pub(crate) fn check(&self, faults: &mut Vec<StartFault>, catalog: &Catalog) {
         let mut reasons = Vec::from_iter(self.source.check().err());
         reasons.extend(self.key_retention.and_then(|time| check_key_retention(time).err()));
         if self.mappings.is_empty() {
             reasons.push("it has no commands: add some with `.command::<C>()`".to_owned());
         }
         for mapping in &self.mappings {
-            (mapping.register)(wiring);
             reasons.extend(catalog.get(mapping.command).err());
         }
         let name = self.name;
-        wiring.faults.extend(reasons.into_iter().map(|reason| StartFault::Bridge { name, reason }));
+        faults.extend(reasons.into_iter().map(|reason| StartFault::Bridge { name, reason }));
     }
 
     /// The command of `message`; none if the message is ignored.

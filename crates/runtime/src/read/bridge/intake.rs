@@ -16,9 +16,8 @@ use super::partition::moved;
 use super::{BridgeMonitor, FailedMessage, Inbox, MessageEffect};
 use crate::base::race::unless;
 use crate::base::supervisor::{BACKOFF, Interrupted, Work, WorkKind};
+use crate::command::catalog::{Handlers, JoinedError};
 use crate::command::commit::Writes;
-use crate::jobs::agenda::Agenda;
-use crate::command::catalog::JoinedError;
 
 /// How often a full dead letter queue is checked for room.
 const PAUSE_INTERVAL: Duration = Duration::from_millis(200);
@@ -27,14 +26,14 @@ const PAUSE_INTERVAL: Duration = Duration::from_millis(200);
 pub(crate) struct InboxTarget {
     pub(crate) inbox: Inbox,
     /// Set once the node has started, since handlers read views and call the node.
-    pub(crate) agenda: SetOnce<Arc<Agenda>>,
+    pub(crate) handlers: SetOnce<Arc<Handlers>>,
     pub(crate) monitor: BridgeMonitor,
 }
 
 /// Takes the messages of an inbox while this node owns it.
 pub(crate) struct Intake<'a> {
     pub(crate) target: &'a InboxTarget,
-    pub(crate) agenda: &'a Agenda,
+    pub(crate) handlers: &'a Handlers,
     /// Advanced when this node no longer owns the inbox. A running command is completed.
     pub(crate) released: &'a Watermark,
     /// True while the inbox has no room for dead letters.
@@ -74,14 +73,14 @@ enum AttemptError {
 
 impl InboxTarget {
     pub(crate) fn new(inbox: Inbox) -> Self {
-        Self { inbox, agenda: SetOnce::new(), monitor: BridgeMonitor::default() }
+        Self { inbox, handlers: SetOnce::new(), monitor: BridgeMonitor::default() }
     }
 }
 
 impl Intake<'_> {
     pub(crate) async fn run(&self) {
         // A queue would count a message that waits here as delivered.
-        if self.agenda.committer.supervisor.is_held() {
+        if self.handlers.committer.supervisor.is_held() {
             return;
         }
         match &self.target.inbox.source {
@@ -96,7 +95,7 @@ impl Intake<'_> {
         received: &BrokerMessage,
         origin: MessageOrigin<'_>,
     ) -> Result<MessageOutcome, Interruption> {
-        let (inbox, committer, work) = (&self.target.inbox, &self.agenda.committer, origin.work);
+        let (inbox, committer, work) = (&self.target.inbox, &self.handlers.committer, origin.work);
         let (journal, limits) = (&*committer.journal, &committer.limits);
         let binary = received.to_binary_mode().map_or(Cow::Borrowed(received), Cow::Owned);
         let completed = binary.with_attributes_of_other_bindings();
@@ -150,7 +149,7 @@ impl Intake<'_> {
             }
             let (key, writes) = (key.as_ref().map(MessageKey::for_effect), origin.writes.clone());
             let mut effect =
-                MessageEffect { agenda: self.agenda, context, origin: &unique, key, writes };
+                MessageEffect { handlers: self.handlers, context, origin: &unique, key, writes };
             let executed = match &command {
                 Ok(command) => {
                     let run =
@@ -202,7 +201,7 @@ impl Intake<'_> {
     /// Fails if another owner, or an attempt whose outcome was unknown, has moved the offset.
     async fn check_fence(&self, origin: &MessageOrigin<'_>) -> Result<(), Interruption> {
         let Some((key, written)) = origin.fence else { return Ok(()) };
-        let record = self.agenda.committer.journal.record(key).await?;
+        let record = self.handlers.committer.journal.record(key).await?;
         match record.map(|record| record.offset) == written {
             true => Ok(()),
             false => Err(moved().into()),
@@ -213,7 +212,7 @@ impl Intake<'_> {
     pub(super) fn lane(&self, partition: Option<&str>) -> Lane {
         let inbox = self.target.inbox.name;
         let name = partition.map_or_else(|| inbox.to_owned(), |it| format!("{inbox}/{it}"));
-        self.target.monitor.lane(&self.agenda.committer.supervisor, WorkKind::Inbox, &name)
+        self.target.monitor.lane(&self.handlers.committer.supervisor, WorkKind::Inbox, &name)
     }
 
     /// Reports an outage, and waits for its backoff.
@@ -238,7 +237,7 @@ impl Intake<'_> {
     }
 
     pub(super) fn host(&self) -> &dyn Host {
-        &*self.agenda.committer.host
+        &*self.handlers.committer.host
     }
 }
 

@@ -6,7 +6,8 @@ use catga_core::{FoldError, RecordedEvent, StartFrom, StreamEvent};
 use catga_host::BoxFuture;
 
 use super::{EventSet, MapError};
-use crate::{People, StartFault, Wiring};
+use crate::base::message_type::MessageType;
+use crate::{People, StartFault};
 
 /// Publishes recorded events to a broker, at least once and in order for each stream.
 ///
@@ -38,7 +39,7 @@ pub(super) struct EventMapping {
     pub(super) name: &'static str,
     /// The current and the former names of the event.
     names: &'static [&'static str],
-    register: fn(&mut Wiring),
+    message: MessageType,
     pub(super) matches: fn(&RecordedEvent) -> bool,
     pub(super) map: Box<Map>,
 }
@@ -87,7 +88,7 @@ impl Outbox {
         self.mappings.push(EventMapping {
             name: E::NAME,
             names: E::NAMES,
-            register: Wiring::name::<E>,
+            message: MessageType::of::<E>(),
             matches: RecordedEvent::is::<E>,
             map: Box::new(move |event, message, people| {
                 Ok(Box::pin(map(event.decode()?, message, people.clone())))
@@ -106,14 +107,18 @@ impl Outbox {
         Self { app: app.into(), ..self }
     }
 
-    /// Adds the configuration errors to `wiring`.
-    pub(crate) fn check(&self, wiring: &mut Wiring) {
+    /// The types of its messages.
+    pub(crate) fn messages(&self) -> impl Iterator<Item = MessageType> {
+        self.mappings.iter().map(|mapping| mapping.message)
+    }
+
+    /// Adds the configuration errors to `faults`.
+    pub(crate) fn check(&self, faults: &mut Vec<StartFault>) {
         let mut reasons = Vec::from_iter(self.destination.check().err());
         if self.mappings.is_empty() {
             reasons.push("it has no events: add some with `.event::<E>()`".to_owned());
         }
         for (index, mapping) in self.mappings.iter().enumerate() {
-            (mapping.register)(wiring);
             if self.mappings[..index].iter().any(|earlier| earlier.name == mapping.name) {
                 reasons.push(format!("it has the event `{}` twice: keep one", mapping.name));
             }
@@ -124,7 +129,7 @@ impl Outbox {
                 .push(format!("its app {:?} must be letters, digits, `-`, `_` and `.`", self.app));
         }
         let name = self.name;
-        wiring.faults.extend(reasons.into_iter().map(|reason| StartFault::Bridge { name, reason }));
+        faults.extend(reasons.into_iter().map(|reason| StartFault::Bridge { name, reason }));
     }
 
     /// The stored names of its events. The slice is leaked once per node start, since journal filters need `'static`

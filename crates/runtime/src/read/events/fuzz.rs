@@ -1,6 +1,6 @@
 use catga_fuzz::Choices;
 
-use super::payload_json;
+use crate::payload_json;
 
 #[test]
 fn any_payload_is_shown() {

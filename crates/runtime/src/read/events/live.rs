@@ -7,8 +7,8 @@ use catga_core::{Fault, Offset, RecordedEvent};
 use futures_util::stream::{Stream, StreamExt, unfold};
 
 use super::{Events, HistoryCursor};
+use crate::base::misses::MissCheck;
 use crate::read::projector::{HISTORY_RETRY_WAIT, is_retried_read};
-use crate::upkeep::retention::MissCheck;
 
 /// The number of events per read. A reader buffers no more, however slow it is.
 const PAGE: usize = 256;
@@ -34,7 +34,7 @@ struct Reader {
 impl LiveEvents {
     pub(super) fn new(events: Events) -> Self {
         let read = VecDeque::new();
-        let miss_check = events.node.0.committer.misses.check_of("live", "");
+        let miss_check = events.node.committer().misses.check_of("live", "");
         let reader = Reader { events, read, is_at_end: false, has_ended: false, miss_check };
         let next = async |mut reader: Box<Reader>| Some((reader.next().await?, reader));
         Self(Box::pin(unfold(Box::new(reader), next)))
@@ -58,7 +58,8 @@ impl Reader {
         let events = &self.events;
         if !events.is_back {
             let after = events.after.map_or(Offset::ZERO, HistoryCursor::offset_after);
-            let (journal, stream) = (&*events.node.0.journal, events.selection.stream.as_ref());
+            let (journal, stream) =
+                (&*events.node.committer().journal, events.selection.stream.as_ref());
             let range =
                 (after, next.position().offset.min(Offset(after.0.saturating_add(CHECKED_MAX))));
             self.miss_check.selected_page(journal, range, stream, &|event| events.has(event)).await;
@@ -82,7 +83,7 @@ impl Reader {
                     self.events.go_on(page.next, self.is_at_end);
                 }
                 Err(fault) if is_retried_read(&fault) => {
-                    self.events.node.0.host.sleep(HISTORY_RETRY_WAIT).await;
+                    self.events.node.committer().host.sleep(HISTORY_RETRY_WAIT).await;
                 }
                 Err(fault) => {
                     self.has_ended = true;

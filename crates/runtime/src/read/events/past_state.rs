@@ -1,46 +1,23 @@
 use std::fmt;
 use std::marker::PhantomData;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
 
 use catga_core::{
-    Aggregate, Boundary, Fault, FaultCode, Offset, Position, RecordedEvent, StreamKey, StreamName,
-    Timestamp, panic_message,
+    Aggregate, Boundary, Fault, FaultCode, Offset, Position, RecordedEvent, StreamName, Timestamp,
+    panic_message,
 };
 
-use crate::Node;
-use crate::node::check_incarnation;
+use crate::base::context::check_incarnation;
+use crate::command::Running;
 
 /// The number of events per read.
 const PAGE: usize = 1000;
 
-impl Node {
-    /// The states that the aggregate `key` has had.
-    ///
-    /// ```
-    /// # use catga_core::Aggregate;
-    /// # use catga_runtime::{Node, StateError};
-    /// # async fn example<Order: Aggregate>(node: Node) -> Result<(), StateError> {
-    /// use catga_runtime::At;
-    ///
-    /// let order = node.state::<Order>("o-17").at(At::Version(7)).await?;
-    /// println!("so it was at {}", order.at);
-    /// # Ok(())
-    /// # }
-    /// ```
-    pub fn state<A: Aggregate>(&self, key: &(impl StreamKey + ?Sized)) -> StateHistory<A> {
-        self.state_named(StreamName::of::<A>(key))
-    }
-
-    /// As [`state`](Self::state), by the name of the stream.
-    pub fn state_named<A: Aggregate>(&self, stream: StreamName) -> StateHistory<A> {
-        StateHistory { node: self.clone(), stream, aggregate: PhantomData }
-    }
-}
-
-/// The states that an aggregate has had. [`Node::state`] returns it.
+/// The states that an aggregate has had. [`Node::state`](crate::Node::state) returns it.
 #[must_use = "nothing is read before `at`"]
 pub struct StateHistory<A> {
-    node: Node,
+    node: Arc<dyn Running>,
     stream: StreamName,
     aggregate: PhantomData<fn() -> A>,
 }
@@ -125,20 +102,24 @@ pub enum StateError {
 }
 
 impl<A: Aggregate> StateHistory<A> {
+    pub(crate) fn new(node: Arc<dyn Running>, stream: StreamName) -> Self {
+        Self { node, stream, aggregate: PhantomData }
+    }
+
     /// Folds the events up to a point.
     ///
     /// # Errors
     /// When the aggregate does not exist at this point; when its events are forgotten; when an event cannot be read or
     /// folded; and when the position belongs to another incarnation, or this node has not applied it yet.
     pub async fn at(&self, at: At) -> Result<PastState<A>, StateError> {
-        let (stream, journal) = (&self.stream, &*self.node.0.journal);
+        let (stream, journal) = (&self.stream, &*self.node.committer().journal);
         let applied = journal.applied().get();
         if let At::Position(position) = at {
             check_incarnation(journal, position)?;
             if position.offset > applied {
                 let message = format!(
                     "this node has applied up to {}, and not yet {position}; try again",
-                    self.node.0.position_at(applied)
+                    self.node.committer().position(applied)
                 );
                 return Err(Fault::new(FaultCode::PositionNotReached, message).into());
             }

@@ -5,7 +5,7 @@ use catga_host::Host;
 use catga_journal::Journal;
 
 use super::Projector;
-use crate::read::read_upto;
+use crate::read::read_upto::read_upto;
 
 impl Projector {
     /// The offset up to which a restart needs no events. Forces a checkpoint if that helps to reach `needed`.

@@ -4,7 +4,7 @@ use catga_core::{Each, OnFailure};
 
 use super::delivery_target::SubscriptionTarget;
 use super::{Subscription, Subscriptions};
-use crate::jobs::agenda::Agenda;
+use crate::command::catalog::Handlers;
 use crate::read::bridge::{FAILED, InboxTarget, OutboxTarget};
 use crate::{Inbox, Outbox, People};
 
@@ -24,11 +24,11 @@ impl Subscription {
 
 impl Subscriptions {
     /// Lets the inboxes run commands, once the node has started.
-    pub(crate) fn start_inboxes(&self, agenda: &Arc<Agenda>) {
+    pub(crate) fn start_inboxes(&self, handlers: &Arc<Handlers>) {
         for subscription in &self.all {
             if let SubscriptionTarget::Inbox(target) = &subscription.target {
                 // A node starts once.
-                let _ = target.agenda.set(agenda.clone());
+                let _ = target.handlers.set(handlers.clone());
             }
         }
     }

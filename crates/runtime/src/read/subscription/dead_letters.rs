@@ -4,9 +4,9 @@ use super::cause::cause;
 use super::cursor::EventPosition;
 use super::records::RecordKeys;
 use super::requests::DeadLetterRequest;
-use crate::Node;
-use crate::node::{check_incarnation, shutting_down};
-use crate::read::tables::TableRequests;
+use crate::base::context::check_incarnation;
+use crate::command::commit::Committer;
+use crate::read::subscription::Subscriptions;
 
 /// An event that a subscriber with `each = "cluster"` failed to process in all attempts, or that a table could not
 /// store.
@@ -41,36 +41,34 @@ impl DeadLetter {
     }
 }
 
-/// The dead letters of subscribers with `each = "cluster"`, on any node. The name of a table works too.
-impl Node {
-    /// Lists the dead letters of `subscriber` in the whole cluster, oldest first. No node needs to run it. If none does,
-    /// the list also has the events that it was still retrying.
-    ///
-    /// # Errors
-    /// When there is no such subscriber, or no leader confirms the head of the journal.
-    pub async fn dead_letters(&self, subscriber: &str) -> Result<Vec<DeadLetter>, Fault> {
-        if let Some(table) = TableRequests::of(self, subscriber) {
-            return table.list().await;
-        }
-        let inner = &self.0;
-        inner.confirmed_head(inner.limits.deadline).await?;
+/// Carries out the requests of operators that concern subscribers, on any node.
+pub(crate) struct SubscriberAdmin<'a> {
+    pub(crate) committer: &'a Committer,
+    pub(crate) subscriptions: &'a Subscriptions,
+}
+
+impl SubscriberAdmin<'_> {
+    pub(crate) async fn dead_letters(&self, subscriber: &str) -> Result<Vec<DeadLetter>, Fault> {
+        self.committer.confirmed_head(self.committer.limits.deadline).await?;
         let keys = RecordKeys::of(subscriber);
-        if !inner.subscriptions.has_cluster_wide(subscriber)
-            && inner.journal.record(&keys.cursor).await?.is_none()
+        if !self.subscriptions.has_cluster_wide(subscriber)
+            && self.committer.journal.record(&keys.cursor).await?.is_none()
         {
             let message =
                 format!("no subscriber with `each = \"cluster\"` is called `{subscriber}`");
             return Err(Fault::new(FaultCode::InvalidMessage, message));
         }
-        let Some(record) = inner.journal.record(&keys.queue).await? else { return Ok(Vec::new()) };
+        let Some(record) = self.committer.journal.record(&keys.queue).await? else {
+            return Ok(Vec::new());
+        };
         let queue = keys.decode_queue(&record.value);
         let queue = queue.map_err(|why| Fault::new(FaultCode::Unreadable, why.to_string()))?;
-        let is_run = inner.subscriptions.is_run(subscriber, &inner.committer);
+        let is_run = self.subscriptions.is_run(subscriber, self.committer);
         let dead_letters = queue.entries.into_iter().filter_map(|entry| {
             let failed = entry.dead_letter.filter(|failed| !(failed.is_deferred && is_run))?;
             Some(DeadLetter {
                 event: failed.event_name,
-                position: inner.position_at(failed.position.offset),
+                position: self.committer.position(failed.position.offset),
                 index: failed.position.index,
                 stream: entry.stream,
                 attempts: failed.attempts,
@@ -82,62 +80,17 @@ impl Node {
         Ok(dead_letters.collect())
     }
 
-    /// Requests another delivery of the dead letter at `position` and `index`, with as many attempts as a
-    /// new event has. After a success the events that wait behind it are delivered, in order.
-    ///
-    /// When this returns, the request is durable. The owner of the subscriber handles it later.
-    ///
-    /// # Errors
-    /// When there is no such dead letter, or the request was not recorded.
-    ///
-    /// # Cancel safety
-    /// After dropping the future, the request may or may not be recorded.
-    pub async fn retry_dead_letter(
-        &self,
-        subscriber: &str,
-        position: Position,
-        index: u32,
-    ) -> Result<(), Fault> {
-        self.request(subscriber, position, index, DeadLetterRequest::Retry).await
-    }
-
-    /// Requests that the dead letter at `position` and `index` is discarded. The events that wait behind it
-    /// are then delivered.
-    ///
-    /// When this returns, the request is durable, as with a [retry](Self::retry_dead_letter).
-    ///
-    /// # Errors
-    /// When there is no such dead letter, or the request was not recorded.
-    ///
-    /// # Cancel safety
-    /// After dropping the future, the request may or may not be recorded.
-    pub async fn discard_dead_letter(
-        &self,
-        subscriber: &str,
-        position: Position,
-        index: u32,
-    ) -> Result<(), Fault> {
-        self.request(subscriber, position, index, DeadLetterRequest::Discard).await
-    }
-
-    async fn request(
+    pub(crate) async fn request(
         &self,
         subscriber: &str,
         position: Position,
         index: u32,
         request: DeadLetterRequest,
     ) -> Result<(), Fault> {
-        if let Some(table) = TableRequests::of(self, subscriber) {
-            return table
-                .record(position, index, matches!(request, DeadLetterRequest::Discard))
-                .await;
-        }
-        if !self.is_running() {
-            return Err(shutting_down());
-        }
-        check_incarnation(&*self.0.journal, position)?;
+        self.committer.lifecycle.check()?;
+        check_incarnation(&*self.committer.journal, position)?;
         let dead_letters = self.dead_letters(subscriber).await?;
-        if !self.0.subscriptions.is_run(subscriber, &self.0.committer) {
+        if !self.subscriptions.is_run(subscriber, self.committer) {
             let message = format!(
                 "this node does not have the subscriber `{subscriber}`; ask a node that has it, or hand it over"
             );
@@ -149,6 +102,6 @@ impl Node {
             return Err(Fault::new(FaultCode::InvalidMessage, message));
         }
         let event = EventPosition { offset: position.offset, index };
-        self.0.committer.append_with_records(request.event(subscriber, event), Vec::new()).await
+        self.committer.append_with_records(request.event(subscriber, event), Vec::new()).await
     }
 }

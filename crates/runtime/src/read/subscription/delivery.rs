@@ -8,9 +8,11 @@ use super::delivery_target::{DeliveryError, DeliveryTarget, SubscriptionTarget};
 use super::outcome::{DeliveryOutcome, StopReason};
 use super::ownership_epoch::OwnershipEpoch;
 use super::progress::SubscriberProgress;
+use crate::base::context::Feature;
 use crate::base::supervisor::BACKOFF;
-use crate::command::commit::{InternalEffect, not_ended, people_added};
-use crate::jobs::sends::{Cause, SendOrigin};
+use crate::command::commit::{InternalEffect, not_ended};
+use crate::command::people::keys::people_added;
+use crate::command::sends::{Cause, SendOrigin};
 
 /// How long all streams wait while one event is retried. So a short failure changes no order.
 const IN_LINE: Duration = Duration::from_secs(3);
@@ -126,7 +128,7 @@ impl OwnershipEpoch<'_> {
             let context = &event.meta.context();
             if !staged.sends.is_empty() {
                 // Wait instead of failing: a rolling upgrade must not cause dead letters.
-                self.unless_stopped(committer.agenda_activated()).await?;
+                self.unless_stopped(committer.activated(Feature::Agenda)).await?;
                 let meta = &event.meta;
                 let origin =
                     format!("{}/{}/{}/{}", subscription.name, meta.stream, meta.version, meta.at);
@@ -139,7 +141,7 @@ impl OwnershipEpoch<'_> {
                 }
             }
             if !staged.boundaries.is_empty() {
-                self.unless_stopped(committer.forgetting_activated()).await?;
+                self.unless_stopped(committer.activated(Feature::Forgetting)).await?;
                 match committer.boundary_writes(&staged.boundaries) {
                     Ok(writes) => records.extend(writes.records),
                     Err(fault) => return Ok(Err(unrecorded(fault))),

@@ -6,7 +6,7 @@ use catga_journal::{Filter, Journal};
 use super::Subscription;
 use super::cursor::{Cursor, EventPosition};
 use super::records::{RecordKeys, UnreadableRecord};
-use crate::read::read_upto;
+use crate::read::read_upto::read_upto;
 
 impl Subscription {
     /// The offset up to which no restart or failover redelivers an event. The search stops once it reaches `needed`.

@@ -10,58 +10,38 @@ use super::outcome::StopReason;
 use super::ownership_epoch::OwnershipEpoch;
 use super::progress::read_progress;
 use super::records::RecordKeys;
-use crate::Node;
 use crate::command::commit::{InternalEffect, Writes};
 use crate::command::forward::subscribers_of;
+use crate::read::subscription::SubscriberAdmin;
 
-impl Node {
-    /// Deletes the cursor and the dead letters of a subscriber or a bridge that the program no longer has. The events
-    /// that it has not processed are never delivered. For one with `each = "node"`, call this on each node.
-    ///
-    /// # Errors
-    /// `NotFound` without such a cursor. `WrongState` if a member has the subscriber, or does not say whether it has.
-    ///
-    /// # Cancel safety
-    /// After dropping the future, the subscriber may or may not be removed.
-    pub async fn remove_subscriber(&self, name: &str) -> Result<(), Fault> {
-        let inner = &self.0;
-        if let Some(files) = inner.subscriptions.ownerless_files.as_ref().filter(|it| it.has(name))
-        {
-            return files.remove(&inner.committer, name, None).await;
+impl SubscriberAdmin<'_> {
+    pub(crate) async fn remove_subscriber(&self, name: &str) -> Result<(), Fault> {
+        if let Some(files) = self.subscriptions.ownerless_files.as_ref().filter(|it| it.has(name)) {
+            return files.remove(self.committer, name, None).await;
         }
         let cursor_at = self.check_ownerless(name).await?;
-        inner.committer.request_writes(removal(name, cursor_at)).await
+        self.committer.request_writes(removal(name, cursor_at)).await
     }
 
-    /// Hands a subscriber or a bridge that the program no longer has over to `successor`, which this node must have.
-    ///
-    /// With `each = "cluster"`, the successor gets the dead letters with the events behind them, and the events that
-    /// neither of the two has processed. When this returns, the request is durable, and the successor's owner handles
-    /// it later.
-    ///
-    /// With `each = "node"`, the successor continues at the cursor of `name`. Call this on each node.
-    ///
-    /// # Errors
-    /// As [`remove_subscriber`](Self::remove_subscriber). Also `WrongState` if the successor has another `each`, or
-    /// does not take the events of the dead letters.
-    ///
-    /// # Cancel safety
-    /// After dropping the future, the request may or may not be recorded.
-    pub async fn hand_over_subscriber(&self, name: &str, successor: &str) -> Result<(), Fault> {
-        let (inner, journal) = (&self.0, &*self.0.journal);
-        let Some(subscription) = inner.subscriptions.get(successor) else {
+    pub(crate) async fn hand_over_subscriber(
+        &self,
+        name: &str,
+        successor: &str,
+    ) -> Result<(), Fault> {
+        let journal = &*self.committer.journal;
+        let Some(subscription) = self.subscriptions.get(successor) else {
             let message =
                 format!("this node has no subscriber `{successor}`; ask a node that has it");
             return Err(Fault::new(FaultCode::NotFound, message));
         };
-        let files = inner.subscriptions.ownerless_files.as_ref().filter(|it| it.has(name));
+        let files = self.subscriptions.ownerless_files.as_ref().filter(|it| it.has(name));
         if !subscription.is_cluster_wide() {
             let files = files.ok_or_else(|| {
                 wrong_state(format!(
                     "`{successor}` has `each = \"node\"`, and this node has no ownerless cursor of `{name}`"
                 ))
             })?;
-            return files.remove(&inner.committer, name, Some(subscription.clone())).await;
+            return files.remove(self.committer, name, Some(subscription.clone())).await;
         }
         let cursor_at = self.check_ownerless(name).await?;
         if let Some((_, former)) = read_progress(journal, name).await?
@@ -83,29 +63,28 @@ impl Node {
         writes.require(RecordKeys::of(name).cursor, Some(cursor_at));
         writes.require(key.clone(), None);
         writes.put(key, name.to_owned().into());
-        inner.committer.request_writes(writes).await
+        self.committer.request_writes(writes).await
     }
 
-    /// Checks that no member has the subscriber, since such a member would begin it anew. Returns the offset at which
-    /// its cursor was written.
     async fn check_ownerless(&self, name: &str) -> Result<Offset, Fault> {
         let has_it = |node: &dyn std::fmt::Display| {
             wrong_state(format!(
                 "{node} has the subscriber `{name}`; remove it from the program first"
             ))
         };
-        if self.0.subscriptions.has_cluster_wide(name) {
+        if self.subscriptions.has_cluster_wide(name) {
             return Err(has_it(&"this node"));
         }
-        let cursor = self.0.current_journal().await?.record(&RecordKeys::of(name).cursor).await?;
+        let cursor =
+            self.committer.current_journal().await?.record(&RecordKeys::of(name).cursor).await?;
         let Some(cursor) = cursor else {
             return Err(Fault::new(
                 FaultCode::NotFound,
                 format!("no ownerless subscriber is called `{name}`"),
             ));
         };
-        let Some(peers) = &self.0.committer.peers else { return Ok(cursor.offset) };
-        for member in peers.members().into_iter().filter(|it| it.name != self.0.name) {
+        let Some(peers) = &self.committer.peers else { return Ok(cursor.offset) };
+        for member in peers.members().into_iter().filter(|it| it.name != self.committer.name) {
             match subscribers_of(&**peers, &member.name).await {
                 Some(names) if names.iter().any(|it| it == name) => {
                     return Err(has_it(&member.name));

@@ -30,12 +30,12 @@ impl OwnershipEpoch<'_> {
             let started = async {
                 // Otherwise the cursor could begin after a failed message.
                 subscription.cursor_recorded.reach(SIGNALLED).await;
-                target.agenda.wait().await
+                target.handlers.wait().await
             };
-            let Some(agenda) = unless(released.reach(SIGNALLED), started).await else { return };
+            let Some(handlers) = unless(released.reach(SIGNALLED), started).await else { return };
             let is_paused =
                 &|| matches!(subscription.status.lock().state, SubscriberState::Paused { .. });
-            Box::pin(Intake { target, agenda, released, is_paused }.run()).await;
+            Box::pin(Intake { target, handlers, released, is_paused }.run()).await;
         };
         let epoch = async {
             let reason = self.run(now).await;
@@ -95,12 +95,12 @@ impl OwnershipEpoch<'_> {
             }
             Err(error) => return Ok(DeliveryOutcome::Unreadable(error)),
         };
-        let agenda: &Arc<_> = self.unless_stopped(target.agenda.wait()).await?;
+        let handlers: &Arc<_> = self.unless_stopped(target.handlers.wait()).await?;
         let context = &inbox.context_of(&message);
         let origin = &format!("{}/{}/{}", meta.stream, meta.version, meta.at);
         let run = async {
             let Some(command) = inbox.command_of(&message)? else { return Ok(None) };
-            let effect = MessageEffect { agenda, context, origin, key: None, writes };
+            let effect = MessageEffect { handlers, context, origin, key: None, writes };
             effect.run(&command).await.map(Some).map_err(|error| error.to_string())
         };
         let attempt = self.work.attempt(origin, committer.limits.attempt_timeout, Box::pin(run));

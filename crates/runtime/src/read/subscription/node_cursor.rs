@@ -10,7 +10,7 @@ use super::cursor::Cursor;
 use super::cursor_store::{CursorFile, CursorKey, CursorStore};
 use crate::Finding;
 use crate::base::named_files::ReadError;
-use crate::read::provenance::{has_history, stamp};
+use crate::base::stamp::{has_history, stamp};
 
 /// The maximum number of effects without a matching event before the cursor is written. The next start rereads them.
 const SKIPPED_MAX: u64 = 65_536;

@@ -13,8 +13,8 @@ use super::cursor::EventPosition;
 use super::outcome::{DeliveryOutcome, StopReason};
 use super::ownership_epoch::OwnershipEpoch;
 use super::progress::SubscriberProgress;
+use crate::base::error_texts::ErrorWatch;
 use crate::read::bridge::{OutboxTarget, Unpublishable};
-use crate::upkeep::people::ErrorWatch;
 
 /// The state of an event in the window.
 enum PublishState {

@@ -10,8 +10,9 @@ use parking_lot::Mutex;
 
 use super::records::{PREFIX, RecordKeys};
 use super::{PAGE, Subscriptions};
+use crate::Finding;
 use crate::command::commit::Committer;
-use crate::{Finding, Node};
+use crate::read::subscription::SubscriberAdmin;
 
 /// The minimum time between two reads of the records, which change with each delivery.
 const READ_INTERVAL: Duration = Duration::from_secs(1);
@@ -34,15 +35,11 @@ pub struct OwnerlessSubscriber {
 #[derive(Debug, Default)]
 pub(super) struct ForeignCursors(Mutex<Vec<OwnerlessSubscriber>>);
 
-impl Node {
-    /// Lists the subscribers and bridges that have a cursor, and that neither this node nor a running balanced node
-    /// has. [Remove](Self::remove_subscriber) each, or [hand it over](Self::hand_over_subscriber).
-    ///
-    /// # Errors
-    /// When no leader confirms the head of the journal.
-    pub async fn ownerless_subscribers(&self) -> Result<Vec<OwnerlessSubscriber>, Fault> {
-        let (journal, subscriptions) = (self.0.current_journal().await?, &self.0.subscriptions);
-        let is_run = |name: &str| subscriptions.is_run(name, &self.0.committer);
+impl SubscriberAdmin<'_> {
+    pub(crate) async fn ownerless_subscribers(&self) -> Result<Vec<OwnerlessSubscriber>, Fault> {
+        let (journal, subscriptions) =
+            (self.committer.current_journal().await?, self.subscriptions);
+        let is_run = |name: &str| subscriptions.is_run(name, self.committer);
         let mut ownerless = read_others(journal, &is_run).await?;
         ownerless.extend(subscriptions.ownerless_on_disk());
         Ok(ownerless)

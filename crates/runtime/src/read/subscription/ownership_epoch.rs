@@ -3,7 +3,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use catga_broker::Publisher;
-use catga_core::{FaultCode, Offset, OnFailure, ReadLevel, RecordedEvent, Timestamp};
+use catga_core::{FaultCode, Offset, OnFailure, RecordedEvent, Timestamp};
 use catga_journal::failpoints::Failpoint;
 use catga_journal::{Filter, RecordWatch};
 
@@ -18,13 +18,12 @@ use super::records::RecordKeys;
 use super::retries::RetryTimes;
 use super::{PAGE, SIGNALLED, Subscription, WINDOW};
 use crate::SubscriberState;
+use crate::base::error_texts::shortened;
+use crate::base::misses::MissCheck;
 use crate::base::race::unless;
 use crate::base::supervisor::Work;
 use crate::command::commit::Committer;
-use crate::command::forward::confirmed_head;
-use crate::jobs::agenda::failures::shortened;
 use crate::read::projector::is_retried_read;
-use crate::upkeep::retention::MissCheck;
 
 /// The maximum number of effects without a matching event before the cursor is recorded. A new owner rereads them.
 const SKIPPED_MAX: u64 = 65_536;
@@ -129,12 +128,7 @@ impl<'s> OwnershipEpoch<'s> {
     /// owner records one.
     async fn acquire(&mut self, now: Offset) -> Result<(), StopReason> {
         let journal = &self.committer.journal;
-        let head = async {
-            match self.committer.forward_context() {
-                Some(context) => confirmed_head(context).await,
-                None => journal.head(ReadLevel::Linearizable).await,
-            }
-        };
+        let head = self.committer.linearizable_head();
         let head = self.unless_stopped(Box::pin(head)).await?.map_err(StopReason::Failed)?;
         if !self.unless_stopped(journal.applied().reach(head.offset)).await? {
             return Err(StopReason::JournalClosed);

@@ -3,8 +3,9 @@
 use catga_core::RecordedEvent;
 
 use super::Subscription;
+use crate::SubscriberState;
 use crate::base::supervisor::Work;
-use crate::{Node, SubscriberState};
+use crate::read::subscription::SubscriberAdmin;
 
 /// The reason for the pause of a subscriber on a node that was started with its jobs held.
 pub(super) const HELD: &str = "the jobs of this node are held";
@@ -17,13 +18,9 @@ pub(super) enum Skip {
     Requested,
 }
 
-impl Node {
-    /// Resumes a subscriber that is paused at an event, without delivering that event. Returns false if none of that
-    /// name is paused at an event on this node.
-    ///
-    /// With `each = "cluster"` the event becomes a dead letter. With `each = "node"` this node never gets it.
-    pub fn skip_event(&self, subscriber: &str) -> bool {
-        let paused = self.0.subscriptions.get(subscriber).filter(|it| it.is_paused());
+impl SubscriberAdmin<'_> {
+    pub(crate) fn skip_event(&self, subscriber: &str) -> bool {
+        let paused = self.subscriptions.get(subscriber).filter(|it| it.is_paused());
         let Some(subscription) = paused else { return false };
         let mut skip = subscription.skip.lock();
         let is_possible = *skip != Skip::Impossible;

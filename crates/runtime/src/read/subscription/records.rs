@@ -170,11 +170,6 @@ pub(super) fn cursor_value(cursor: Cursor, requests_upto: Offset, coverage: &Cov
     .into()
 }
 
-/// True for the record of a subscriber.
-pub(crate) fn is_of_subscriber(key: &StreamName) -> bool {
-    key.as_str().starts_with(PREFIX)
-}
-
 /// Encodes the queue; none if it is empty, which deletes its record.
 pub(super) fn queue_value(queue: &DeadLetterQueue) -> Option<Bytes> {
     let entries = || queue.entries.iter().map(Into::into).collect();

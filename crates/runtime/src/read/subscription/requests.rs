@@ -10,7 +10,7 @@ use super::outcome::{DeliveryOutcome, StopReason};
 use super::ownership_epoch::OwnershipEpoch;
 use super::progress::SubscriberProgress;
 use super::records::{CATEGORY, decode_position, encode_position};
-use crate::jobs::agenda::failures::shortened;
+use crate::base::error_texts::shortened;
 
 const RETRY: &str = "catga.dead-letter.retry-requested";
 const DISCARD: &str = "catga.dead-letter.discard-requested";
@@ -18,7 +18,7 @@ const DISCARD: &str = "catga.dead-letter.discard-requested";
 const REQUESTS: Filter = Filter::Names(&[RETRY, DISCARD]);
 
 #[derive(Clone, Copy, Debug)]
-pub(super) enum DeadLetterRequest {
+pub(crate) enum DeadLetterRequest {
     Retry,
     Discard,
 }

@@ -14,11 +14,11 @@ use super::notes::{Notes, REBUILD};
 use super::requests::with_requests;
 use super::transaction::Transaction;
 use crate::StartFault;
+use crate::base::misses::MissCheck;
 use crate::base::race::yield_now;
 use crate::command::commit::Committer;
 use crate::read::projector::is_retried_read;
 use crate::read::provenance::{Origin, Proof};
-use crate::upkeep::retention::MissCheck;
 
 /// The maximum number of events in one read from the journal.
 const PAGE: usize = 1024;

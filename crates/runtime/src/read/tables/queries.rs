@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
 use crate::Limits;
-use crate::node::shutting_down;
+use crate::base::lifecycle::shutting_down;
 
 /// The maximum number of concurrent queries of one table, each on its own thread.
 const THREADS: usize = 4;

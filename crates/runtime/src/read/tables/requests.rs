@@ -7,8 +7,9 @@ use catga_host::timeout;
 use parking_lot::Mutex;
 
 use super::{TableDefinition, TableState};
-use crate::node::{check_incarnation, shutting_down};
-use crate::{DeadLetter, Node};
+use crate::DeadLetter;
+use crate::base::context::check_incarnation;
+use crate::command::commit::Committer;
 
 const CATEGORY: &str = "catga.table";
 const RETRY: &str = "catga.table.retry-requested";
@@ -64,29 +65,22 @@ pub(super) fn with_requests(events: &'static [&'static str]) -> &'static [&'stat
 
 /// The dead letters of one table, for operators.
 pub(crate) struct TableRequests<'a> {
-    node: &'a Node,
-    table: &'a TableState,
+    pub(crate) committer: &'a Committer,
+    pub(crate) table: &'a TableState,
 }
 
-impl<'a> TableRequests<'a> {
-    /// The table `name`. A subscriber with that name comes first; `table:NAME` always means the table.
-    pub(crate) fn of(node: &'a Node, name: &str) -> Option<Self> {
-        let name = match name.strip_prefix("table:") {
-            _ if node.0.subscriptions.has_cluster_wide(name) => return None,
-            stripped => stripped.unwrap_or(name),
-        };
-        let table = node.0.tables.0.iter().find(|table| table.definition.name == name)?;
-        Some(Self { node, table })
-    }
-
+impl TableRequests<'_> {
     /// Lists the dead letters, once the table has handled all requests that were recorded before.
     pub(crate) async fn list(&self) -> Result<Vec<DeadLetter>, Fault> {
-        let node = &self.node.0;
-        let head = node.confirmed_head(node.limits.deadline).await?;
+        let committer = self.committer;
+        let head = committer.confirmed_head(committer.limits.deadline).await?;
         // While the database is down, the last known ones are listed.
-        let _ =
-            timeout(&*node.host, node.limits.visible_wait, self.table.folded.reach(head.offset))
-                .await;
+        let _ = timeout(
+            &*committer.host,
+            committer.limits.visible_wait,
+            self.table.folded.reach(head.offset),
+        )
+        .await;
         Ok(self.table.dead_letters().list(head.incarnation))
     }
 
@@ -97,11 +91,9 @@ impl<'a> TableRequests<'a> {
         index: u32,
         is_discard: bool,
     ) -> Result<(), Fault> {
-        let (node, table) = (&self.node.0, &self.table.definition);
-        if !self.node.is_running() {
-            return Err(shutting_down());
-        }
-        check_incarnation(&*node.journal, position)?;
+        let (committer, table) = (self.committer, &self.table.definition);
+        committer.lifecycle.check()?;
+        check_incarnation(&*committer.journal, position)?;
         if self.table.stopped.get().is_some() {
             let message = format!(
                 "table `{}` has stopped on this node, and handles no retry or discard: see `table-stopped` in /health",
@@ -117,6 +109,6 @@ impl<'a> TableRequests<'a> {
             return Err(Fault::new(FaultCode::InvalidMessage, message));
         }
         let request = Request { effect: position.offset, is_discard };
-        node.committer.append_with_records(request.event(table), Vec::new()).await
+        committer.append_with_records(request.event(table), Vec::new()).await
     }
 }

@@ -8,20 +8,23 @@ use catga_host::Files;
 use catga_journal::segment::SegmentError;
 use catga_journal::{BackupError, Backups, ErasedPeople, Filter};
 
-use crate::command::commit::{Committer, ERASED, RecordedPerson, person_erased, person_of};
-use crate::node::NodeInner;
+use crate::command::commit::Committer;
+use crate::command::people::keys::{ERASED, RecordedPerson, person_erased, person_of};
 
 const ERASURES: Filter = Filter::Names(&[ERASED]);
 
 const PAGE: usize = 500;
 
 /// Adds the erased people to the next backup in `into`.
-pub(crate) async fn with_erased(node: &NodeInner, into: Backups) -> Result<Backups, BackupError> {
-    if node.committer.person_cipher().is_err() {
+pub(crate) async fn with_erased(
+    committer: &Committer,
+    into: Backups,
+) -> Result<Backups, BackupError> {
+    if committer.person_cipher().is_err() {
         return Ok(into);
     }
-    let (journal, incarnation) = (&node.journal, node.journal.incarnation());
-    let mut list = ErasedPeople::read_or_rebuild(&*node.host.files(), into.dir())?;
+    let (journal, incarnation) = (&committer.journal, committer.journal.incarnation());
+    let mut list = ErasedPeople::read_or_rebuild(&*committer.host.files(), into.dir())?;
     let (mut ids, mut after) = (Vec::new(), list.upto(incarnation));
     while after < journal.applied().get() {
         let page = journal.page(after, &ERASURES, PAGE).await?;

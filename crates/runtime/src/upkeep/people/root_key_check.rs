@@ -2,7 +2,8 @@ use std::sync::Arc;
 
 use catga_core::{Fault, FaultCode, Person, StagedPerson};
 
-use crate::command::commit::{Committer, RecordedPerson, people_added};
+use crate::command::commit::Committer;
+use crate::command::people::keys::{RecordedPerson, people_added};
 
 /// A reserved person id. Each node verifies its root keys against the key in this record.
 const CHECK: &str = "";

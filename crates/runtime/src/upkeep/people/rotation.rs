@@ -2,8 +2,8 @@ use catga_core::{Condition, Context, Fault, FaultCode, Offset, Timestamp, person
 use catga_engine::Verdict;
 use catga_journal::Filter;
 
-use crate::Node;
-use crate::command::commit::{ADDED, InternalEffect, RecordedPerson, key_record, person_of};
+use crate::command::commit::{Committer, InternalEffect};
+use crate::command::people::keys::{ADDED, RecordedPerson, key_record, person_of};
 
 const PEOPLE: Filter = Filter::Names(&[ADDED]);
 
@@ -13,82 +13,72 @@ const BATCH: usize = 500;
 /// How often a batch is read again after another effect has changed one of its keys.
 const RERUNS: usize = 32;
 
-impl Node {
-    /// Re-encrypts the keys of all people with the current root key, and returns how many changed. Erased people have
-    /// no key. Once the former root key is destroyed, nothing that it encrypted can be decrypted, even in copies and
-    /// backups.
-    ///
-    /// Runs on the leader. After an error, call it again to continue.
-    #[doc(hidden)]
-    pub async fn rotate_person_keys(&self) -> Result<u64, Fault> {
-        let committer = &self.0.committer;
-        if !committer.runs_here() {
-            let leader = committer.journal.leadership().leader;
-            let leader = leader.map_or("another node".to_owned(), |leader| format!("`{leader}`"));
-            let message =
-                format!("the keys are rewritten on the leader: send the request to {leader}");
-            return Err(Fault::new(FaultCode::NotLeader, message));
-        }
-        self.0.confirmed_head(self.0.limits.deadline).await?;
-        let (mut after, mut count) = (Offset::ZERO, 0);
-        while after < committer.journal.applied().get() {
-            let page = committer.journal.page(after, &PEOPLE, BATCH).await?;
-            let people: Vec<_> = page.events.iter().filter_map(person_of).collect();
-            for people in people.chunks(BATCH) {
-                count += self.rotate(people).await?;
-            }
-            after = page.upto;
-        }
-        Ok(count)
+/// Re-encrypts the keys of all people with the current root key, and returns how many changed.
+pub(crate) async fn rotate_keys(committer: &Committer) -> Result<u64, Fault> {
+    if !committer.runs_here() {
+        let leader = committer.journal.leadership().leader;
+        let leader = leader.map_or("another node".to_owned(), |leader| format!("`{leader}`"));
+        let message = format!("the keys are rewritten on the leader: send the request to {leader}");
+        return Err(Fault::new(FaultCode::NotLeader, message));
     }
+    committer.confirmed_head(committer.limits.deadline).await?;
+    let (mut after, mut count) = (Offset::ZERO, 0);
+    while after < committer.journal.applied().get() {
+        let page = committer.journal.page(after, &PEOPLE, BATCH).await?;
+        let people: Vec<_> = page.events.iter().filter_map(person_of).collect();
+        for people in people.chunks(BATCH) {
+            count += rotate(committer, people).await?;
+        }
+        after = page.upto;
+    }
+    Ok(count)
+}
 
-    async fn rotate(&self, people: &[&str]) -> Result<u64, Fault> {
-        let committer = &self.0.committer;
-        let cipher = committer.person_cipher()?;
-        for _ in 0..RERUNS {
-            let (mut records, mut conditions) = (Vec::new(), Vec::new());
-            for id in people {
-                let RecordedPerson::Known { key, recorded } = committer.recorded_person(id).await?
-                else {
-                    continue;
-                };
-                let rotated = cipher.rotate_key(id, &key).map_err(|error| {
-                    let message = format!("cannot read the key of person `{id}`: {error}");
-                    Fault::new(FaultCode::Unreadable, message)
-                })?;
-                if let Some(key) = rotated {
-                    records.push(key_record(id, key));
-                    // An erasure in between must win.
-                    let key = person_record(id);
-                    conditions.push(Condition::RecordAt { key, offset: Some(recorded) });
-                }
-            }
-            let count = records.len() as u64;
-            if count == 0 {
-                return Ok(0);
-            }
-            let effect = InternalEffect {
-                at: Timestamp::from_millis(self.0.host.wall_ms()),
-                context: &Context::default(),
-                events: Vec::new(),
-                records,
-                conditions,
-                directive: None,
+async fn rotate(committer: &Committer, people: &[&str]) -> Result<u64, Fault> {
+    let cipher = committer.person_cipher()?;
+    for _ in 0..RERUNS {
+        let (mut records, mut conditions) = (Vec::new(), Vec::new());
+        for id in people {
+            let RecordedPerson::Known { key, recorded } = committer.recorded_person(id).await?
+            else {
+                continue;
             };
-            match committer.commit_internal(effect).await.1? {
-                Verdict::Conflict { at, .. } => {
-                    committer.wait_applied(at).await;
-                }
-                Verdict::Counted { offset } => {
-                    committer.wait_applied(offset).await;
-                    return Ok(count);
-                }
-                verdict => {
-                    let message = format!("the keys of people were not recorded: {verdict:?}");
-                    return Err(Fault::internal(message));
-                }
+            let rotated = cipher.rotate_key(id, &key).map_err(|error| {
+                let message = format!("cannot read the key of person `{id}`: {error}");
+                Fault::new(FaultCode::Unreadable, message)
+            })?;
+            if let Some(key) = rotated {
+                records.push(key_record(id, key));
+                // An erasure in between must win.
+                let key = person_record(id);
+                conditions.push(Condition::RecordAt { key, offset: Some(recorded) });
             }
         }
-        Err(Fault::new(FaultCode::Contention, "other commands change the same people: try again"))
+        let count = records.len() as u64;
+        if count == 0 {
+            return Ok(0);
+        }
+        let effect = InternalEffect {
+            at: Timestamp::from_millis(committer.host.wall_ms()),
+            context: &Context::default(),
+            events: Vec::new(),
+            records,
+            conditions,
+            directive: None,
+        };
+        match committer.commit_internal(effect).await.1? {
+            Verdict::Conflict { at, .. } => {
+                committer.wait_applied(at).await;
+            }
+            Verdict::Counted { offset } => {
+                committer.wait_applied(offset).await;
+                return Ok(count);
+            }
+            verdict => {
+                let message = format!("the keys of people were not recorded: {verdict:?}");
+                return Err(Fault::internal(message));
+            }
+        }
     }
+    Err(Fault::new(FaultCode::Contention, "other commands change the same people: try again"))
 }

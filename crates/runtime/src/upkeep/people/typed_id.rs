@@ -2,24 +2,24 @@
 
 use catga_core::{Fault, StreamName, person_record};
 
-use super::no_data;
-use crate::command::commit::RecordedPerson;
-use crate::node::NodeInner;
+use crate::command::commit::Committer;
+use crate::command::people::keys::RecordedPerson;
+use crate::command::people::no_data;
 
 /// Returns the stored id of the person whose id is `typed`, or whose stream has that name.
 ///
 /// # Errors
 /// When there is no such person. Also when `a/b` is the id of one person and `("a", "b")` that of another one: an
 /// erasure cannot be undone.
-pub(super) async fn find(node: &NodeInner, typed: &str) -> Result<String, Fault> {
-    node.current_journal().await?;
+pub(crate) async fn find_person(committer: &Committer, typed: &str) -> Result<String, Fault> {
+    committer.current_journal().await?;
     let prefix = person_record("");
     let readings = |id| StreamName::readings(prefix.category(), id);
     let named = typed.starts_with(prefix.as_str()).then(|| StreamName::from_stored(typed));
     for names in [readings(typed), Vec::from_iter(named), readings(typed.trim())] {
         let mut ids = Vec::new();
         for id in names.iter().map(|name| &name.as_str()[prefix.as_str().len()..]) {
-            if !matches!(node.committer.recorded_person(id).await?, RecordedPerson::Unknown) {
+            if !matches!(committer.recorded_person(id).await?, RecordedPerson::Unknown) {
                 ids.push(id);
             }
         }

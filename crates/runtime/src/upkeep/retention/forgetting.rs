@@ -9,10 +9,12 @@ use catga_journal::{Journal, KeptFrom};
 
 use super::Retention;
 use super::progress::{REPORTS, ReaderProgress, report_key};
-use super::queue::{RetentionEntry, RetentionQueue, RetentionQueues};
+use super::queue::{RetentionEntry, RetentionQueues};
+use crate::base::context::Feature;
 use crate::command::commit::{Committer, Writes};
-use crate::jobs::agenda::listing::RecordScan;
+use crate::command::retention_queue::RetentionQueue;
 use crate::command::stored::unreadable;
+use crate::jobs::agenda::listing::RecordScan;
 use crate::jobs::saga::event::ANSWERED;
 use crate::jobs::saga::saga_needing;
 use crate::read::subscription::{recorded_subscribers, streams_with_dead_letters};
@@ -86,10 +88,10 @@ impl Retention {
 
 impl Holds {
     async fn read(committer: &Committer, own: &ReaderProgress) -> Result<Self, Fault> {
-        let mut members = vec![(committer.node.to_string(), own.clone())];
+        let mut members = vec![(committer.name.to_string(), own.clone())];
         let others = committer.peers.as_ref().map(|peers| peers.members()).unwrap_or_default();
         let mut reports_unchanged = Writes::default();
-        for member in others.iter().filter(|member| member.name != committer.node) {
+        for member in others.iter().filter(|member| member.name != committer.name) {
             let (offset, progress) =
                 ReaderProgress::reported_by(committer, member.name.as_str()).await?;
             reports_unchanged.require(report_key(member.name.as_str()), offset);
@@ -105,7 +107,7 @@ impl Holds {
             dead_letters.extend(streams.into_iter().map(|stream| (stream, subscriber.clone())));
         }
         Ok(Self {
-            forgets_events: committer.forgets_events(),
+            forgets_events: committer.has(Feature::Forgetting),
             members,
             reports_unchanged,
             dead_letters,

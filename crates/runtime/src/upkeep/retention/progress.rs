@@ -4,6 +4,7 @@ use catga_core::{Fault, Offset, StreamName};
 use prost::Message;
 
 use super::Demand;
+use crate::base::context::Feature;
 use crate::command::commit::{Committer, Writes};
 use crate::command::stored::{encode, read};
 
@@ -34,7 +35,7 @@ pub(super) fn report_key(node: &str) -> StreamName {
 /// Removes the report of this node's former process, before any reader of this one begins: a reader may start again from
 /// the first event, and must get all earlier events of a stream or none.
 pub(crate) async fn withdraw_report(committer: &Committer) {
-    let key = report_key(committer.node.as_str());
+    let key = report_key(committer.name.as_str());
     let withdraw = async {
         if committer.peers.is_none() || committer.journal.record(&key).await?.is_none() {
             return Ok(());
@@ -61,9 +62,9 @@ impl ReaderProgress {
 
     /// Records this node's report, unless its last report is equal and already covers `demand`.
     pub(super) async fn report(&self, committer: &Committer, demand: Demand) -> Result<(), Fault> {
-        let node = committer.node.as_str();
+        let node = committer.name.as_str();
         let (_, last) = Self::reported_by(committer, node).await?;
-        if !committer.forgets_events()
+        if !committer.has(Feature::Forgetting)
             || (last.at_ms >= demand.due_ms && last == Self { at_ms: last.at_ms, ..self.clone() })
         {
             return Ok(());

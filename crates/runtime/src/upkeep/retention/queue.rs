@@ -1,29 +1,18 @@
-//! The retention queues: empty records with the keys `catga.agenda/forget/QUEUE/TIME/VERSION/STREAM`.
+//! Reads the entries of the [retention queues](RetentionQueue) that are due.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use catga_core::{Fault, Offset, StreamName};
 use catga_engine::RecordHead;
 use catga_journal::{Journal, RecordWatch};
 
 use crate::base::race::yield_now;
-use crate::command::commit::{Committer, Writes};
-
-/// The prefix of both queues.
-pub(super) const QUEUES: &str = "catga.agenda/forget/";
+use crate::command::commit::Committer;
+use crate::command::retention_queue::RetentionQueue;
 
 /// The number of entries in one read.
 const PAGE: usize = 256;
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum RetentionQueue {
-    /// Streams of aggregates, by the journal time at which they are due.
-    Streams,
-    /// Sagas, by the journal time of their end, so that a changed `limits.ended_sagas` applies to all of them.
-    Sagas,
-}
 
 /// A queue entry: a stream with events to forget.
 #[derive(Debug)]
@@ -38,44 +27,22 @@ pub(super) struct RetentionEntry {
     pub(super) due_ms: u64,
 }
 
-impl RetentionQueue {
-    const ALL: [Self; 2] = [Self::Streams, Self::Sagas];
-
-    fn prefix(self) -> &'static str {
-        match self {
-            Self::Streams => "catga.agenda/forget/streams/",
-            Self::Sagas => "catga.agenda/forget/sagas/",
-        }
-    }
-
-    /// Adds an entry to the effect with the event `version` of `stream`.
-    pub(crate) fn push(self, time_ms: u64, stream: &StreamName, version: u64, writes: &mut Writes) {
-        let key = format!("{}{time_ms:016x}/{version:x}/{stream}", self.prefix());
-        writes.put(StreamName::from_stored(key), Bytes::new());
-    }
-
-    /// The time, the version and the stream of an entry; none for another key.
-    pub(super) fn parse(self, key: &str) -> Option<(u64, u64, &str)> {
-        let mut parts = key.strip_prefix(self.prefix())?.splitn(3, '/');
-        let mut number = || u64::from_str_radix(parts.next()?, 16).ok();
-        Some((number()?, number()?, parts.next()?))
-    }
-
-    fn entry(
-        self,
+impl RetentionEntry {
+    fn of(
+        queue: RetentionQueue,
         committer: &Committer,
         key: StreamName,
         head: &RecordHead,
-    ) -> Option<RetentionEntry> {
-        let (time_ms, version, stream) = self.parse(key.as_str())?;
-        let kept_ms = match self {
-            Self::Streams => 0,
-            Self::Sagas => {
+    ) -> Option<Self> {
+        let (time_ms, version, stream) = queue.parse(key.as_str())?;
+        let kept_ms = match queue {
+            RetentionQueue::Streams => 0,
+            RetentionQueue::Sagas => {
                 u64::try_from(committer.limits.ended_sagas.as_millis()).unwrap_or(u64::MAX)
             }
         };
         let (stream, due_ms) = (StreamName::from_stored(stream), time_ms.saturating_add(kept_ms));
-        Some(RetentionEntry { queue: self, key, stream, version, offset: head.offset, due_ms })
+        Some(Self { queue, key, stream, version, offset: head.offset, due_ms })
     }
 }
 
@@ -145,8 +112,9 @@ impl<'a> DueEntries<'a> {
             let Some((queue, from)) = self.queues.pop() else { return Ok(None) };
             let page = self.committer.journal.records(queue.prefix(), &from, PAGE).await?;
             let records = page.records.into_iter();
-            let mut entries: Vec<_> =
-                records.filter_map(|(key, head)| queue.entry(self.committer, key, &head)).collect();
+            let mut entries: Vec<_> = records
+                .filter_map(|(key, head)| RetentionEntry::of(queue, self.committer, key, &head))
+                .collect();
             let due = entries.partition_point(|entry| entry.due_ms <= self.until_ms);
             if let Some(next) = page.next.filter(|_| due == entries.len()) {
                 self.queues.push((queue, next));

@@ -9,9 +9,9 @@ use tracing::Span;
 
 use super::Machine;
 use super::open_steps::Group;
+use crate::base::error_texts::shortened;
 use crate::base::supervisor::Interrupted;
 use crate::command::catalog::{AttemptResult, Handler};
-use crate::jobs::agenda::failures::shortened;
 use crate::command::stored::StoredCommand;
 use crate::jobs::agenda::time::Time;
 use crate::jobs::saga::StepState;

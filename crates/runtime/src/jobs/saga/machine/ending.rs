@@ -8,15 +8,15 @@ use catga_journal::failpoints::Failpoint;
 
 use super::Machine;
 use super::open_steps::OpenSteps;
+use crate::base::error_texts::shortened;
 use crate::command::catalog::Handler;
-use crate::jobs::agenda::failures::shortened;
+use crate::command::retention_queue::RetentionQueue;
 use crate::jobs::saga::SagaId;
 use crate::jobs::saga::cursors::CursorRecords;
 use crate::jobs::saga::event::{RunStart, SagaChange, StepKind};
 use crate::jobs::saga::record::Blocker;
 use crate::jobs::saga::run_history::RunOutcome;
 use crate::jobs::sends::SendRecord;
-use crate::upkeep::retention::RetentionQueue;
 
 /// The delay before the compensation of an external step that did not succeed is sent once more.
 const REPEAT_AFTER: Duration = Duration::from_hours(24);

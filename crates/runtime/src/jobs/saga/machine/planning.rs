@@ -13,6 +13,7 @@ use crate::jobs::saga::function::Function;
 use crate::jobs::saga::instance::{Instance, RUN_BYTES_MAX, STEPS_MAX};
 use crate::jobs::saga::record::Blocker;
 use crate::jobs::saga::unclaimed::kind_of;
+use crate::jobs::sends::check_size;
 
 /// The maximum size of a command that its plan keeps for operators.
 const INPUT_BYTES_MAX: usize = 512;
@@ -148,7 +149,7 @@ impl Machine<'_> {
         if let Some(command) = &plan.compensation {
             // Checked before the step runs, since it could not be compensated otherwise.
             self.agenda.catalog.check_compensation(command)?;
-            self.agenda.committer.check_size(command)?;
+            check_size(&self.agenda.committer, command)?;
         }
         Ok(plan)
     }
@@ -206,7 +207,7 @@ impl Machine<'_> {
         let Action::Command(command) = &request.action else {
             return Ok(kind_of(request).expect("`again` is no step"));
         };
-        self.agenda.committer.check_size(&command.into())?;
+        check_size(&self.agenda.committer, &command.into())?;
         Ok(match self.agenda.catalog.get(&command.name)?.handler {
             Handler::Durable => StepKind::Command,
             Handler::Plain(_) => StepKind::PlainCommand,
@@ -222,7 +223,7 @@ impl Machine<'_> {
                 input.name
             ));
         }
-        self.agenda.committer.check_size(&input).map(|()| input)
+        check_size(&self.agenda.committer, &input).map(|()| input)
     }
 
     fn check_room(&self) -> Result<(), String> {

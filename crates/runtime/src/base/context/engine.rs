@@ -1,0 +1,66 @@
+//! What the active engine version allows. A cluster activates a version once all members support it.
+
+use std::time::Duration;
+
+use catga_core::{Fault, FaultCode};
+use catga_engine::FORGETS_EVENTS;
+
+use super::NodeContext;
+
+/// The first engine version that guarantees support for the agenda.
+const HAS_AGENDA: u32 = 4;
+
+/// How long a command waits for a version. A new cluster proposes it within a second, and slow disks may
+/// need 4 s to commit it.
+const ACTIVATION_WAIT: Duration = Duration::from_secs(6);
+
+/// A feature that a member with an older build would get wrong.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Feature {
+    /// Every member runs sends, schedules and sagas when it leads.
+    Agenda,
+    /// No member appends to ended streams or reads forgotten events.
+    Forgetting,
+}
+
+impl NodeContext {
+    pub(crate) fn has(&self, feature: Feature) -> bool {
+        match feature {
+            Feature::Agenda => self.peers.is_none() || self.journal.engine().active >= HAS_AGENDA,
+            Feature::Forgetting => self.journal.engine().active >= FORGETS_EVENTS,
+        }
+    }
+
+    /// Ready once the node [has](Self::has) `feature`, or the journal is closed.
+    pub(crate) async fn activated(&self, feature: Feature) {
+        let applied = self.journal.applied();
+        let mut seen = applied.get();
+        while !self.has(feature) && applied.reach(seen.next()).await {
+            seen = applied.get();
+        }
+    }
+
+    /// Waits briefly for `feature`, until `until` at the latest.
+    pub(crate) async fn wait_for(&self, feature: Feature, until: Duration) {
+        let until = until.min(self.host.now() + ACTIVATION_WAIT);
+        let _ = self.deadlines.by(until, self.activated(feature)).await;
+    }
+
+    /// Fails if the journal or any member does not support the agenda.
+    pub(crate) fn check_agenda(&self) -> Result<(), Fault> {
+        if self.journal.time_ms().is_none() {
+            return Err(Fault::internal(
+                "the journal of this backend supports no sends, schedules and sagas",
+            ));
+        }
+        if self.has(Feature::Agenda) {
+            return Ok(());
+        }
+        let message = format!(
+            "sends, schedules and sagas need engine version {HAS_AGENDA}, and the cluster has {}; upgrade all \
+             members and unset ENGINE_VERSION_MAX",
+            self.journal.engine().active
+        );
+        Err(Fault::new(FaultCode::UpgradePending, message))
+    }
+}

@@ -1,0 +1,148 @@
+//! The registry of a node's metrics, and the metrics of its handlers.
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use catga_core::Context;
+use catga_journal::Journal;
+use catga_telemetry::NodeTracer;
+use parking_lot::Mutex;
+use prometheus_client::encoding::EncodeLabelSet;
+use prometheus_client::encoding::text::encode;
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
+use prometheus_client::registry::{Metric, Registry, Unit};
+
+use crate::base::telemetry::{
+    CommandObserver, CommandOrigin, CommandResult, Stopwatch, TelemetryMetrics,
+};
+
+/// The metrics of a node. Each has its own registry, since a process may run several nodes.
+pub(crate) struct Metrics {
+    registry: Mutex<Registry>,
+    pub(crate) telemetry: TelemetryMetrics,
+    commands: Family<OutcomeLabels, Counter>,
+    durations: Family<MessageLabel, Histogram>,
+    reruns: Family<MessageLabel, Counter>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct OutcomeLabels {
+    message: &'static str,
+    outcome: &'static str,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct MessageLabel {
+    message: &'static str,
+}
+
+/// The metrics of one durable handler.
+#[derive(Clone, Debug)]
+pub(crate) struct HandlerMetrics {
+    done: Counter,
+    rejected: Counter,
+    failed: Counter,
+    pub(crate) reruns: Counter,
+    duration: Histogram,
+    /// None without telemetry.
+    observer: Option<Arc<CommandObserver>>,
+}
+
+impl Metrics {
+    pub(crate) fn new(tracer: Option<Arc<NodeTracer>>) -> Self {
+        let mut registry = Registry::with_prefix("catga");
+        let commands = Family::<OutcomeLabels, Counter>::default();
+        registry.register("commands", "Durable commands answered", commands.clone());
+        let durations = Family::<MessageLabel, Histogram>::new_with_constructor(|| {
+            // From 50 µs, an answer from memory, to 13 s, past the usual deadline.
+            Histogram::new(exponential_buckets(50e-6, 2.0, 19))
+        });
+        registry.register_with_unit(
+            "command_duration",
+            "Time from the call to the answer of a durable command",
+            Unit::Seconds,
+            durations.clone(),
+        );
+        let reruns = Family::<MessageLabel, Counter>::default();
+        registry.register(
+            "command_reruns",
+            "Handler runs that were repeated after a conflict",
+            reruns.clone(),
+        );
+        let telemetry = TelemetryMetrics::new(&mut registry, tracer);
+        Self { registry: Mutex::new(registry), telemetry, commands, durations, reruns }
+    }
+
+    pub(crate) fn handler(&self, message: &'static str) -> HandlerMetrics {
+        let count =
+            |outcome| self.commands.get_or_create(&OutcomeLabels { message, outcome }).clone();
+        HandlerMetrics {
+            done: count("done"),
+            rejected: count("refused"),
+            failed: count("failed"),
+            reruns: self.reruns.get_or_create(&MessageLabel { message }).clone(),
+            duration: self.durations.get_or_create(&MessageLabel { message }).clone(),
+            observer: self.telemetry.observer(message),
+        }
+    }
+
+    pub(crate) fn register<T>(&self, register: impl FnOnce(&mut Registry) -> T) -> T {
+        register(&mut self.registry.lock())
+    }
+
+    /// Registers a new metric, and returns it.
+    pub(crate) fn add<M: Metric + Clone + Default>(
+        &self,
+        name: &str,
+        help: &str,
+        unit: Option<Unit>,
+    ) -> M {
+        let metric = M::default();
+        self.register(|registry| match unit {
+            Some(unit) => registry.register_with_unit(name, help, unit, metric.clone()),
+            None => registry.register(name, help, metric.clone()),
+        });
+        metric
+    }
+
+    /// Writes all metrics as OpenMetrics text.
+    pub(crate) fn text(&self, journal: &dyn Journal) -> String {
+        let mut text = self.telemetry.begin_page(journal);
+        encode(&mut text, &self.registry.lock()).expect("a String takes any text");
+        text
+    }
+}
+
+impl fmt::Debug for Metrics {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Metrics").finish_non_exhaustive()
+    }
+}
+
+impl HandlerMetrics {
+    /// See [`Stopwatch::begin`]; none without telemetry.
+    #[inline]
+    pub(crate) fn stopwatch<'c>(
+        &self,
+        origin: CommandOrigin,
+        context: impl FnOnce() -> &'c mut Context,
+    ) -> Option<Box<Stopwatch>> {
+        Some(Stopwatch::begin(self.observer.as_ref()?, origin, context))
+    }
+
+    pub(crate) fn record(&self, result: CommandResult<'_>, took: Duration) {
+        match result {
+            CommandResult::Done => self.done.inc(),
+            CommandResult::Rejected(_) => self.rejected.inc(),
+            CommandResult::Failed(_) | CommandResult::Dropped => self.failed.inc(),
+        };
+        self.duration.observe(took.as_secs_f64());
+    }
+}
+
+pub(crate) fn gauge_value(value: u64) -> i64 {
+    i64::try_from(value).unwrap_or(i64::MAX)
+}

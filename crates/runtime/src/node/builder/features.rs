@@ -1,0 +1,133 @@
+//! The options of the builder for balanced nodes, bridges, schedules and tests.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+
+use catga_core::{Command, Layer, Service};
+
+use super::Builder;
+use super::assembly::Assembly;
+use crate::read::subscription::Subscription;
+use crate::{Backend, Inbox, Outbox, SagaHook, Schedule, StartFault, Wiring};
+
+impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
+    /// The current backend, so that another backend can build on it.
+    #[doc(hidden)]
+    pub fn current_backend(&self) -> &B {
+        &self.backend
+    }
+
+    /// Runs handlers on the node that is called, so that the leader only orders their effects. That spreads slow
+    /// handlers over all nodes, and costs a second round trip to the leader.
+    ///
+    /// Nodes on NATS, PostgreSQL or Redis are always balanced. A Raft cluster may mix balanced and other nodes. A node
+    /// without peers is not affected.
+    #[must_use]
+    pub fn balanced(mut self) -> Self {
+        self.options.is_balanced = true;
+        self
+    }
+
+    /// Declares that other nodes have the handler of the command `M`, and makes this node [balanced](Self::balanced).
+    /// The node forwards each call to one of them, and fails over to another. The edge layers that were added before
+    /// run on this node.
+    ///
+    /// The handler must take a `Tx` or be a saga. If a service of this node handles `M`, this has no effect.
+    ///
+    /// ```
+    /// # use catga::prelude::*;
+    /// # #[derive(Command, Serialize, Deserialize)]
+    /// # #[command(name = "order.ship")]
+    /// # struct ShipOrder {}
+    /// let api_node = Catga::builder().remote::<ShipOrder>();
+    /// ```
+    #[must_use]
+    pub fn remote<M: Command>(mut self) -> Self {
+        let edge = self.edge.clone();
+        self.options.remote_steps.push(Box::new(move |assembly| assembly.add_remote::<M, E>(edge)));
+        self.balanced()
+    }
+
+    /// Publishes recorded events to a broker; see [`Outbox`].
+    #[must_use]
+    pub fn publish(mut self, outbox: Outbox) -> Self {
+        self.steps.push(Box::new(|assembly| {
+            outbox.messages().for_each(|message| assembly.wiring.claim_name(message));
+            outbox.check(&mut assembly.wiring.faults);
+            assembly.claim_bridge(outbox.name);
+            assembly.subscriptions.push(Subscription::of_outbox(outbox, assembly.wiring.people()));
+        }));
+        self
+    }
+
+    /// Turns the messages of a broker into commands; see [`Inbox`].
+    #[must_use]
+    pub fn take(mut self, inbox: Inbox) -> Self {
+        self.options.inboxes.push(inbox);
+        self
+    }
+
+    /// Sends a command at each time of a cron expression; see [`Schedule`].
+    ///
+    /// ```
+    /// # use catga::prelude::*;
+    /// # #[derive(Command, Serialize, Deserialize)]
+    /// # #[command(name = "books.close")]
+    /// # struct CloseBooks {}
+    /// let builder = Catga::builder().schedule("close-books", "0 3 * * * Europe/Berlin", || CloseBooks {});
+    /// ```
+    #[must_use]
+    pub fn schedule<C: Command>(
+        self,
+        name: impl Into<String>,
+        cron: &str,
+        command: impl Fn() -> C + Send + Sync + 'static,
+    ) -> Self {
+        self.schedule_with(Schedule::new(name, cron, move |_| command()))
+    }
+
+    /// Adds a [`Schedule`] that has options, or whose command needs the time of the occurrence.
+    #[must_use]
+    pub fn schedule_with(mut self, schedule: Schedule) -> Self {
+        self.options.schedules.push(schedule);
+        self
+    }
+}
+
+impl<B, E: Layer, H: Layer> Builder<B, E, H> {
+    /// For `catga-testkit`: adds a service that the test keeps, and lets `hook` inject faults into all sagas.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn service_under_test<S: Service>(
+        mut self,
+        make: impl FnOnce(&mut Wiring) -> Arc<S> + Send + 'static,
+        hook: Arc<dyn SagaHook>,
+    ) -> Self {
+        let (edge, handlers) = (self.edge.clone(), self.handlers.clone());
+        self.steps.push(Box::new(move |assembly| {
+            assembly.saga_hook = Some(hook);
+            assembly.add_service(|wiring| Ok::<_, Infallible>(make(wiring)), edge, handlers);
+        }));
+        self
+    }
+}
+
+impl Assembly {
+    /// Called once all services are added.
+    pub(super) fn add_inbox(&mut self, inbox: Inbox) {
+        inbox.messages().for_each(|message| self.wiring.claim_name(message));
+        inbox.check(&mut self.wiring.faults, &self.catalog);
+        self.claim_bridge(inbox.name);
+        self.subscriptions.push(Subscription::of_inbox(inbox));
+    }
+
+    fn claim_bridge(&mut self, name: &'static str) {
+        if name.trim().is_empty() {
+            let reason = "it needs a name, under which the journal stores its progress".to_owned();
+            self.wiring.faults.push(StartFault::Bridge { name, reason });
+        }
+        if !self.subscribers.insert(name) {
+            self.wiring.faults.push(StartFault::TwoSubscribers { name });
+        }
+    }
+}

@@ -1,0 +1,193 @@
+//! The accessors of the history, of jobs, of people and of backups. Each feature has its own handle.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use catga_core::{Aggregate, Command, Decryption, Fault, NewEvent, StreamKey, StreamName};
+
+use super::Node;
+use crate::base::late::Late;
+use crate::command::Running;
+use crate::command::commit::Writes;
+use crate::command::people::{erase, person};
+use crate::jobs::schedule::Schedules;
+use crate::upkeep::people::{find_person, rotate_keys};
+use crate::{
+    Backup, BackupError, Backups, Events, People, SagaHandle, Sagas, ScheduleStatus, Sends,
+    StateHistory,
+};
+
+impl Node {
+    /// Selects all events that this node has applied. Filter them, then read them in pages or live.
+    ///
+    /// ```
+    /// # use catga_core::{Event, Fault, Stream};
+    /// # use catga_runtime::{HistoryCursor, Node};
+    /// # async fn example<Order: Stream, Placed: Event>(node: Node) -> Result<(), Fault> {
+    /// // The last 50 events of an order.
+    /// let page = node.events().stream::<Order>("o-17").backwards().page(50).await?;
+    /// for event in &page.events {
+    ///     println!("{} {} by {:?}", event.meta.at, event.name, event.meta.principal);
+    /// }
+    ///
+    /// // All placed orders, and then those that come.
+    /// let mut placed = node.events().of::<Placed>().live();
+    /// while let Some(event) = placed.next().await {
+    ///     let placed: Placed = event?.decode().map_err(|error| Fault::internal(error.to_string()))?;
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn events(&self) -> Events {
+        Events::all(self.0.clone())
+    }
+
+    /// The states that the aggregate `key` has had.
+    ///
+    /// ```
+    /// # use catga_core::Aggregate;
+    /// # use catga_runtime::{Node, StateError};
+    /// # async fn example<Order: Aggregate>(node: Node) -> Result<(), StateError> {
+    /// use catga_runtime::At;
+    ///
+    /// let order = node.state::<Order>("o-17").at(At::Version(7)).await?;
+    /// println!("so it was at {}", order.at);
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn state<A: Aggregate>(&self, key: &(impl StreamKey + ?Sized)) -> StateHistory<A> {
+        self.state_named(StreamName::of::<A>(key))
+    }
+
+    /// As [`state`](Self::state), by the name of the stream.
+    pub fn state_named<A: Aggregate>(&self, stream: StreamName) -> StateHistory<A> {
+        StateHistory::new(self.0.clone(), stream)
+    }
+
+    /// The saga that the command `C` has begun under the idempotency key `key`.
+    pub fn saga<C: Command>(&self, key: &str) -> SagaHandle<'_> {
+        self.sagas().get(C::NAME, key, None)
+    }
+
+    /// Lists the open sagas, and finds one by the name of its command.
+    pub fn sagas(&self) -> Sagas<'_> {
+        Sagas(&self.0.agenda)
+    }
+
+    /// Shows the sends that have not run, and retries or discards them.
+    pub fn sends(&self) -> Sends<'_> {
+        Sends(&self.0.agenda)
+    }
+
+    /// Lists the schedules.
+    ///
+    /// ```
+    /// # async fn example(node: catga::Node) -> Result<(), catga::Fault> {
+    /// for schedule in node.schedules().await?.iter().filter(|schedule| schedule.next.is_none()) {
+    ///     node.remove_schedule(&schedule.name).await?;
+    /// }
+    /// # Ok(()) }
+    /// ```
+    ///
+    /// # Errors
+    /// When the journal cannot be read.
+    pub async fn schedules(&self) -> Result<Vec<ScheduleStatus>, Fault> {
+        Schedules(&self.0.agenda).list().await
+    }
+
+    /// Removes the record of a schedule that the program does not have any more.
+    ///
+    /// # Errors
+    /// `not-found`, or `wrong-state` if this node has the schedule.
+    pub async fn remove_schedule(&self, name: &str) -> Result<(), Fault> {
+        Schedules(&self.0.agenda).remove(name).await
+    }
+
+    /// Lets the sends, schedules and sagas of a restored backup run. They are held until then.
+    ///
+    /// ```
+    /// # async fn example(node: catga::Node) -> Result<(), catga::Fault> {
+    /// node.resume_restored().await?;
+    /// # Ok(()) }
+    /// ```
+    ///
+    /// # Errors
+    /// When the request was not recorded.
+    pub async fn resume_restored(&self) -> Result<(), Fault> {
+        self.0.agenda.resume_restored().await
+    }
+
+    /// For `catga-testkit`: records an encoded event.
+    #[doc(hidden)]
+    pub async fn publish_encoded(&self, event: NewEvent) -> Result<(), Fault> {
+        self.0.committer.request_writes(Writes { events: vec![event], ..Writes::default() }).await
+    }
+
+    /// Decrypts personal data, and erases people.
+    pub fn people(&self) -> People {
+        People(Late::of(&(self.0.clone() as Arc<dyn Running>)))
+    }
+
+    /// Erases the person whose id an operator has typed.
+    #[doc(hidden)]
+    pub async fn erase_person(&self, id: &str, reason: &str) -> Result<(), Fault> {
+        erase(&self.0.committer, &find_person(&self.0.committer, id).await?, reason).await
+    }
+
+    /// Loads the people that `decryption` lacks. Returns false if it lacks none.
+    #[doc(hidden)]
+    pub async fn load_people(&self, decryption: &mut Decryption) -> Result<bool, Fault> {
+        let missing = decryption.missing();
+        let is_needed = !missing.is_empty();
+        for id in missing {
+            let person = person(&self.0.committer, &id).await?;
+            decryption.add(id, person);
+        }
+        Ok(is_needed)
+    }
+
+    /// Re-encrypts the keys of all people with the current root key, and returns how many changed. Erased people have
+    /// no key. Once the former root key is destroyed, nothing that it encrypted can be decrypted, even in copies and
+    /// backups.
+    ///
+    /// Runs on the leader. After an error, call it again to continue.
+    #[doc(hidden)]
+    pub async fn rotate_person_keys(&self) -> Result<u64, Fault> {
+        rotate_keys(&self.0.committer).await
+    }
+
+    /// Adds a backup of the journal to a directory, which is created if it is missing. The node continues to
+    /// serve.
+    ///
+    /// The backup is a consistent snapshot of everything that any node acknowledged before the call: history,
+    /// recorded answers, keys, sessions, cursors and dead letters. Data of earlier backups in the directory
+    /// is not copied again. Any node with a data directory can make one.
+    ///
+    /// ```no_run
+    /// # async fn example(node: catga_runtime::Node) -> Result<(), catga_runtime::BackupError> {
+    /// use catga_runtime::Backups;
+    ///
+    /// let backup = node.backup(Backups::new("/backups/shop").keep(7)).await?;
+    /// println!("backup {}: all up to {}", backup.number, backup.position);
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// When the node has no data directory, no leader confirms the head of the journal, another backup is
+    /// being made in the directory, the directory contains other files, an I/O operation fails, or the data
+    /// is damaged. The next attempt reuses what was copied.
+    ///
+    /// # Cancel safety
+    /// Dropping the future does not stop a backup that has started copying.
+    pub async fn backup(&self, into: impl Into<Backups>) -> Result<Backup, BackupError> {
+        self.0.backups.make(into.into()).await
+    }
+
+    /// Logs and counts a backup into `dir` that was not started.
+    #[doc(hidden)]
+    pub fn backup_not_started(&self, dir: &Path, why: &str) {
+        tracing::error!(why, dir = %dir.display(), "no backup was made");
+        self.0.backups.count(false);
+    }
+}

@@ -1,0 +1,146 @@
+//! What operators ask of subscribers and tables: their state, dead letters, pauses and handovers.
+
+use catga_core::{Fault, Position};
+
+use super::Node;
+use crate::read::subscription::{DeadLetterRequest, SubscriberAdmin};
+use crate::read::tables::TableRequests;
+use crate::{DeadLetter, OwnerlessSubscriber, SubscriberStatus};
+
+impl Node {
+    /// The status of each subscriber.
+    pub fn subscribers(&self) -> Vec<SubscriberStatus> {
+        self.0.subscriptions.status(self.0.context.journal.applied().get())
+    }
+
+    /// Resumes a paused subscriber. Returns false if none of that name is paused on this node.
+    pub fn resume_subscriber(&self, name: &str) -> bool {
+        self.0.subscriptions.resume(name)
+    }
+
+    /// Resumes a subscriber that is paused at an event, without delivering that event. Returns false if none of that
+    /// name is paused at an event on this node.
+    ///
+    /// With `each = "cluster"` the event becomes a dead letter. With `each = "node"` this node never gets it.
+    pub fn skip_event(&self, subscriber: &str) -> bool {
+        self.subscriber_admin().skip_event(subscriber)
+    }
+
+    /// Lists the dead letters of `subscriber` in the whole cluster, oldest first. No node needs to run it. If none does,
+    /// the list also has the events that it was still retrying. The name of a table works too.
+    ///
+    /// # Errors
+    /// When there is no such subscriber, or no leader confirms the head of the journal.
+    pub async fn dead_letters(&self, subscriber: &str) -> Result<Vec<DeadLetter>, Fault> {
+        match self.table_requests(subscriber) {
+            Some(table) => table.list().await,
+            None => self.subscriber_admin().dead_letters(subscriber).await,
+        }
+    }
+
+    /// Requests another delivery of the dead letter at `position` and `index`, with as many attempts as a
+    /// new event has. After a success the events that wait behind it are delivered, in order.
+    ///
+    /// When this returns, the request is durable. The owner of the subscriber handles it later.
+    ///
+    /// # Errors
+    /// When there is no such dead letter, or the request was not recorded.
+    ///
+    /// # Cancel safety
+    /// After dropping the future, the request may or may not be recorded.
+    pub async fn retry_dead_letter(
+        &self,
+        subscriber: &str,
+        position: Position,
+        index: u32,
+    ) -> Result<(), Fault> {
+        self.request(subscriber, position, index, DeadLetterRequest::Retry).await
+    }
+
+    /// Requests that the dead letter at `position` and `index` is discarded. The events that wait behind it
+    /// are then delivered.
+    ///
+    /// When this returns, the request is durable, as with a [retry](Self::retry_dead_letter).
+    ///
+    /// # Errors
+    /// When there is no such dead letter, or the request was not recorded.
+    ///
+    /// # Cancel safety
+    /// After dropping the future, the request may or may not be recorded.
+    pub async fn discard_dead_letter(
+        &self,
+        subscriber: &str,
+        position: Position,
+        index: u32,
+    ) -> Result<(), Fault> {
+        self.request(subscriber, position, index, DeadLetterRequest::Discard).await
+    }
+
+    /// Lists the subscribers and bridges that have a cursor, and that neither this node nor a running balanced node
+    /// has. [Remove](Self::remove_subscriber) each, or [hand it over](Self::hand_over_subscriber).
+    ///
+    /// # Errors
+    /// When no leader confirms the head of the journal.
+    pub async fn ownerless_subscribers(&self) -> Result<Vec<OwnerlessSubscriber>, Fault> {
+        self.subscriber_admin().ownerless_subscribers().await
+    }
+
+    /// Deletes the cursor and the dead letters of a subscriber or a bridge that the program no longer has. The events
+    /// that it has not processed are never delivered. For one with `each = "node"`, call this on each node.
+    ///
+    /// # Errors
+    /// `NotFound` without such a cursor. `WrongState` if a member has the subscriber, or does not say whether it has.
+    ///
+    /// # Cancel safety
+    /// After dropping the future, the subscriber may or may not be removed.
+    pub async fn remove_subscriber(&self, name: &str) -> Result<(), Fault> {
+        self.subscriber_admin().remove_subscriber(name).await
+    }
+
+    /// Hands a subscriber or a bridge that the program no longer has over to `successor`, which this node must have.
+    ///
+    /// With `each = "cluster"`, the successor gets the dead letters with the events behind them, and the events that
+    /// neither of the two has processed. When this returns, the request is durable, and the successor's owner handles
+    /// it later.
+    ///
+    /// With `each = "node"`, the successor continues at the cursor of `name`. Call this on each node.
+    ///
+    /// # Errors
+    /// As [`remove_subscriber`](Self::remove_subscriber). Also `WrongState` if the successor has another `each`, or
+    /// does not take the events of the dead letters.
+    ///
+    /// # Cancel safety
+    /// After dropping the future, the request may or may not be recorded.
+    pub async fn hand_over_subscriber(&self, name: &str, successor: &str) -> Result<(), Fault> {
+        self.subscriber_admin().hand_over_subscriber(name, successor).await
+    }
+
+    async fn request(
+        &self,
+        subscriber: &str,
+        position: Position,
+        index: u32,
+        request: DeadLetterRequest,
+    ) -> Result<(), Fault> {
+        match self.table_requests(subscriber) {
+            Some(table) => {
+                table.record(position, index, matches!(request, DeadLetterRequest::Discard)).await
+            }
+            None => self.subscriber_admin().request(subscriber, position, index, request).await,
+        }
+    }
+
+    fn subscriber_admin(&self) -> SubscriberAdmin<'_> {
+        SubscriberAdmin { committer: &self.0.committer, subscriptions: &self.0.subscriptions }
+    }
+
+    /// The table `name`. A subscriber with that name comes first; `table:NAME` always means the table.
+    fn table_requests(&self, name: &str) -> Option<TableRequests<'_>> {
+        let name = match name.strip_prefix("table:") {
+            _ if self.0.subscriptions.has_cluster_wide(name) => return None,
+            stripped => stripped.unwrap_or(name),
+        };
+        let table = self.0.tables.0.iter().find(|table| table.definition.name == name)?;
+        Some(TableRequests { committer: &self.0.committer, table })
+    }
+}
