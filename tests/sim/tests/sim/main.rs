@@ -1,4 +1,5 @@
-//! Simulated runs with fixed seeds that must pass.
+//! Simulated runs: fixed seeds that must pass, and searches for injected bugs.
 
 mod crash_states;
+mod searches;
 mod seeds;
