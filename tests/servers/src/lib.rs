@@ -1,10 +1,11 @@
-//! Real servers for tests and benchmarks: PostgreSQL, PgBouncer, Redis, NATS, RabbitMQ, Tansu for Kafka.
+//! Real servers for tests and benchmarks: PostgreSQL, PgBouncer, Redis, NATS, RabbitMQ, and two brokers for Kafka.
 //!
 //! `cargo xtask test` installs missing servers [once](install_missing), before the first test. Each test then starts a
 //! private server on a free port. The server stops when the test ends or is killed.
 
 mod install;
 mod missing;
+mod mock_kafka;
 mod nats;
 mod pgbouncer;
 mod port;
@@ -18,6 +19,7 @@ mod user;
 
 pub use install::install_packages;
 pub use missing::install_missing;
+pub use mock_kafka::MockKafka;
 pub use nats::{Nats, NatsCluster};
 pub use pgbouncer::PgBouncer;
 pub use port::Port;

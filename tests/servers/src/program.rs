@@ -56,6 +56,16 @@ pub const REDIS: Program = Program {
     conda: "redis-server",
 };
 
+/// A client of Kafka that contains a mock broker.
+pub(crate) const KCAT: Program = Program {
+    name: "kcat",
+    programs: &["kcat"],
+    variable: "KCAT_BIN",
+    directories: &["/opt/homebrew/bin"],
+    debian: "kcat",
+    conda: "",
+};
+
 /// No server: the tool that counts instructions and allocations.
 pub const VALGRIND: Program = Program {
     name: "Valgrind",
@@ -67,7 +77,7 @@ pub const VALGRIND: Program = Program {
 };
 
 /// The servers that `Program::directory` can find. NATS, RabbitMQ and Tansu have their own lookup.
-pub(crate) const ALL: [Program; 3] = [POSTGRES, PGBOUNCER, REDIS];
+pub(crate) const ALL: [Program; 4] = [POSTGRES, PGBOUNCER, REDIS, KCAT];
 
 impl Program {
     /// Returns the directory with the programs. Uses the [variable](Self::variable) if it is set. Otherwise searches
@@ -115,7 +125,7 @@ impl Program {
         let directory = first.parent()?;
         let runs = |program: &&str| {
             let mut version = Command::new(directory.join(program));
-            version.arg("--version").stdin(Stdio::null());
+            version.arg(if *self == KCAT { "-V" } else { "--version" }).stdin(Stdio::null());
             version.output().is_ok_and(|output| output.status.success())
         };
         self.programs.iter().all(runs).then(|| directory.to_owned())

@@ -34,13 +34,40 @@ pub struct Tansu {
     program: PathBuf,
     process: Option<Process>,
     port: Port,
-    /// The port that the broker advertises to clients.
-    advertised: u16,
     has_users: bool,
     dir: TempDir,
 }
 
 impl Tansu {
+    /// Builds Tansu with `cargo install`, unless the program is found.
+    ///
+    /// # Errors
+    /// When the build fails.
+    pub fn install_if_missing() -> Result<()> {
+        if find().is_err() && given().is_none() {
+            let root = private_directory().join(PROGRAM);
+            say(&format!(
+                "building {PROGRAM} for the tests in {}: it takes some minutes",
+                root.display()
+            ));
+            let mut cargo = Command::new(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
+            cargo.args([
+                "install",
+                PROGRAM,
+                "--version",
+                VERSION,
+                "--locked",
+                "--features",
+                "libsql",
+            ]);
+            // Unoptimized and without debug information, which builds fastest.
+            cargo.args(["--quiet", "--debug", "--root"]).arg(root);
+            cargo.envs([("CARGO_PROFILE_DEV_DEBUG", "false"), ("CARGO_INCREMENTAL", "0")]);
+            run(cargo.env_remove("RUSTFLAGS").env_remove("CARGO_TARGET_DIR"))?;
+        }
+        find().map(drop)
+    }
+
     /// Starts a broker without topics and users.
     ///
     /// # Errors
@@ -48,8 +75,7 @@ impl Tansu {
     pub fn start() -> Result<Self> {
         let (program, port) = (find()?, Port::reserve()?);
         let dir = tempfile::Builder::new().prefix("catga-tansu-").tempdir()?;
-        let advertised = port.number();
-        let mut broker = Self { program, process: None, port, advertised, has_users: false, dir };
+        let mut broker = Self { program, process: None, port, has_users: false, dir };
         broker.restart()?;
         Ok(broker)
     }
@@ -76,11 +102,6 @@ impl Tansu {
         Ok(())
     }
 
-    /// Sets the port of 127.0.0.1 that the broker advertises after its next start, such as a proxy's port.
-    pub fn advertise(&mut self, port: u16) {
-        self.advertised = port;
-    }
-
     /// Kills the broker, as `kill -9` does.
     ///
     /// # Errors
@@ -103,7 +124,7 @@ impl Tansu {
             "sqlite://tansu.db",
         ]);
         broker.args(["--listener-url", &format!("tcp://{}", self.address())]);
-        broker.args(["--advertised-listener-url", &format!("tcp://127.0.0.1:{}", self.advertised)]);
+        broker.args(["--advertised-listener-url", &format!("tcp://{}", self.address())]);
         broker.args(self.has_users.then_some("--authentication"));
         let log = self.dir.path().join("log");
         let mut process = Process::start(&broker, self.dir.path(), File::create(&log)?, None)?;
@@ -111,24 +132,6 @@ impl Tansu {
         self.process = Some(process);
         Ok(())
     }
-}
-
-/// Builds Tansu with `cargo install`, unless the program is found.
-pub(crate) fn install_if_missing() -> Result<()> {
-    if find().is_err() && given().is_none() {
-        let root = private_directory().join(PROGRAM);
-        say(&format!(
-            "building {PROGRAM} for the tests in {}: it takes some minutes",
-            root.display()
-        ));
-        let mut cargo = Command::new(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-        cargo.args(["install", PROGRAM, "--version", VERSION, "--locked", "--features", "libsql"]);
-        // Unoptimized and without debug information, which builds fastest.
-        cargo.args(["--quiet", "--debug", "--root"]).arg(root);
-        cargo.envs([("CARGO_PROFILE_DEV_DEBUG", "false"), ("CARGO_INCREMENTAL", "0")]);
-        run(cargo.env_remove("RUSTFLAGS").env_remove("CARGO_TARGET_DIR"))?;
-    }
-    find().map(drop)
 }
 
 fn given() -> Option<PathBuf> {
@@ -142,8 +145,8 @@ fn find() -> Result<PathBuf> {
     let program = std::path::absolute(directory.join(PROGRAM))?;
     program.is_file().then_some(program).with_context(|| {
         format!(
-            "{PROGRAM} is not in {}: run `cargo xtask test`, which builds it, or set {VARIABLE} to the directory of \
-             version {VERSION} with the feature `libsql`",
+            "{PROGRAM} is not in {}: run `cargo xtask test --long`, which builds it, or set {VARIABLE} to the \
+             directory of version {VERSION} with the feature `libsql`",
             directory.display()
         )
     })
