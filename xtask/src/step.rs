@@ -6,10 +6,11 @@ use std::{
     fmt, io, iter,
     path::Path,
     process::{Command, Stdio},
+    thread,
     time::Instant,
 };
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, anyhow, bail, ensure};
 
 pub(crate) struct Step {
     name: &'static str,
@@ -44,17 +45,39 @@ impl fmt::Debug for Step {
     }
 }
 
+/// Runs `steps`, and meanwhile the program `other`, whose output is printed after theirs.
+///
+/// A failed step does not stop `other`, which may be installing packages.
+pub(crate) fn run_beside(steps: Vec<Step>, mut other: Command) -> Result<()> {
+    let (mut output, writer) = io::pipe()?;
+    let name = line(&other);
+    other.stdin(Stdio::null()).stdout(writer.try_clone()?).stderr(writer);
+    let mut child = other.spawn().with_context(|| format!("cannot start {name}"))?;
+    // The output ends only when no writer is left.
+    drop(other);
+    let reading = thread::spawn(move || {
+        let mut said = Vec::new();
+        io::copy(&mut output, &mut said).map(|_| said)
+    });
+    let done = run_all(steps);
+    println!("--- meanwhile, {name}:");
+    let status = child.wait()?;
+    let said = reading.join().map_err(|_| anyhow!("cannot read the output of {name}"))??;
+    print!("{}", String::from_utf8_lossy(&said));
+    done?;
+    ensure!(status.success(), "{name} failed: {status}");
+    Ok(())
+}
+
 /// Runs the steps in order until one fails.
 ///
 /// Prints the name of each step before it, and its time after it.
 pub(crate) fn run_all(steps: impl IntoIterator<Item = Step>) -> Result<()> {
-    let start = Instant::now();
     for step in steps {
         println!("==> {}", step.name);
         let began = Instant::now();
         (step.work)().with_context(|| format!("step `{}` failed", step.name))?;
-        let (took, total) = (began.elapsed().as_secs(), start.elapsed().as_secs());
-        println!("<== {} took {took} s; {total} s in all", step.name);
+        println!("<== {} took {} s", step.name, began.elapsed().as_secs());
     }
     Ok(())
 }
@@ -95,8 +118,6 @@ fn line(command: &Command) -> String {
 mod tests {
     use std::{cell::RefCell, rc::Rc};
 
-    use anyhow::anyhow;
-
     use super::*;
 
     #[test]
@@ -113,6 +134,19 @@ mod tests {
             .expect_err("the second step fails");
         assert_eq!(*seen.borrow(), ["one", "two"]);
         assert_eq!(format!("{error:#}"), "step `two` failed: no");
+    }
+
+    #[test]
+    fn a_failure_on_either_side_fails_what_runs_side_by_side() {
+        let with = |option: &str| {
+            let mut command = cargo();
+            command.arg(option);
+            command
+        };
+        let run = |step, other| run_beside(vec![Step::program("one", with(step))], with(other));
+        assert!(run("--version", "--version").is_ok());
+        assert!(run("--no-such-option", "--version").is_err());
+        assert!(run("--version", "--no-such-option").is_err());
     }
 
     #[test]

@@ -2,14 +2,17 @@
 
 mod tier;
 
-use std::{env, num::NonZeroUsize, process::Command, thread::available_parallelism};
+use std::{
+    env, num::NonZeroUsize, path::Path, process::Command, thread::available_parallelism,
+    time::Instant,
+};
 
 use anyhow::Result;
 
 use self::tier::Tier;
 use crate::{
     budget, docs, package, prerequisites,
-    step::{Step, cargo, run_all},
+    step::{Step, cargo, run_all, run_beside},
     tidy,
     workspace::Workspace,
 };
@@ -30,10 +33,10 @@ pub(crate) struct Args {
     /// Only the format, the lints, and the tests without servers, processes or searches of seeds
     #[arg(long, conflicts_with = "long")]
     quick: bool,
-    /// Also the searches for injected bugs, and campaigns with fresh seeds
+    /// Also more repetitions, a second Kafka broker, the searches for injected bugs, and campaigns with fresh seeds
     #[arg(long)]
     long: bool,
-    /// Only these steps, such as `clippy,tests`
+    /// Only these steps, one after the other, such as `clippy,tests`
     #[arg(long, value_name = "STEP,…", value_delimiter = ',')]
     only: Vec<String>,
 }
@@ -46,43 +49,68 @@ pub(crate) fn run(args: &Args) -> Result<()> {
         _ => Tier::Standard,
     };
     let tests = tests(tier, &Workspace::load()?.test_programs(), prerequisites::has_nextest());
-    run_all(chosen(steps(tier, tests)?, &args.only)?)
+    let (start, this) = (Instant::now(), env::current_exe()?);
+    let stages = stages(tier, tests, &this)?;
+    if !args.only.is_empty() {
+        return run_all(chosen(stages, &args.only)?);
+    }
+    for Stage { steps, beside } in stages {
+        if beside.is_empty() {
+            run_all(steps)?;
+        } else {
+            let names: Vec<_> = beside.iter().map(Step::name).collect();
+            let mut other = Command::new(&this);
+            other.args(["test", "--only", &names.join(",")]).args(args.long.then_some("--long"));
+            run_beside(steps, other)?;
+        }
+    }
+    println!("all steps took {} s", start.elapsed().as_secs());
+    Ok(())
 }
 
-/// Returns the steps, the fastest first.
-fn steps(tier: Tier, tests: Command) -> Result<Vec<Step>> {
-    let mut steps = vec![
+/// Steps that run in order.
+struct Stage {
+    steps: Vec<Step>,
+    /// They run meanwhile, since they would leave cores idle, and do not wait for the lock of the same build directory.
+    beside: Vec<Step>,
+}
+
+/// Returns the steps, the fastest first. `this` is the path of this program.
+fn stages(tier: Tier, tests: Command, this: &Path) -> Result<[Stage; 4]> {
+    let stage = |steps| Stage { steps, beside: Vec::new() };
+    let texts = stage(vec![
         Step::program("format", arguments("fmt --all --check")),
         Step::check("tidy", tidy::run),
-        Step::program(
-            "clippy",
-            arguments("clippy --workspace --all-targets --locked -- -D warnings"),
-        ),
-    ];
+    ]);
+    let clippy = arguments("clippy --workspace --all-targets --locked -- -D warnings");
+    let mut checks = stage(vec![Step::program("clippy", clippy)]);
+    let mut tests = stage(vec![Step::program("tests", tests)]);
+    let mut campaigns = stage(Vec::new());
     if tier >= Tier::Standard {
-        steps.push(package::step(package::Depth::Check));
-        steps.push(docs::step());
-        steps.push(Step::check("budget", || budget::run(&budget::Args::default())));
-        steps.push(Step::program("doctests", arguments("test --doc --workspace --locked")));
-        steps.push(Step::check("servers", catga_servers::install_missing));
+        checks.steps.extend([package::step(package::Depth::Check), docs::step()]);
+        checks.beside.push(Step::check("servers", catga_servers::install_missing));
+        checks.beside.push(Step::check("budget", || budget::run(&budget::Args::default())));
+        tests.beside.push(Step::program("doctests", arguments("test --doc --workspace --locked")));
     }
-    steps.push(Step::program("tests", tests));
     if tier == Tier::Long {
+        checks.beside.push(Step::check("tansu", catga_servers::Tansu::install_if_missing));
         // Each night tries other seeds.
         let seed = std::time::UNIX_EPOCH.elapsed()?.as_secs().to_string();
         for (name, line) in CAMPAIGNS {
-            let mut campaign = Command::new(env::current_exe()?);
+            let mut campaign = Command::new(this);
             campaign.args(line.split(' '));
             campaign
                 .args(line.starts_with("sim").then_some(["--from", &seed]).into_iter().flatten());
-            steps.push(Step::program(name, campaign));
+            campaigns.steps.push(Step::program(name, campaign));
         }
     }
-    Ok(steps)
+    Ok([texts, checks, tests, campaigns])
 }
 
 /// Keeps the steps with these `names`; all, if there are none.
-fn chosen(mut steps: Vec<Step>, names: &[String]) -> Result<Vec<Step>> {
+fn chosen(stages: [Stage; 4], names: &[String]) -> Result<Vec<Step>> {
+    let steps = stages.into_iter().flat_map(|stage| [stage.steps, stage.beside]);
+    let mut steps: Vec<_> = steps.flatten().collect();
     let known: Vec<_> = steps.iter().map(Step::name).collect();
     if let Some(unknown) = names.iter().find(|name| !known.contains(&name.as_str())) {
         anyhow::bail!("there is no step `{unknown}`; the steps are {}", known.join(", "));
@@ -91,21 +119,27 @@ fn chosen(mut steps: Vec<Step>, names: &[String]) -> Result<Vec<Step>> {
     Ok(steps)
 }
 
-/// Returns the command that runs the unit tests, and those of the test `programs` that belong to `tier`.
+/// Returns the command that runs the unit tests, and the tests of `programs` that belong to `tier`.
 ///
 /// It always names the whole workspace: with fewer packages, cargo would choose other features and build again.
 fn tests(tier: Tier, programs: &[String], nextest: bool) -> Command {
     let runner = if nextest { "nextest run" } else { "test --no-fail-fast" };
-    let mut tests = arguments(&format!("{runner} --workspace --locked --lib --bins"));
-    for program in programs.iter().filter(|program| Tier::of_program(program) <= tier) {
+    let targets = if tier == Tier::Quick { "--lib --bins" } else { "--tests" };
+    let mut tests = arguments(&format!("{runner} --workspace --locked {targets}"));
+    for program in programs.iter().filter(|it| tier == Tier::Quick && tier::is_quick(it)) {
         tests.args(["--test", program]);
     }
-    tests.arg("--").args(tier.skipped().iter().flat_map(|module| ["--skip", module]));
+    tests.arg("--").args(tier.skipped().flat_map(|module| ["--skip", module]));
     if nextest && env::var_os("NEXTEST_TEST_THREADS").is_none() {
         // Many tests wait for servers and timeouts, which would leave a core idle.
         let cores = available_parallelism().map_or(1, NonZeroUsize::get);
         tests.env("NEXTEST_TEST_THREADS", (cores + 1).to_string());
     }
+    if tier == Tier::Long {
+        tests.env("CATGA_LONG_TESTS", "1");
+    }
+    // Tests cause thousands of panics on purpose, and a backtrace takes milliseconds.
+    tests.env("RUST_BACKTRACE", "0");
     // Tests that run the program of another package need not build it.
     tests.env("CATGA_WORKSPACE_BUILT", "1");
     tests
@@ -123,11 +157,14 @@ mod tests {
 
     fn names(tier: Tier, only: &[&str]) -> Result<Vec<&'static str>> {
         let only: Vec<_> = only.iter().map(|&name| name.to_owned()).collect();
-        Ok(chosen(steps(tier, cargo())?, &only)?.iter().map(Step::name).collect())
+        Ok(chosen(stages(tier, cargo(), Path::new("xtask"))?, &only)?
+            .iter()
+            .map(Step::name)
+            .collect())
     }
 
     fn line(tier: Tier, nextest: bool) -> String {
-        let programs = ["model", "processes", "searches"].map(str::to_owned);
+        let programs = ["model", "processes"].map(str::to_owned);
         let command = tests(tier, &programs, nextest);
         command.get_args().map(|word| word.to_string_lossy()).collect::<Vec<_>>().join(" ")
     }
@@ -137,8 +174,8 @@ mod tests {
         let (quick, standard) = (names(Tier::Quick, &[])?, names(Tier::Standard, &[])?);
         assert_eq!(quick, ["format", "tidy", "clippy", "tests"]);
         assert!(quick.iter().all(|step| standard.contains(step)));
-        assert_eq!(standard.last(), Some(&"tests"));
-        assert_eq!(names(Tier::Long, &[])?[..standard.len()], standard);
+        let long = names(Tier::Long, &[])?;
+        assert!(standard.iter().all(|step| long.contains(step)));
         Ok(())
     }
 
@@ -152,8 +189,10 @@ mod tests {
     #[test]
     fn a_tier_runs_its_test_programs_with_either_runner() {
         assert!(line(Tier::Quick, true).contains("--bins --test model -- --skip"));
-        assert!(line(Tier::Standard, true).ends_with("--test model --test processes --"));
+        assert!(
+            line(Tier::Standard, true).ends_with("--tests -- --skip searches:: --skip tansu::")
+        );
         assert!(line(Tier::Long, false).starts_with("test "));
-        assert!(line(Tier::Long, false).ends_with("--test searches --"));
+        assert!(line(Tier::Long, false).ends_with("--tests --"));
     }
 }

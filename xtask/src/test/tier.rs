@@ -31,25 +31,22 @@ const STANDARD: &[&str] = &[
     "sim",
 ];
 
-/// The test programs that search seeds for injected bugs.
-const LONG: &[&str] = &["searches"];
+/// The modules that wait for a later tier than their programs.
+const MODULES: [(&str, Tier); 4] = [
+    ("random_faults::", Tier::Standard),
+    ("failpoints::", Tier::Standard),
+    ("searches::", Tier::Long),
+    ("tansu::", Tier::Long),
+];
+
+pub(super) fn is_quick(program: &str) -> bool {
+    !STANDARD.contains(&program)
+}
 
 impl Tier {
-    /// The first tier that runs the test program `name`.
-    pub(super) fn of_program(name: &str) -> Self {
-        match (STANDARD.contains(&name), LONG.contains(&name)) {
-            (_, true) => Self::Long,
-            (true, _) => Self::Standard,
-            _ => Self::Quick,
-        }
-    }
-
     /// The modules that this tier leaves out of its programs.
-    pub(super) fn skipped(self) -> &'static [&'static str] {
-        match self {
-            Self::Quick => &["random_faults::", "failpoints::"],
-            Self::Standard | Self::Long => &[],
-        }
+    pub(super) fn skipped(self) -> impl Iterator<Item = &'static str> {
+        MODULES.into_iter().filter(move |(_, first)| self < *first).map(|(module, _)| module)
     }
 }
 
@@ -61,7 +58,7 @@ mod tests {
     #[test]
     fn each_listed_program_exists() {
         let programs = Workspace::load().unwrap().test_programs();
-        for &name in STANDARD.iter().chain(LONG) {
+        for &name in STANDARD {
             assert!(programs.iter().any(|program| program == name), "{name}");
         }
     }
