@@ -62,8 +62,8 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
     ///
     /// ```
     /// # async fn example(builder: catga::Builder) -> catga::Result<()> {
-    /// # use catga::prelude::*;
-    /// let rehearsal = builder.data_dir("restored-backup").rehearse().await?;
+    /// // The builder has a restored backup: `.data_dir("restored-backup")`.
+    /// let rehearsal = builder.rehearse().await?;
     /// assert_eq!(rehearsal.failed, 0, "{:#?}", rehearsal.findings);
     /// # Ok(()) }
     /// ```
