@@ -7,13 +7,14 @@
 //! Random bytes never match a checksum, and rarely a tag. So a target reads its input as [`Choices`]: what
 //! to write, where to mutate it, and whether to correct the checksum.
 //!
-//! This crate is only for tests.
+//! Other random tests choose their number of seeds with [`by_tier`]. This crate is only for tests.
 
 mod allocations;
 mod choices;
 mod inputs;
 mod segments;
 mod target;
+mod tier;
 mod trials;
 
 pub use allocations::{Allocated, CountingAllocator, allocated};
@@ -23,5 +24,6 @@ pub use choices::Choices;
 #[doc(hidden)]
 pub use inputs::{FILE_MAX, Inputs};
 pub use segments::write_checksums;
+pub use tier::by_tier;
 #[doc(hidden)]
 pub use trials::Trials;

@@ -2,6 +2,7 @@
 
 use std::cell::Cell;
 
+use catga_fuzz::by_tier;
 use catga_journal::conformance::{Finding, log_faults, log_suite};
 
 use crate::support::{Cluster, simulate};
@@ -33,7 +34,7 @@ fn cluster_of_one_passes_log_suite() {
 
 #[test]
 fn three_nodes_pass_fault_suite() {
-    for seed in 0..8 {
+    for seed in 0..by_tier(2, 8) {
         let found =
             simulate(seed, async { Box::pin(log_faults(Cluster::new(3, seed), seed)).await });
         assert_eq!(found, Ok(Finding::Kept), "seed {seed}");

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use catga_cluster::{Entry, LogId, LogStorage, StorageOptions, TypeConfig, Vote, verify_log};
+use catga_fuzz::by_tier;
 use catga_host::{Files, Host};
 use catga_journal::failpoints::{Failpoint, activate};
 use catga_testkit::VirtualHost;
@@ -170,7 +171,7 @@ fn run(seed: u64) -> Result<(), String> {
 
 #[test]
 fn durable_log_survives_power_loss() {
-    for seed in 1..=200 {
+    for seed in 1..=by_tier(40, 200) {
         assert_eq!(run(seed), Ok(()), "seed {seed}");
     }
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use catga_cluster::{RaftLog, Rt, Topic, TransferOutcome};
+use catga_fuzz::by_tier;
 use catga_journal::conformance::{LogHarness, Recorder};
 use catga_journal::{AppendError, Log, LogIndex, Role};
 use catga_testkit::disk::Lost;
@@ -117,7 +118,7 @@ fn a_suspended_leader_is_replaced_and_becomes_a_follower() {
 #[test]
 fn a_single_broken_connection_does_not_change_the_leader() {
     for ways in 0..3 {
-        for seed in 0..5 {
+        for seed in 0..by_tier(1, 5) {
             simulate(seed, async {
                 let (mut cluster, recorder, mut tally, leader) = start_cluster(seed).await;
                 let before = cluster.term();

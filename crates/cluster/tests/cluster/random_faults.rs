@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use catga_cluster::{RaftLog, Rt};
+use catga_fuzz::by_tier;
 use catga_journal::conformance::{LogHarness, Recorder};
 use catga_journal::failpoints::{Failpoint, activate};
 use catga_journal::{AppendError, AppendRejection, Log};
@@ -198,7 +199,8 @@ fn run(seed: u64) -> Summary {
 #[test]
 fn log_contract_holds_under_random_faults() {
     let mut all = Summary::default();
-    for seed in 0..15 {
+    let seeds: usize = by_tier(4, 15);
+    for seed in 0..seeds as u64 {
         let one = run(seed);
         all.acked += one.acked;
         all.rejected += one.rejected;
@@ -208,8 +210,11 @@ fn log_contract_holds_under_random_faults() {
         all.installs += one.installs;
     }
     // A run without faults or writes proves nothing.
-    assert!(all.acked > 3_000 && all.in_doubt > 30 && all.rejected > 30, "{all:?}");
-    assert!(all.reads > 300 && all.crashes > 30 && all.installs > 3, "{all:?}");
+    assert!(all.acked > 200 * seeds && all.in_doubt.min(all.rejected) > 2 * seeds, "{all:?}");
+    assert!(
+        all.reads > 20 * seeds && all.crashes > 2 * seeds && all.installs > seeds as u64 / 5,
+        "{all:?}"
+    );
 }
 
 /// Checks that one of 200 seeds detects `bug`.
@@ -243,7 +248,7 @@ fn entry_acknowledged_before_quorum_is_detected() {
 
 #[test]
 fn same_seed_repeats_the_run() {
-    for seed in [3, 14] {
+    for seed in [3, 14].into_iter().take(by_tier(1, 2)) {
         let (one, again) = (run(seed).trace, run(seed).trace);
         let same = one.iter().zip(&again).take_while(|(one, again)| one == again);
         let same = same.count();

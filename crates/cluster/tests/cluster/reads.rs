@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use catga_cluster::{Options, RaftLog, Rt, Topic};
+use catga_fuzz::by_tier;
 use catga_journal::conformance::LogHarness;
 use catga_journal::{AppendError, Log};
 use catga_testkit::disk::Lost;
@@ -17,7 +18,7 @@ use crate::support::{Cluster, Tally, ms, name, random_time, simulate};
 
 #[test]
 fn read_index_covers_acknowledged_entries_on_every_node() {
-    for seed in 0..10 {
+    for seed in 0..by_tier(2, 10) {
         simulate(seed, async {
             let (cluster, recorder) = Cluster::started(3, seed).await;
             let tally = RefCell::new(Tally::default());

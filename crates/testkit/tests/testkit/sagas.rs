@@ -123,8 +123,10 @@ fn a_saga_gets_later_events_views_and_other_services() {
 
 #[test]
 fn a_saga_without_an_end_fails_unless_it_is_cancelled() {
-    assert_fails(|| backorder().then_each(|_| {}), &["has not ended", r#"waits for ["moved"]"#]);
-    assert_fails(|| backorder().within(HOUR).then_each(|_| {}), &["has not ended after 3600s"]);
+    assert_fails(
+        || backorder().within(HOUR).then_each(|_| {}),
+        &["has not ended after 3600s", r#"waits for ["moved"]"#],
+    );
     backorder()
         .cancel_after(HOUR)
         .then_each(|end| assert_eq!(code(end.answer()), Some(FaultCode::SagaCancelled)));

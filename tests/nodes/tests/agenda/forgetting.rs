@@ -1,6 +1,7 @@
 use std::sync::atomic::Ordering;
 
 use catga::{At, Limits, StateError};
+use catga_fuzz::by_tier;
 use catga_host::Host;
 use catga_tests::shop::shop;
 use catga_tests::{TestCluster, leader};
@@ -194,12 +195,12 @@ fn the_current_limit_says_how_long_ended_sagas_are_kept() {
         builder.limits(limits)
     }
     run(1, async |host| {
-        let mut app = TestApp::start(&host, COMPENSATED).await;
+        let mut app = TestApp::start_with(&host, COMPENSATED, |it| keeping(it, HOUR)).await;
         assert_eq!(app.answer().await, REFUSED);
         app.reach(SagaState::Ended).await;
         app.configure = |builder| keeping(builder, Duration::MAX);
         app.restart().await;
-        app.pass(40 * DAY).await;
+        app.pass(by_tier(2, 40) * DAY).await;
         assert!(!app.saga().status().await.expect("it is found").forgotten);
         app.configure = |builder| keeping(builder, HOUR);
         app.restart().await;

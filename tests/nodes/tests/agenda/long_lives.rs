@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 
+use catga_fuzz::by_tier;
 use catga_host::Host;
 
 use crate::fixture::*;
@@ -9,20 +10,23 @@ use crate::fixture::*;
 const DAY: Duration = Duration::from_hours(24);
 
 #[test]
-fn nightly_power_cuts_delay_a_timer_of_two_weeks_by_a_minute_each_at_most() {
+fn nightly_power_cuts_delay_a_long_timer_by_a_minute_each_at_most() {
+    fn days() -> u32 {
+        by_tier(4, 14)
+    }
     run(1, async |host| {
         let function = function!(|saga, _, _| {
-            saga.sleep(14 * DAY).await;
+            saga.sleep(days() * DAY).await;
             saga.send(note("due")).await
         });
         let mut app = TestApp::start(&host, function).await;
         app.begin().await;
-        for _ in 0..14 {
+        for _ in 0..days() {
             app.pass(DAY - MINUTE / 2).await;
             app.restart().await;
         }
         assert_eq!(app.answer().await, ok("1"));
-        assert!((14 * DAY..14 * DAY + 14 * MINUTE).contains(&host.now()), "{:?}", host.now());
+        assert!((days() * DAY..days() * (DAY + MINUTE)).contains(&host.now()), "{:?}", host.now());
     });
 }
 

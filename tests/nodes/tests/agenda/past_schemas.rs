@@ -315,10 +315,14 @@ fn nodes_without_the_handler_join_a_saga_of_another_version_or_know_that_they_ca
 fn a_retry_of_a_forgotten_saga_in_a_new_shape_is_not_told_to_use_a_new_key() {
     run(1, async |host| {
         let function = function!(|_, _, _| REFUSED);
-        let mut app =
-            TestApp::start_with(&host, function, |node| node.service(|_| old::Till)).await;
+        let configure = |node: Builder| {
+            let mut limits = catga::Limits::default();
+            limits.ended_sagas = 24 * HOUR;
+            node.limits(limits).service(|_| old::Till)
+        };
+        let mut app = TestApp::start_with(&host, function, configure).await;
         assert_eq!(app.node().send(old::Order { euros: 1 }).key("1").await, Ok(1));
-        app.pass(31 * 24 * HOUR).await;
+        app.pass(2 * 24 * HOUR).await;
         app.configure = |node| node.service(|_| new::Till);
         app.release(function).await;
         let retry = app.node().send(new::Order { cents: 100 }).key("1").await;

@@ -1,5 +1,6 @@
 //! Random functions of combinators take the same path in each replay, whatever the latencies and crashes are.
 
+use catga_fuzz::by_tier;
 use catga_host::{BoxFuture, Host};
 use fastrand::Rng;
 use futures_util::StreamExt;
@@ -49,7 +50,8 @@ fn random<'a>(saga: &'a Saga, partner: &'a Partner, name: u64, depth: u32) -> Bo
 /// `SAGA_SEEDS=250` runs 10,000 functions.
 #[test]
 fn random_functions_end_with_each_command_once_despite_crashes() {
-    let seeds = std::env::var("SAGA_SEEDS").map_or(4, |seeds| seeds.parse().expect("a number"));
+    let seeds = std::env::var("SAGA_SEEDS")
+        .map_or(by_tier(2, 20), |seeds| seeds.parse().expect("a number"));
     let function = function!(|saga, partner, number| {
         let path = random(saga, partner, number, 3).await;
         saga.sleep(2 * SECOND).named(&("end", path)).await;

@@ -4,6 +4,7 @@ use std::path::Path;
 
 use catga::prelude::*;
 use catga::{Cluster, ClusterStatus, ENGINE_VERSION, MemberState, NodeState, StartError};
+use catga_fuzz::by_tier;
 use catga_host::{Host, Open};
 use catga_testkit::VirtualHost;
 use catga_tests::shop::{CreateOrder, count, order, shop};
@@ -68,7 +69,7 @@ fn unrelated_files_do_not_prevent_bootstrap_and_join() {
 
 #[test]
 fn interrupted_bootstrap_continues_after_a_power_cut() {
-    for seed in 1..=40 {
+    for seed in 1..=by_tier(8, 40) {
         catga_testkit::run(seed, async |test| {
             let cluster = TestCluster::on_raft(&test, seed, 3);
             let mut rng = xorshift(seed);

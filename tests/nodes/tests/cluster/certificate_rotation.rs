@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use catga::prelude::*;
 use catga::{ClusterStatus, ReadLevel};
+use catga_fuzz::by_tier;
 use catga_testkit::VirtualHost;
 use catga_tests::TestCluster;
 use catga_tests::certificates::{CertificateAuthority, tls};
@@ -36,7 +37,7 @@ fn rotation_of_cas_and_certificates_fails_no_command() {
                 let order = node.send(CreateOrder::for_customer("alice")).await;
                 order.unwrap_or_else(|failure| panic!("after {}: {failure:?}", placed.get()));
                 placed.set(placed.get() + 1);
-                tokio::time::sleep(Duration::from_millis(7)).await;
+                tokio::time::sleep(Duration::from_millis(by_tier(70, 7))).await;
             }
         });
         let rotating = async {
@@ -59,7 +60,7 @@ fn rotation_of_cas_and_certificates_fails_no_command() {
             let count = node.ask(count).level(ReadLevel::Linearizable).await.expect("it answers");
             assert!((placed.get()..=placed.get() + 3).contains(&count), "{count} of {placed:?}");
         }
-        assert!(placed.get() > 3000, "{placed:?} were placed");
+        assert!(placed.get() > by_tier(500, 3000), "{placed:?} were placed");
         let after = statuses(&nodes);
         for (before, after) in before.iter().zip(&after) {
             assert_eq!((&after.leader, after.term), (&before.leader, before.term));

@@ -4,6 +4,7 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use catga::prelude::*;
+use catga_fuzz::by_tier;
 use catga_testkit::Wait;
 use catga_tests::shop::{CreateOrder, count, order, shop};
 use catga_tests::{TestCluster, leader, ms, name};
@@ -44,7 +45,9 @@ fn term(node: &Node) -> u64 {
 
 #[test]
 fn cluster_bootstraps_on_slow_disks() {
-    for (seed, slow) in (1..).zip([&[0][..], &[0], &[1, 2], &[1, 2], &[0, 1, 2], &[0, 1, 2]]) {
+    for (seed, slow) in
+        (1..).zip([&[0][..], &[0], &[1, 2], &[1, 2], &[0, 1, 2], &[0, 1, 2]]).step_by(by_tier(2, 1))
+    {
         catga_testkit::run(seed, async |test| {
             let cluster = TestCluster::on_raft(&test, seed, 3);
             slow_down(&cluster, seed, 0, slow);
@@ -59,7 +62,8 @@ fn cluster_bootstraps_on_slow_disks() {
 
 #[test]
 fn leader_is_replaced_on_slow_disks() {
-    let cases = [&[1][..], &[2], &[1, 2]].into_iter().flat_map(|slow| [slow; 8]);
+    let seeds = by_tier(2, 8);
+    let cases = [&[1][..], &[2], &[1, 2]].into_iter().flat_map(|slow| vec![slow; seeds]);
     for (seed, slow) in (0_u64..).zip(cases) {
         catga_testkit::run(seed, async |test| {
             let cluster = TestCluster::on_raft(&test, seed, 3);
@@ -69,7 +73,7 @@ fn leader_is_replaced_on_slow_disks() {
             order_patiently(&nodes[old], "before").await;
             let (left, before) = (&nodes[(old + 1) % 3], term(&nodes[old]));
             // A killed leader is replaced by an early election, and one that is cut off a little later.
-            match seed % 8 < 4 {
+            match seed % 2 == 0 {
                 true => cluster.kill(old).await,
                 false => cluster.isolate(old),
             }
@@ -118,7 +122,9 @@ fn cluster_restarts_on_slow_disks() {
 
 #[test]
 fn busy_cluster_keeps_its_leader_and_serves_when_disks_become_slow() {
-    for (seed, slow) in (1..).zip([&[0][..], &[1], &[1, 2], &[1, 2], &[0, 1, 2], &[0, 1, 2]]) {
+    for (seed, slow) in
+        (1..).zip([&[0][..], &[1], &[1, 2], &[1, 2], &[0, 1, 2], &[0, 1, 2]]).step_by(by_tier(2, 1))
+    {
         catga_testkit::run(seed, async |test| {
             let cluster = TestCluster::on_raft(&test, seed, 3);
             let nodes = started(&cluster, seed).await;

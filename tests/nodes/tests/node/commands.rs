@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use catga::prelude::*;
 use catga::{FaultCode, Outcome};
+use catga_fuzz::by_tier;
 use catga_tests::shop::*;
 
 #[tokio::test]
@@ -101,7 +102,7 @@ async fn concurrent_calls_with_one_key_have_one_effect() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_of_two_concurrent_cancellations_succeeds() {
     let node = start().await;
-    for _ in 0..10_000 {
+    for _ in 0..by_tier(1_000, 10_000) {
         let order = node.send(CreateOrder::for_customer("ann")).await.expect("created");
         let cancel = |node: Node| async move { node.send(CancelOrder { id: order.id }).await };
         let other = tokio::spawn(cancel(node.clone()));

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use catga::prelude::*;
 use catga::{Backend, DataDir, Limits, NodeName, Parts, SubscriberState};
+use catga_fuzz::by_tier;
 use catga_host::{Files as _, Host, Open};
 use catga_testkit::VirtualHost;
 use catga_testkit::disk::{Call, Fault};
@@ -178,7 +179,7 @@ fn start_position_now_survives_a_crash() {
 
 #[test]
 fn only_recent_deliveries_are_repeated_after_a_crash() {
-    for seed in 0..20 {
+    for seed in (0..20).step_by(by_tier(5, 1)) {
         catga_testkit::run(seed, async |host| {
             let mails = MailLog::default();
             let (mut placed, mut again) = (0, 0);

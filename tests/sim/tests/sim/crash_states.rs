@@ -1,11 +1,12 @@
 //! Starts a node on every state that a power cut could leave after each disk operation.
 
+use catga_fuzz::by_tier;
 use catga_sim::record;
 
 #[test]
 fn acknowledged_orders_survive_a_power_cut_after_any_disk_operation() {
     let (mut checked, mut zeroed) = (0, 0);
-    for seed in 1..=4 {
+    for seed in 1..=by_tier(2, 4) {
         let recorded = record(seed, 60);
         let (states, coverage) = match recorded.check(seed, 2) {
             Ok(done) => done,
@@ -17,6 +18,6 @@ fn acknowledged_orders_survive_a_power_cut_after_any_disk_operation() {
         zeroed += recorded.zeroed_segments();
     }
     println!("{checked} states were checked");
-    assert!(checked > 2_000, "{checked}");
+    assert!(checked > by_tier(1_000, 2_000), "{checked}");
     assert!(zeroed > 0, "no run has filled a log segment with zeros");
 }

@@ -1,5 +1,6 @@
 //! A fixed set of seeds; `cargo xtask sim` runs any number.
 
+use catga_fuzz::by_tier;
 use catga_sim::{Coverage, Nodes, Plan, run};
 
 /// Runs the seeds and returns their total coverage.
@@ -46,8 +47,8 @@ fn repeat(nodes: Nodes, seeds: impl IntoIterator<Item = u64>) {
 
 #[test]
 fn single_node_neither_loses_nor_duplicates_acknowledged_orders() {
-    let total = cover(Nodes::One, 1..=30, 3_000);
-    assert!(total.acknowledged > 1_500, "{total:?}");
+    let total = cover(Nodes::One, 1..=by_tier(10, 30), 3_000);
+    assert!(total.acknowledged > by_tier(500, 1_500), "{total:?}");
 }
 
 #[test]
@@ -59,12 +60,12 @@ fn cluster_neither_loses_nor_duplicates_acknowledged_orders() {
 
 #[test]
 fn runs_of_a_single_node_are_deterministic() {
-    repeat(Nodes::One, [7, 8, 9]);
+    repeat(Nodes::One, 7..=by_tier(7, 9));
 }
 
 #[test]
 fn runs_of_a_cluster_are_deterministic() {
-    repeat(Nodes::Three, [7, 8, 9]);
+    repeat(Nodes::Three, 7..=by_tier(7, 9));
 }
 
 #[test]
