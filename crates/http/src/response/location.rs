@@ -8,6 +8,8 @@ use axum::response::Response;
 
 /// Percent-encodes `value` as one segment of a path, or as one value of a query string.
 ///
+/// Browsers resolve the segments `.` and `..` even if they are encoded, so a response gets no `Location` with them.
+///
 /// ```
 /// use catga_http::path_segment;
 ///
@@ -15,11 +17,16 @@ use axum::response::Response;
 /// ```
 pub fn path_segment(value: impl Display) -> String {
     let text = value.to_string();
-    encoded(&text, |at| is_unreserved(text.as_bytes()[at]))
+    let is_dots = matches!(&*text, "." | "..");
+    encoded(&text, |at| !is_dots && is_unreserved(text.as_bytes()[at]))
 }
 
-/// Sets the header, and percent-encodes all that no URI may contain (RFC 3986, section 2).
+/// Sets the header, and percent-encodes all that no URI may contain (RFC 3986, section 2). It sets none if a
+/// caller's text makes the path lead to another resource.
 pub(crate) fn set_location(response: &mut Response, location: String) {
+    if has_dot_segment(&location) {
+        return;
+    }
     let bytes = location.as_bytes();
     let is_kept = |at: usize| match bytes[at] {
         b'%' => bytes.get(at + 1..at + 3).is_some_and(|it| it.iter().all(u8::is_ascii_hexdigit)),
@@ -31,6 +38,14 @@ pub(crate) fn set_location(response: &mut Response, location: String) {
     let valid = if (0..bytes.len()).all(is_kept) { location } else { encoded(&location, is_kept) };
     let value = HeaderValue::try_from(valid).expect("it is visible ASCII");
     response.headers_mut().insert(LOCATION, value);
+}
+
+/// True if the path has a segment `.` or `..`, other than those with which a relative reference begins.
+fn has_dot_segment(location: &str) -> bool {
+    const DOTS: [&str; 6] = [".", "..", "%2e", "%2e%2e", ".%2e", "%2e."];
+    let path = location.split(['?', '#']).next().unwrap_or_default();
+    let mut segments = path.split('/').skip_while(|segment| matches!(*segment, "." | ".."));
+    segments.any(|segment| DOTS.iter().any(|dots| segment.eq_ignore_ascii_case(dots)))
 }
 
 /// True if the text that follows `before` belongs to the host of the URI.
@@ -61,8 +76,18 @@ mod tests {
     use super::*;
 
     #[test]
+    fn no_text_leads_out_of_the_parent() {
+        assert_eq!([".", "..", "..."].map(path_segment), ["%2E", "%2E%2E", "..."]);
+        for title in [path_segment(".."), "a/../..".to_owned()] {
+            let mut response = Response::default();
+            set_location(&mut response, format!("/notes/{title}"));
+            assert_eq!(response.headers().get(LOCATION), None);
+        }
+    }
+
+    #[test]
     fn a_valid_location_stays_as_it_is() {
-        for valid in ["", "http://[::1]:5001/a%2Fb?c=d&e#f", "//shop.example/a:b@c"] {
+        for valid in ["", "../a?b=/..", "http://[::1]:5001/a%2Fb?c=d&e#f", "//shop.example/a:b@c"] {
             let mut response = Response::default();
             set_location(&mut response, valid.to_owned());
             assert_eq!(response.headers()[LOCATION], valid);

@@ -1,15 +1,18 @@
 //! The routes that serve the events of streams.
 
+mod verdict;
+
 use axum::http::request::Parts;
 use axum::routing::{MethodRouter, get};
 use catga_core::{Aggregate, Query};
-use utoipa::{PartialSchema, ToSchema};
+use utoipa::ToSchema;
 
+use self::verdict::{says_no, unclear_reply};
 use super::policy_faults::policy_faults;
 use super::{Assembly, Routes};
 use crate::Route;
 use crate::auth::access::{Access, Policy};
-use crate::routes::endpoint::{Endpoint, ReplyCheck, StreamCheck, may_be_verdict, says_no};
+use crate::routes::endpoint::{Endpoint, ReplyCheck, StreamCheck};
 use crate::routes::event_route::{EventRoute, EventWriters, KeyShape};
 use crate::routes::operation::Operation;
 use crate::routes::route_path::{has_shape, path_faults, path_params};
@@ -24,6 +27,8 @@ pub(crate) struct EventsOperation {
     key: Result<KeyShape, String>,
     /// The query that admits readers.
     check: Option<(Operation, MakeCheck)>,
+    /// By what its reply may say no, which `events_if` would not notice.
+    unclear: Option<String>,
 }
 
 impl Routes {
@@ -42,8 +47,9 @@ impl Routes {
     /// `None`, `false` or an empty list gives 403, and a rejection becomes the response. The query's fields come from
     /// the path and the credential, and the options of its route apply.
     ///
-    /// The query runs before events are sent, on views that include them. If its reply says no by a variant or a flag,
-    /// use [`events_where`](Self::events_where). A reply that has one causes a warning in the log.
+    /// The query runs before events are sent, on views that include them. A reply that may say no by a variant
+    /// or a flag, such as `Verdict::Denied` or `allowed: false`, is an error at the start: use
+    /// [`events_where`](Self::events_where).
     ///
     /// ```
     /// # use catga_core::{Aggregate, Query};
@@ -58,15 +64,9 @@ impl Routes {
         Q: Query + ToSchema,
         Q::Reply: ToSchema,
     {
-        if serde_json::to_value(Q::Reply::schema()).is_ok_and(|schema| may_be_verdict(&schema)) {
-            let why = "`events_if` admits a reader whatever variant or flag the reply has";
-            tracing::warn!(
-                path,
-                query = Q::NAME,
-                "{why}; say which replies admit with `events_where`"
-            );
-        }
-        self.events_where::<A, Q>(path, query, |reply| !says_no::<Q>(reply))
+        let mut routes = self.events_where::<A, Q>(path, query, |reply| !says_no::<Q>(reply));
+        routes.events.last_mut().expect("it was just added").unclear = unclear_reply::<Q>();
+        routes
     }
 
     /// As [`events_if`](Self::events_if), but only for callers whose reply `admits`. Any other reply gives 403.
@@ -106,7 +106,7 @@ impl EventsOperation {
     fn of<A: Aggregate>(path: &str) -> Self {
         let key = KeyShape::of::<A>(&path_params(path).collect::<Vec<_>>());
         let (path, policy, writers) = (path.to_owned(), Policy::default(), EventWriters::of::<A>());
-        Self { path, category: A::CATEGORY, policy, writers, key, check: None }
+        Self { path, category: A::CATEGORY, policy, writers, key, check: None, unclear: None }
     }
 
     /// Adds the errors of this route to `faults`. `taken` are the paths of the other `GET` routes.
@@ -137,6 +137,12 @@ impl EventsOperation {
         query.faults(faults);
         policy_faults(query, access, faults);
         let message = query.message;
+        faults.extend(self.unclear.iter().map(|what| {
+            format!(
+                "GET {path}: the reply of `{message}` may refuse a reader by {what}; use `events_where` in place of \
+                 `events_if`, and say which replies admit"
+            )
+        }));
         if query.fields.by_name.is_empty() {
             faults.push(format!(
                 "GET {path}: `{message}` needs a field for each parameter of the path"

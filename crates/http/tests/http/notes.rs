@@ -92,6 +92,12 @@ queries! {
     Pages "note.pages" Paged<String>;
     Count "note.count" u32;
     MayUse "note.may-use" ();
+    Check "note.check" Access;
+}
+
+#[derive(Serialize, Deserialize, ToSchema)]
+pub(crate) struct Access {
+    allowed: bool,
 }
 
 struct Notes(View<Owners>);
@@ -132,6 +138,10 @@ impl Notes {
 
     async fn count(&self, query: Count) -> Answer<u32> {
         Ok(self.own(query.title, &query.owner)?.map_or(0, |_| 1))
+    }
+
+    async fn check(&self, query: Check) -> Answer<Access> {
+        Ok(Access { allowed: self.own(query.title, &query.owner)?.is_some() })
     }
 
     /// A note that does not exist belongs to no other caller.

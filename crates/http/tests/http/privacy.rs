@@ -5,7 +5,7 @@ use catga_http::{Routes, get, post};
 use crate::admin::TOKEN;
 use crate::client::request;
 use crate::notes::{
-    Count, Fail, Find, List, MayUse, Note, Owns, Pages, SECRET, Write, builder as notes,
+    Check, Count, Fail, Find, List, MayUse, Note, Owns, Pages, SECRET, Write, builder as notes,
 };
 use crate::reads::{EventSource, STREAM};
 use crate::store::{Served, by_header};
@@ -41,6 +41,14 @@ async fn a_reply_without_content_admits_no_reader_of_events() {
             assert_eq!(got.expect("a response").status(), 403, "{path}");
         }
     }
+}
+
+#[tokio::test]
+async fn a_reply_that_says_no_by_a_flag_needs_a_predicate() {
+    let routes =
+        with_callers().events_if::<Note, _>("/notes/{title}", get::<Check>().caller_is("owner"));
+    let error = routes.into_router(notes().start().await.expect("it starts")).expect_err("a leak");
+    assert!(error.to_string().contains("field `allowed`; use `events_where`"), "{error}");
 }
 
 #[tokio::test]

@@ -1,0 +1,242 @@
+//! Tells from the reply of a query whether `events_if` admits a reader, and refuses replies of which it cannot tell.
+
+use std::any::TypeId;
+
+use catga_core::{NoError, Query};
+use serde_json::Value;
+use utoipa::ToSchema;
+
+use crate::routes::fields::Schemas;
+
+/// The beginnings of the words by which fields and variants say who may read.
+const ACCESS_WORDS: [&str; 19] = [
+    "access",
+    "admit",
+    "allow",
+    "authoris",
+    "authoriz",
+    "denied",
+    "deny",
+    "disallow",
+    "entitle",
+    "forbid",
+    "grant",
+    "member",
+    "own",
+    "permi",
+    "readable",
+    "unauthori",
+    "verdict",
+    "visib",
+    "decision",
+];
+
+/// Whole words that say so in the name of a flag.
+const FLAG_WORDS: [&str; 9] =
+    ["can", "may", "ok", "mine", "found", "exists", "success", "blocked", "hidden"];
+
+/// The texts by which a reply says no.
+const DENIALS: [&str; 7] = ["no", "none", "false", "deny", "denied", "forbidden", "unauthorized"];
+
+/// True for the replies by which queries say that they have found nothing, or that the caller may not.
+pub(super) fn says_no<M: Query>(reply: &M::Reply) -> bool {
+    // A type with one value, such as `()`, cannot say no.
+    if size_of::<M::Reply>() == 0 {
+        return false;
+    }
+    // Only content can fail, such as a map whose keys are no texts.
+    let Ok(json) = serde_json::to_value(reply) else { return false };
+    if has_other_no::<M>() { is_nothing(&json) } else { is_blank(&json) }
+}
+
+/// True if the query can say no by a rejection or by `None`.
+fn has_other_no<M: Query>() -> bool {
+    TypeId::of::<M::Error>() != TypeId::of::<NoError>()
+        || serde_json::from_str::<M::Reply>("null").is_ok()
+}
+
+/// True for `null`, `false`, a denial, and an empty list, map or page.
+fn is_nothing(json: &Value) -> bool {
+    match json {
+        Value::Null | Value::Bool(false) => true,
+        Value::String(text) => DENIALS.iter().any(|it| text.eq_ignore_ascii_case(it)),
+        Value::Array(items) => items.is_empty(),
+        Value::Object(fields) => fields.iter().all(|(name, value)| {
+            matches!(&**name, "items" | "next") && fields.len() == 2 && is_nothing(value)
+        }),
+        _ => false,
+    }
+}
+
+/// As [`is_nothing`], and true for `0`, an empty text, and any reply that consists of such values.
+fn is_blank(json: &Value) -> bool {
+    match json {
+        Value::Number(number) => number.as_f64() == Some(0.0),
+        Value::String(text) if text.is_empty() => true,
+        Value::Array(items) => items.iter().all(is_blank),
+        Value::Object(fields) => fields.values().all(is_blank),
+        other => is_nothing(other),
+    }
+}
+
+/// Why the reply of `M` may say no in a way that [`says_no`] cannot know.
+pub(super) fn unclear_reply<M: Query<Reply: ToSchema> + ToSchema>() -> Option<String> {
+    let query = serde_json::to_value(M::schema()).unwrap_or_default();
+    let is_echo = |name: &str| !has_other_no::<M>() && !query["properties"][name].is_null();
+    unclear::<M::Reply>(&is_echo)
+}
+
+/// `is_echo` is true for the fields that only repeat the query.
+fn unclear<Reply: ToSchema>(is_echo: &dyn Fn(&str) -> bool) -> Option<String> {
+    let mut named = Schemas::new();
+    Reply::schemas(&mut named);
+    let json = |schema| serde_json::to_value(schema).unwrap_or_default();
+    let named = Named(named.into_iter().map(|(name, schema)| (name, json(schema))).collect());
+    named.unclear(&json(Reply::schema()), is_echo, DEPTH_MAX)
+}
+
+/// How many wrappers are searched. A type may contain itself.
+const DEPTH_MAX: u32 = 8;
+
+/// The schemas that a reply refers to, by their names.
+struct Named(Vec<(String, Value)>);
+
+impl Named {
+    fn unclear(
+        &self,
+        schema: &Value,
+        is_echo: &dyn Fn(&str) -> bool,
+        depth: u32,
+    ) -> Option<String> {
+        let (schema, depth) = (self.content(schema), depth.checked_sub(1)?);
+        if is_enum(schema) {
+            return Some("a variant".to_owned());
+        }
+        let fields = self.fields(schema, depth);
+        let is_choice =
+            |field: &Value| is_flag(self.content(field)) || is_enum(self.content(field));
+        let is_about_access = |name: &str, field: &Value| {
+            let field = self.content(field);
+            let variants = field["enum"].as_array().into_iter().flatten().filter_map(Value::as_str);
+            let is_grant = |it: &str| ["allow", "allowed", "granted", "forbidden"].contains(&it);
+            words(name).iter().any(|word| {
+                ACCESS_WORDS.iter().any(|it| word.starts_with(it))
+                    || is_flag(field) && FLAG_WORDS.contains(&&**word)
+            }) || variants.flat_map(words).any(|word| is_grant(&word))
+        };
+        if let Some((name, _)) =
+            fields.iter().find(|(name, field)| is_choice(field) && is_about_access(name, field))
+        {
+            return Some(format!("its field `{name}`"));
+        }
+        // A reply that need not have any content of its own.
+        let own = fields.iter().filter(|(name, _)| !is_echo(name));
+        let is_remark = |name: &str| ["reason", "message", "why", "error"].contains(&name);
+        let has_echo = own.clone().count() < fields.len();
+        let is_content = |(name, field): &(&str, &Value)| {
+            !is_optional(field) && !is_remark(name) && (has_echo || !is_choice(field))
+        };
+        match (own.clone().next(), &fields[..]) {
+            (Some((name, _)), _) if !own.clone().any(is_content) => {
+                Some(format!("its field `{name}`"))
+            }
+            (_, [(_, only)]) => self.unclear(only, is_echo, depth),
+            _ => None,
+        }
+    }
+
+    /// The fields of a struct, with those of flattened ones.
+    fn fields<'a>(&'a self, schema: &'a Value, depth: u32) -> Vec<(&'a str, &'a Value)> {
+        let own = schema["properties"].as_object().into_iter().flatten();
+        let parts = schema["allOf"].as_array().into_iter().flatten().filter(|_| depth > 0);
+        let flattened = parts.flat_map(|part| self.fields(self.content(part), depth - 1));
+        own.map(|(name, field)| (&**name, field)).chain(flattened).collect()
+    }
+
+    /// Follows references, and leaves out `Option`s.
+    fn content<'a>(&'a self, mut schema: &'a Value) -> &'a Value {
+        for _ in 0..DEPTH_MAX {
+            let name = schema["$ref"].as_str().and_then(|path| path.rsplit('/').next());
+            let named = self.0.iter().find(|(it, _)| Some(&**it) == name);
+            schema = match (named, schema["oneOf"].as_array().map(Vec::as_slice)) {
+                (Some((_, named)), _) => named,
+                (_, Some([null, some] | [some, null])) if null["type"] == "null" => some,
+                _ => break,
+            };
+        }
+        schema
+    }
+}
+
+fn has_type(schema: &Value, name: &str) -> bool {
+    schema["type"] == name
+        || schema["type"].as_array().is_some_and(|all| all.iter().any(|it| it == name))
+}
+
+fn is_flag(schema: &Value) -> bool {
+    has_type(schema, "boolean")
+}
+
+fn is_enum(schema: &Value) -> bool {
+    schema["enum"].is_array() || schema["oneOf"].is_array()
+}
+
+fn is_optional(schema: &Value) -> bool {
+    let variants = schema["oneOf"].as_array().into_iter().flatten();
+    variants.chain([schema]).any(|it| has_type(it, "null"))
+}
+
+/// The words of a name in any case style, in lowercase.
+fn words(name: &str) -> Vec<String> {
+    let mut spaced = String::new();
+    for (before, letter) in " ".chars().chain(name.chars()).zip(name.chars()) {
+        spaced.extend((before.is_lowercase() && letter.is_uppercase()).then_some('_'));
+        spaced.push(letter.to_ascii_lowercase());
+    }
+    spaced.split(['_', '-']).map(str::to_owned).collect()
+}
+
+#[cfg(test)]
+#[expect(dead_code, reason = "only the schemas are read")]
+mod tests {
+    use super::*;
+    use crate::Paged;
+
+    macro_rules! replies {
+        ($($item:item)*) => {$(#[derive(ToSchema)] $item)*};
+    }
+
+    replies! {
+        enum Plain { Yes, No }
+        enum WithReason { Allowed, Denied(String) }
+        enum Status { Placed, Denied }
+        struct Flagged { id: u32, name: String, is_allowed: bool }
+        struct OnlyFlag { fine: bool, reason: String }
+        struct Wrapped { answer: Flagged }
+        struct Found { id: u32, note: Option<String> }
+        struct Order { id: u32, paid: bool }
+        struct Loan { sum: u32, status: Status, note: Option<String> }
+    }
+
+    fn is_unclear<Reply: ToSchema>() -> bool {
+        unclear::<Reply>(&|name| name == "id").is_some()
+    }
+
+    #[test]
+    fn a_reply_that_may_be_a_verdict_is_unclear() {
+        assert!(
+            is_unclear::<Plain>() && is_unclear::<Option<Plain>>() && is_unclear::<WithReason>()
+        );
+        assert!(
+            is_unclear::<Flagged>() && is_unclear::<Option<Flagged>>() && is_unclear::<Wrapped>()
+        );
+        assert!(is_unclear::<OnlyFlag>() && is_unclear::<Found>());
+    }
+
+    #[test]
+    fn a_reply_with_content_is_clear() {
+        assert!(!is_unclear::<Order>() && !is_unclear::<Option<Order>>() && !is_unclear::<Loan>());
+        assert!(!is_unclear::<bool>() && !is_unclear::<Option<bool>>() && !is_unclear::<()>());
+        assert!(!is_unclear::<Vec<Order>>() && !is_unclear::<Paged<String>>());
+    }
+}
