@@ -7,7 +7,7 @@ pub use self::encoded_command::EncodedCommand;
 pub use self::past::{
     MadeOf, Past, ReadPast, check_command_shapes, check_shapes, count_names, join_names,
 };
-use crate::{DomainError, Format, Stream, StreamName, Tag, Wire};
+use crate::{DomainError, Format, Stream, StreamName, StreamPlace, Tag, Wire};
 
 /// A command, a query or an event.
 ///
@@ -141,6 +141,12 @@ pub trait Event: Message {
 
     /// The stream of the event; none if it is ephemeral.
     fn stream(&self) -> Option<StreamName>;
+
+    /// The [`place_of`](Stream::place_of) the event in its stream.
+    #[doc(hidden)]
+    fn place_in_stream() -> StreamPlace {
+        StreamPlace::Any
+    }
 
     /// Adds the tags of the event, for conditions across streams.
     fn tags(&self, tags: &mut Vec<Tag>) {

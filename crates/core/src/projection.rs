@@ -1,7 +1,10 @@
 use std::fmt;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, OnceLock, PoisonError, RwLock};
+use std::panic::{RefUnwindSafe, UnwindSafe};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
+use parking_lot::{RwLock, RwLockReadGuard};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -11,6 +14,9 @@ use crate::{
     Answer, DecodeError, EncodeError, EventVisitor, Fault, FaultCode, FoldError, Format, Offset,
     Position, RecordedEvent, ViewSet,
 };
+
+/// How long a read waits for a running fold. The reader blocks its thread meanwhile.
+const FOLD_WAIT: Duration = Duration::from_secs(1);
 
 /// A read model: a fold over the events of all streams, on every node.
 ///
@@ -38,9 +44,15 @@ pub trait Projection: Default + Send + Sync + 'static {
     const EVENTS: &'static [&'static str];
     /// A hash of the source of the folds, by which a node notices a change without a new version. Zero if unknown.
     const FOLDS_HASH: u64 = 0;
+    /// The hash of each fold, by which a node notices a change beside a new fold. Empty if unknown.
+    const FOLD_HASHES: &'static [u64] = &[];
+    /// The id of a finding `view-unproven` that a programmer has checked and accepts.
+    const ACCEPT: &'static str = "";
     /// False if it is complete without forgotten events, since the last event of a stream replaces the earlier ones.
     /// Otherwise a node reports it as incomplete once it has missed such an event.
     const NEEDS_FORGOTTEN: bool = true;
+    /// The [digest](Format::digest) of a saved state, by which a node notices another `Default`. None if unknown.
+    const STATE_DIGEST: Option<fn(&[u8]) -> u64> = None;
 
     /// Folds `event` into the read model.
     ///
@@ -176,12 +188,12 @@ impl<P: Projection> View<P> {
     /// Reads the projection; `read` returns a plain value.
     ///
     /// # Errors
-    /// A fault if the projection is quarantined.
+    /// A fault if the projection is quarantined, or a fold has not returned for a second.
     pub fn read<R>(&self, read: impl FnOnce(&P) -> R) -> Result<R, Fault> {
-        let state = self.0.state.read().unwrap_or_else(PoisonError::into_inner);
-        if let Some(quarantined) = self.0.quarantined.get() {
-            return Err(quarantined.fault());
-        }
+        let state = self.0.state.try_read().or_else(|| self.0.wait_for_state());
+        let Some(state) = state.filter(|_| self.0.is_whole()) else {
+            return Err(self.0.unreadable());
+        };
         self.1.note_read();
         Ok(read(&state))
     }
@@ -205,14 +217,58 @@ pub struct ViewCell<P> {
     state: RwLock<P>,
     /// The offset up to which events are folded. Written while `state` is locked for writing.
     offset: AtomicU64,
+    /// True while a fold runs, and after one that has panicked or failed.
+    is_folding: AtomicBool,
+    /// True once a read has given up waiting for the running fold. Further reads do not wait for it.
+    is_stalled: AtomicBool,
     /// Set when a fold has panicked or failed, until the process ends.
     quarantined: OnceLock<Quarantined>,
 }
 
+// A state that a panic has left half folded is never read.
+impl<P> UnwindSafe for ViewCell<P> {}
+impl<P> RefUnwindSafe for ViewCell<P> {}
+
 impl<P: Projection> ViewCell<P> {
     /// A cell with the state `value`.
     pub fn new(value: P) -> Self {
-        Self { state: RwLock::new(value), offset: AtomicU64::new(0), quarantined: OnceLock::new() }
+        Self {
+            state: RwLock::new(value),
+            offset: AtomicU64::new(0),
+            is_folding: AtomicBool::new(false),
+            is_stalled: AtomicBool::new(false),
+            quarantined: OnceLock::new(),
+        }
+    }
+
+    /// None if a fold does not return. Otherwise each read would block one more thread of the node for good.
+    #[cold]
+    fn wait_for_state(&self) -> Option<RwLockReadGuard<'_, P>> {
+        while !(self.is_stalled.load(Ordering::Relaxed) && self.is_folding.load(Ordering::Relaxed))
+        {
+            if let Some(state) = self.state.try_read_for(FOLD_WAIT) {
+                return Some(state);
+            }
+            self.is_stalled.store(self.is_folding.load(Ordering::Relaxed), Ordering::Relaxed);
+        }
+        None
+    }
+
+    /// False if a fold has panicked or failed. The caller holds the lock.
+    fn is_whole(&self) -> bool {
+        !self.is_folding.load(Ordering::Relaxed) && self.quarantined.get().is_none()
+    }
+
+    #[cold]
+    fn unreadable(&self) -> Fault {
+        self.quarantined.get().map_or_else(
+            || {
+                let message =
+                    format!("a fold of projection `{}` has not returned; try again", P::NAME);
+                Fault::new(FaultCode::Overloaded, message)
+            },
+            Quarantined::fault,
+        )
     }
 
     /// A new cell with the state that [`save`](Self::save) has encoded as `bytes`, folded up to `offset`. None
@@ -234,10 +290,13 @@ impl<P: Projection> ViewCell<P> {
         events: &[RecordedEvent],
         upto: Offset,
     ) -> Result<(), (Position, FoldError)> {
-        let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.write();
+        self.is_folding.store(true, Ordering::Relaxed);
         for event in events {
             state.fold(event).map_err(|error| (event.meta.position, error))?;
         }
+        self.is_folding.store(false, Ordering::Relaxed);
+        self.is_stalled.store(false, Ordering::Relaxed);
         self.offset.store(upto.0, Ordering::Release);
         Ok(())
     }
@@ -251,9 +310,8 @@ impl<P: Projection> ViewCell<P> {
     /// # Errors
     /// When the state cannot be encoded.
     pub fn save(&self) -> Result<Option<(Offset, Vec<u8>)>, EncodeError> {
-        // Poisoned if a fold has panicked; its state must not be saved.
-        let Ok(state) = self.state.read() else { return Ok(None) };
-        if self.quarantined.get().is_some() {
+        let state = self.state.read();
+        if !self.is_whole() {
             return Ok(None);
         }
         Ok(state.save()?.map(|bytes| (self.offset(), bytes)))
@@ -266,7 +324,7 @@ impl<P: Projection> ViewCell<P> {
     /// When the bytes cannot be decoded. The state is then unchanged.
     pub fn restore(&self, offset: Offset, bytes: &[u8]) -> Result<bool, DecodeError> {
         let Some(restored) = P::restore(bytes)? else { return Ok(false) };
-        let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.write();
         *state = restored;
         self.offset.store(offset.0, Ordering::Release);
         Ok(true)

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use uuid::Uuid;
 
 pub use self::key_kind::{KeyKind, KindOf, NotAKey};
+use crate::StreamPlace;
 
 /// A category of streams, usually an aggregate.
 #[diagnostic::on_unimplemented(
@@ -19,6 +20,12 @@ pub use self::key_kind::{KeyKind, KindOf, NotAKey};
 pub trait Stream: 'static {
     /// The name of the category, such as `order`.
     const CATEGORY: &'static str;
+
+    /// Where in its stream the event with this name may be. `Tx::append` and `publish` refuse any other place.
+    fn place_of(event: &str) -> StreamPlace {
+        let _ = event;
+        StreamPlace::Any
+    }
 }
 
 /// The name of a stream: its category and the parts of its key, such as `order/0198…`.

@@ -52,6 +52,10 @@ pub trait TableProjection: 'static {
     const EVENTS: &'static [&'static str];
     /// A hash of the source of the folds, by which a node notices a change without a new version. Zero if unknown.
     const FOLDS_HASH: u64 = 0;
+    /// The hash of each fold, by which a node notices a change beside a new fold. Empty if unknown.
+    const FOLD_HASHES: &'static [u64] = &[];
+    /// The id of a finding `view-unproven` that a programmer has checked and accepts.
+    const ACCEPT: &'static str = "";
     /// False if it is complete without forgotten events, since the last event of a stream replaces the earlier ones.
     /// Otherwise a node reports it as incomplete once it has missed such an event.
     const NEEDS_FORGOTTEN: bool = true;
@@ -110,7 +114,7 @@ pub trait ReadTable: fmt::Debug + Send + Sync + 'static {
     /// Why the table has stopped, if it has.
     fn stopped(&self) -> Option<&Quarantined>;
 
-    /// True if the rows lack effects that the table could not store.
+    /// True if the rows lack effects whose tags are unknown, so that `Tx::require` cannot account for them.
     fn has_dead_letters(&self) -> bool {
         false
     }
@@ -130,7 +134,7 @@ impl<T: TableProjection> Table<T> {
     }
 
     /// The same table, which can be read after it has [stopped](Self::stopped) too. Its rows then lack the event
-    /// that stopped it, and all later ones. A handler with a `Tx` can also read it while it has dead letters.
+    /// that stopped it, and all later ones.
     ///
     /// Use it for queries where stale rows are better than none. A transaction that reads such rows and calls
     /// `Tx::require` fails, since no condition covers the missing events.
@@ -158,8 +162,7 @@ impl<T: TableProjection> Table<T> {
     ///
     /// # Errors
     /// When the query is invalid, a row cannot be read as an `R`, the result is too large, or the node is too busy.
-    /// When the table has [stopped](Self::stopped), or has dead letters and the handler has a `Tx`, unless it is
-    /// read [even then](Self::even_if_stopped).
+    /// When the table has [stopped](Self::stopped), unless it is read [even then](Self::even_if_stopped).
     ///
     /// # Cancel safety
     /// Dropping the future ends the query.

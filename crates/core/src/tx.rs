@@ -29,8 +29,8 @@ pub use self::staged::Staged;
 use crate::id::delivery_id;
 use crate::{
     Aggregate, Condition, Context, Event, EventMeta, Fault, FaultCode, FoldError, Folds, MessageId,
-    NewEvent, Offset, Position, RecordedEvent, StreamEvent, StreamKey, StreamName, Tag, Timestamp,
-    derive_uuid, read_back,
+    NewEvent, Offset, Position, RecordedEvent, Stream, StreamEvent, StreamKey, StreamName, Tag,
+    Timestamp, derive_uuid, read_back,
 };
 
 /// The transaction of one command or delivery: the events that it records, and their conditions.
@@ -135,8 +135,8 @@ impl Tx {
 
     /// Records `event` at the end of its stream, at any version. The command fails if the stream has ended.
     ///
-    /// It does not read the stream. So use it only for events that the aggregate accepts at any place. If this
-    /// transaction has opened or created the stream, an event at a wrong place fails the command.
+    /// It does not load the aggregate. The command also fails if the event creates the state and the stream exists,
+    /// or if the event cannot create the state and the stream does not exist.
     pub fn append<E: StreamEvent>(&mut self, event: E) {
         self.shared.stage(&event, ExpectedStream::Any);
     }
@@ -217,6 +217,13 @@ impl Tx {
         }
     }
 
+    /// Takes the streams that must exist for the appended events; called by the runtime. No condition is needed, since
+    /// a stream exists for good.
+    #[doc(hidden)]
+    pub fn take_continued_streams(&self) -> Vec<StreamName> {
+        std::mem::take(&mut self.shared.staged().continued)
+    }
+
     /// Ends the transaction; called by the runtime.
     ///
     /// # Errors
@@ -249,10 +256,8 @@ impl TxState {
     fn stage<E: StreamEvent>(&self, event: &E, expected: ExpectedStream) {
         let encoded = new_event(event);
         let mut staged = self.staged();
-        let pushed = encoded.and_then(|(event, _)| {
-            staged.check_place(&event)?;
-            staged.push(event, expected)
-        });
+        let place = E::Stream::place_of(E::NAME);
+        let pushed = encoded.and_then(|(event, _)| staged.push_at(place, event, expected));
         if let Err(fault) = pushed {
             staged.fail(fault);
         }

@@ -154,6 +154,13 @@ pub(crate) fn expand(input: TokenStream) -> TokenStream {
             }
         }
     });
+    let place = options.stream.as_ref().map(|stream| {
+        quote! {
+            fn place_in_stream() -> #root::StreamPlace {
+                <#stream as #root::Stream>::place_of(<Self as #root::Message>::NAME)
+            }
+        }
+    });
     quote! {
         #errors
         #message
@@ -164,6 +171,7 @@ pub(crate) fn expand(input: TokenStream) -> TokenStream {
             fn stream(&self) -> ::core::option::Option<#root::StreamName> {
                 #stream
             }
+            #place
             #tags
         }
         #stream_event
@@ -341,6 +349,9 @@ mod tests {
                     ::core::option::Option::Some(
                         ::catga::StreamName::of::<Order>(&(&self.tenant, &self.order_id))
                     )
+                }
+                fn place_in_stream() -> ::catga::StreamPlace {
+                    <Order as ::catga::Stream>::place_of(<Self as ::catga::Message>::NAME)
                 }
                 fn tags(&self, tags: &mut ::std::vec::Vec<::catga::Tag>) {
                     tags.push(::catga::Tag::new("customer_id", &self.customer_id));

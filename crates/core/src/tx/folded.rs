@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::source::RecordedAggregate;
-use super::staged::{Staged, place_of};
+use super::staged::Staged;
 use super::{AggregateState, Loaded, TxState, push, unreadable};
 use crate::{Aggregate, Fault, StreamName};
 
@@ -70,7 +70,6 @@ impl Staged {
         known.state = folded.state.clone().map(erased);
         known.is_state_final = !A::USES_META;
         known.is_opened = true;
-        known.place_of = Some(place_of::<A>);
     }
 }
 

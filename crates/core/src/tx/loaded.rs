@@ -3,7 +3,6 @@ use std::ops::Deref;
 use std::sync::Arc;
 
 use super::folded::Folded;
-use super::staged::place_of;
 use super::{AggregateState, ExpectedStream, TxState, new_event, unreadable};
 use crate::{Aggregate, Fault, Folds, StreamEvent, StreamName};
 
@@ -87,7 +86,6 @@ impl<A: Aggregate> Loaded<A> {
     pub(super) fn stage_state(&self) {
         let mut staged = self.shared.staged();
         let known = staged.streams.entry(&self.stream);
-        known.place_of = Some(place_of::<A>);
         if known.is_opened && !A::USES_META {
             let Self { version, bytes, .. } = *self;
             let state = self.state.clone();

@@ -5,10 +5,7 @@ use std::sync::Arc;
 
 use super::small_map::SmallMap;
 use super::{AggregateState, StagedBoundary, StagedPerson, StagedSend, push};
-use crate::{
-    Aggregate, Condition, EventVisitor, Fault, FaultCode, NewEvent, StreamEvent, StreamName,
-    StreamPlace, Tag,
-};
+use crate::{Condition, Fault, FaultCode, NewEvent, StreamName, StreamPlace, Tag};
 
 /// The result of a transaction.
 #[derive(Debug, Default)]
@@ -25,6 +22,8 @@ pub struct Staged {
     pub sends: Vec<StagedSend>,
     /// The streams that it ends or begins again.
     pub boundaries: Vec<StagedBoundary>,
+    /// The streams that it has not read, and whose first events in it cannot begin them.
+    pub(super) continued: Vec<StreamName>,
     pub(super) streams: SmallMap<StreamName, StagedStream, 2>,
     /// True for each tag that has a condition.
     pub(super) tags: SmallMap<Tag, bool, 2>,
@@ -50,8 +49,6 @@ pub(super) struct StagedStream {
     pub(super) state: Option<AggregateState>,
     /// False if `state` depends on positions, which the staged events lack.
     pub(super) is_state_final: bool,
-    /// Where its aggregate accepts the event of a name; none if the aggregate is unknown.
-    pub(super) place_of: Option<fn(&str) -> StreamPlace>,
 }
 
 /// The condition that an event adds to a stream without one.
@@ -117,25 +114,35 @@ impl Staged {
         Ok(())
     }
 
-    /// Fails if the aggregate of the event's stream is known, and could never be loaded after this event.
-    pub(super) fn check_place(&self, event: &NewEvent) -> Result<(), Fault> {
-        let NewEvent { stream, name, .. } = event;
-        let known = self.streams.get(stream).filter(|it| !it.has_ended);
-        match known.and_then(|it| Some((it.place_of?(name), it.version()))) {
-            Some((StreamPlace::First, 1..)) => Err(exists(stream, name)),
-            Some((StreamPlace::Later, 0)) => Err(Fault::new(
-                FaultCode::Unreadable,
-                format!("event `{name}` cannot be the first event of stream {stream}"),
-            )),
-            _ => Ok(()),
+    /// Adds an event that was not folded, so that its aggregate can still be loaded after it.
+    pub(super) fn push_at(
+        &mut self,
+        place: StreamPlace,
+        event: NewEvent,
+        mut expected: ExpectedStream,
+    ) -> Result<(), Fault> {
+        match place {
+            StreamPlace::Any => {}
+            StreamPlace::First => {
+                self.check_absent(&event.stream, &event.name)?;
+                expected = ExpectedStream::Absent;
+            }
+            StreamPlace::Later => match self.streams.get(&event.stream) {
+                Some(known) if known.version() > 0 => {}
+                Some(known) if known.base.is_some() => {
+                    return Err(Fault::stream_absent(&event.stream));
+                }
+                _ => push(&mut self.continued, event.stream.clone()),
+            },
         }
+        self.push(event, expected)
     }
 
     /// Fails if the transaction knows that `stream` has events. `event` is the name of its first one.
     pub(super) fn check_absent(&self, stream: &StreamName, event: &str) -> Result<(), Fault> {
         match self.streams.get(stream) {
             Some(known) if known.has_ended => Err(Fault::stream_ended(stream)),
-            Some(known) if known.version() > 0 => Err(exists(stream, event)),
+            Some(known) if known.version() > 0 => Err(Fault::stream_exists(stream, event)),
             _ => Ok(()),
         }
     }
@@ -165,25 +172,24 @@ impl Staged {
     }
 }
 
-/// Where the aggregate `A` accepts the event `name`.
-pub(super) fn place_of<A: Aggregate>(name: &str) -> StreamPlace {
-    struct Search<'a>(&'a str, StreamPlace);
-    impl EventVisitor for Search<'_> {
-        fn visit<E: StreamEvent>(&mut self, place: StreamPlace) {
-            if E::NAME == self.0 {
-                self.1 = place;
-            }
-        }
+impl Fault {
+    /// The fault of an `event` that can only begin `stream`, which exists; called by the runtime.
+    #[doc(hidden)]
+    #[cold]
+    pub fn stream_exists(stream: &StreamName, event: &str) -> Self {
+        let message = format!(
+            "event `{event}` cannot begin stream {stream}, which exists; emit an event that continues it"
+        );
+        Self::new(FaultCode::StreamExists, message)
     }
-    let mut search = Search(name, StreamPlace::Any);
-    A::visit_events(&mut search);
-    search.1
-}
 
-#[cold]
-fn exists(stream: &StreamName, event: &str) -> Fault {
-    let message = format!(
-        "event `{event}` cannot begin stream {stream}, which exists; emit an event that continues it"
-    );
-    Fault::new(FaultCode::StreamExists, message)
+    /// The fault of an event that can only continue `stream`, which does not exist; called by the runtime.
+    #[doc(hidden)]
+    #[cold]
+    pub fn stream_absent(stream: &StreamName) -> Self {
+        let message = format!(
+            "stream {stream} does not exist, and its new event cannot be the first event of it; create the stream first"
+        );
+        Self::new(FaultCode::Unreadable, message)
+    }
 }

@@ -86,6 +86,15 @@ pub trait Journal: fmt::Debug + Send + Sync + 'static {
     /// When there is no record at `offset`, or it cannot be read.
     fn outcome(&self, offset: Offset) -> BoxFuture<'_, Result<RecordedOutcome, Fault>>;
 
+    /// Returns the id of the effect at `offset`, also after a compaction has removed its answer.
+    ///
+    /// # Errors
+    /// When there is no record at `offset`, or it cannot be read.
+    fn message_id(&self, offset: Offset) -> BoxFuture<'_, Result<MessageId, Fault>> {
+        let outcome = self.outcome(offset);
+        Box::pin(async { Ok(outcome.await?.message_id) })
+    }
+
     /// Returns the position that a read at `level` must have reached; for [`ReadLevel::Local`] this
     /// is the applied position.
     ///

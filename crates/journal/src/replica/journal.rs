@@ -82,6 +82,10 @@ impl<L: Log> Journal for Replica<L> {
         Box::pin(ready(reads::outcome(&self.shared, offset)))
     }
 
+    fn message_id(&self, offset: Offset) -> BoxFuture<'_, Result<MessageId, Fault>> {
+        Box::pin(ready(reads::message_id(&self.shared, offset)))
+    }
+
     fn head(&self, level: ReadLevel) -> BoxFuture<'_, Result<Position, Fault>> {
         if level != ReadLevel::Linearizable {
             return Box::pin(ready(Ok(self.position())));

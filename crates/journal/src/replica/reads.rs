@@ -1,6 +1,6 @@
 //! Reads: from memory under the lock, from disk without it.
 
-use catga_core::{Fault, FaultCode, Offset, StreamName, StreamSlice};
+use catga_core::{Fault, FaultCode, MessageId, Offset, StreamName, StreamSlice};
 use catga_engine::RecordHead;
 
 use super::shared::ReplicaShared;
@@ -11,6 +11,11 @@ use crate::{Filter, Page, RecordPage, RecordedOutcome};
 
 pub(super) fn outcome(shared: &ReplicaShared, offset: Offset) -> Result<RecordedOutcome, Fault> {
     effect(shared, offset, History::outcome, DurableState::outcome)
+}
+
+pub(super) fn message_id(shared: &ReplicaShared, offset: Offset) -> Result<MessageId, Fault> {
+    let recent = |history: &History, offset| Some(history.outcome(offset)?.message_id);
+    effect(shared, offset, recent, |older, offset| Ok(older.record(offset)?.effect.id))
 }
 
 /// The digest of the command whose effect is at `offset`.

@@ -29,7 +29,7 @@ pub(crate) use head::replace_first;
 pub use head::{FileKind, Head};
 pub use reader::SegmentReader;
 pub use scan::{Scan, Tail};
-pub use single_frame::{read_whole, remove_unfinished, write_whole};
+pub use single_frame::{read_whole, remove_unfinished, write_whole, write_whole_noted};
 pub use slot_file::SlotFile;
 pub use writer::SegmentWriter;
 

@@ -81,6 +81,7 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> TokenStream {
             },
         ),
     };
+    let place_of = has_constructor.then(|| place_of(&root, &steps));
     let visits = visits(&root, &steps);
     let assertion = assertion(&root, &steps);
     let uses_meta = steps.iter().any(|step| step.meta.is_some());
@@ -104,6 +105,7 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> TokenStream {
         #assertion
         impl #root::Stream for #state {
             const CATEGORY: &'static str = #category;
+            #place_of
         }
         #(#folds)*
         impl #root::Aggregate for #state {
@@ -119,6 +121,26 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> TokenStream {
             }
 
             #visits
+        }
+    }
+}
+
+/// Generates `Stream::place_of` for an aggregate with a constructor.
+fn place_of(root: &TokenStream, steps: &[FoldMethod]) -> TokenStream {
+    let arms = steps.iter().map(|FoldMethod { event, cfgs, constructs, .. }| {
+        let place = if *constructs { quote!(First) } else { quote!(Later) };
+        quote! {
+            #(#cfgs)*
+            if event == <#event as #root::Message>::NAME {
+                return #root::StreamPlace::#place;
+            }
+        }
+    });
+    quote! {
+        #[inline]
+        fn place_of(event: &str) -> #root::StreamPlace {
+            #(#arms)*
+            #root::StreamPlace::Any
         }
     }
 }

@@ -5,7 +5,7 @@ use quote::{quote, quote_spanned};
 use syn::spanned::Spanned;
 use syn::{LitBool, LitInt, LitStr, Type};
 
-use crate::fold::source::folds_hash;
+use crate::fold::source::proof_constants;
 use crate::fold::{FoldKind, FoldMethod, assertion, steps, visits};
 use crate::syntax::block;
 use crate::syntax::errors::Errors;
@@ -23,12 +23,16 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> TokenStream {
     let mut name: Option<LitStr> = None;
     let mut number: Option<LitInt> = None;
     let (mut has_checkpoints, mut needs_forgotten) = (true, true);
-    let mut attribute =
-        Options::new(FOLD.attribute, &["name", "version", "checkpoint", "needs_forgotten"]);
+    let mut accept: Option<LitStr> = None;
+    let mut attribute = Options::new(
+        FOLD.attribute,
+        &["name", "version", "checkpoint", "needs_forgotten", "accept"],
+    );
     attribute.read(options, &mut errors, |option, input| {
         match option.to_string().as_str() {
             "name" => name = Some(stored_name(option, input, "name = \"orders\"")?),
             "version" => number = Some(version(option, input)?),
+            "accept" => accept = Some(value(option, input, "accept = \"1a2b3c4d\"")?),
             "needs_forgotten" => {
                 needs_forgotten = value::<LitBool>(option, input, "needs_forgotten = false")?.value;
             }
@@ -76,7 +80,7 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> TokenStream {
     });
     let visits = visits(&root, &steps);
     let assertion = assertion(&root, &steps);
-    let hash = folds_hash(&block);
+    let proof = proof_constants(&block, accept.as_ref());
     let checkpoint = has_checkpoints.then(|| checkpoint(&root, state));
     quote! {
         #block
@@ -85,7 +89,7 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> TokenStream {
         impl #root::Projection for #state {
             const NAME: &'static str = #name;
             const VERSION: u32 = #number;
-            const FOLDS_HASH: u64 = #hash;
+            #proof
             const NEEDS_FORGOTTEN: bool = #needs_forgotten;
             const EVENTS: &'static [&'static str] = {
                 const NAMES: &[&[&str]] = &[#(#names),*];
@@ -109,6 +113,8 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> TokenStream {
 /// reported there, and only once.
 fn checkpoint(root: &TokenStream, state: &Type) -> TokenStream {
     quote! {
+        const STATE_DIGEST: ::core::option::Option<fn(&[u8]) -> u64> =
+            ::core::option::Option::Some(<#root::MessagePack as #root::Format>::digest);
         fn save(
             &self,
         ) -> ::core::result::Result<
@@ -147,10 +153,13 @@ mod tests {
                 }
             },
         );
-        let hash = folds_hash(&syn::parse_quote!(impl Book {
-            fn one(_: &OrderCreated) {}
-            fn other(_: &events::OrderCancelled) {}
-        }));
+        let proof = proof_constants(
+            &syn::parse_quote!(impl Book {
+                fn one(_: &OrderCreated) {}
+                fn other(_: &events::OrderCancelled) {}
+            }),
+            None,
+        );
         let expected = quote! {
             impl Book {
                 fn created(&mut self, event: &OrderCreated, meta: &EventMeta) {}
@@ -166,7 +175,7 @@ mod tests {
             impl ::catga::Projection for Book {
                 const NAME: &'static str = "orders";
                 const VERSION: u32 = 2;
-                const FOLDS_HASH: u64 = #hash;
+                #proof
                 const NEEDS_FORGOTTEN: bool = true;
                 const EVENTS: &'static [&'static str] = {
                     const NAMES: &[&[&str]] = &[
@@ -196,6 +205,8 @@ mod tests {
                     #[cfg(feature = "cancel")]
                     visitor.visit::<OrderCancelled>(::catga::StreamPlace::Any);
                 }
+                const STATE_DIGEST: ::core::option::Option<fn(&[u8]) -> u64> =
+                    ::core::option::Option::Some(<::catga::MessagePack as ::catga::Format>::digest);
                 fn save(
                     &self,
                 ) -> ::core::result::Result<

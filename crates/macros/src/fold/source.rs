@@ -10,7 +10,7 @@ use crate::syntax::block::cfgs;
 /// names and the order of the methods do not count.
 ///
 /// The hash is stored, so it must not depend on how a compiler prints tokens.
-pub(crate) fn folds_hash(block: &ItemImpl) -> u64 {
+fn fold_hashes(block: &ItemImpl) -> Vec<u64> {
     const FNV_BASIS: u64 = 0xcbf2_9ce4_8422_2325;
     let hashes = methods(block).map(|method| {
         let (event, body) = (event_type(method), &method.block);
@@ -18,7 +18,21 @@ pub(crate) fn folds_hash(block: &ItemImpl) -> u64 {
         let hash = extend(FNV_BASIS, quote!(#event #body));
         (hash ^ (hash >> 32)).wrapping_mul(FNV_BASIS)
     });
-    hashes.fold(0, u64::wrapping_add)
+    hashes.collect()
+}
+
+fn folds_hash(block: &ItemImpl) -> u64 {
+    fold_hashes(block).into_iter().fold(0, u64::wrapping_add)
+}
+
+/// Generates the constants by which a node compares the folds with those of a stored view.
+pub(crate) fn proof_constants(block: &ItemImpl, accept: Option<&LitStr>) -> TokenStream {
+    let (sum, hashes, accept) = (folds_hash(block), fold_hashes(block), accept.into_iter());
+    quote! {
+        const FOLDS_HASH: u64 = #sum;
+        const FOLD_HASHES: &'static [u64] = &[#(#hashes),*];
+        #(const ACCEPT: &'static str = #accept;)*
+    }
 }
 
 /// The name of the type of the method's event, without its module.

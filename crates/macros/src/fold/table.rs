@@ -6,7 +6,7 @@ use syn::parse::ParseStream;
 use syn::spanned::Spanned;
 use syn::{LitBool, LitInt, LitStr};
 
-use crate::fold::source::{folds_hash, statements};
+use crate::fold::source::{proof_constants, statements};
 use crate::fold::{FoldKind, FoldMethod, assertion, steps, visits};
 use crate::syntax::block;
 use crate::syntax::errors::Errors;
@@ -26,12 +26,14 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> TokenStream {
     let (mut name, mut number): (Option<LitStr>, Option<LitInt>) = (None, None);
     let mut schema: Option<LitStr> = None;
     let mut needs_forgotten = true;
+    let mut accept: Option<LitStr> = None;
     let mut attribute =
-        Options::new(FOLD.attribute, &["name", "version", "schema", "needs_forgotten"]);
+        Options::new(FOLD.attribute, &["name", "version", "schema", "needs_forgotten", "accept"]);
     attribute.read(options, &mut errors, |option, input| {
         match option.to_string().as_str() {
             "name" => name = Some(table_name(option, input)?),
             "version" => number = Some(version(option, input)?),
+            "accept" => accept = Some(value(option, input, "accept = \"1a2b3c4d\"")?),
             "needs_forgotten" => {
                 needs_forgotten = value::<LitBool>(option, input, "needs_forgotten = false")?.value;
             }
@@ -78,7 +80,7 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> TokenStream {
             }
         }
     });
-    let (hash, statements) = (folds_hash(&block), statements(&block));
+    let (proof, statements) = (proof_constants(&block, accept.as_ref()), statements(&block));
     let (assertion, visits) = (assertion(&root, &steps), visits(&root, &steps));
     quote! {
         #block
@@ -87,7 +89,7 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> TokenStream {
         impl #root::TableProjection for #projection {
             const NAME: &'static str = #name;
             const VERSION: u32 = #number;
-            const FOLDS_HASH: u64 = #hash;
+            #proof
             const NEEDS_FORGOTTEN: bool = #needs_forgotten;
             const STATEMENTS: &'static [&'static str] = &[#(#statements),*];
             const SCHEMA: &'static str = #schema;
@@ -153,7 +155,7 @@ mod tests {
             fn one(_: &Placed) { rows!() }
             fn other(_: &Cancelled) { rows!() }
         });
-        let hash = folds_hash(&bodies);
+        let proof = proof_constants(&bodies, None);
         let expected = quote! {
             impl Sales {
                 fn placed(event: &Placed, meta: &EventMeta) -> Rows { rows!() }
@@ -169,7 +171,7 @@ mod tests {
             impl ::catga::TableProjection for Sales {
                 const NAME: &'static str = "sales";
                 const VERSION: u32 = 2;
-                const FOLDS_HASH: u64 = #hash;
+                #proof
                 const NEEDS_FORGOTTEN: bool = true;
                 const STATEMENTS: &'static [&'static str] = &[];
                 const SCHEMA: &'static str = ::core::include_str!("sales.sql");

@@ -9,10 +9,10 @@ use catga_journal::Journal;
 /// an offset may repeat then, since a session is named by the offset at which it was opened. But the id of that
 /// opening is random. No compaction changes either id.
 pub(crate) async fn stamp(journal: &dyn Journal, offset: Offset) -> Option<u64> {
-    let id = journal.outcome(offset).await.ok()?.message_id;
+    let id = journal.message_id(offset).await.ok()?;
     let opening = match id.session {
         SessionId(0) => id,
-        SessionId(opened_at) => journal.outcome(Offset(opened_at)).await.ok()?.message_id,
+        SessionId(opened_at) => journal.message_id(Offset(opened_at)).await.ok()?,
     };
     let parts = [id.session.0, id.sequence, opening.sequence].map(u64::to_le_bytes);
     Some(payload_hash(parts.as_flattened()))

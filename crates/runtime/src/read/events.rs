@@ -1,4 +1,7 @@
 //! Reads the history: recorded events in pages or live, and former states of aggregates.
+//!
+//! In go a selection, such as a stream, a tag or a time, and the cursor of the last page. Out come the events that the
+//! journal still has. It records nothing, and keeps no state between calls.
 
 mod cursor;
 #[cfg(test)]

@@ -1,3 +1,8 @@
+//! Owns the projections of a node: one task for each, which folds the history into its view in memory.
+//!
+//! In go the events of the journal and the last checkpoint. Out come the state that `View`s read, the offset that
+//! commands and queries wait for, new checkpoints, and the findings of a projection that has stopped.
+
 mod checkpoint_schedule;
 mod checkpointer;
 mod durable_offset;
@@ -16,10 +21,12 @@ use catga_core::{
 };
 use catga_host::{Host, Task, timeout};
 use catga_journal::{Journal, Watermark};
+use tokio::runtime::{Handle, RuntimeFlavor};
 
 use self::checkpointer::Checkpointer;
 use self::erased::ErasedProjection;
 use crate::base::context::NodeContext;
+use crate::base::race::yield_now;
 use crate::base::supervisor::{Work, WorkKind};
 use crate::command::commit::Committer;
 use crate::read::provenance::Provenance;
@@ -78,8 +85,25 @@ impl Projector {
         }
     }
 
+    /// Starts to fold, as one of `count` projections.
+    ///
+    /// A fold that hangs keeps its thread. If such folds could take all workers of the runtime, each gets a thread of
+    /// its own, so that the node can still report them. Otherwise commands are spared the switches between threads. A
+    /// runtime without workers keeps its folds, since its clock may be paused.
+    pub(crate) fn spawn(self, committer: &Arc<Committer>, count: usize) -> Task {
+        let is_crowded = Handle::try_current().is_ok_and(|runtime| {
+            runtime.runtime_flavor() == RuntimeFlavor::MultiThread
+                && runtime.metrics().num_workers() <= count
+        });
+        let task = Box::pin(self.run(committer.clone()));
+        match is_crowded {
+            true => committer.node.host.spawn_thread("projection", task),
+            false => committer.node.host.spawn("projection", task),
+        }
+    }
+
     /// Folds all events until the projection is quarantined or the journal closes.
-    pub(crate) async fn run(self, committer: Arc<Committer>) {
+    async fn run(self, committer: Arc<Committer>) {
         let (NodeContext { host, journal, .. }, releases) = (&*committer.node, &committer.releases);
         let work = committer.supervisor.work(WorkKind::Projection, self.name());
         let filter = self.cell.filter();
@@ -109,6 +133,10 @@ impl Projector {
                         if !self.fold(events, upto, &work) {
                             return;
                         }
+                    }
+                    // A rebuild must not keep other tasks from this thread.
+                    if page.events.len() >= PAGE {
+                        yield_now().await;
                     }
                 }
                 Err(fault) if is_retried_read(&fault) => {
@@ -164,6 +192,9 @@ impl Projector {
         let folded = catch_unwind(AssertUnwindSafe(|| self.cell.fold(events, upto)));
         match folded {
             Ok(Ok(())) => {
+                if self.checkpointer.get().is_some() {
+                    events.iter().for_each(|event| self.provenance.folded(event));
+                }
                 self.folded.advance(upto);
                 return true;
             }

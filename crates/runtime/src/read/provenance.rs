@@ -1,23 +1,31 @@
-//! Proves which journal and which folds a projection or a table came from, and knows what it lacks.
+//! Proves which journal and which code a projection or a table came from, and knows what it lacks.
+//!
+//! In go the [`Proof`] that was stored with a view, and the events that the view folds. Out come its [`Origin`], its next
+//! proof, and the findings `view-incomplete` and `view-unproven`. The view's projector decides whether it is rebuilt.
 
 mod forgotten;
 #[cfg(test)]
 mod fuzz;
 mod proof;
+mod samples;
 
+use std::panic::catch_unwind;
 use std::sync::OnceLock;
 
 use catga_core::{
     EventVisitor, Fault, Offset, Projection, RecordedEvent, Stream, StreamEvent, StreamPlace,
-    TableProjection,
+    TableProjection, payload_hash,
 };
 use catga_journal::{Filter, Journal};
+use parking_lot::Mutex;
 
 use self::forgotten::ForgottenEvents;
 pub(crate) use self::proof::Proof;
+use self::samples::{Reader, Samples};
 use crate::Finding;
 use crate::base::race::yield_now;
 use crate::base::stamp::stamp;
+use crate::read::read_upto::read_upto;
 
 /// The most events of one read from the journal.
 const PAGE: usize = 1024;
@@ -31,12 +39,18 @@ pub(crate) struct Provenance {
     version: u32,
     events: &'static [&'static str],
     folds_hash: u64,
+    fold_hashes: &'static [u64],
+    default_digest: Option<u64>,
+    samples: Samples,
+    /// The id of a doubt that the program accepts.
+    accept: &'static str,
     /// None if the view is complete without forgotten events.
     forgotten: Option<ForgottenEvents>,
     /// What the view lacks. It is stored in the proof, so it lasts until the view is rebuilt.
     lacks: OnceLock<String>,
-    /// Why a rebuild might give another state than the one that this process has taken over.
-    doubt: OnceLock<String>,
+    /// Why a rebuild might give another state than the stored one. It is stored too, and lasts until the view is
+    /// rebuilt or the program accepts it.
+    doubt: Mutex<Option<String>>,
 }
 
 /// Where a stored view came from.
@@ -48,45 +62,61 @@ pub(crate) enum Origin {
     OtherJournal,
     /// From folds that took other events, of which the journal has one with this name.
     OtherEvents(String),
-    /// From folds with another source, or from folds that took other events, which may be among the forgotten ones.
-    OtherFolds,
+    /// From other code, which may make the same state. The text says what has changed.
+    OtherCode(String),
 }
 
-/// Collects the categories of the streams that a view folds.
+/// Collects what the types of a view's events tell.
 #[derive(Default)]
-struct Categories(Vec<&'static str>);
+struct EventTypes {
+    categories: Vec<&'static str>,
+    readers: Vec<Reader>,
+}
 
-impl EventVisitor for Categories {
+impl EventVisitor for EventTypes {
     fn visit<E: StreamEvent>(&mut self, _place: StreamPlace) {
-        if !self.0.contains(&E::Stream::CATEGORY) {
-            self.0.push(E::Stream::CATEGORY);
+        self.readers.push(samples::read::<E>);
+        if !self.categories.contains(&E::Stream::CATEGORY) {
+            self.categories.push(E::Stream::CATEGORY);
         }
     }
 }
 
+/// The provenance of `$view`. `Projection` and `TableProjection` have the same items, and no common trait.
+macro_rules! provenance {
+    ($kind:literal, $view:ident, $default_digest:expr) => {{
+        let mut types = EventTypes::default();
+        $view::visit_events(&mut types);
+        Provenance {
+            kind: $kind,
+            name: $view::NAME,
+            version: $view::VERSION,
+            events: $view::EVENTS,
+            folds_hash: $view::FOLDS_HASH,
+            fold_hashes: $view::FOLD_HASHES,
+            default_digest: $default_digest,
+            samples: Samples::new(types.readers),
+            accept: $view::ACCEPT,
+            forgotten: $view::NEEDS_FORGOTTEN.then(|| ForgottenEvents::of(&types.categories)),
+            lacks: OnceLock::new(),
+            doubt: Mutex::default(),
+        }
+    }};
+}
+
 impl Provenance {
     pub(crate) fn of_projection<P: Projection>() -> Self {
-        let mut categories = Categories::default();
-        P::visit_events(&mut categories);
-        let needed = P::NEEDS_FORGOTTEN.then_some(categories);
-        Self::new(("projection", P::NAME, P::VERSION), (P::EVENTS, P::FOLDS_HASH), needed)
+        let saved = || catch_unwind(|| P::default().save().ok()?).ok()?;
+        provenance!("projection", P, P::STATE_DIGEST.and_then(|digest| Some(digest(&saved()?))))
     }
 
     pub(crate) fn of_table<T: TableProjection>() -> Self {
-        let mut categories = Categories::default();
-        T::visit_events(&mut categories);
-        let needed = T::NEEDS_FORGOTTEN.then_some(categories);
-        Self::new(("table", T::NAME, T::VERSION), (T::EVENTS, T::FOLDS_HASH), needed)
+        provenance!("table", T, None)
     }
 
-    fn new(
-        (kind, name, version): (&'static str, &'static str, u32),
-        (events, folds_hash): (&'static [&'static str], u64),
-        needed: Option<Categories>,
-    ) -> Self {
-        let forgotten = needed.map(|categories| ForgottenEvents::of(&categories.0));
-        let (lacks, doubt) = (OnceLock::new(), OnceLock::new());
-        Self { kind, name, version, events, folds_hash, forgotten, lacks, doubt }
+    /// Notes that the view has folded `event`.
+    pub(crate) fn folded(&self, event: &RecordedEvent) {
+        self.samples.offer(event);
     }
 
     /// The proof of the view when it is folded up to `offset`.
@@ -99,7 +129,11 @@ impl Provenance {
             events: self.events.iter().map(|&name| name.to_owned()).collect(),
             folds_hash: self.folds_hash,
             lacks: self.lacks.get().cloned(),
-            dead_letters_at: 0,
+            doubt: self.doubt.lock().clone(),
+            fold_hashes: self.fold_hashes.to_vec(),
+            default_digest: self.default_digest,
+            samples: self.samples.all(),
+            ..Proof::default()
         }
     }
 
@@ -119,36 +153,65 @@ impl Provenance {
         if !Proof::fits(proof, journal, offset).await {
             return Origin::OtherJournal;
         }
-        let Some(proof) = proof.filter(|proof| !self.has_folds_of(proof)) else {
-            return Origin::Same;
-        };
+        let Some(proof) = proof else { return Origin::Same };
+        let read_otherwise = self.samples.retake(journal, &proof.samples).await;
         let removed =
             proof.events.iter().map(String::as_str).filter(|name| !self.events.contains(name));
-        let differing: Vec<_> = self.added_since(proof).chain(removed).collect();
+        let differing: Vec<_> = self.added_since(proof).chain(removed.clone()).collect();
         let range = (Offset::ZERO, offset);
         let differs = |event: &RecordedEvent| differing.contains(&&*event.name);
-        match self.first_named(journal, range, &differing).await {
-            Ok(Some(name)) => Origin::OtherEvents(name),
-            // Reads leave out forgotten events. A compacted one has no name, so this is only a doubt.
-            Ok(None)
-                if !differing.is_empty()
-                    && self.needs_forgotten(journal, range, &differs).await != Ok(false) =>
-            {
-                Origin::OtherFolds
+        let has_other_folds = match self.first_named(journal, range, &differing).await {
+            Ok(Some(name)) => return Origin::OtherEvents(name),
+            Ok(None) if differing.is_empty() => proof.folds_hash != self.folds_hash,
+            // A fold for a new event changes nothing that is stored. Reads leave out forgotten events, and a compacted
+            // one has no name, so that is only a doubt.
+            Ok(None) => {
+                let gone = proof.fold_hashes.iter().filter(|it| !self.fold_hashes.contains(it));
+                gone.count() > removed.count()
+                    || self.needs_forgotten(journal, range, &differs).await != Ok(false)
             }
-            // A fold for a new event changes the hash too, and nothing that is stored.
-            Ok(None) if !differing.is_empty() || proof.folds_hash == self.folds_hash => {
-                Origin::Same
-            }
-            Ok(None) | Err(_) => Origin::OtherFolds,
-        }
+            Err(_) => true,
+        };
+        let what = if has_other_folds {
+            "its folds have changed".to_owned()
+        } else if let Some(name) = read_otherwise {
+            format!("the upcast or the decoding of `{name}` has changed")
+        } else if proof.default_digest.zip(self.default_digest).is_some_and(|(was, is)| was != is) {
+            "its `Default` has changed".to_owned()
+        } else {
+            return Origin::Same;
+        };
+        Origin::OtherCode(format!("{what}, and its version has not"))
     }
 
-    /// Takes over what the stored view is known to lack.
+    /// Takes over what the stored view is known to lack, and its doubt.
     pub(crate) fn adopt(&self, proof: &Proof) {
         if let (Some(lacks), Some(_)) = (&proof.lacks, &self.forgotten) {
             self.set_lacks(lacks.clone());
         }
+        if let Some(why) = &proof.doubt {
+            self.set_doubt(why.clone());
+        }
+    }
+
+    /// The offset up to which a view that is stored up to `stored` loses nothing if events are forgotten. The search
+    /// stops at `needed`.
+    ///
+    /// It ends before any event of the view's categories. A compaction removes the names of forgotten events, so the
+    /// next start could not tell that the view did not need them.
+    pub(crate) async fn idle_upto(
+        &self,
+        journal: &dyn Journal,
+        (stored, needed): (Offset, Offset),
+    ) -> Result<Offset, Fault> {
+        let Some(forgotten) = &self.forgotten else {
+            return read_upto(journal, (stored, needed), &Filter::Names(self.events), |_| false)
+                .await;
+        };
+        let is_foreign = |event: &RecordedEvent| {
+            !self.events.contains(&&*event.name) && !forgotten.watches(&event.meta.stream)
+        };
+        read_upto(journal, (stored, needed), &Filter::All, is_foreign).await
     }
 
     /// Checks the `range` that another node has folded into shared rows: its release may skip events of this one.
@@ -189,7 +252,7 @@ impl Provenance {
     ) -> Result<(), Fault> {
         if self.lacks.get().is_none() && self.needs_forgotten(journal, range, wants).await? {
             self.set_lacks(
-                "events that were forgotten before it folded them; copy it from a node that has it complete, or \
+                "events that were forgotten before it folded them; copy its files from a node that has it complete, or \
                  write `needs_forgotten = false` if `events check --without-ended` finds no difference"
                     .to_owned(),
             );
@@ -205,15 +268,31 @@ impl Provenance {
         let _ = self.lacks.set(what);
     }
 
+    /// Replaces the doubt, unless the program accepts this one.
     pub(crate) fn set_doubt(&self, why: String) {
-        tracing::warn!(kind = self.kind, name = self.name, "the view may be wrong: {why}");
-        let _ = self.doubt.set(why);
+        let mut doubt = self.doubt.lock();
+        if doubt.as_ref() != Some(&why) && self.id_of(&why) != self.accept {
+            tracing::warn!(kind = self.kind, name = self.name, "the view may be wrong: {why}");
+            *doubt = Some(why);
+        }
+    }
+
+    /// The id depends on the code, so that accepting one change accepts no later one.
+    fn id_of(&self, doubt: &str) -> String {
+        let code = self.folds_hash ^ self.default_digest.unwrap_or(0);
+        format!("{:08x}", (payload_hash(doubt.as_bytes()) ^ code) >> 32)
     }
 
     pub(crate) fn findings(&self) -> impl Iterator<Item = Finding> {
         let Self { kind, name, .. } = *self;
         let lacks = self.lacks.get().map(|what| ("view-incomplete", format!("lacks {what}")));
-        let doubt = self.doubt.get().map(|why| ("view-unproven", format!("may be wrong: {why}")));
+        let doubt = self.doubt.lock().as_ref().map(|why| {
+            let id = self.id_of(why);
+            let text = format!(
+                "may be wrong: {why}; rebuild it, or write `accept = \"{id}\"` in its attribute if it is right"
+            );
+            ("view-unproven", text)
+        });
         lacks.into_iter().chain(doubt).map(move |(code, text)| {
             Finding::new(code, format!("{kind} `{name}` {text}")).with(kind, name)
         })

@@ -1,5 +1,8 @@
 //! Tables: projections into a database instead of memory.
 //!
+//! In go the events of the journal, queries, and the requests of operators. Out come rows, the offset that commands and
+//! queries wait for, dead letters and findings.
+//!
 //! Each table has one [`projector`](self::projector), which writes on its own thread, and a few threads that run [queries].
 //! In a simulation these are ordinary tasks and the rows are in memory, since a database cannot open files on a
 //! simulated disk. A restarted simulated node therefore folds all events again to restore its rows.
@@ -26,7 +29,7 @@ use catga_core::{
     Rows, TableFuture, TableProjection, TableQuery,
 };
 use catga_host::{Host, timeout};
-use catga_journal::{Filter, Journal, Watermark};
+use catga_journal::{Journal, Watermark};
 use parking_lot::Mutex;
 
 use self::dead_letters::DeadLetters;
@@ -35,7 +38,6 @@ pub(crate) use self::projector::TableProjector;
 use self::queries::Queries;
 pub(crate) use self::requests::TableRequests;
 use crate::read::provenance::Provenance;
-use crate::read::read_upto::read_upto;
 use crate::{Finding, ProjectionStatus};
 
 /// How often a starting node logs the progress of its tables.
@@ -68,7 +70,10 @@ pub(crate) struct TableState {
     /// that change no rows.
     stored: AtomicU64,
     stopped: OnceLock<Quarantined>,
-    provenance: Provenance,
+    /// The position that the database must reach even without rows: for a new proof, for retention, or since queries wait
+    /// for it after the database has lost its newest transactions.
+    least: AtomicU64,
+    provenance: Arc<Provenance>,
     /// As of `folded`.
     dead_letters: Mutex<Arc<DeadLetters>>,
     /// Set once the database is open.
@@ -90,7 +95,8 @@ impl TableState {
             folded: Arc::default(),
             stored: AtomicU64::new(0),
             stopped: OnceLock::new(),
-            provenance: Provenance::of_table::<T>(),
+            least: AtomicU64::new(0),
+            provenance: Arc::new(Provenance::of_table::<T>()),
             dead_letters: Mutex::default(),
             queries: OnceLock::new(),
         }
@@ -100,8 +106,12 @@ impl TableState {
         self.dead_letters.lock().clone()
     }
 
-    fn set_dead_letters(&self, dead_letters: DeadLetters) {
-        *self.dead_letters.lock() = Arc::new(dead_letters);
+    fn store_upto(&self, offset: Offset) {
+        self.least.fetch_max(offset.0, Ordering::Relaxed);
+    }
+
+    fn must_store(&self) -> bool {
+        self.stored().0 < self.least.load(Ordering::Relaxed)
     }
 
     fn stored(&self) -> Offset {
@@ -114,14 +124,11 @@ impl TableState {
         needed: Offset,
         journal: &dyn Journal,
     ) -> Result<Offset, Fault> {
-        let TableDefinition { events, .. } = self.definition;
         // The stored position lags while events have no rows, and moves back if the database loses transactions.
-        let folded = self.folded.get();
-        let has_no_rows = |event: &RecordedEvent| {
-            event.meta.position.offset <= folded && folder::has_no_rows(&self.definition, event)
-        };
-        let upto = read_upto(journal, (self.stored(), needed), &Filter::Names(events), has_no_rows)
-            .await?;
+        let upto = self.provenance.idle_upto(journal, (self.stored(), needed)).await?;
+        if upto < needed {
+            self.store_upto(self.folded.get());
+        }
         let Some(queries) = self.queries.get() else { return Ok(Offset::ZERO) };
         if let Err(reason) = queries.sync().await {
             let table = self.definition.name;

@@ -1,3 +1,8 @@
+//! Owns the files of a node's projections: one checkpoint and one proof for each.
+//!
+//! In go an encoded state with its offset, and its [`Proof`]. Out come the same, unless the file is corrupt or belongs
+//! to another projection, version or incarnation. The projector decides whether they are used.
+
 #[cfg(test)]
 mod fuzz;
 
@@ -7,7 +12,9 @@ use std::sync::Arc;
 use bytes::{Buf, BufMut, Bytes, TryGetError};
 use catga_core::Offset;
 use catga_host::Files;
-use catga_journal::segment::{FileKind, PAYLOAD_MAX, read_whole, write_whole};
+use catga_journal::segment::{
+    FileKind, PAYLOAD_MAX, SegmentReader, read_whole, write_whole, write_whole_noted,
+};
 use prost::Message;
 
 use crate::base::named_files::{NamedFiles, ReadError, WriteError, check_layout};
@@ -49,12 +56,18 @@ impl ViewStore {
         Ok(Some((Offset(offset), decode(content, key)?)))
     }
 
+    /// The [stamp](crate::base::stamp::stamp) in the last checkpoint; none if an earlier release has written it. Blocks.
+    pub(crate) fn read_stamp(&self, key: &CheckpointKey) -> Option<u64> {
+        let file = SegmentReader::open(&*self.0.files, &self.path(key.projection), FileKind::View);
+        Some(file.ok()?.head().note).filter(|stamp| *stamp != 0)
+    }
+
     /// Replaces the last checkpoint by `state`, folded up to `offset`. The new one is durable when this
     /// returns; until then the old one stays intact. Blocks.
     pub(crate) async fn write(
         &self,
         key: &CheckpointKey,
-        offset: Offset,
+        (offset, stamp): (Offset, Option<u64>),
         state: &[u8],
     ) -> Result<(), WriteError> {
         let content = encode(key, state);
@@ -63,7 +76,8 @@ impl ViewStore {
         }
         self.0.create_dir().await?;
         let path = self.path(key.projection);
-        write_whole(&*self.0.files, &path, FileKind::View, offset.0, &content).await?;
+        let place = (offset.0, stamp.unwrap_or(0));
+        write_whole_noted(&*self.0.files, &path, FileKind::View, place, &content).await?;
         Ok(())
     }
 
@@ -162,7 +176,7 @@ mod tests {
         let store = store(&dir);
         assert!(store.read(&ORDERS).expect("no error").is_none());
         for (offset, state) in [(Offset(3), "three"), (Offset(4), "four")] {
-            store.write(&ORDERS, offset, state.as_bytes()).await.expect("written");
+            store.write(&ORDERS, (offset, None), state.as_bytes()).await.expect("written");
             let read = store.read(&ORDERS).expect("readable").expect("there");
             assert_eq!(read, (offset, Bytes::from(state)));
         }
@@ -182,7 +196,7 @@ mod tests {
     async fn each_flipped_bit_makes_a_checkpoint_unreadable() {
         let dir = tempfile::tempdir().expect("a directory");
         let store = store(&dir);
-        store.write(&ORDERS, Offset(3), b"a state").await.expect("written");
+        store.write(&ORDERS, (Offset(3), None), b"a state").await.expect("written");
         let path = store.path(ORDERS.projection);
         let whole = std::fs::read(&path).expect("there");
         for at in 0..whole.len() {

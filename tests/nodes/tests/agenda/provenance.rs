@@ -45,7 +45,9 @@ async fn diverge(app: &mut TestApp, part: &str, lost: &[Op], instead: &[Op]) {
     let earlier = files_after_stop(app, "").await;
     app.restart().await;
     change(app.node(), 1, lost).await.expect("changed");
-    let derived = files_after_stop(app, part).await;
+    let mut derived = files_after_stop(app, part).await;
+    // `.view` selects only the checkpoints.
+    derived.retain(|(path, _)| part != ".view" || path.to_string_lossy().ends_with(part));
     assert!(!derived.is_empty());
     app.host.disk().wipe();
     restart_with(app, &earlier).await;
@@ -61,6 +63,15 @@ fn a_checkpoint_of_effects_that_the_journal_has_lost_is_rebuilt() {
         diverge(&mut app, "deposits.view", &[Fill(5)], &[Fill(2), Fill(1)]).await;
         assert_eq!(app.node().ask(GetDeposits {}).await, Ok(3));
         assert_eq!(findings(app.node()), [""; 0]);
+    });
+}
+
+#[test]
+fn a_checkpoint_of_another_history_is_rebuilt_also_without_its_proof() {
+    run(1, async |host| {
+        let mut app = app_on_disk(&host).await;
+        diverge(&mut app, ".view", &[Fill(5)], &[Fill(2), Fill(1)]).await;
+        assert_eq!(app.node().ask(GetDeposits {}).await, Ok(3));
     });
 }
 
@@ -125,6 +136,10 @@ coins! {
     WithCarried {
         fn filled(&mut self, _event: &Filled) { self.0 += 1; }
         fn carried(&mut self, _event: &Carried) { self.0 += 100; }
+    }
+    TwiceWithLosses {
+        fn filled(&mut self, _event: &Filled) { self.0 += 2; }
+        fn lost(&mut self, _event: &Lost) { self.0 += 100; }
     }
     Swapped {
         fn filled(&mut self, _event: &Filled) { self.0 += 100; }
@@ -191,12 +206,125 @@ fn changed_folds_rebuild_a_projection_unless_that_would_lose_forgotten_events() 
         release::<Once>(&host, &[Create, Fill(3)], |it| it.0).await;
         assert_eq!(release::<Twice>(&host, &[], |it| it.0).await, (6, vec![]));
         assert_eq!(release::<Once>(&host, &[Fill(1), End], |it| it.0).await, (3, vec![]));
-        assert_eq!(release::<Twice>(&host, &[], |it| it.0).await, (4, vec!["view-unproven"]));
+        for _ in 0..2 {
+            assert_eq!(release::<Twice>(&host, &[], |it| it.0).await, (4, vec!["view-unproven"]));
+        }
         assert_eq!(
             release::<WithLosses>(&host, &[], |it| it.0).await,
-            (4, vec!["view-incomplete"])
+            (4, vec!["view-incomplete", "view-unproven"])
         );
         assert_eq!(release::<Open>(&host, &[], |it| it.0.len() as u64).await, (0, vec![]));
+    });
+}
+
+#[test]
+fn a_fold_that_changes_beside_a_new_one_rebuilds_a_projection() {
+    run(1, async |host| {
+        release::<Once>(&host, &[Create, Fill(3)], |it| it.0).await;
+        assert_eq!(release::<TwiceWithLosses>(&host, &[], |it| it.0).await, (6, vec![]));
+    });
+}
+
+/// [`Once`] with another `Default`.
+#[derive(Serialize, Deserialize)]
+struct FromTen(u64);
+
+impl Default for FromTen {
+    fn default() -> Self {
+        Self(10)
+    }
+}
+
+#[projection(name = "coins")]
+impl FromTen {
+    fn filled(&mut self, _event: &Filled) {
+        self.0 += 1;
+    }
+}
+
+#[test]
+fn another_default_rebuilds_a_projection() {
+    run(1, async |host| {
+        release::<Once>(&host, &[Create, Fill(3)], |it| it.0).await;
+        assert_eq!(release::<FromTen>(&host, &[], |it| it.0).await, (13, vec![]));
+    });
+}
+
+/// Releases that differ only in the upcast of `Filled`.
+macro_rules! upcasts {
+    ($($release:ident $cents:literal)*) => {$(
+        mod $release {
+            use catga::prelude::*;
+
+            #[derive(Event, Serialize, Deserialize)]
+            #[event(name = "purse.filled", version = 2, stream = super::Purse, key = purse, past = Former)]
+            struct Filled { purse: u32, cents: u64 }
+
+            #[derive(catga::Past, Deserialize)]
+            #[past(name = "purse.filled", version = 1)]
+            struct Former { purse: u32 }
+
+            impl From<Former> for Filled {
+                fn from(Former { purse }: Former) -> Self {
+                    Self { purse, cents: $cents }
+                }
+            }
+
+            #[derive(Default, Serialize, Deserialize)]
+            pub(super) struct Cents(pub(super) u64);
+
+            #[projection(name = "cents")]
+            impl Cents {
+                fn filled(&mut self, event: &Filled) { self.0 += event.cents; }
+            }
+        }
+    )*};
+}
+
+upcasts!(mistaken 1 corrected 100);
+
+#[test]
+fn another_upcast_rebuilds_a_projection() {
+    run(1, async |host| {
+        release::<Once>(&host, &[Create, Fill(5)], |it| it.0).await;
+        assert_eq!(release::<mistaken::Cents>(&host, &[], |it| it.0).await, (5, vec![]));
+        assert_eq!(release::<corrected::Cents>(&host, &[], |it| it.0).await, (500, vec![]));
+    });
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct Opened(u64);
+
+#[projection(name = "opened")]
+impl Opened {
+    fn carried(&mut self, _event: &Carried) {
+        self.0 += 1;
+    }
+}
+
+#[test]
+fn a_compaction_of_events_that_a_view_does_not_fold_is_no_finding() {
+    run(1, async |host| {
+        let start = async || {
+            let data = catga::DataDir::new("/data").history_segment_bytes(4096);
+            let builder = Catga::builder().host(host.clone()).data_dir(data).service(|n| {
+                n.projection::<Opened>();
+                Ledger::default()
+            });
+            builder.start().await.expect("it starts")
+        };
+        let node = start().await;
+        change(&node, 2, &[Create]).await.expect("created");
+        change(&node, 1, &[Create]).await.expect("created");
+        node.shutdown().await;
+        host.power_cut().await;
+        let node = start().await;
+        change(&node, 1, &[Fill(100), Fill(100), Fill(100), End]).await.expect("ended");
+        change(&node, 2, &[Fill(100), Fill(100)]).await.expect("filled");
+        host.sleep(10 * MINUTE).await;
+        assert_eq!(versions(&node, 1).await, [302]);
+        host.power_cut().await;
+        assert_eq!(findings(&start().await), [""; 0]);
     });
 }
 

@@ -110,3 +110,53 @@ async fn slow_projection_does_not_delay_commands_of_other_services() {
     }
     wait_until("the slow projection has caught up", || behind(&node) == Some(0)).await;
 }
+
+/// Its fold blocks while a test holds [`HANG`].
+#[derive(Default)]
+struct Hanging;
+
+static HANG: Mutex<()> = Mutex::new(());
+
+#[projection(name = "hanging", checkpoint = false)]
+impl Hanging {
+    fn sold(&mut self, _event: &crate::tables::Sold) {
+        drop(HANG.lock());
+    }
+}
+
+#[test]
+fn a_fold_that_hangs_blocks_neither_readers_nor_the_only_worker() {
+    let mut runtime = tokio::runtime::Builder::new_multi_thread();
+    let runtime = runtime.worker_threads(1).enable_all().build().expect("a runtime");
+    let _hang = HANG.lock();
+    runtime.block_on(async {
+        let (sender, view) = mpsc::channel();
+        let builder = Catga::builder().service(move |n| {
+            sender.send(n.projection::<Hanging>()).expect("the test waits");
+            Bystander
+        });
+        let node = builder.start().await.expect("it starts");
+        let view = view.recv().expect("a view");
+        node.publish(crate::tables::Sold { sku: "tea".into(), cents: 1 }).await.expect("recorded");
+        let read = tokio::spawn(async move {
+            while view.read(|_| ()).is_ok() {
+                tokio::task::yield_now().await;
+            }
+            view.read(|_| ()).map_err(|fault| fault.code())
+        });
+        assert_eq!(read.await.expect("it returns"), Err(FaultCode::Overloaded));
+    });
+}
+
+struct Bystander;
+
+#[derive(Query, Serialize, Deserialize)]
+#[query(name = "bystander.ping")]
+struct PingBystander {}
+
+#[service]
+impl Bystander {
+    async fn ping(&self, _query: PingBystander) -> Answer<()> {
+        Ok(())
+    }
+}

@@ -23,10 +23,24 @@ pub async fn write_whole(
     position: u64,
     payload: &[u8],
 ) -> Result<(), SegmentError> {
+    write_whole_noted(files, path, kind, (position, 0), payload).await
+}
+
+/// As [`write_whole`], with a [note](Head::note) in the header, which [`read_whole`] ignores.
+///
+/// # Errors
+/// On an I/O error. The former file is unchanged.
+pub async fn write_whole_noted(
+    files: &dyn Files,
+    path: &Path,
+    kind: FileKind,
+    (position, note): (u64, u64),
+    payload: &[u8],
+) -> Result<(), SegmentError> {
     let io = |error| SegmentError::io(path, error);
     let new = unfinished(files, path).map_err(io)?;
     let salt = catga_core::payload_hash(payload);
-    let mut bytes = Head { kind, first: position, salt, note: 0 }.encode().to_vec();
+    let mut bytes = Head { kind, first: position, salt, note }.encode().to_vec();
     put(&mut bytes, salt, HEAD_BYTES as u64, FrameKind::OWNER, position, &[payload]);
     let file = files.open(&new, Open::Create).map_err(io)?;
     let written = write_synced(&*file, &bytes, !unsynced(kind)).await;

@@ -234,7 +234,7 @@ impl Assembly {
             tasks.push(host.spawn("engine-upgrade", Box::pin(upgrade.run())));
         }
         for projector in self.wiring.projectors.clone() {
-            tasks.push(host.spawn("projection", Box::pin(projector.run(committer.clone()))));
+            tasks.push(projector.spawn(&committer, self.wiring.projectors.len()));
         }
         for projector in self.table_projectors {
             tasks.push(host.spawn_thread("table", Box::pin(projector.run(committer.clone()))));

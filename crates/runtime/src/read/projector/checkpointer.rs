@@ -217,8 +217,8 @@ impl Checkpointer {
         };
         self.schedule().saved(state.len() as u64);
         let written = async {
-            self.store.write(&self.key, offset, &state).await?;
             let proof = self.provenance.proof(&*self.journal, offset).await;
+            self.store.write(&self.key, (offset, proof.stamp), &state).await?;
             self.store.write_proof(&self.key, &proof).await
         };
         match written.await {

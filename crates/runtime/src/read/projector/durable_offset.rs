@@ -5,7 +5,6 @@ use catga_host::Host;
 use catga_journal::Journal;
 
 use super::Projector;
-use crate::read::read_upto::read_upto;
 
 impl Projector {
     /// The offset up to which a restart needs no events. Forces a checkpoint if that helps to reach `needed`.
@@ -17,8 +16,7 @@ impl Projector {
         host: &Arc<dyn Host>,
         journal: &Arc<dyn Journal>,
     ) -> Result<Offset, Fault> {
-        let filter = self.cell.filter();
-        let upto = |stored| read_upto(&**journal, (stored, needed), &filter, |_| false);
+        let upto = |stored| self.provenance.idle_upto(&**journal, (stored, needed));
         let Some(checkpointer) = self.checkpointer.get().filter(|it| it.is_supported()) else {
             return upto(self.folded.get()).await;
         };

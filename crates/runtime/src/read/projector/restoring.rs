@@ -7,6 +7,7 @@ use catga_journal::Journal;
 
 use super::ErasedProjection;
 use crate::base::named_files::ReadError;
+use crate::base::stamp::has_history;
 use crate::read::provenance::{Origin, Provenance};
 use crate::read::view_store::{CheckpointKey, ViewStore};
 
@@ -33,22 +34,29 @@ pub(super) async fn restore(
             return None;
         }
     };
+    let stamp = store.read_stamp(key);
     let (proof, mut doubt) = match store.read_proof(key) {
+        // A release that writes stamps writes proofs too.
+        Ok(None) if stamp.is_some() => (None, Some("its checkpoint has no proof".to_owned())),
         Ok(proof) => (proof, None),
         Err(error) => (None, Some(format!("the proof of its checkpoint cannot be read: {error}"))),
     };
-    let origin = provenance.origin(journal, offset, proof.as_ref()).await;
+    let origin = match has_history(journal, offset, stamp).await {
+        true => provenance.origin(journal, offset, proof.as_ref()).await,
+        false => Origin::OtherJournal,
+    };
     match &origin {
         Origin::Same => doubt = doubt.or_else(|| unsaved_field(cell, &state)),
         Origin::OtherJournal => {
             tracing::warn!(projection, %offset, "folding all events: the journal has lost effects that the checkpoint has");
             return None;
         }
-        Origin::OtherEvents(_) | Origin::OtherFolds => {
+        Origin::OtherCode(why) => doubt = Some(why.clone()),
+        Origin::OtherEvents(_) => {
             doubt = Some("its folds have changed, and its version has not".to_owned());
         }
     }
-    if let Some(why) = &doubt {
+    if let Some(why) = doubt.as_ref().or(proof.as_ref().and_then(|it| it.doubt.as_ref())) {
         let filter = cell.filter();
         let wants = |event: &RecordedEvent| filter.wants(&event.name);
         if provenance.needs_forgotten(journal, (Offset::ZERO, offset), &wants).await == Ok(false) {
@@ -68,8 +76,9 @@ pub(super) async fn restore(
         (_, Some(why)) => provenance.set_doubt(format!("{why}; {KEPT}")),
         (_, None) => {}
     }
-    if !proof.is_some_and(|proof| provenance.has_folds_of(&proof))
-        && let Err(error) = store.write_proof(key, &provenance.proof(journal, offset).await).await
+    let current = provenance.proof(journal, offset).await;
+    if proof.as_ref() != Some(&current)
+        && let Err(error) = store.write_proof(key, &current).await
     {
         tracing::warn!(projection, %error, "cannot write the proof of a checkpoint");
     }

@@ -28,6 +28,12 @@ impl ForgottenEvents {
         Self { prefixes: categories.iter().map(prefix).collect(), unmarked: Mutex::default() }
     }
 
+    /// True if a mark of `stream` makes [`any`](Self::any) search.
+    pub(super) fn watches(&self, stream: &StreamName) -> bool {
+        let key = KeptFrom::key(&StreamName::from_stored(stream.category()));
+        self.prefixes.is_empty() || self.prefixes.iter().any(|prefix| prefix == key.as_str())
+    }
+
     /// True if `wants` accepts a forgotten event in `range`.
     pub(super) async fn any(
         &self,

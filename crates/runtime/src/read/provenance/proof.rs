@@ -2,6 +2,7 @@ use catga_core::Offset;
 use catga_journal::Journal;
 use prost::Message;
 
+use super::samples::Sample;
 use crate::base::stamp::has_history;
 
 /// What is stored beside a view to show where it came from.
@@ -13,7 +14,7 @@ pub(crate) struct Proof {
     #[prost(uint64, tag = "2")]
     pub(crate) offset: u64,
     #[prost(fixed64, optional, tag = "3")]
-    pub(super) stamp: Option<u64>,
+    pub(crate) stamp: Option<u64>,
     #[prost(uint32, tag = "4")]
     pub(crate) version: u32,
     /// The names of the events that the folds took.
@@ -26,6 +27,19 @@ pub(crate) struct Proof {
     /// The offset at which the dead letters of a table last changed.
     #[prost(uint64, tag = "8")]
     pub(crate) dead_letters_at: u64,
+    /// Why a rebuild might give another state.
+    #[prost(string, optional, tag = "9")]
+    pub(crate) doubt: Option<String>,
+    #[prost(fixed64, repeated, tag = "10")]
+    pub(super) fold_hashes: Vec<u64>,
+    /// The digest of the `Default` of a projection.
+    #[prost(fixed64, optional, tag = "11")]
+    pub(super) default_digest: Option<u64>,
+    #[prost(message, repeated, tag = "12")]
+    pub(super) samples: Vec<Sample>,
+    /// The newest effect whose statements the rows of a table have.
+    #[prost(uint64, optional, tag = "13")]
+    pub(crate) last_stored: Option<u64>,
 }
 
 impl Proof {

@@ -1,20 +1,46 @@
 use std::collections::BTreeSet;
 
-use catga_core::{Offset, Position, RecordedEvent, StreamName, Timestamp};
+use catga_core::{Offset, Position, RecordedEvent, StreamName, Tag, Timestamp, payload_hash};
 use prost::Message;
 
 use crate::{DeadLetter, Finding};
 
 /// The effects that the rows of a table lack: those that have failed, and those that are parked behind them because
 /// they share a stream. The table's database stores them with the rows, so the nodes that share it agree on them.
-#[derive(Clone, PartialEq, Message)]
+///
+/// It stores them in two parts, a base and a short tail, so that one more effect does not rewrite all.
+#[derive(Clone, Debug, Default)]
 pub(super) struct DeadLetters {
     /// The offset of the effect that last changed them.
-    #[prost(uint64, tag = "1")]
     pub(super) changed_at: u64,
+    /// The same for the base. No effect has left them since.
+    pub(super) base_at: u64,
+    base_len: usize,
     /// Oldest first.
+    effects: Vec<HeldEffect>,
+    streams: BTreeSet<String>,
+    tags: BTreeSet<u64>,
+    failed: usize,
+    pub(super) has_unknown_tags: bool,
+}
+
+/// What a transaction changes in the dead letters.
+#[derive(Debug, Default)]
+pub(super) struct Change {
+    /// Zero if nothing changes.
+    pub(super) at: u64,
+    /// True if the former effects are removed.
+    pub(super) replaces: bool,
+    pub(super) added: DeadLetters,
+}
+
+/// The base or the tail as it is stored.
+#[derive(Clone, PartialEq, Message)]
+pub(super) struct Part {
+    #[prost(uint64, tag = "1")]
+    changed_at: u64,
     #[prost(message, repeated, tag = "2")]
-    pub(super) effects: Vec<HeldEffect>,
+    effects: Vec<HeldEffect>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -27,6 +53,12 @@ pub(super) struct HeldEffect {
     /// None while it is parked.
     #[prost(message, optional, tag = "3")]
     pub(super) failure: Option<FailedEvent>,
+    /// The hashes of the tags of those events.
+    #[prost(fixed64, repeated, tag = "4")]
+    tags: Vec<u64>,
+    /// False if an earlier release has stored it.
+    #[prost(bool, tag = "5")]
+    has_tags: bool,
 }
 
 /// The event at which an effect has failed.
@@ -49,11 +81,73 @@ pub(super) struct FailedEvent {
 impl HeldEffect {
     pub(super) fn new(at: Offset, events: &[RecordedEvent], failure: Option<FailedEvent>) -> Self {
         let streams: BTreeSet<_> = events.iter().map(|event| event.meta.stream.as_str()).collect();
-        Self { offset: at.0, streams: streams.into_iter().map(str::to_owned).collect(), failure }
+        let streams = streams.into_iter().map(str::to_owned).collect();
+        let tags = events.iter().flat_map(|event| &*event.tags).map(hash_of).collect();
+        Self { offset: at.0, streams, failure, tags, has_tags: true }
     }
 }
 
+fn hash_of(tag: &Tag) -> u64 {
+    payload_hash(tag.as_str().as_bytes())
+}
+
 impl DeadLetters {
+    /// Joins the stored parts. A newer base has the effects of the tail.
+    pub(super) fn join(base: Part, tail: Part) -> Self {
+        let (base_at, base_len) = (base.changed_at, base.effects.len());
+        let changed_at = base_at.max(tail.changed_at);
+        let mut joined = Self { changed_at, base_at, base_len, ..Self::default() };
+        let tail = tail.effects.into_iter().filter(|_| changed_at > base_at);
+        base.effects.into_iter().chain(tail).for_each(|effect| joined.push(effect));
+        joined
+    }
+
+    /// The part that stores `change`, and whether it is the base.
+    pub(super) fn part_with(&self, change: &Change) -> (Part, bool) {
+        let is_base = self.rewrites_base(change);
+        let kept = &self.effects[if is_base { 0 } else { self.base_len }..];
+        let kept = if change.replaces { &[] } else { kept };
+        (
+            Part { changed_at: change.at, effects: [kept, &change.added.effects[..]].concat() },
+            is_base,
+        )
+    }
+
+    /// Applies `change`, once it is stored.
+    pub(super) fn apply(&mut self, change: Change) {
+        let is_base = self.rewrites_base(&change);
+        if change.replaces {
+            *self = Self::default();
+        }
+        change.added.effects.into_iter().for_each(|effect| self.push(effect));
+        self.changed_at = change.at;
+        if is_base {
+            (self.base_at, self.base_len) = (change.at, self.effects.len());
+        }
+    }
+
+    /// A tail of about the square root of the base makes the fewest writes.
+    fn rewrites_base(&self, change: &Change) -> bool {
+        let tail_len = self.effects.len() - self.base_len + change.added.effects.len();
+        change.replaces || tail_len > self.base_len.isqrt()
+    }
+
+    pub(super) fn push(&mut self, effect: HeldEffect) {
+        self.streams.extend(effect.streams.iter().cloned());
+        self.tags.extend(&effect.tags);
+        self.failed += usize::from(effect.failure.is_some());
+        self.has_unknown_tags |= !effect.has_tags;
+        self.effects.push(effect);
+    }
+
+    pub(super) fn effects(&self) -> &[HeldEffect] {
+        &self.effects
+    }
+
+    pub(super) fn has_stream(&self, stream: &str) -> bool {
+        self.streams.contains(stream)
+    }
+
     /// The offset before the first effect that the rows lack; none if they lack none.
     pub(super) fn complete_upto(&self) -> Option<Offset> {
         self.effects.first().map(|effect| Offset(effect.offset.saturating_sub(1)))
@@ -61,8 +155,7 @@ impl DeadLetters {
 
     /// The numbers of failed and of parked effects.
     pub(super) fn counts(&self) -> (usize, usize) {
-        let failed = self.effects.iter().filter(|effect| effect.failure.is_some()).count();
-        (failed, self.effects.len() - failed)
+        (self.failed, self.effects.len() - self.failed)
     }
 
     pub(super) fn list(&self, incarnation: u64) -> Vec<DeadLetter> {
@@ -91,10 +184,32 @@ impl DeadLetters {
         let (failed, parked) = self.counts();
         let message = format!(
             "table `{table}` lacks the rows of its dead letters ({failed}) and of the effects behind them \
-             ({parked}); retry or discard them with `letters {table}`. A retry stores its rows after those of later \
-             effects: if their order matters, raise the version instead. The first error: {}",
+             ({parked}); retry or discard them with `letters {table}`. The first error: {}",
             first.error
         );
         Some(Finding::new("table-dead-letters", message).with("table", table))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn stored_parts_have_all_effects_and_are_rarely_long() {
+        let (mut letters, mut parts) = (DeadLetters::default(), <[Part; 2]>::default());
+        let mut written = 0;
+        for at in 1..=400 {
+            let mut change = Change { at, replaces: at == 7, ..Change::default() };
+            change.added.push(HeldEffect::new(Offset(at), &[], None));
+            let (part, is_base) = letters.part_with(&change);
+            written += part.effects.len();
+            parts[usize::from(!is_base)] = part;
+            letters.apply(change);
+            let [base, tail] = parts.clone();
+            assert_eq!(DeadLetters::join(base, tail).effects, letters.effects);
+        }
+        assert_eq!(letters.counts(), (0, 394));
+        assert!(written < 400 * 25, "{written}");
     }
 }

@@ -1,24 +1,28 @@
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
 
 use catga_core::{RecordedEvent, Rows, panic_message};
 use parking_lot::Mutex;
 
-use super::TableDefinition;
+use super::{TableDefinition, TableState};
 use crate::base::supervisor::Work;
+use crate::read::provenance::Provenance;
 
 /// Runs the folds of a table under the supervisor.
 pub(super) struct Folder {
     pub(super) definition: TableDefinition,
     pub(super) work: Work,
+    provenance: Arc<Provenance>,
     /// The events whose folds end the process, by offset and index. The supervisor says that once, and an event may be
     /// folded several times.
     crashing: Mutex<BTreeMap<(u64, u32), String>>,
 }
 
 impl Folder {
-    pub(super) fn new(definition: TableDefinition, work: Work) -> Self {
-        Self { definition, work, crashing: Mutex::default() }
+    pub(super) fn new(table: &TableState, work: Work) -> Self {
+        let (definition, provenance) = (table.definition, table.provenance.clone());
+        Self { definition, work, provenance, crashing: Mutex::default() }
     }
 
     /// The rows of `event`, or why it has none.
@@ -28,7 +32,9 @@ impl Folder {
             return Err(why.clone());
         }
         match self.work.begin(item) {
-            Ok(_attempt) => fold(&self.definition, event),
+            Ok(_attempt) => {
+                fold(&self.definition, event).inspect(|_| self.provenance.folded(event))
+            }
             Err(crashed) => {
                 let why = format!("in its fold, {crashed}");
                 self.crashing.lock().insert(item, why.clone());
@@ -42,11 +48,6 @@ impl Folder {
         self.definition.events.contains(&&*event.name)
             && !self.fold(event).is_ok_and(|rows| rows.statements().is_empty())
     }
-}
-
-/// True if the fold of `event`, which has run before, succeeds without a statement.
-pub(super) fn has_no_rows(definition: &TableDefinition, event: &RecordedEvent) -> bool {
-    fold(definition, event).is_ok_and(|rows| rows.statements().is_empty())
 }
 
 fn fold(definition: &TableDefinition, event: &RecordedEvent) -> Result<Rows, String> {

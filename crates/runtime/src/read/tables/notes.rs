@@ -3,11 +3,12 @@
 use catga_core::{Offset, TableError, TableStore};
 use prost::Message;
 
-use super::dead_letters::DeadLetters;
+use super::dead_letters::{Change, DeadLetters};
 use crate::read::provenance::Proof;
 
 const PROOF: &str = "proof";
 const DEAD_LETTERS: &str = "dead-letters";
+const TAIL: &str = "dead-letters-tail";
 
 /// The position of a database, and its notes. They may be newer than the position, which then fences the next
 /// transaction.
@@ -30,19 +31,26 @@ impl Notes {
         let proof: Option<Proof> = read(store, PROOF).await?;
         let dead_letters = match proof.as_ref().map_or(0, |proof| proof.dead_letters_at) {
             at if at == known.changed_at => None,
-            _ => Some(read(store, DEAD_LETTERS).await?.unwrap_or_default()),
+            _ => {
+                // The tail first, so that the base is never older than the one that it continues.
+                let tail = read(store, TAIL).await?.unwrap_or_default();
+                Some(DeadLetters::join(read(store, DEAD_LETTERS).await?.unwrap_or_default(), tail))
+            }
         };
         Ok(Self { position, proof, dead_letters })
     }
 
-    /// The notes of a transaction. The dead letters may be large, so they are written only if they have `changed`.
+    /// The notes of a transaction that makes `change` in the `known` dead letters.
     pub(super) fn encode(
-        mut proof: Proof,
+        proof: &mut Proof,
         known: &DeadLetters,
-        changed: Option<&DeadLetters>,
+        change: &Change,
     ) -> Vec<(&'static str, Vec<u8>)> {
-        proof.dead_letters_at = changed.unwrap_or(known).changed_at;
-        let changed = changed.map(|letters| (DEAD_LETTERS, letters.encode_to_vec()));
+        proof.dead_letters_at = known.changed_at.max(change.at);
+        let changed = (change.at > 0).then(|| {
+            let (part, is_base) = known.part_with(change);
+            (if is_base { DEAD_LETTERS } else { TAIL }, part.encode_to_vec())
+        });
         [(PROOF, proof.encode_to_vec())].into_iter().chain(changed).collect()
     }
 }

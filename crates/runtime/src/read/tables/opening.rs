@@ -36,7 +36,7 @@ pub(crate) async fn open(
         place.dir.clone_from(&dir);
         (place.now_ms, place.statement_timeout) = (host.wall_ms(), limits.attempt_timeout);
         let (opened, result) = oneshot::channel::<OpenResult>();
-        let folder = Folder::new(definition, supervisor.work(WorkKind::Table, definition.name));
+        let folder = Folder::new(table, supervisor.work(WorkKind::Table, definition.name));
         let (backend, work, sleeper) = (backend.clone(), folder.work.clone(), host.clone());
         let open = async move {
             // The start of the node may be cancelled meanwhile.

@@ -56,9 +56,8 @@ pub(crate) struct TableProjector {
     folded: Offset,
     /// True while another node folds.
     is_standby: bool,
-    /// The position that the database must reach even without rows. Queries wait for it if the database has lost its
-    /// newest transactions.
-    least: Offset,
+    /// The newest effect whose statements the rows have.
+    last_stored: Offset,
 }
 
 /// Why the table does not advance.
@@ -98,23 +97,28 @@ impl TableProjector {
         opened: Notes,
     ) -> Self {
         let filter = Filter::Names(with_requests(table.definition.events));
-        let (folded, least) = (Offset::ZERO, Offset::ZERO);
-        Self { table, store, folder, filter, opened, folded, is_standby: false, least }
+        let (folded, last_stored) = (Offset::ZERO, Offset::ZERO);
+        Self { table, store, folder, filter, opened, folded, is_standby: false, last_stored }
     }
 
     /// Checks where the rows came from, and continues after them. The journal must have applied everything that was
     /// committed when the database was opened.
     pub(crate) async fn resume(&mut self, journal: &dyn Journal) -> Result<(), StartFault> {
-        let (notes, provenance) = (std::mem::take(&mut self.opened), &self.table.provenance);
+        let (mut notes, provenance) = (std::mem::take(&mut self.opened), &self.table.provenance);
+        let mut is_proven =
+            notes.proof.as_ref().is_some_and(|proof| provenance.has_folds_of(proof));
         match provenance.origin(journal, notes.position, notes.proof.as_ref()).await {
             Origin::Same => {}
-            Origin::OtherFolds => provenance.set_doubt(
-                "its folds have changed, and its version has not; raise that, or restart the node if they make the \
-                 same rows"
-                    .to_owned(),
-            ),
+            Origin::OtherCode(why) => {
+                is_proven = false;
+                // Taken out of the proof, so that it does not replace the new doubt when that is adopted.
+                let former = notes.proof.as_mut().and_then(|proof| proof.doubt.take());
+                former.into_iter().chain([why]).for_each(|why| provenance.set_doubt(why));
+            }
             Origin::OtherEvents(name) => {
-                let reason = format!("its fold of `{name}` was added or removed after such events: raise its version");
+                let reason = format!(
+                    "its fold of `{name}` was added or removed after such events: raise its version"
+                );
                 return Err(StartFault::Table { name: self.table.definition.name, reason });
             }
             Origin::OtherJournal => {
@@ -122,10 +126,9 @@ impl TableProjector {
                 return Ok(());
             }
         }
-        let is_proven = notes.proof.as_ref().is_some_and(|proof| provenance.has_folds_of(proof));
         if !is_proven && notes.position > Offset::ZERO && self.store.keeps_notes() {
             // So that the proof is written now.
-            self.least = notes.position.next();
+            self.table.store_upto(notes.position.next());
         }
         self.move_to(notes);
         Ok(())
@@ -164,6 +167,9 @@ impl TableProjector {
                 self.write(batch, committer).await?
             }
             Ok(false) => return Err(Setback::Closed),
+            Err(_) if self.table.must_store() && self.folded > self.table.stored() => {
+                self.write(Batch::new(self.folded), committer).await?
+            }
             Err(_) => {
                 let position = self.store.position().await;
                 let position = position.map_err(|error| Setback::Outage(error.to_string()))?;
@@ -215,10 +221,11 @@ impl TableProjector {
         loop {
             let dead_letters = (&*known, self.store.keeps_notes());
             let transaction =
-                Transaction::fold(&batch, dead_letters, &self.folder, committer).await?;
-            let (upto, changed) = (transaction.upto, transaction.changed_dead_letters());
-            let has_changes = !transaction.statements.is_empty() || changed.is_some();
-            if has_changes || upto.0 >= stored.0 + POSITION_GAP || stored < self.least {
+                Transaction::fold(&batch, dead_letters, self.last_stored, &self.folder, committer)
+                    .await?;
+            let upto = transaction.upto;
+            let has_changes = !transaction.statements.is_empty() || transaction.change.at > 0;
+            if has_changes || upto.0 >= stored.0 + POSITION_GAP || self.table.must_store() {
                 if self.is_standby
                     && let Some(position) = self.wait_as_standby(&*committer.host).await
                 {
@@ -227,9 +234,15 @@ impl TableProjector {
                 self.is_standby = false;
                 let synced = committer.journal.sync_applied().await;
                 synced.map_err(|fault| Setback::Outage(fault.to_string()))?;
-                let proof = self.table.provenance.proof(&*committer.journal, upto).await;
-                match self.commit(&transaction, &Notes::encode(proof, &known, changed)).await {
-                    Ok(()) => self.table.set_stored(upto),
+                let mut proof = self.table.provenance.proof(&*committer.journal, upto).await;
+                proof.last_stored = Some(transaction.last_stored.0);
+                proof.doubt = transaction.overtaken.map(out_of_order).or(proof.doubt);
+                let notes = Notes::encode(&mut proof, &known, &transaction.change);
+                match self.commit(&transaction, &notes).await {
+                    Ok(()) => {
+                        self.table.provenance.adopt(&proof);
+                        self.table.set_stored(upto);
+                    }
                     Err((TableError::Statement { index, reason }, is_commit))
                         if index < transaction.steps.len() =>
                     {
@@ -255,19 +268,22 @@ impl TableProjector {
                     Err((error, _)) => return Err(error.into()),
                 }
             }
-            if let Some(changed) = changed {
-                if changed.counts().0 > known.counts().0 {
+            let Transaction { change, stop, last_stored, .. } = transaction;
+            if change.at > 0 {
+                if !change.replaces && change.added.counts().0 > 0 {
                     let table = self.table.definition.name;
                     tracing::warn!(
                         table,
                         "an effect has become a dead letter of a table; see `letters {table}`"
                     );
                 }
-                self.table.set_dead_letters(changed.clone());
+                // So that they are changed in place.
+                drop(known);
+                Arc::make_mut(&mut self.table.dead_letters.lock()).apply(change);
             }
-            self.folded = upto;
+            (self.folded, self.last_stored) = (upto, last_stored);
             self.table.folded.advance(upto);
-            return transaction.stop.map_or(Ok(None), |why| Err(Setback::Stop(why)));
+            return stop.map_or(Ok(None), |why| Err(Setback::Stop(why)));
         }
     }
 
@@ -342,14 +358,17 @@ impl TableProjector {
                  again"
             );
         }
-        self.least = self.least.max(stored);
+        self.table.store_upto(stored);
         self.move_to(notes);
         Ok(())
     }
 
     fn move_to(&mut self, Notes { position, proof, dead_letters }: Notes) {
         proof.iter().for_each(|proof| self.table.provenance.adopt(proof));
-        dead_letters.into_iter().for_each(|letters| self.table.set_dead_letters(letters));
+        if let Some(letters) = dead_letters {
+            *self.table.dead_letters.lock() = Arc::new(letters);
+        }
+        self.last_stored = proof.and_then(|proof| proof.last_stored).map_or(position, Offset);
         self.folded = position;
         self.table.set_stored(position);
         self.table.folded.advance(position);
@@ -363,6 +382,12 @@ impl TableProjector {
         };
         self.table.stop(Quarantined { projection: self.table.definition.name, position, reason });
     }
+}
+
+fn out_of_order(effect: Offset) -> String {
+    format!(
+        "it has stored the effect at offset {effect} after newer ones, since a dead letter held it back"
+    )
 }
 
 /// The rows are not removed automatically, since they may be the last trace of acknowledged commands.

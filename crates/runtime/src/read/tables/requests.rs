@@ -38,6 +38,16 @@ impl Request {
         is_own.then(|| Self { effect: Offset(offset), is_discard: *event.name == *DISCARD })
     }
 
+    /// The effects of `table` that any request discards.
+    pub(super) async fn discarded(
+        journal: &dyn catga_journal::Journal,
+        table: &TableDefinition,
+    ) -> Result<Vec<Offset>, Fault> {
+        let recorded = journal.stream(&StreamName::new(CATEGORY, table.name)).await?;
+        let requests = recorded.events.iter().filter_map(|event| Self::decode(event, table));
+        Ok(requests.filter(|it| it.is_discard).map(|it| it.effect).collect())
+    }
+
     fn event(self, table: &TableDefinition) -> NewEvent {
         NewEvent {
             stream: StreamName::new(CATEGORY, table.name),

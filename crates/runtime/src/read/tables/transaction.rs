@@ -1,11 +1,8 @@
-use std::borrow::Cow;
-use std::collections::BTreeSet;
-
 use catga_core::{Fault, Offset, RecordedEvent, Statement};
 use catga_journal::Filter;
 
 use super::batch::{Batch, Step};
-use super::dead_letters::{DeadLetters, FailedEvent, HeldEffect};
+use super::dead_letters::{Change, DeadLetters, FailedEvent, HeldEffect};
 use super::folder::Folder;
 use super::requests::Request;
 use crate::command::commit::Committer;
@@ -22,8 +19,12 @@ pub(super) struct Transaction<'a> {
     pub(super) upto: Offset,
     /// Why the table stops at the next offset.
     pub(super) stop: Option<String>,
-    /// Owned if they have changed.
-    dead_letters: Cow<'a, DeadLetters>,
+    /// The newest effect whose statements the rows have.
+    pub(super) last_stored: Offset,
+    /// An effect that it stores after a newer one.
+    pub(super) overtaken: Option<Offset>,
+    pub(super) change: Change,
+    known: &'a DeadLetters,
     batch: &'a Batch,
     folder: &'a Folder,
     committer: &'a Committer,
@@ -33,37 +34,42 @@ impl<'a> Transaction<'a> {
     /// Folds `batch`. If the store cannot keep dead letters, the first failure stops the table.
     pub(super) async fn fold(
         batch: &'a Batch,
-        (dead_letters, can_keep): (&'a DeadLetters, bool),
+        (known, can_keep): (&'a DeadLetters, bool),
+        last_stored: Offset,
         folder: &'a Folder,
         committer: &'a Committer,
     ) -> Result<Self, Fault> {
-        let (statements, steps, dead_letters) =
-            (Vec::new(), Vec::new(), Cow::Borrowed(dead_letters));
         let mut this = Self {
-            statements,
-            steps,
+            statements: Vec::new(),
+            steps: Vec::new(),
             upto: batch.upto,
             stop: None,
-            dead_letters,
+            last_stored,
+            overtaken: None,
+            change: Change::default(),
+            known,
             batch,
             folder,
             committer,
         };
-        let mut held = this.held_streams();
         let offset = |event: &RecordedEvent| event.meta.position.offset;
         for events in batch.events.chunk_by(|one, next| offset(one) == offset(next)) {
             let at = offset(&events[0]);
             if Request::is(&events[0]) {
                 if let Some(request) = Request::decode(&events[0], &folder.definition) {
                     this.handle(request, at).await?;
-                    held = this.held_streams();
                 }
                 continue;
             }
-            let failure = if events.iter().any(|event| held.contains(event.meta.stream.as_str())) {
+            let failure = if events.iter().any(|event| this.is_held(event.meta.stream.as_str())) {
                 None
             } else {
                 let Err(failure) = this.add_effect(events, at, 1) else { continue };
+                // So that a rebuild stores the later effects of its streams in their order.
+                if Request::discarded(&*committer.journal, &folder.definition).await?.contains(&at)
+                {
+                    continue;
+                }
                 Some(failure)
             };
             this.stop = this.no_room_for(failure.as_ref(), can_keep);
@@ -71,16 +77,10 @@ impl<'a> Transaction<'a> {
                 this.upto = Offset(at.0 - 1);
                 break;
             }
-            let effect = HeldEffect::new(at, events, failure);
-            held.extend(effect.streams.iter().cloned());
-            this.change_at(at).push(effect);
+            this.change.at = at.0;
+            this.change.added.push(HeldEffect::new(at, events, failure));
         }
         Ok(this)
-    }
-
-    /// The dead letters, if they have changed.
-    pub(super) fn changed_dead_letters(&self) -> Option<&DeadLetters> {
-        matches!(self.dead_letters, Cow::Owned(_)).then_some(&*self.dead_letters)
     }
 
     /// Adds the statements of the `events` of one effect, or none of them.
@@ -113,22 +113,28 @@ impl<'a> Transaction<'a> {
                 }
             }
         }
+        if let Some(Step { event: (effect, _), .. }) = self.steps.get(before) {
+            self.overtaken = self.overtaken.or((*effect < self.last_stored).then_some(*effect));
+            self.last_stored = self.last_stored.max(*effect);
+        }
         Ok(())
     }
 
     /// Retries or discards a dead letter, and folds the effects that no longer wait behind one.
     async fn handle(&mut self, request: Request, at: Offset) -> Result<(), Fault> {
         let is_requested = |it: &HeldEffect| it.offset == request.effect.0 && it.failure.is_some();
-        if !self.dead_letters.effects.iter().any(is_requested) {
+        let effects: Vec<_> = self.held().flat_map(DeadLetters::effects).cloned().collect();
+        if !effects.iter().any(is_requested) {
             return Ok(());
         }
-        let (filter, mut held) = (Filter::Names(self.folder.definition.events), BTreeSet::new());
-        for mut effect in std::mem::take(self.change_at(at)) {
+        self.change = Change { at: at.0, replaces: true, ..Change::default() };
+        let filter = Filter::Names(self.folder.definition.events);
+        for mut effect in effects {
             if is_requested(&effect) && request.is_discard {
                 continue;
             }
             let is_released =
-                effect.failure.is_none() && !effect.streams.iter().any(|it| held.contains(it));
+                effect.failure.is_none() && !effect.streams.iter().any(|it| self.is_held(it));
             if is_requested(&effect) || is_released {
                 let before = Offset(effect.offset.saturating_sub(1));
                 let mut events = self.committer.journal.page(before, &filter, 1).await?.events;
@@ -138,8 +144,7 @@ impl<'a> Transaction<'a> {
                 let Err(failure) = self.add_effect(&events, at, attempts) else { continue };
                 effect.failure = Some(failure);
             }
-            held.extend(effect.streams.iter().cloned());
-            self.change_at(at).push(effect);
+            self.change.added.push(effect);
         }
         Ok(())
     }
@@ -148,7 +153,9 @@ impl<'a> Transaction<'a> {
     fn no_room_for(&self, failure: Option<&FailedEvent>, can_keep: bool) -> Option<String> {
         const REMEDY: &str =
             "raise it and restart the node, or correct the fold and raise the table's version";
-        let ((failed, parked), limits) = (self.dead_letters.counts(), &self.committer.limits);
+        let counts = self.held().map(DeadLetters::counts);
+        let (failed, parked) = counts.fold((0, 0), |sum, it| (sum.0 + it.0, sum.1 + it.1));
+        let limits = &self.committer.limits;
         match failure {
             Some(FailedEvent { error, .. }) if !can_keep => {
                 Some(format!("{error}; correct its fold, raise its version and restart the node"))
@@ -163,13 +170,12 @@ impl<'a> Transaction<'a> {
         }
     }
 
-    fn held_streams(&self) -> BTreeSet<String> {
-        self.dead_letters.effects.iter().flat_map(|effect| effect.streams.iter().cloned()).collect()
+    /// The effects that the rows lack so far, oldest first.
+    fn held(&self) -> impl Iterator<Item = &DeadLetters> {
+        (!self.change.replaces).then_some(self.known).into_iter().chain([&self.change.added])
     }
 
-    fn change_at(&mut self, at: Offset) -> &mut Vec<HeldEffect> {
-        let dead_letters = self.dead_letters.to_mut();
-        dead_letters.changed_at = at.0;
-        &mut dead_letters.effects
+    fn is_held(&self, stream: &str) -> bool {
+        self.held().any(|letters| letters.has_stream(stream))
     }
 }

@@ -11,6 +11,10 @@ async fn start_v2(dir: &Path, dead_letters: usize) -> Node {
     builder.limits(limits).data_dir(dir).start().await.expect("starts")
 }
 
+fn findings(node: &Node) -> Vec<&'static str> {
+    node.health().findings.iter().map(|finding| finding.code).collect()
+}
+
 /// The stream, the index, the attempts and the parked effects of each dead letter.
 async fn letters(node: &Node) -> Vec<(String, u32, u32, usize)> {
     let letters = node.dead_letters("sales").await.expect("listed");
@@ -31,9 +35,6 @@ async fn a_failed_effect_holds_back_only_its_streams_until_it_is_discarded() {
     let finding = node.health().findings.pop().expect("a finding");
     assert_eq!(finding.code, "table-dead-letters");
     assert!(finding.message.contains("CHECK constraint failed: cents >= 0"), "{finding}");
-    let refused =
-        node.send(SellFirst { sku: "rice".into() }).await.expect_err("rice may be missing");
-    assert_eq!(refused.fault().map(Fault::code), Some(FaultCode::ProjectionQuarantined));
 
     let position = node.dead_letters("sales").await.expect("listed")[0].position;
     node.retry_dead_letter("sales", position, 1).await.expect("requested");
@@ -41,12 +42,25 @@ async fn a_failed_effect_holds_back_only_its_streams_until_it_is_discarded() {
     node.discard_dead_letter("sales", position, 1).await.expect("requested");
     node.send(SellFirst { sku: "rice".into() }).await.expect("the rows are complete");
     let all = vec![sale("milk", 1, 2), sale("rice", 1, 1), sale("tea", 1, 7)];
-    assert_eq!((node.ask(GetSales {}).await, node.health().degraded), (Ok(all.clone()), vec![]));
+    assert_eq!(node.ask(GetSales {}).await, Ok(all.clone()));
+    node.shutdown().await;
+    let node = start_v2(dir.path(), 9).await;
+    assert_eq!(findings(&node), ["view-unproven"], "tea was stored after milk");
     node.shutdown().await;
 
     std::fs::remove_dir_all(dir.path().join("tables")).expect("removed");
     let node = start_v2(dir.path(), 9).await;
     assert_eq!((node.ask(GetSales {}).await, letters(&node).await), (Ok(all), vec![]), "a rebuild");
+    assert_eq!(findings(&node), [""; 0]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_command_cannot_require_the_tag_of_a_dead_letter() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let node = start_v2(dir.path(), 9).await;
+    sell(&node, "tea", &[-1]).await;
+    let refused = node.send(SellFirst { sku: "tea".into() }).await.expect_err("tea is missing");
+    assert_eq!(refused.fault().map(Fault::code), Some(FaultCode::ProjectionQuarantined));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -65,6 +79,7 @@ async fn a_retry_stores_the_effect_and_then_those_behind_it() {
     node.retry_dead_letter("sales", letter.position, letter.index).await.expect("requested");
     assert_eq!(letters(&node).await, []);
     assert_eq!(node.ask(GetSales {}).await, node.ask(GetSalesInMemory {}).await);
+    assert_eq!(findings(&node), [""; 0], "no effect has overtaken them");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
