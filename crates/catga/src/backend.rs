@@ -7,5 +7,7 @@ pub(crate) mod cluster;
 pub(crate) mod data_dir;
 #[cfg(feature = "postgres")]
 pub(crate) mod links;
+#[cfg(feature = "cluster")]
+mod peer_tls;
 #[cfg(feature = "servers")]
 pub(crate) mod tape;

@@ -3,14 +3,14 @@
 mod backend;
 #[cfg(feature = "http")]
 mod http;
-mod limits;
-mod values;
 
 use catga_core::Layer;
 use catga_runtime::{Backend, Builder};
 
-pub(crate) use self::values::SettingValues;
-pub use catga_config::{Config, ConfigError, ListedSetting, Loader, Origin, Secret};
+pub use catga_config::{
+    AnySetting, Config, ConfigError, ListedSetting, Loader, Origin, SETTINGS, Secret, Setting,
+    Settings,
+};
 
 /// Applies a [`Config`] to a node.
 pub trait WithConfig {
@@ -37,12 +37,10 @@ impl<B: Backend, E: Layer, H: Layer> WithConfig for Builder<B, E, H> {
             for warning in config.warnings() {
                 tracing::warn!("{warning}");
             }
-            let values = SettingValues(&config);
-            limits::apply(values, &mut node.limits);
-            backend::apply(values, node);
+            backend::apply(&config, node);
             #[cfg(feature = "http")]
-            http::apply(values, node);
-            node.variables = Some(config.variables().clone());
+            http::apply(config.framework(), node);
+            node.settings = Some(config.framework().clone());
         })
     }
 }

@@ -11,7 +11,7 @@ pub const TOKEN_FILE: &str = "admin-token";
 /// When an HTTP header cannot contain it.
 pub fn operator_token() -> Result<Option<String>, String> {
     let token =
-        crate::config::variables().secret("ADMIN_TOKEN").map_err(|error| error.to_string())?;
+        crate::config::settings().http.admin_token.get().map_err(|error| error.to_string())?;
     let fits = |token: &String| token.bytes().all(|byte| matches!(byte, b' '..=b'~'));
     if token.as_ref().is_none_or(fits) {
         return Ok(token);

@@ -285,7 +285,7 @@ impl Command {
 
     pub(crate) async fn perform(self, program: &Program) -> Done {
         if !matches!(self, Self::Completions { .. }) {
-            program.load_variables()?;
+            program.load_config()?;
         }
         match self {
             Self::Config { command } => config::run(program, command),
@@ -312,7 +312,7 @@ impl Command {
             Self::Backup { at, output, .. } => backups::make(&at, &data_dirs()?, output).await,
             Self::Backups { dir, output } => {
                 let dir =
-                    dir.map_or_else(|| config::variables().path("BACKUP_DIR"), |dir| Ok(Some(dir)));
+                    dir.map_or_else(|| config::settings().backup.dir.get(), |dir| Ok(Some(dir)));
                 let dir = dir?.ok_or("name the directory of the backups, or set BACKUP_DIR")?;
                 backups::list(&dir, output)
             }

@@ -1,9 +1,10 @@
 //! Shows the configuration, and gives its settings to the other commands.
 
 use std::path::Path;
+use std::sync::Arc;
 
 use catga::Environment;
-use catga::config::{Config, ConfigError, ListedSetting, Loader};
+use catga::config::{Config, ConfigError, ListedSetting, Loader, SETTINGS, Settings};
 use clap::Subcommand;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
@@ -11,8 +12,8 @@ use serde_json::{Value, json};
 use crate::output::{printable, table};
 use crate::{Done, Output, Program};
 
-/// The variables of the configuration, once a command has loaded it.
-static VARIABLES: Mutex<Option<Environment>> = Mutex::new(None);
+/// The configuration, once a command has loaded it.
+static CONFIG: Mutex<Option<Config>> = Mutex::new(None);
 
 /// What to do with the configuration.
 #[derive(Clone, Copy, Debug, Subcommand)]
@@ -50,26 +51,30 @@ impl Program {
         self.loader.clone().unwrap_or_else(|| Config::loader().allow_other_sections()).load()
     }
 
-    /// Loads the configuration for [`variables`].
-    pub(crate) fn load_variables(&self) -> Result<(), ConfigError> {
+    /// Loads the configuration for [`settings`] and [`variables`].
+    pub(crate) fn load_config(&self) -> Result<(), ConfigError> {
         let is_used = self.loader.is_some()
             || Environment::of_process().is_set("CATGA_CONFIG")
             || Path::new("catga.toml").exists();
-        let variables = match self.config() {
-            Ok(config) => Some(config.variables().clone()),
+        *CONFIG.lock() = match self.config() {
+            Ok(config) => Some(config),
             Err(error) if is_used => return Err(error),
             // Without a configuration, a command fails only for the variables that it reads.
             Err(_) => None,
         };
-        *VARIABLES.lock() = variables;
         Ok(())
     }
 }
 
 /// The environment with the settings of the configuration.
 pub(crate) fn variables() -> Environment {
-    let variables = VARIABLES.lock().clone();
-    variables.unwrap_or_else(Environment::of_process)
+    CONFIG.lock().as_ref().map_or_else(Environment::of_process, |it| it.variables().clone())
+}
+
+/// The settings of the configuration, or else those in the variables of the process.
+pub(crate) fn settings() -> Arc<Settings> {
+    let configured = CONFIG.lock().as_ref().map(|config| Arc::clone(config.framework()));
+    configured.unwrap_or_else(|| Arc::new(SETTINGS.read(&Environment::of_process())))
 }
 
 pub(crate) fn run(program: &Program, command: ConfigCommand) -> Done {

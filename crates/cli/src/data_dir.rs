@@ -12,16 +12,16 @@ const DATA: &str = "data";
 
 /// `DATA_DIR`: a data directory, or the parent of several.
 pub(crate) fn data_dirs() -> Result<PathBuf, VariableError> {
-    Ok(config::variables().path("DATA_DIR")?.unwrap_or_else(|| DATA.into()))
+    Ok(config::settings().node.data_dir.get()?.unwrap_or_else(|| DATA.into()))
 }
 
 /// The data directory `given`, or else the directory of the node that the environment describes.
 pub(crate) fn data_dir(given: Option<PathBuf>) -> Result<PathBuf, VariableError> {
-    let variables = config::variables();
-    if let Some(dir) = given.map_or_else(|| variables.path("DATA_DIR"), |dir| Ok(Some(dir)))? {
+    let settings = config::settings();
+    if let Some(dir) = given.map_or_else(|| settings.node.data_dir.get(), |dir| Ok(Some(dir)))? {
         return Ok(dir);
     }
-    if let Some(node) = variables.text("NODE_ID")? {
+    if let Some(node) = settings.node.name.get()? {
         return Ok(directory_of(&node, DATA.as_ref()));
     }
     let first = Path::new(DATA).join("node1");

@@ -10,15 +10,15 @@ use crate::{Done, Output};
 
 /// Checks the machine for the node that the environment describes.
 pub(crate) async fn examine(output: Output) -> Done {
-    let variables = crate::config::variables();
-    let (mut checks, dir) = if variables.is_set("CLUSTER_MEMBERS") {
-        let cluster = Cluster::from_variables(&variables)?;
+    let settings = crate::config::settings();
+    let (mut checks, dir) = if settings.cluster.members.is_set() {
+        let cluster = Cluster::from_variables(&crate::config::variables())?;
         (doctor(&cluster).await, MachineNeeds::from(&cluster).data_dir)
     } else {
         let dir = data_dir(None)?;
         (doctor(&DataDir::new(&dir)).await, dir)
     };
-    let backups = variables.path("BACKUP_DIR")?.map(Backups::new);
+    let backups = settings.backup.dir.get()?.map(Backups::new);
     if let Some(backups) = backups {
         checks.push(check_backups(&backups, &dir).await);
     }

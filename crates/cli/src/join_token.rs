@@ -49,8 +49,8 @@ pub enum TokenCommand {
 /// Runs `command` with a node whose admin token is in `data_dirs` or in a subdirectory.
 pub(crate) async fn run(command: TokenCommand, data_dirs: &Path) -> Done {
     let TokenCommand::Create { name, ttl, renews, at, ca } = command;
-    let ca =
-        ca.map_or_else(|| crate::config::variables().path("CLUSTER_TLS_CA"), |ca| Ok(Some(ca)));
+    let given = &crate::config::settings().cluster.tls_ca;
+    let ca = if ca.is_none() && given.is_set() { given.get() } else { Ok(ca) };
     let ca = ca?.unwrap_or_else(|| Path::new("certificates").join(CA));
     let pem = fs::read(&ca).map_err(|error| format!("{}: {error}", ca.display()))?;
     let token = JoinToken::make(&pem).map_err(|error| format!("{}: {error}", ca.display()))?;

@@ -8,9 +8,6 @@ use serde_json::json;
 
 use crate::{Done, Output, config};
 
-/// The variable of the setting `http.api_keys.file`.
-const FILE: &str = "CATGA__HTTP__API_KEYS__FILE";
-
 /// The commands for API keys.
 #[derive(Debug, Subcommand)]
 pub enum KeysCommand {
@@ -51,12 +48,6 @@ pub(crate) fn run(command: KeysCommand, output: Output) -> Done {
 }
 
 fn configured_file() -> Result<PathBuf, String> {
-    let variables = config::variables();
-    match variables.path(FILE).map_err(|error| error.to_string())? {
-        Some(file) => Ok(file),
-        None if variables.contains(FILE) => {
-            Err(format!("{FILE} is blank: name the file of keys, or unset it"))
-        }
-        None => Ok("keys.toml".into()),
-    }
+    let file = config::settings().http.api_keys.file.get().map_err(|error| error.to_string())?;
+    Ok(file.unwrap_or_else(|| "keys.toml".into()))
 }

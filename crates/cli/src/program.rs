@@ -137,8 +137,7 @@ impl Program {
         if let Some(cluster) = &self.cluster {
             return Ok(cluster.clone());
         }
-        let cluster = crate::config::variables().text("CLUSTER_ID")?;
-        Ok(cluster.unwrap_or_else(|| "catga".to_owned()))
+        crate::config::settings().cluster.id.or_built_in()
     }
 
     /// The command that starts a node, for examples. The binary `catga` cannot start one.
@@ -172,7 +171,7 @@ impl Program {
         Box::pin(async {
             let (output, done) = match parse_arguments::<Arguments>().command {
                 AnyCommand::Operator(command) => (command.output(), command.perform(self).await),
-                AnyCommand::Doctor { output } => match self.load_variables() {
+                AnyCommand::Doctor { output } => match self.load_config() {
                     Ok(()) => (output, doctor::examine(output).await),
                     Err(error) => (output, Err(error.into())),
                 },

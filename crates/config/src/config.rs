@@ -1,13 +1,14 @@
 use std::fmt;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use catga_host::Environment;
 use serde::de::DeserializeOwned;
 
-use crate::entry::{SettingKey, SourceEntry, trimmed};
+use crate::entry::{SettingKey, SourceEntry};
+use crate::kind::trimmed;
 use crate::reader::SettingReader;
-use crate::settings::SETTINGS;
-use crate::{ConfigError, ListedSetting, Loader, Origin, section};
+use crate::{ConfigError, ListedSetting, Loader, Origin, SETTINGS, Settings, section};
 
 /// The checked settings of a process.
 ///
@@ -30,6 +31,7 @@ pub struct Config {
     pub(crate) file: Option<PathBuf>,
     pub(crate) entries: Vec<SourceEntry>,
     pub(crate) sections: Vec<SettingKey>,
+    pub(crate) framework: Arc<Settings>,
     pub(crate) variables: Environment,
     pub(crate) listing: Vec<ListedSetting>,
     pub(crate) warnings: Vec<String>,
@@ -66,6 +68,11 @@ impl Config {
         value.filter(|_| reader.faults.is_empty()).ok_or(ConfigError { faults: reader.faults })
     }
 
+    /// The settings of the framework, in typed sections.
+    pub fn framework(&self) -> &Arc<Settings> {
+        &self.framework
+    }
+
     /// Returns the environment with each framework setting stored under its variable name, for functions such as
     /// `Postgres::from_variables`. The origin of each setting is stored under its path, for error messages.
     pub fn variables(&self) -> &Environment {
@@ -83,7 +90,7 @@ impl Config {
 
     /// The name of the variable of a setting of the framework, such as `PORT` for `http.port`.
     pub fn variable_of(path: &str) -> Option<&'static str> {
-        SETTINGS.iter().find(|setting| setting.path == path).map(|setting| setting.variable)
+        SETTINGS.all().into_iter().find(|it| it.path() == path).map(|it| it.variable())
     }
 
     /// All settings of the framework, and then the values in the sections of the program.

@@ -1,39 +1,9 @@
 //! A common representation of the values from all sources.
 
 use std::fmt;
-use std::path::PathBuf;
 
-/// Where a value comes from. A variable overrides the file, and the file overrides the code.
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum Origin {
-    /// [`Loader::set`](crate::Loader::set).
-    Code,
-    /// A file, with the number of the line.
-    File(PathBuf, usize),
-    /// An environment variable.
-    Variable(String),
-}
-
-impl Origin {
-    pub(crate) fn rank(&self) -> u8 {
-        match self {
-            Self::Code => 0,
-            Self::File(..) => 1,
-            Self::Variable(_) => 2,
-        }
-    }
-}
-
-impl fmt::Display for Origin {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Code => f.write_str("code"),
-            Self::File(path, line) => write!(f, "{}:{line}", path.display()),
-            Self::Variable(name) => f.write_str(name),
-        }
-    }
-}
+use crate::Origin;
+use crate::kind::trimmed;
 
 /// The path of a setting. Names are compared ignoring case, `_` and `-`, so `Nats__TlsCa` equals `nats.tls_ca`.
 #[derive(Clone, Debug, Default)]
@@ -147,9 +117,4 @@ impl SourceEntry {
     pub(crate) fn is_blank_variable(&self) -> bool {
         matches!(self.origin, Origin::Variable(_)) && trimmed(&self.value.text()).is_empty()
     }
-}
-
-/// `text` without blanks, line ends and byte-order marks around it.
-pub(crate) fn trimmed(text: &str) -> &str {
-    text.trim_matches(|c: char| c.is_whitespace() || c == '\u{feff}')
 }

@@ -1,15 +1,24 @@
-//! The types of the settings of the framework.
+//! The kinds of settings. Each has a parser, and rules for the loader.
 
+use std::net::IpAddr;
+use std::path::PathBuf;
+use std::str::FromStr;
 use std::time::Duration;
 
 use catga_host::{Environment, VariableError};
 
-use crate::entry::{SourceEntry, Value, trimmed};
+use crate::Setting;
 
 pub(crate) const TIME: &str = "it must be a time with a unit, such as 500ms, 5s or 2m";
+pub(crate) const BYTES: &str = "it must be a number of bytes, such as 4096, 64KiB or 32MiB";
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// Parses the variable with this name.
+pub(crate) type Parse<T> = fn(&Environment, &'static str) -> Result<Option<T>, VariableError>;
+
+#[cfg_attr(not(feature = "loader"), allow(dead_code, reason = "the loader checks the range"))]
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum ValueKind {
+    #[default]
     Text,
     Path,
     List,
@@ -17,57 +26,159 @@ pub(crate) enum ValueKind {
     Number(u64, u64),
     Bytes,
     Time,
-    IpAddress,
     /// A secret. A blank value is an error.
     Secret,
     /// Addresses of servers, which may contain passwords.
     Connection,
-    /// Any text. The component logs an invalid value, and the node still starts.
-    Unchecked,
 }
 
-/// The name under which a single value is checked.
-const NAME: &str = "BIND";
+#[derive(Default)]
+pub(crate) struct Declaration {
+    pub(crate) path: String,
+    pub(crate) variable: String,
+    #[cfg_attr(not(feature = "loader"), allow(dead_code, reason = "it has the loader's rules"))]
+    pub(crate) kind: ValueKind,
+    /// Empty if there is no default, or if it depends on other settings.
+    pub(crate) default: &'static str,
+    /// True if a blank value is an error, because the setting protects the node.
+    pub(crate) is_protection: bool,
+    #[cfg_attr(not(test), allow(dead_code, reason = "a test writes the manual"))]
+    pub(crate) meaning: &'static str,
+}
 
-impl ValueKind {
-    pub(crate) fn is_secret(self) -> bool {
-        matches!(self, Self::Secret | Self::Connection)
+/// Builds the declaration of a setting.
+pub(crate) struct Kind<T>(Declaration, Parse<T>);
+
+impl<T: Clone> Kind<T> {
+    fn new(kind: ValueKind, parse: Parse<T>) -> Self {
+        Self(Declaration { kind, ..Declaration::default() }, parse)
     }
 
-    /// Validates a value. All sources follow the rules for variables.
-    pub(crate) fn check(self, entry: &SourceEntry) -> Result<(), String> {
-        if matches!(entry.value, Value::List(_)) && !matches!(self, Self::List | Self::Connection) {
-            return Err("it must be one value, not a list".to_owned());
-        }
-        let text = entry.value.text();
-        let variable = Environment::from_iter([(NAME, &text)]);
-        let why = |error: VariableError| error.expected.to_owned();
-        let expect = |is_valid: bool, why: &str| is_valid.then_some(()).ok_or_else(|| why.into());
-        match self {
-            Self::Unchecked => Ok(()),
-            Self::Text | Self::List => variable.text(NAME).map(drop).map_err(why),
-            Self::Path => variable.path(NAME).map(drop).map_err(why),
-            Self::Secret => variable.shared_secret(NAME).map(drop).map_err(why),
-            Self::Connection => variable.secret(NAME).map(drop).map_err(why),
-            Self::IpAddress => variable.bind().map(drop).map_err(why),
-            Self::Number(min, max) => expect(
-                trimmed(&text).parse().is_ok_and(|number: u64| (min..=max).contains(&number)),
-                &format!("it must be a whole number from {min} to {max}"),
-            ),
-            Self::Bytes => expect(
-                parse_bytes(&text).is_some(),
-                "it must be a number of bytes, such as 4096, 64KiB or 32MiB",
-            ),
-            // The variables with short names also take seconds.
-            Self::Time if entry.is_alias => variable.duration(NAME, TIME).map(drop).map_err(why),
-            Self::Time => expect(parse_duration(&text).is_some(), TIME),
-        }
+    /// Names the variable, in place of `CATGA__SECTION__NAME`. A name without `__` is a short name.
+    pub(crate) fn variable(self, name: &str) -> Self {
+        Self(Declaration { variable: name.to_owned(), ..self.0 }, self.1)
     }
+
+    pub(crate) fn default(self, default: &'static str) -> Self {
+        Self(Declaration { default, ..self.0 }, self.1)
+    }
+
+    pub(crate) fn never_blank(self) -> Self {
+        Self(Declaration { is_protection: true, ..self.0 }, self.1)
+    }
+
+    /// Runs once in a process, so the declaration may leak.
+    pub(crate) fn declare(mut self, prefix: &str, name: &str, meaning: &'static str) -> Setting<T> {
+        let path = format!("{prefix}{}", name.trim_start_matches("r#"));
+        if self.0.variable.is_empty() {
+            self.0.variable = format!("CATGA__{}", path.replace('.', "__").to_uppercase());
+        }
+        Setting::unset(Box::leak(Box::new(Declaration { path, meaning, ..self.0 })), self.1)
+    }
+}
+
+pub(crate) fn text() -> Kind<String> {
+    Kind::new(ValueKind::Text, Environment::text)
+}
+
+/// Any text. The component logs an invalid value, and the node still starts.
+pub(crate) fn unchecked() -> Kind<String> {
+    Kind::new(ValueKind::Text, |from, name| {
+        Ok(from.text(name).unwrap_or_else(|wrong| Some(wrong.value)))
+    })
+}
+
+pub(crate) fn path() -> Kind<PathBuf> {
+    Kind::new(ValueKind::Path, Environment::path)
+}
+
+pub(crate) fn list() -> Kind<Vec<String>> {
+    Kind::new(ValueKind::List, |from, name| from.list(name).map(Some))
+}
+
+pub(crate) fn time() -> Kind<Duration> {
+    Kind::new(ValueKind::Time, |from, name| from.duration(name, TIME))
+}
+
+pub(crate) fn bytes() -> Kind<usize> {
+    Kind::new(ValueKind::Bytes, |from, name| parsed(from, name, parse_bytes, BYTES))
+}
+
+pub(crate) fn number<T: Clone + FromStr>(min: u64, max: u64) -> Kind<T> {
+    Kind::new(ValueKind::Number(min, max), |from, name| from.parse(name, "it must be a number"))
+}
+
+pub(crate) fn count<T: Clone + FromStr>() -> Kind<T> {
+    number(0, i32::MAX as u64)
+}
+
+pub(crate) fn positive<T: Clone + FromStr>() -> Kind<T> {
+    let kind = ValueKind::Number(1, i32::MAX as u64);
+    Kind::new(kind, |from, name| from.parse(name, "it must be a number above 0"))
+}
+
+pub(crate) fn port() -> Kind<u16> {
+    Kind::new(ValueKind::Number(0, 65_535), |from, _| from.port()).variable("PORT")
+}
+
+/// `localhost` is no value.
+pub(crate) fn bind() -> Kind<IpAddr> {
+    Kind::new(ValueKind::Text, |from, _| from.bind()).variable("BIND")
+}
+
+pub(crate) fn secret() -> Kind<String> {
+    Kind::new(ValueKind::Secret, Environment::secret)
+}
+
+/// A secret with its blanks and quotes.
+pub(crate) fn shared_secret() -> Kind<String> {
+    Kind::new(ValueKind::Secret, Environment::shared_secret)
+}
+
+/// A secret that counts as unset if its variable is blank.
+pub(crate) fn connection() -> Kind<String> {
+    Kind::new(ValueKind::Connection, |from, name| match from.is_set(name) {
+        true => from.secret(name),
+        false => Ok(None),
+    })
+}
+
+/// The server that stores a journal.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum JournalKind {
+    /// JetStream of NATS.
+    JetStream,
+    /// Redis or Valkey.
+    Redis,
+    /// PostgreSQL.
+    Postgres,
+}
+
+pub(crate) fn journal() -> Kind<JournalKind> {
+    Kind::new(ValueKind::Text, |from, name| {
+        let parse = |text: &str| match &*text.to_ascii_lowercase() {
+            "jetstream" | "nats" => Some(JournalKind::JetStream),
+            "redis" | "valkey" => Some(JournalKind::Redis),
+            "postgres" | "postgresql" => Some(JournalKind::Postgres),
+            _ => None,
+        };
+        parsed(from, name, parse, "it must be jetstream, redis or postgres")
+    })
+}
+
+fn parsed<T>(
+    from: &Environment,
+    name: &'static str,
+    parse: fn(&str) -> Option<T>,
+    expected: &'static str,
+) -> Result<Option<T>, VariableError> {
+    let parse = |value: String| parse(&value).ok_or(VariableError { name, value, expected });
+    from.text(name)?.map(parse).transpose()
 }
 
 /// Parses a duration with units, such as `500ms` or `1m 30s`. A bare number other than 0 returns None.
 pub fn parse_duration(text: &str) -> Option<Duration> {
-    let time = Environment::from_iter([(NAME, text)]).duration(NAME, TIME).ok()??;
+    let time = Environment::from_iter([("", text)]).duration("", TIME).ok()??;
     (time.is_zero() || text.contains(char::is_alphabetic)).then_some(time)
 }
 
@@ -87,4 +198,9 @@ pub fn parse_bytes(text: &str) -> Option<usize> {
         _ => return None,
     };
     number.parse::<usize>().ok()?.checked_mul(factor)
+}
+
+/// `text` without blanks, line ends and byte-order marks around it.
+pub(crate) fn trimmed(text: &str) -> &str {
+    text.trim_matches(|c: char| c.is_whitespace() || c == '\u{feff}')
 }

@@ -1,32 +1,51 @@
-//! One tree of settings from code, a TOML file and the environment. Each value has an origin.
+//! Owns the settings of the framework: their declarations, their sources and their parsers. Text from code, a TOML file
+//! and the environment goes in; typed [`Settings`] come out, whose values know their origins.
 //!
-//! [`Loader`] reads and checks all sources, and returns a [`Config`]. The `Config` passes framework settings to their
-//! components as [variables](Config::variables), and deserializes the [sections](Config::section) of the program.
-
-mod config;
-mod error;
-mod listed_setting;
-mod loader;
-mod secret;
-
-mod entry;
-mod file;
-mod variables;
+//! With the feature `loader`, `Loader` reads and checks all sources, and returns a `Config`, which also deserializes the
+//! sections of the program. Components need only [`SETTINGS`], so they build without TOML.
 
 mod kind;
-mod reader;
-mod section;
+mod origin;
+mod setting;
 mod settings;
+mod typed_section;
 
-#[cfg(test)]
+#[cfg(feature = "loader")]
+mod config;
+#[cfg(feature = "loader")]
+mod entry;
+#[cfg(feature = "loader")]
+mod error;
+#[cfg(feature = "loader")]
+mod file;
+#[cfg(feature = "loader")]
+mod listed_setting;
+#[cfg(feature = "loader")]
+mod loader;
+#[cfg(feature = "loader")]
+mod reader;
+#[cfg(feature = "loader")]
+mod secret;
+#[cfg(feature = "loader")]
+mod section;
+#[cfg(feature = "loader")]
+mod variables;
+
+#[cfg(all(test, feature = "loader"))]
 mod fuzz;
-#[cfg(test)]
+#[cfg(all(test, feature = "loader"))]
 mod tests;
 
-pub use config::Config;
-pub use entry::Origin;
-pub use error::ConfigError;
-pub use kind::{parse_bytes, parse_duration};
-pub use listed_setting::ListedSetting;
-pub use loader::Loader;
-pub use secret::Secret;
+pub use kind::{JournalKind, parse_bytes, parse_duration};
+pub use origin::Origin;
+pub use setting::{AnySetting, Setting, with_origins};
+pub use settings::{
+    ApiKeySettings, BackupSettings, ClusterSettings, HttpSettings, JournalSettings, LimitSettings,
+    NatsSettings, NodeSettings, PostgresSettings, RateSettings, RedisSettings, SETTINGS, Settings,
+    StorageSettings, TokenSettings, TraceSettings,
+};
+#[cfg(feature = "loader")]
+pub use {
+    config::Config, error::ConfigError, listed_setting::ListedSetting, loader::Loader,
+    secret::Secret,
+};

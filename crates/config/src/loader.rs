@@ -2,6 +2,7 @@ use std::ffi::OsString;
 use std::fmt;
 use std::io::ErrorKind;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use catga_host::Environment;
 use serde::de::DeserializeOwned;
@@ -9,9 +10,9 @@ use serde::de::DeserializeOwned;
 use crate::entry::{SettingKey, SourceEntry, Value};
 use crate::file::FileContents;
 use crate::reader::SettingReader;
-use crate::settings::SETTINGS;
+use crate::setting::Source;
 use crate::variables::{self, Variables};
-use crate::{Config, ConfigError, Origin, file, section};
+use crate::{Config, ConfigError, Origin, SETTINGS, Setting, file, section};
 
 /// The file that is read if it exists, in the working directory.
 const DEFAULT_FILE: &str = "catga.toml";
@@ -84,9 +85,9 @@ impl Loader {
     pub fn load(&self) -> Result<Config, ConfigError> {
         let mut variables = self.variables.clone().unwrap_or_else(of_process);
         let own: Vec<_> = self.sections.iter().map(|(key, _)| key.clone()).collect();
-        let paths = SETTINGS.iter().filter(|setting| setting.path.contains('.'));
+        let paths = SETTINGS.all().into_iter().filter(|setting| setting.path().contains('.'));
         let sections: Vec<_> =
-            paths.map(|it| SettingKey::parse(it.path).root()).chain(own.clone()).collect();
+            paths.map(|it| SettingKey::parse(it.path()).root()).chain(own.clone()).collect();
 
         // Fails early: without the file, all its values would be reported as missing.
         let (file, FileContents { mut entries, empty_tables }) =
@@ -98,20 +99,8 @@ impl Loader {
         let warnings = variables::misspellings_of_config(&variables);
 
         let mut reader = SettingReader { faults, ..SettingReader::new(&entries) };
-        for setting in SETTINGS {
-            variables.remove(setting.variable);
-            // The origin is stored under the path. A path without a dot could collide with a variable of the program.
-            let has_origin = setting.path.contains('.');
-            if has_origin {
-                variables.remove(setting.path);
-            }
-            if let Some((value, origin)) = reader.setting(setting) {
-                variables.insert(setting.variable.to_owned(), value.into());
-                if has_origin {
-                    variables.insert(setting.path.to_owned(), origin.to_string().into());
-                }
-            }
-        }
+        let mut framework = SETTINGS.clone();
+        framework.load(&mut AllSources { reader: &mut reader, variables: &mut variables });
         for (key, check) in &self.sections {
             check(&mut reader, key);
         }
@@ -120,8 +109,8 @@ impl Loader {
         if !faults.is_empty() {
             return Err(ConfigError { faults });
         }
-        let variables = variables.into_iter().collect();
-        Ok(Config { file, entries, sections: own, variables, listing, warnings })
+        let (framework, variables) = (Arc::new(framework), variables.into_iter().collect());
+        Ok(Config { file, entries, sections: own, framework, variables, listing, warnings })
     }
 
     fn read_file(&self, variables: &Variables) -> Result<(Option<PathBuf>, FileContents), String> {
@@ -143,6 +132,28 @@ impl Loader {
             }
             Err(error) => Err(format!("cannot read {}: {error}", path.display())),
         }
+    }
+}
+
+/// Gives each setting the value of the highest source, and leaves only that value in `variables`.
+struct AllSources<'r, 'a> {
+    reader: &'r mut SettingReader<'a>,
+    variables: &'r mut Variables,
+}
+
+impl Source for AllSources<'_, '_> {
+    fn load<T: Clone>(&mut self, setting: &mut Setting<T>) {
+        // The origin is stored under the path. A path without a dot could collide with a variable of the program.
+        let (name, path) = (setting.variable(), Some(setting.path()).filter(|it| it.contains('.')));
+        self.variables.retain(|it, _| it != name && Some(&**it) != path);
+        let Some(found) = self.reader.setting(setting.declaration) else { return };
+        let (text, origin) = (found.entry.value.text(), &found.entry.origin);
+        setting.set(&Environment::from_iter([(name, &text)]), origin.clone());
+        if let Err(error) = setting.get() {
+            self.reader.invalid(&found, error.expected);
+        }
+        self.variables.insert(name.to_owned(), text.into());
+        self.variables.extend(path.map(|path| (path.to_owned(), origin.to_string().into())));
     }
 }
 

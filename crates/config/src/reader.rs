@@ -2,11 +2,10 @@
 
 use std::fmt;
 
-use crate::entry::{SettingKey, SourceEntry, Value, trimmed};
-use crate::kind::ValueKind;
+use crate::entry::{SettingKey, SourceEntry, Value};
+use crate::kind::{BYTES, Declaration, TIME, ValueKind, parse_duration, trimmed};
 use crate::listed_setting::HIDDEN;
-use crate::settings::Setting;
-use crate::{ListedSetting, Origin, file};
+use crate::{ListedSetting, file};
 
 pub(crate) struct SettingReader<'a> {
     pub(crate) entries: &'a [SourceEntry],
@@ -31,9 +30,9 @@ impl<'a> SettingReader<'a> {
         Self { entries, known, unread, listing: Vec::new(), faults: Vec::new() }
     }
 
-    /// Returns the value of a framework setting in the text form of a variable, and its origin.
-    pub(crate) fn setting(&mut self, setting: &Setting) -> Option<(String, Origin)> {
-        let (key, kind) = (SettingKey::parse(setting.path), setting.kind);
+    /// Returns the value of a framework setting, if it follows the rules of its kind.
+    pub(crate) fn setting(&mut self, setting: &Declaration) -> Option<FoundValue> {
+        let (key, kind) = (SettingKey::parse(&setting.path), setting.kind);
         let rules = LookupRules {
             is_secret: kind.is_secret(),
             may_be_file: kind.is_secret(),
@@ -55,7 +54,7 @@ impl<'a> SettingReader<'a> {
             return None;
         }
         kind.check(&found.entry).map_err(|why| self.invalid(&found, why)).ok()?;
-        Some((text, found.entry.origin))
+        Some(found)
     }
 
     /// Finds and lists the value of `key` in the source with the highest rank.
@@ -150,6 +149,35 @@ impl<'a> SettingReader<'a> {
             return format!("the program has not declared a section `{}`", key.root());
         }
         format!("the nearest is `{nearest}`")
+    }
+}
+
+impl ValueKind {
+    pub(crate) fn is_secret(self) -> bool {
+        matches!(self, Self::Secret | Self::Connection)
+    }
+
+    /// Checks the rules that a configuration has beyond those of a variable.
+    fn check(self, entry: &SourceEntry) -> Result<(), String> {
+        if matches!(entry.value, Value::List(_)) && !matches!(self, Self::List | Self::Connection) {
+            return Err("it must be one value, not a list".to_owned());
+        }
+        let text = entry.value.text();
+        let text = trimmed(&text);
+        match self {
+            Self::Number(min, max)
+                if !text.parse().is_ok_and(|it: u64| (min..=max).contains(&it)) =>
+            {
+                Err(format!("it must be a whole number from {min} to {max}"))
+            }
+            // The variables with short names also take seconds.
+            Self::Time if !entry.is_alias && parse_duration(text).is_none() => Err(TIME.to_owned()),
+            Self::Bytes if text.is_empty() => Err(BYTES.to_owned()),
+            Self::Connection if text.is_empty() => {
+                Err("it is blank: set it, or remove it".to_owned())
+            }
+            _ => Ok(()),
+        }
     }
 }
 

@@ -8,7 +8,8 @@ use std::fmt;
 
 use serde::de::{self, DeserializeOwned};
 
-use crate::entry::{SettingKey, SourceEntry, Value, trimmed};
+use crate::entry::{SettingKey, SourceEntry, Value};
+use crate::kind::trimmed;
 use crate::reader::{FoundValue, LookupRules, SettingReader};
 
 /// Returns the section at `key`. It is only valid if `reader` has no faults afterwards.

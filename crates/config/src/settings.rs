@@ -1,141 +1,164 @@
-//! The settings of the framework. `docs/reference/configuration.md` describes each.
+//! The declarations of all settings of the framework.
+//!
+//! A line has the name, the type and the [kind](crate::kind) of a setting, and its sentence for the manual. Its path and
+//! its variable follow from its section. A name in brackets is an inner section.
 
-use crate::kind::ValueKind::{
-    self, Bytes, Connection, IpAddress, List, Number, Path, Secret, Text, Time, Unchecked,
+use std::net::IpAddr;
+use std::num::NonZeroUsize;
+use std::path::PathBuf;
+use std::sync::LazyLock;
+use std::time::Duration;
+
+use crate::kind::{
+    JournalKind, bind, bytes, connection, count, journal, list, number, path, port, positive,
+    secret, shared_secret, text, time, unchecked,
 };
+use crate::typed_section::sections;
 
-pub(crate) struct Setting {
-    pub(crate) path: &'static str,
-    /// The variable under which its component reads it.
-    pub(crate) variable: &'static str,
-    pub(crate) kind: ValueKind,
-    /// The default value, for listings. Empty if there is none, or if it depends on other settings.
-    pub(crate) default: &'static str,
-    /// True if a blank value is an error, because the setting protects the server.
-    pub(crate) is_protection: bool,
+/// All settings, with none set. A setting or a section of it can [read](Settings::read) variables.
+///
+/// ```
+/// use catga_config::SETTINGS;
+///
+/// let http = SETTINGS.http.read(&catga_host::Environment::from_iter([("PORT", "80")]));
+/// assert_eq!((http.port.get()?, http.port.built_in()), (Some(80), 5001));
+/// # Ok::<(), catga_host::VariableError>(())
+/// ```
+pub static SETTINGS: LazyLock<Settings> = LazyLock::new(|| Settings::declare(""));
+
+sections! {
+    Settings {
+        app: String = text().variable("Catga__App").default("catga"), "The name of the application on its servers";
+        [node]: NodeSettings;
+        [storage]: StorageSettings;
+        [cluster]: ClusterSettings;
+        [journal]: JournalSettings;
+        [nats]: NatsSettings;
+        [redis]: RedisSettings;
+        [postgres]: PostgresSettings;
+        [http]: HttpSettings;
+        [traces]: TraceSettings;
+        [backup]: BackupSettings;
+        [limits]: LimitSettings;
+    }
+    NodeSettings {
+        name: String = text().variable("NODE_ID"), "The name of the node";
+        data_dir: PathBuf = path().variable("DATA_DIR"), "The data directory of the node";
+        engine_version_max: u32 = count().variable("ENGINE_VERSION_MAX"), "The newest engine version to activate";
+    }
+    StorageSettings {
+        checkpoint_bytes: usize = bytes().default("32MiB"), "The applied log before the next checkpoint";
+        checkpoint_interval: Duration = time().default("1s"), "The time before the next checkpoint";
+        log_kept_bytes: usize = bytes().default("64MiB"), "The Raft log that is kept before checkpoints";
+        segment_bytes: usize = bytes().default("16MiB"), "The length of a segment of the Raft log";
+        archive: PathBuf = path().never_blank(), "Where segments of the history are copied before their compaction";
+    }
+    ClusterSettings {
+        members: Vec<String> = list().variable("CLUSTER_MEMBERS"), "The first members of a Raft cluster";
+        id: String = text().variable("CLUSTER_ID").default("catga"), "The id of the cluster";
+        address: String = text().variable("CLUSTER_ADDRESS"), "Where peers reach this node, also on PostgreSQL";
+        secret: String = shared_secret().variable("CLUSTER_SECRET"), "The secret that authenticates peers";
+        tls_ca: PathBuf = path().variable("CLUSTER_TLS_CA").never_blank(), "The CAs for TLS between peers";
+        tls_cert: PathBuf = path().variable("CLUSTER_TLS_CERT").never_blank(), "The certificate of this node";
+        tls_key: PathBuf = path().variable("CLUSTER_TLS_KEY").never_blank(), "The key of that certificate";
+        election_timeout: Duration = time().default("500ms"), "The silence of the leader before an election";
+        heartbeat_interval: Duration = time().default("100ms"), "The time between two heartbeats of the leader";
+        founding_wait: Duration = time().default("5m"), "The wait for the other members of a new cluster";
+    }
+    JournalSettings {
+        r#in: JournalKind = journal().variable("Journal__In"), "The store: `jetstream`, `redis` or `postgres`";
+    }
+    NatsSettings {
+        url: String = connection().variable("Nats__Url").default("nats://localhost:4222"), "The NATS servers";
+        user: String = text().variable("Nats__User"), "The user that logs in";
+        password: String = secret().variable("Nats__Password"), "The password of that user";
+        token: String = secret().variable("Nats__Token"), "A token in place of a user";
+        credentials: PathBuf = path().variable("Nats__Credentials"), "A file of credentials in place of a user";
+        tls_ca: PathBuf = path().variable("Nats__TlsCa").never_blank(), "The CAs for TLS to the servers";
+        tls_cert: PathBuf = path().variable("Nats__TlsCert").never_blank(), "The client certificate";
+        tls_key: PathBuf = path().variable("Nats__TlsKey").never_blank(), "The key of that certificate";
+        replicas: usize = positive().variable("Nats__Replicas"), "The replicas of a new stream";
+        max_bytes: u64 = number(1 << 20, i64::MAX as u64).variable("Nats__MaxBytes"), "The most bytes of a new stream";
+        monitor: Vec<String> = list().variable("Nats__Monitor"), "The URLs of the monitoring ports";
+    }
+    RedisSettings {
+        connection: String = connection().variable("Redis__Connection").default("localhost:6379"), "The Redis server";
+    }
+    PostgresSettings {
+        connection: String = connection().variable("Postgres__Connection"), "The PostgreSQL database";
+    }
+    HttpSettings {
+        port: u16 = port().default("5001"), "The port on which the node listens";
+        bind: IpAddr = bind().default("localhost"), "The address on which the node listens";
+        admin_token: String = secret().variable("ADMIN_TOKEN"), "The token of operators";
+        cors_origins: Vec<String> = list().variable("CORS_ORIGINS"), "The origins of web pages that may call";
+        trusted_proxies: Vec<String> = list().variable("TRUSTED_PROXIES"), "The proxies whose `X-Forwarded-For` counts";
+        connections_max: usize = positive().default("4096"), "The most open connections of clients";
+        header_wait: Duration = time().default("10s"), "How long the head of a request may take to arrive";
+        body_wait: Duration = time().default("30s"), "How long the body of a request may take to arrive";
+        answer_wait: Duration = time().default("30s"), "How long a client may read nothing of its response";
+        // Load balancers close idle connections after 60 s (nginx, AWS), and must be the first to close.
+        idle_timeout: Duration = time().variable("HTTP_IDLE_TIMEOUT").default("75s"), "How long a connection may be idle";
+        grace: Duration = time().variable("DRAIN_WAIT").default("500ms"), "How long a draining server still serves";
+        tls_cert: PathBuf = path().never_blank(), "The certificate for HTTPS";
+        tls_key: PathBuf = path().never_blank(), "The key of that certificate";
+        tls_client_ca: PathBuf = path().never_blank(), "The CAs of clients, for a program with `Certificates`";
+        [tokens]: TokenSettings;
+        [api_keys]: ApiKeySettings;
+        [rate]: RateSettings;
+        [failed_authentications]: RateSettings;
+    }
+    TokenSettings {
+        issuer: String = text().never_blank(), "The issuer of the tokens that the server accepts";
+        audience: String = text().never_blank(), "The audience of these tokens";
+        audience_claim: String = text().never_blank(), "The claim with the audience, in place of `aud`";
+        keys_url: String = text().never_blank(), "The URL of the issuer's keys, in place of discovery";
+        keys_file: PathBuf = path().never_blank(), "A file with the issuer's keys, in place of discovery";
+        issuer_ca: PathBuf = path().never_blank(), "The CAs of the issuer's HTTPS";
+        tenant_claim: String = text().never_blank(), "The claim with the tenant";
+        grant_claims: Vec<String> = list(), "Further claims with grants";
+        prefix: String = text(), "The prefix of the ids of these callers";
+    }
+    ApiKeySettings {
+        file: PathBuf = path().never_blank(), "The file of API keys";
+        prefix: String = text(), "The prefix of the ids of these callers";
+    }
+    RateSettings {
+        per_second: u32 = positive(), "The requests in a second";
+        per_minute: u32 = positive(), "The requests in a minute, in place of `per_second`";
+        burst: u32 = positive(), "The requests that may arrive at once";
+    }
+    TraceSettings {
+        endpoint: String = unchecked().variable("OTEL_EXPORTER_OTLP_ENDPOINT"), "The collector of traces";
+        service_name: String = unchecked().variable("OTEL_SERVICE_NAME"), "The name of the service there";
+        sampler: String = unchecked().variable("OTEL_TRACES_SAMPLER").default("parentbased_always_on"), "What is traced";
+        sampler_arg: String = unchecked().variable("OTEL_TRACES_SAMPLER_ARG"), "The ratio of `traceidratio`";
+    }
+    BackupSettings {
+        dir: PathBuf = path().variable("BACKUP_DIR"), "Where backups go";
+        keep: NonZeroUsize = positive().variable("BACKUP_KEEP"), "How many backups are kept, in place of all";
+    }
+    LimitSettings {
+        command_bytes: usize = bytes().default("1MiB"), "The most bytes of a command's payload";
+        answer_bytes: usize = bytes().default("1MiB"), "The most bytes of an answer, and of each of its events";
+        in_flight: usize = positive().default("16384"), "The most durable commands in flight";
+        queue_wait: Duration = time().default("1s"), "How long a command waits for admission";
+        free_backlog: usize = count().default("1024"), "The backlog above which an overloaded node rejects early";
+        deadline: Duration = time().default("10s"), "The deadline of a call that sets none";
+        visible_wait: Duration = time().default("1s"), "The wait for a position, or until a view shows an effect";
+        reruns: u32 = count().default("32"), "How often a handler runs again after conflicts";
+        delivery_attempts: u32 = positive().default("10"), "The attempts to deliver an event";
+        dead_letters: usize = positive().default("256"), "The most dead letters of a subscriber";
+        parked: usize = positive().default("4096"), "The most events that wait behind dead letters";
+        start_wait: Duration = time().default("60s"), "The wait for a leader at the start";
+        drain_wait: Duration = time().default("30s"), "The wait for commands and deliveries at the stop";
+        keys: usize = positive().default("1000000"), "The most idempotency keys in memory";
+        sends: usize = positive().default("1000000"), "The most sends that wait or are dead letters";
+        sends_running: usize = positive().default("256"), "The most sends that run at once";
+        sagas_running: usize = positive().default("4096"), "The most sagas that run steps at once";
+        attempt_timeout: Duration = time().default("5m"), "The timeout of one attempt at a delivery, send or step";
+        stall_wait: Duration = time().default("30s"), "How long background work may be due without progress";
+        retry_period: Duration = time().default("24h"), "How long a failing send or step is retried";
+        ended_sagas: Duration = time().default("720h"), "How long the steps of an ended saga are kept";
+    }
 }
-
-const fn row(
-    path: &'static str,
-    variable: &'static str,
-    kind: ValueKind,
-    default: &'static str,
-) -> Setting {
-    Setting { path, variable, kind, default, is_protection: false }
-}
-
-const fn protection(path: &'static str, variable: &'static str, kind: ValueKind) -> Setting {
-    Setting { path, variable, kind, default: "", is_protection: true }
-}
-
-const COUNT: ValueKind = Number(0, i32::MAX as u64);
-const POSITIVE: ValueKind = Number(1, i32::MAX as u64);
-
-pub(crate) const SETTINGS: &[Setting] = &[
-    row("app", "Catga__App", Text, "catga"),
-    row("node.name", "NODE_ID", Text, ""),
-    row("node.data_dir", "DATA_DIR", Path, ""),
-    row("node.engine_version_max", "ENGINE_VERSION_MAX", COUNT, ""),
-    row("storage.checkpoint_bytes", "CATGA__STORAGE__CHECKPOINT_BYTES", Bytes, "32MiB"),
-    row("storage.checkpoint_interval", "CATGA__STORAGE__CHECKPOINT_INTERVAL", Time, "1s"),
-    row("storage.log_kept_bytes", "CATGA__STORAGE__LOG_KEPT_BYTES", Bytes, "64MiB"),
-    row("storage.segment_bytes", "CATGA__STORAGE__SEGMENT_BYTES", Bytes, "16MiB"),
-    protection("storage.archive", "CATGA__STORAGE__ARCHIVE", Path),
-    row("cluster.members", "CLUSTER_MEMBERS", List, ""),
-    row("cluster.id", "CLUSTER_ID", Text, "catga"),
-    row("cluster.address", "CLUSTER_ADDRESS", Text, ""),
-    row("cluster.secret", "CLUSTER_SECRET", Secret, ""),
-    protection("cluster.tls_ca", "CLUSTER_TLS_CA", Path),
-    protection("cluster.tls_cert", "CLUSTER_TLS_CERT", Path),
-    protection("cluster.tls_key", "CLUSTER_TLS_KEY", Path),
-    row("cluster.election_timeout", "CATGA__CLUSTER__ELECTION_TIMEOUT", Time, "500ms"),
-    row("cluster.heartbeat_interval", "CATGA__CLUSTER__HEARTBEAT_INTERVAL", Time, "100ms"),
-    row("cluster.founding_wait", "CATGA__CLUSTER__FOUNDING_WAIT", Time, "5m"),
-    row("journal.in", "Journal__In", Text, ""),
-    row("nats.url", "Nats__Url", Connection, ""),
-    row("nats.user", "Nats__User", Text, ""),
-    row("nats.password", "Nats__Password", Secret, ""),
-    row("nats.token", "Nats__Token", Secret, ""),
-    row("nats.credentials", "Nats__Credentials", Path, ""),
-    protection("nats.tls_ca", "Nats__TlsCa", Path),
-    protection("nats.tls_cert", "Nats__TlsCert", Path),
-    protection("nats.tls_key", "Nats__TlsKey", Path),
-    row("nats.replicas", "Nats__Replicas", POSITIVE, ""),
-    row("nats.max_bytes", "Nats__MaxBytes", Number(1 << 20, i64::MAX as u64), ""),
-    row("nats.monitor", "Nats__Monitor", List, ""),
-    row("redis.connection", "Redis__Connection", Connection, ""),
-    row("postgres.connection", "Postgres__Connection", Connection, ""),
-    row("http.port", "PORT", Number(0, 65_535), "5001"),
-    row("http.bind", "BIND", IpAddress, "localhost"),
-    row("http.admin_token", "ADMIN_TOKEN", Secret, ""),
-    row("http.cors_origins", "CORS_ORIGINS", List, ""),
-    row("http.trusted_proxies", "TRUSTED_PROXIES", List, ""),
-    row("http.connections_max", "CATGA__HTTP__CONNECTIONS_MAX", POSITIVE, "4096"),
-    row("http.header_wait", "CATGA__HTTP__HEADER_WAIT", Time, "10s"),
-    row("http.body_wait", "CATGA__HTTP__BODY_WAIT", Time, "30s"),
-    row("http.answer_wait", "CATGA__HTTP__ANSWER_WAIT", Time, "30s"),
-    row("http.idle_timeout", "HTTP_IDLE_TIMEOUT", Time, "75s"),
-    row("http.grace", "DRAIN_WAIT", Time, "500ms"),
-    protection("http.tls_cert", "CATGA__HTTP__TLS_CERT", Path),
-    protection("http.tls_key", "CATGA__HTTP__TLS_KEY", Path),
-    protection("http.tls_client_ca", "CATGA__HTTP__TLS_CLIENT_CA", Path),
-    protection("http.tokens.issuer", "CATGA__HTTP__TOKENS__ISSUER", Text),
-    protection("http.tokens.audience", "CATGA__HTTP__TOKENS__AUDIENCE", Text),
-    protection("http.tokens.audience_claim", "CATGA__HTTP__TOKENS__AUDIENCE_CLAIM", Text),
-    protection("http.tokens.keys_url", "CATGA__HTTP__TOKENS__KEYS_URL", Text),
-    protection("http.tokens.keys_file", "CATGA__HTTP__TOKENS__KEYS_FILE", Path),
-    protection("http.tokens.issuer_ca", "CATGA__HTTP__TOKENS__ISSUER_CA", Path),
-    protection("http.tokens.tenant_claim", "CATGA__HTTP__TOKENS__TENANT_CLAIM", Text),
-    row("http.tokens.grant_claims", "CATGA__HTTP__TOKENS__GRANT_CLAIMS", List, ""),
-    row("http.tokens.prefix", "CATGA__HTTP__TOKENS__PREFIX", Text, ""),
-    protection("http.api_keys.file", "CATGA__HTTP__API_KEYS__FILE", Path),
-    row("http.api_keys.prefix", "CATGA__HTTP__API_KEYS__PREFIX", Text, ""),
-    row("http.rate.per_second", "CATGA__HTTP__RATE__PER_SECOND", POSITIVE, ""),
-    row("http.rate.per_minute", "CATGA__HTTP__RATE__PER_MINUTE", POSITIVE, ""),
-    row("http.rate.burst", "CATGA__HTTP__RATE__BURST", POSITIVE, ""),
-    row(
-        "http.failed_authentications.per_second",
-        "CATGA__HTTP__FAILED_AUTHENTICATIONS__PER_SECOND",
-        POSITIVE,
-        "",
-    ),
-    row(
-        "http.failed_authentications.per_minute",
-        "CATGA__HTTP__FAILED_AUTHENTICATIONS__PER_MINUTE",
-        POSITIVE,
-        "",
-    ),
-    row(
-        "http.failed_authentications.burst",
-        "CATGA__HTTP__FAILED_AUTHENTICATIONS__BURST",
-        POSITIVE,
-        "",
-    ),
-    row("traces.endpoint", "OTEL_EXPORTER_OTLP_ENDPOINT", Unchecked, ""),
-    row("traces.service_name", "OTEL_SERVICE_NAME", Unchecked, ""),
-    row("traces.sampler", "OTEL_TRACES_SAMPLER", Unchecked, "parentbased_always_on"),
-    row("traces.sampler_arg", "OTEL_TRACES_SAMPLER_ARG", Unchecked, ""),
-    row("backup.dir", "BACKUP_DIR", Path, ""),
-    row("backup.keep", "BACKUP_KEEP", POSITIVE, ""),
-    row("limits.command_bytes", "CATGA__LIMITS__COMMAND_BYTES", Bytes, "1MiB"),
-    row("limits.answer_bytes", "CATGA__LIMITS__ANSWER_BYTES", Bytes, "1MiB"),
-    row("limits.in_flight", "CATGA__LIMITS__IN_FLIGHT", POSITIVE, "16384"),
-    row("limits.queue_wait", "CATGA__LIMITS__QUEUE_WAIT", Time, "1s"),
-    row("limits.free_backlog", "CATGA__LIMITS__FREE_BACKLOG", COUNT, "1024"),
-    row("limits.deadline", "CATGA__LIMITS__DEADLINE", Time, "10s"),
-    row("limits.visible_wait", "CATGA__LIMITS__VISIBLE_WAIT", Time, "1s"),
-    row("limits.reruns", "CATGA__LIMITS__RERUNS", COUNT, "32"),
-    row("limits.delivery_attempts", "CATGA__LIMITS__DELIVERY_ATTEMPTS", POSITIVE, "10"),
-    row("limits.dead_letters", "CATGA__LIMITS__DEAD_LETTERS", POSITIVE, "256"),
-    row("limits.parked", "CATGA__LIMITS__PARKED", POSITIVE, "4096"),
-    row("limits.start_wait", "CATGA__LIMITS__START_WAIT", Time, "60s"),
-    row("limits.drain_wait", "CATGA__LIMITS__DRAIN_WAIT", Time, "30s"),
-    row("limits.keys", "CATGA__LIMITS__KEYS", POSITIVE, "1000000"),
-    row("limits.sends", "CATGA__LIMITS__SENDS", POSITIVE, "1000000"),
-    row("limits.sends_running", "CATGA__LIMITS__SENDS_RUNNING", POSITIVE, "256"),
-    row("limits.sagas_running", "CATGA__LIMITS__SAGAS_RUNNING", POSITIVE, "4096"),
-    row("limits.attempt_timeout", "CATGA__LIMITS__ATTEMPT_TIMEOUT", Time, "5m"),
-    row("limits.stall_wait", "CATGA__LIMITS__STALL_WAIT", Time, "30s"),
-    row("limits.retry_period", "CATGA__LIMITS__RETRY_PERIOD", Time, "24h"),
-    row("limits.ended_sagas", "CATGA__LIMITS__ENDED_SAGAS", Time, "720h"),
-];

@@ -3,8 +3,8 @@ use std::time::Duration;
 
 use serde::Deserialize;
 
-use crate::settings::SETTINGS;
-use crate::{Config, Loader, Origin, Secret};
+use crate::kind::ValueKind;
+use crate::{AnySetting, Config, Loader, Origin, SETTINGS, Secret};
 
 fn loader(text: &str, variables: &[(&str, &str)]) -> Loader {
     Config::loader().text(text).variables(variables.iter().copied())
@@ -22,8 +22,12 @@ fn variable(config: &Config, name: &'static str) -> Option<String> {
 fn the_environment_overrides_the_file_and_the_file_the_code() {
     let loader = loader("[http]\nport = 2\nbind = '::'", &[("PORT", "3"), ("BIND", " ")]);
     let config = loader.set("http.port", 1).set("node.name", "a").load().expect("valid");
-    let values = ["PORT", "BIND", "NODE_ID"].map(|name| variable(&config, name));
-    assert_eq!(values.map(Option::unwrap_or_default), ["3", "::", "a"]);
+    for settings in [&**config.framework(), &SETTINGS.read(config.variables())] {
+        let (http, name) = (&settings.http, &settings.node.name);
+        assert_eq!((http.port.get(), http.bind.get()), (Ok(Some(3)), Ok("::".parse().ok())));
+        assert_eq!(http.bind.origin(), Some(&Origin::File("catga.toml".into(), 3)));
+        assert_eq!((name.get(), name.origin()), (Ok(Some("a".into())), Some(&Origin::Code)));
+    }
     let port = config.settings().iter().find(|it| it.path == "http.port").expect("listed");
     assert_eq!(port.origin, Some(Origin::Variable("PORT".into())));
     let line = Origin::File("catga.toml".into(), 2);
@@ -91,7 +95,9 @@ fn a_secret_comes_from_a_file_and_is_never_shown() {
     for name in ["CLUSTER_SECRET", "Nats__Password"] {
         assert_eq!(config.variables().shared_secret(name), Ok(Some("hunter2".to_owned())));
     }
-    assert!(!format!("{config:?} {:?}", config.settings()).contains("hunter"));
+    assert!(
+        !format!("{config:?} {:?}", (config.settings(), config.framework())).contains("hunter")
+    );
     for (text, variables) in [
         ("cluster.secret = hunter2", &[][..]),
         ("cluster.secret = ['hunter2']", &[]),
@@ -187,13 +193,52 @@ fn a_tool_lists_other_sections_without_their_values() {
     assert_eq!(faults(&loader("limit.keys = 1", &[]).allow_other_sections()).len(), 1);
 }
 
+fn row_of_manual(setting: &AnySetting) -> String {
+    let it = setting.declaration;
+    let code = |text: &str| if text.is_empty() { String::new() } else { format!("`{text}`") };
+    let kind = match it.kind {
+        ValueKind::Text => "text",
+        ValueKind::Path => "path",
+        ValueKind::List => "list",
+        ValueKind::Number(..) => "number",
+        ValueKind::Bytes => "bytes",
+        ValueKind::Time => "time",
+        ValueKind::Secret | ValueKind::Connection => "secret",
+    };
+    let blank = if it.is_protection || it.kind == ValueKind::Secret { ", never blank" } else { "" };
+    let variable = code(if it.variable.starts_with("CATGA__") { "" } else { &it.variable });
+    format!(
+        "| `{}` | {variable} | {kind}{blank} | {} | {} |\n",
+        it.path,
+        code(it.default),
+        it.meaning
+    )
+}
+
 #[test]
-fn the_manual_has_each_setting_and_its_short_name() {
-    let manual = include_str!("../../../docs/reference/configuration.md");
-    for setting in SETTINGS.iter().filter(|setting| !setting.path.starts_with("limits.")) {
-        assert!(manual.contains(&format!("`{}`", setting.path)), "{}", setting.path);
-        assert!(setting.variable.contains("__") || manual.contains(setting.variable));
+fn the_manual_has_the_table_of_the_declarations() {
+    const HEAD: &str = "| setting | variable | type | default | meaning |\n|---|---|---|---|---|\n";
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/configuration.md");
+    let manual = std::fs::read_to_string(path).expect("the manual is readable");
+    let (before, rest) = manual.split_once(HEAD).expect("the manual has the head of the table");
+    let after = rest.split_inclusive('\n').skip_while(|line| line.starts_with('|'));
+    let rows: String = SETTINGS.all().into_iter().map(row_of_manual).collect();
+    let current = format!("{before}{HEAD}{rows}{}", after.collect::<String>());
+    if std::env::var_os("UPDATE_MANUAL").is_some() {
+        return std::fs::write(path, current).expect("the manual is writable");
     }
+    assert!(
+        manual == current,
+        "the table is outdated: run `UPDATE_MANUAL=1 cargo test -p catga-config`"
+    );
+}
+
+#[test]
+fn each_default_is_a_valid_value() {
+    let defaults = SETTINGS.all().into_iter().filter(|it| !it.declaration.default.is_empty());
+    let loader =
+        defaults.fold(loader("", &[]), |all, it| all.set(it.path(), it.declaration.default));
+    loader.load().expect("valid");
 }
 
 #[test]

@@ -5,9 +5,8 @@ use std::ffi::OsString;
 
 use catga_host::{folded_name, visible_name};
 
-use crate::Origin;
 use crate::entry::{SettingKey, SourceEntry, Value};
-use crate::settings::SETTINGS;
+use crate::{Origin, SETTINGS};
 
 pub(crate) type Variables = BTreeMap<String, OsString>;
 
@@ -72,10 +71,12 @@ pub(crate) fn misspellings_of_config(variables: &Variables) -> Vec<String> {
 /// The setting of a short name, such as `PORT` or `ADMIN_TOKEN_FILE`.
 fn alias(name: &str) -> Option<SettingKey> {
     let name = name.to_ascii_uppercase();
-    let mut aliases = SETTINGS.iter().filter(|setting| !setting.variable.contains("__"));
-    aliases.find_map(|setting| match name.strip_prefix(setting.variable)? {
-        "" => Some(SettingKey::parse(setting.path)),
-        "_FILE" if setting.kind.is_secret() => Some(SettingKey::parse(setting.path).of_file()),
+    let mut aliases = SETTINGS.all().into_iter().filter(|it| !it.variable().contains("__"));
+    aliases.find_map(|setting| match name.strip_prefix(setting.variable())? {
+        "" => Some(SettingKey::parse(setting.path())),
+        "_FILE" if setting.declaration.kind.is_secret() => {
+            Some(SettingKey::parse(setting.path()).of_file())
+        }
         _ => None,
     })
 }

@@ -57,12 +57,12 @@ pub use response::page::{Page, Paged};
 pub use response::problem::Problem;
 pub use routes::Routes;
 pub use routes::route::{Route, delete, get, patch, post, put};
+pub use server::configured::setting_faults;
 pub use server::drain::draining::Draining;
 pub use server::error::{RoutesError, ServeError};
 pub use server::from_env::{backups_from_env, backups_from_variables, check_environment};
 #[cfg(feature = "https")]
 pub use server::https::Https;
-pub use server::settings::setting_faults;
 #[allow(deprecated, reason = "programs may still use the old name")]
 pub use server::startup_listener::Entrance;
 pub use server::startup_listener::StartupListener;

@@ -1,7 +1,7 @@
 //! Owns the port: connections, TLS, draining and the settings of a server. Sockets go in; requests for the
 //! [routes](crate::routes) and links of peers come out.
 
-mod configured;
+pub(crate) mod configured;
 pub(crate) mod connections;
 pub(crate) mod drain;
 pub(crate) mod error;
@@ -11,7 +11,6 @@ pub(crate) mod https;
 pub(crate) mod observer;
 pub(crate) mod origins;
 mod run;
-pub(crate) mod settings;
 mod shutdown_signal;
 pub(crate) mod startup_listener;
 mod unread_settings;
@@ -45,8 +44,8 @@ pub fn serve(node: Node, routes: Routes) -> BoxFuture<'static, Result<(), ServeE
 }
 
 async fn serve_by_environment(node: Node, routes: Routes) -> Result<(), ServeError> {
-    let variables = configured::variables(&node);
-    let token = match from_env::admin_token(&variables)? {
+    let settings = from_env::settings(&node);
+    let token = match from_env::admin_token(&settings.http)? {
         Some(token) => Some(token),
         None => AdminToken::of_node(&node),
     };
@@ -55,7 +54,7 @@ async fn serve_by_environment(node: Node, routes: Routes) -> Result<(), ServeErr
         Some(token) => server.admin(token),
         None => server,
     };
-    let server = match from_env::backups(&variables)? {
+    let server = match from_env::backups(None, &settings.backup)? {
         Some(backups) => server.backups(backups),
         None => server,
     };

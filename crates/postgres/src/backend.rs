@@ -1,6 +1,7 @@
 use std::fmt;
 use std::sync::{Arc, Weak};
 
+use catga_config::{PostgresSettings, SETTINGS};
 use catga_core::{TableBackend, TableError, TableFuture, TablePlace, TableStore};
 use catga_host::{Environment, VariableError};
 use catga_tape::{Store, StoreError};
@@ -15,9 +16,6 @@ use crate::tables::store::PostgresTableStore;
 
 /// The environment variable with the URL.
 const VARIABLE: &str = "DATABASE_URL";
-
-/// The variable with the URL of the database that holds the journal.
-const JOURNAL_VARIABLE: &str = "Postgres__Connection";
 
 /// A PostgreSQL database, for tables that all nodes share, or for the journal.
 ///
@@ -87,10 +85,16 @@ impl Postgres {
     /// # Errors
     /// When the variable is in quotes. The error does not contain it.
     pub fn journal_from_variables(variables: &Environment) -> Result<Option<Self>, VariableError> {
-        if !variables.is_set(JOURNAL_VARIABLE) {
-            return Ok(None);
-        }
-        Ok(variables.secret(JOURNAL_VARIABLE)?.map(|url| Self::at(&url, variables)))
+        Self::from_settings(&SETTINGS.postgres.read(variables), variables)
+    }
+
+    /// The database that `settings` name, with the TLS options in libpq's `variables`.
+    #[doc(hidden)]
+    pub fn from_settings(
+        settings: &PostgresSettings,
+        variables: &Environment,
+    ) -> Result<Option<Self>, VariableError> {
+        Ok(settings.connection.get()?.map(|url| Self::at(&url, variables)))
     }
 
     /// The store of the application `app`, which is the schema `catga_APP`. It connects when it is used.

@@ -1,15 +1,13 @@
 use std::fmt;
 use std::sync::Arc;
 
+use catga_config::SETTINGS;
 use catga_host::{Environment, VariableError};
 use catga_tape::{Store, StoreError};
 
 use crate::location::Location;
 use crate::log::store::RedisStore;
 use crate::server::Server;
-
-/// The environment variable with the address.
-const VARIABLE: &str = "Redis__Connection";
 
 /// A Redis or Valkey server for the journal.
 ///
@@ -53,7 +51,7 @@ impl Redis {
     /// # Errors
     /// When the variable is invalid.
     pub fn from_variables(variables: &Environment) -> Result<Self, VariableError> {
-        Ok(Self::journal_from_variables(variables)?.unwrap_or_else(|| Self::new("localhost:6379")))
+        SETTINGS.redis.read(variables).connection.or_built_in().map(Self::new)
     }
 
     /// The server whose address is in the variable `Redis__Connection`; none if that is not set.
@@ -61,10 +59,7 @@ impl Redis {
     /// # Errors
     /// When the variable is in quotes. The error does not contain it.
     pub fn journal_from_variables(variables: &Environment) -> Result<Option<Self>, VariableError> {
-        if !variables.is_set(VARIABLE) {
-            return Ok(None);
-        }
-        Ok(variables.secret(VARIABLE)?.map(Self::new))
+        Ok(SETTINGS.redis.read(variables).connection.get()?.map(Self::new))
     }
 
     /// The store of the application `app`, which is the keys `catga:{APP}:*`. It connects when it is used.
@@ -105,8 +100,9 @@ mod tests {
 
     #[test]
     fn the_address_may_be_in_the_environment() {
-        let from =
-            |text: &str| Redis::journal_from_variables(&Environment::from_iter([(VARIABLE, text)]));
+        let from = |text: &str| {
+            Redis::journal_from_variables(&Environment::from_iter([("Redis__Connection", text)]))
+        };
         assert_eq!(format!("{:?}", from(" cache:7000\r\n")), "Ok(Some(Redis(cache:7000)))");
         assert!(matches!(from(" "), Ok(None)));
         let quoted = from("'redis://:secret@cache'").expect_err("no shell reads it");

@@ -24,11 +24,12 @@ use std::sync::{Arc, OnceLock};
 use std::task::Poll;
 use std::{fmt, task};
 
+use catga_config::Settings;
 use catga_core::{
     Answer, Command, Contract, Envelope, Event, Failure, Fault, Message, NodeName, Position, Query,
     ReadLevel, Registry, Request, Slot,
 };
-use catga_host::{Connection, Environment, Host, Listener, StopSignals, Task, timeout};
+use catga_host::{Connection, Host, Listener, StopSignals, Task, timeout};
 use futures_util::future::{Either, select};
 use parking_lot::Mutex;
 
@@ -76,8 +77,8 @@ pub(crate) struct NodeInner {
     pub(crate) tables: Tables,
     pub(crate) dependencies: Dependencies,
     pub(crate) modules: Vec<ModuleParts>,
-    /// The variables of the configuration, if the node has one.
-    pub(crate) variables: Option<Environment>,
+    /// The settings of the configuration, if the node has one.
+    pub(crate) settings: Option<Arc<Settings>>,
     pub(crate) subscriptions: Subscriptions,
     pub(crate) agenda: Arc<Agenda>,
     pub(crate) backups: Arc<BackupMaker>,
@@ -265,10 +266,10 @@ impl Node {
         }
     }
 
-    /// The variables of the node's configuration; none without a configuration.
+    /// The settings of the node's configuration; none without a configuration.
     #[doc(hidden)]
-    pub fn configured_variables(&self) -> Option<&Environment> {
-        self.0.variables.as_ref()
+    pub fn configured_settings(&self) -> Option<&Arc<Settings>> {
+        self.0.settings.as_ref()
     }
 
     /// True if the node accepts the connections of peers.

@@ -22,7 +22,7 @@ pub(super) async fn run(application: &Application, task: Task, output: Output) -
             name,
             ..
         }) => {
-            let cluster = member.cluster(application, data.dir(), settings.variables())?;
+            let cluster = member.cluster(application, data.dir(), &settings.config)?;
             (check_node(application, &settings, &name, cluster).await, data.path, settings)
         }
         Task::RunNode(NodeOptions { storage: Storage::Disk(data), settings, name, .. }) => {
@@ -35,7 +35,7 @@ pub(super) async fn run(application: &Application, task: Task, output: Output) -
                 member.tls.clone_from(&tls);
                 let data = DataDir::new(dir.join(&member.name));
                 // DATA_DIR is the parent here, and must not replace the directory of the node.
-                let cluster = member.cluster(application, data.clone(), settings.variables())?;
+                let cluster = member.cluster(application, data.clone(), &settings.config)?;
                 let cluster = cluster.data_dir(data);
                 let mut own = check_node(application, &settings, &member.name, cluster).await;
                 own.retain(|check| check.severity == Severity::Error && !checks.contains(check));

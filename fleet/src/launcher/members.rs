@@ -4,8 +4,9 @@ use std::error::Error;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
+use catga::config::Settings;
 use catga::enrolment::Enrolment;
-use catga::{Cluster, DataDir, Environment, Wiring};
+use catga::{Cluster, Config, DataDir, Wiring};
 use catga_cli::certificates;
 
 use super::Application;
@@ -158,15 +159,15 @@ fn listed(members: &[Member], what: impl Fn(&Member) -> String) -> String {
 }
 
 impl Member {
-    /// Returns the configuration of this member, with its data in `dir`. The `variables` can override it,
+    /// Returns the configuration of this member, with its data in `dir`. The `config` can override it,
     /// and set the address to listen on, the secret of the cluster and the files for TLS.
     pub(super) fn cluster(
         &self,
         application: &Application,
         dir: DataDir,
-        variables: &Environment,
+        config: &Config,
     ) -> Result<Cluster, catga::EnvironmentError> {
-        if !self.has_tls(variables) && !variables.is_set("CLUSTER_SECRET") {
+        if !self.has_tls(config.framework()) && !config.framework().cluster.secret.is_set() {
             tracing::info!(
                 "CLUSTER_SECRET and TLS are not set: only nodes of this user on this machine can be peers"
             );
@@ -181,12 +182,12 @@ impl Member {
             Some(dir) => cluster.tls(certificates::of(dir, &self.name)),
             None => cluster,
         };
-        (application.cluster)(cluster).with_variables(variables)
+        (application.cluster)(cluster).with_variables(config.variables())
     }
 
     /// Returns true if the nodes use TLS.
-    pub(super) fn has_tls(&self, variables: &Environment) -> bool {
-        self.tls.is_some() || variables.is_set("CLUSTER_TLS_CA")
+    pub(super) fn has_tls(&self, settings: &Settings) -> bool {
+        self.tls.is_some() || settings.cluster.tls_ca.is_set()
     }
 
     /// Returns the service that signs certificates for new nodes. It needs the private key of the CA, from the
@@ -195,10 +196,10 @@ impl Member {
         &self,
         wiring: &mut Wiring,
         cluster_id: &'static str,
-        variables: &Environment,
+        settings: &Settings,
     ) -> Enrolment {
         let in_dir = |name| self.tls.as_ref().map(|dir| dir.join(name));
-        let ca = variables.path("CLUSTER_TLS_CA").ok().flatten().or(in_dir(certificates::CA));
+        let ca = settings.cluster.tls_ca.get().ok().flatten().or(in_dir(certificates::CA));
         let key = in_dir(certificates::CA_KEY).filter(|key| key.exists());
         let enrolment = ca.into_iter().fold(Enrolment::new(wiring, cluster_id), Enrolment::ca);
         key.into_iter().fold(enrolment, Enrolment::ca_key).with_env()
@@ -208,14 +209,14 @@ impl Member {
 /// Returns the address at which the members reach a node that joins them: `CLUSTER_ADDRESS`, or the
 /// single address in `BIND`, or localhost if all members are on this machine.
 pub(super) fn own_address(
-    variables: &Environment,
+    settings: &Settings,
     port: u16,
     members_are_local: bool,
 ) -> Result<String, Box<dyn Error>> {
-    if let Some(address) = variables.text("CLUSTER_ADDRESS")? {
+    if let Some(address) = settings.cluster.address.get()? {
         return Ok(address);
     }
-    match variables.bind()?.filter(|ip| !ip.is_unspecified()) {
+    match settings.http.bind.get()?.filter(|ip| !ip.is_unspecified()) {
         Some(ip) => Ok(format!("http://{}", SocketAddr::new(ip, port))),
         None if members_are_local => Ok(format!("http://localhost:{port}")),
         None => Err(format!(

@@ -58,8 +58,8 @@ impl Data {
 /// Runs a node until a signal stops it.
 pub(super) async fn serve(application: &Application, options: NodeOptions) -> Outcome {
     let settings = &*options.settings;
-    let variables = settings.variables();
-    let _telemetry = catga::telemetry::start_from(variables)?;
+    let given = settings.config.framework();
+    let _telemetry = catga::telemetry::start_from(settings.variables())?;
     if options.with_parent {
         end_with_parent()?;
     }
@@ -70,10 +70,9 @@ pub(super) async fn serve(application: &Application, options: NodeOptions) -> Ou
     let builder = builder.signals(StopSignals::listen()?);
     // Join tokens are exchanged for certificates, so only nodes with TLS serve enrolment.
     let (builder, routes) = match &options.storage {
-        Storage::Cluster(member, _) if member.has_tls(variables) => {
-            let (member, id, variables) =
-                (member.clone(), application.cluster_id, variables.clone());
-            let builder = builder.service(move |n| member.enrolment(n, id, &variables));
+        Storage::Cluster(member, _) if member.has_tls(given) => {
+            let (member, id, given) = (member.clone(), application.cluster_id, given.clone());
+            let builder = builder.service(move |n| member.enrolment(n, id, &given));
             (builder, Enrolment::routes(settings.routes(application)))
         }
         _ => (builder, settings.routes(application)),
@@ -82,7 +81,10 @@ pub(super) async fn serve(application: &Application, options: NodeOptions) -> Ou
         Storage::Memory => builder.backend(OnlyMemory).start().await,
         Storage::Disk(data) => builder.data_dir(data.dir()).start().await,
         Storage::Cluster(member, data) => {
-            builder.cluster(member.cluster(application, data.dir(), variables)?).start().await
+            builder
+                .cluster(member.cluster(application, data.dir(), &settings.config)?)
+                .start()
+                .await
         }
     };
     let node = match started {

@@ -164,27 +164,26 @@ impl Options {
         // The port of a member is in its address.
         let default_port = is_standalone.then_some(self.layout.port);
         let settings = Box::new(Settings::read(application, with_parent, default_port)?);
-        let variables = settings.variables().clone();
-        self.check_conflicts(application, &variables)?;
-        let node = variables.text("NODE_ID")?;
-        let data_dir = variables.path("DATA_DIR")?;
+        self.check_conflicts(application, settings.variables())?;
+        let given = settings.config.framework().clone();
+        let node = given.node.name.get()?;
+        let data_dir = given.node.data_dir.get()?;
         let dir = |node: &str| data_dir.clone().unwrap_or_else(|| default_dir(node));
         let default_node = node.clone().unwrap_or_else(|| "node1".to_owned());
-        let addresses =
-            if is_standalone { Vec::new() } else { variables.list("CLUSTER_MEMBERS")? };
+        let addresses = given.cluster.members.get()?.unwrap_or_default();
         let are_local = addresses.is_empty();
         let members = match are_local {
             true => Members::local(self.layout.port, count),
             false => Members::parse(&addresses)?,
         };
-        let port = variables.port()?;
+        let port = given.http.port.get()?;
         if self.layout.join {
             let (Some(node), Some(port)) = (node, port) else {
                 let why = "--join adds a node to the members: set NODE_ID to a name that no member has, \
                            and PORT to the port of the new node";
                 return Err(why.into());
             };
-            let address = own_address(&variables, port, members.are_local())?;
+            let address = own_address(&given, port, members.are_local())?;
             let mut member = members.joining_node(node, port, address);
             member.tls = self.layout.tls.clone();
             let (name, dir) = (member.name.clone(), self.data(dir(&member.name)));
@@ -193,7 +192,7 @@ impl Options {
         }
         // PORT is the listening port. With CLUSTER_ADDRESS it may differ from the member's port, so only the name is
         // matched.
-        let has_own_address = variables.is_set("CLUSTER_ADDRESS");
+        let has_own_address = given.cluster.address.is_set();
         let port = port.filter(|_| !has_own_address);
         let (name, storage) = match (is_standalone, port) {
             (true, _) if self.layout.memory => (default_node, Storage::Memory),
@@ -202,7 +201,7 @@ impl Options {
                 (default_node, Storage::Disk(dir))
             }
             (false, None) if node.is_none() && are_local && !has_own_address => {
-                if variables.is_set("BIND") {
+                if given.http.bind.is_set() {
                     let why = "BIND is the address of one node, and without NODE_ID all nodes run on this \
                                machine, at 127.0.0.1: set NODE_ID to the node that this process runs, \
                                or unset BIND";
@@ -232,7 +231,7 @@ impl Options {
     ) -> Result<(usize, Option<PathBuf>), Box<dyn Error>> {
         let process = Environment::of_process();
         self.check_conflicts(application, &process)?;
-        let dir = process.path("DATA_DIR")?;
+        let dir = catga::config::SETTINGS.node.read(&process).data_dir.get()?;
         if let Some(dir) = dir.as_ref().filter(|_| self.count() > 1) {
             check_parent_dir(dir)?;
         }

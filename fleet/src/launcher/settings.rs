@@ -3,8 +3,9 @@
 use std::error::Error;
 use std::ffi::OsString;
 use std::num::NonZeroUsize;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
+use catga::config::{SETTINGS, Setting};
 use catga::host::{MachineCheck, visible_name};
 use catga::http::{AdminToken, backups_from_variables, check_environment};
 use catga::{Backups, Config, Environment, Routes, VariableError};
@@ -55,7 +56,7 @@ impl Settings {
         let routes = settings.routes(application);
         settings.routes_have_callers = routes.has_callers();
         routes.check_settings(settings.variables())?;
-        check_backup_dir(settings.variables())?;
+        check_backup_dir(&settings.config.framework().backup.dir)?;
         settings.backups = backups_from_variables(settings.variables())?;
         Ok(settings)
     }
@@ -72,16 +73,13 @@ impl Settings {
 
     /// True if the settings have tokens or API keys.
     pub(super) fn has_callers(&self) -> bool {
-        self.has("http.tokens.issuer") || self.has("http.api_keys.file")
+        let http = &self.config.framework().http;
+        http.tokens.issuer.is_set() || http.api_keys.file.is_set()
     }
 
     /// True if the nodes serve HTTPS.
     pub(super) fn has_https(&self) -> bool {
-        self.has("http.tls_cert")
-    }
-
-    fn has(&self, path: &str) -> bool {
-        Config::variable_of(path).is_some_and(|name| self.variables().is_set(name))
+        self.config.framework().http.tls_cert.is_set()
     }
 
     pub(super) fn routes(&self, application: &Application) -> Routes {
@@ -107,7 +105,7 @@ pub(super) fn own_variables(
     mut variables: Vec<(String, OsString)>,
     has_parent: bool,
 ) -> Vec<(String, OsString)> {
-    const KEYS: &str = "CATGA__LIMITS__KEYS";
+    let of_keys = SETTINGS.limits.keys.variable();
     let is_own = |(name, _): &(String, OsString)| {
         let name = visible_name(name).to_ascii_uppercase();
         let of_servers = ["JOURNAL__", "NATS__", "REDIS__", "POSTGRES__"];
@@ -122,11 +120,11 @@ pub(super) fn own_variables(
     });
     // As a variable, `KEYS_MAX` overrides `limits.keys` in the file.
     if let Ok(Some(keys)) = keys_max(&process)
-        && !process.is_set(KEYS)
+        && !process.is_set(of_keys)
     {
         let keys = i32::try_from(keys.get()).unwrap_or(i32::MAX);
         // It comes last, so it overrides a blank variable.
-        variables.push((KEYS.to_owned(), keys.to_string().into()));
+        variables.push((of_keys.to_owned(), keys.to_string().into()));
     }
     variables
 }
@@ -142,7 +140,7 @@ fn check_variables() -> Result<(), String> {
         keys_max(&variables).err().map(|error| error.to_string()),
         token.err(),
         backups_from_variables(&variables).err().map(|error| error.to_string()),
-        check_backup_dir(&variables).err(),
+        check_backup_dir(&SETTINGS.backup.read(&variables).dir).err(),
         check_environment().err().map(|error| error.to_string()),
     ];
     let faults: Vec<_> = faults.into_iter().flatten().collect();
@@ -151,8 +149,8 @@ fn check_variables() -> Result<(), String> {
 
 /// Checks that BACKUP_DIR is a directory, or can be created. An invalid value is reported by
 /// `backups_from_variables`.
-fn check_backup_dir(variables: &Environment) -> Result<(), String> {
-    let Ok(Some(dir)) = variables.path("BACKUP_DIR") else { return Ok(()) };
+fn check_backup_dir(dir: &Setting<PathBuf>) -> Result<(), String> {
+    let Ok(Some(dir)) = dir.get() else { return Ok(()) };
     match dir.ancestors().find(|part| part.exists()) {
         Some(part) if !part.is_dir() => {
             Err(backup_dir_error(&dir, &format!("`{}` is a file", part.display())))

@@ -110,7 +110,7 @@ pub(super) const RULES: &[Rule] = &[
     Rule {
         of: &["catga-config"],
         never: &[&["catga*", "!catga-host"], CLIENTS],
-        why: "it reads settings as text; the facade applies them",
+        why: "it declares and parses settings; each component applies its section",
     },
     Rule {
         of: &["catga-telemetry"],

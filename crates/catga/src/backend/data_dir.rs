@@ -158,6 +158,23 @@ impl DataDir {
 }
 
 impl DataDir {
+    /// Applies the section `storage`, and the engine version.
+    #[cfg(feature = "config")]
+    pub(crate) fn apply(
+        mut self,
+        settings: &catga_config::Settings,
+    ) -> Result<Self, catga_host::VariableError> {
+        let storage = &settings.storage;
+        storage.checkpoint_bytes.assign(&mut self.checkpoint_bytes)?;
+        storage.checkpoint_interval.assign(&mut self.checkpoint_interval)?;
+        storage.log_kept_bytes.assign(&mut self.log_kept_bytes)?;
+        self.segment_bytes =
+            storage.segment_bytes.get()?.map_or(self.segment_bytes, |it| it as u64);
+        storage.archive.assign(&mut self.archive)?;
+        settings.node.engine_version_max.assign(&mut self.engine_version_max)?;
+        Ok(self)
+    }
+
     /// Replaces the path and keeps the other options.
     pub(crate) fn at(self, dir: impl Into<PathBuf>) -> Self {
         Self { dir: dir.into(), ..self }

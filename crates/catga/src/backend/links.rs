@@ -9,7 +9,6 @@ mod courier;
 mod directory;
 mod options;
 mod registration;
-mod tls;
 
 #[cfg(test)]
 mod tests;

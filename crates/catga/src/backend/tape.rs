@@ -17,6 +17,7 @@ use std::any::Any;
 use std::sync::Arc;
 use std::time::Duration;
 
+use catga_config::{SETTINGS, Settings};
 use catga_core::Layer;
 use catga_host::{Environment, VariableError};
 use catga_runtime::{Backend, Builder, Limits};
@@ -24,18 +25,10 @@ use catga_tape::{Courier, Store};
 
 #[cfg(feature = "nats")]
 pub use self::nats::{JournalStore, Nats};
-#[cfg(feature = "postgres")]
-pub(crate) use self::tls::TLS_VARIABLES;
 use crate::DataDir;
 #[cfg(feature = "postgres")]
 use crate::Postgres;
 use crate::backend::links::LinkOptions;
-
-/// The port on which a node serves HTTP unless `PORT` is set.
-const DEFAULT_PORT: u16 = 5001;
-
-/// The default application name.
-const DEFAULT_APPLICATION: &str = "catga";
 
 /// The servers that store the journal of an application and connect its nodes.
 ///
@@ -60,8 +53,8 @@ const DEFAULT_APPLICATION: &str = "catga";
 pub struct Servers {
     kind: Kind,
     application: Option<String>,
-    /// The source of `Catga__App`, `NODE_ID` and the node's address.
-    variables: Environment,
+    /// The source of the names of the application and the node, and of the node's address.
+    settings: Arc<Settings>,
     data: Option<DataDir>,
     start_wait: Duration,
     cuts_log: bool,
@@ -79,11 +72,11 @@ enum Kind {
 }
 
 impl Servers {
-    fn new(kind: Kind, variables: Environment) -> Self {
+    fn new(kind: Kind, settings: Arc<Settings>) -> Self {
         Self {
             kind,
             application: None,
-            variables,
+            settings,
             data: None,
             start_wait: Limits::default().start_wait,
             cuts_log: false,
@@ -96,7 +89,7 @@ impl Servers {
     /// name of the node. No variable is read.
     #[doc(hidden)]
     pub fn connected(store: Arc<dyn Store>, courier: Arc<dyn Courier>) -> Self {
-        Self::new(Kind::Connected(store, courier), Environment::from_iter([("", ""); 0]))
+        Self::new(Kind::Connected(store, courier), Arc::new(SETTINGS.clone()))
     }
 
     /// Reads the servers of `kind`, `nats` or `postgres`, from `variables`. Used by operator commands.
@@ -106,16 +99,17 @@ impl Servers {
     #[doc(hidden)]
     #[allow(clippy::match_single_binding, reason = "each kind is a feature")]
     pub fn of_kind(kind: &str, variables: &Environment) -> Result<Self, crate::Error> {
+        let settings = Arc::new(SETTINGS.read(variables));
         let servers = match kind {
             #[cfg(feature = "nats")]
-            "nats" => Some(Self::from(Nats::from_variables(variables)?)),
+            "nats" => Some(Self::from(Nats::from_settings(&settings, variables)?)),
             #[cfg(feature = "postgres")]
-            "postgres" => Some(Self::from(required_postgres(variables)?)),
+            "postgres" => Some(Self::from(required_postgres(&settings, variables)?)),
             _ => None::<Self>,
         };
         let why = || format!("this build has no `{kind}`: enable that feature of `catga`");
         let servers = servers.ok_or_else(|| catga_core::Fault::invalid(why()))?;
-        Ok(Self { variables: variables.clone(), ..servers })
+        Ok(Self { settings, ..servers })
     }
 
     /// Sets the application name (`catga`). `Catga__App` overrides it. Streams, schemas and keys are named after it,
@@ -165,32 +159,33 @@ impl Servers {
     }
 
     fn application(&self) -> Result<String, VariableError> {
-        let name = self.variables.text("Catga__App")?.or_else(|| self.application.clone());
-        Ok(name.unwrap_or_else(|| DEFAULT_APPLICATION.to_owned()))
+        let name = self.settings.app.get()?.or_else(|| self.application.clone());
+        Ok(name.unwrap_or_else(|| self.settings.app.built_in()))
     }
 }
 
 #[cfg(feature = "postgres")]
-fn required_postgres(variables: &Environment) -> Result<Postgres, VariableError> {
-    Postgres::journal_from_variables(variables)?.ok_or(VariableError {
-        name: "Postgres__Connection",
-        value: String::new(),
-        expected: "it must be set, such as to postgres://app@localhost/orders",
-    })
+fn required_postgres(
+    settings: &Settings,
+    variables: &Environment,
+) -> Result<Postgres, VariableError> {
+    let expected = "it must be set, such as to postgres://app@localhost/orders";
+    Postgres::from_settings(&settings.postgres, variables)?
+        .ok_or(settings.postgres.connection.error(expected))
 }
 
 #[cfg(feature = "nats")]
 impl From<Nats> for Servers {
     fn from(nats: Nats) -> Self {
-        let (application, variables) = (nats.application.clone(), nats.variables.clone());
-        Self { application, ..Self::new(Kind::Nats(Box::new(nats)), variables) }
+        let (application, settings) = (nats.application.clone(), Arc::clone(&nats.settings));
+        Self { application, ..Self::new(Kind::Nats(Box::new(nats)), settings) }
     }
 }
 
 #[cfg(feature = "postgres")]
 impl From<Postgres> for Servers {
     fn from(postgres: Postgres) -> Self {
-        Self::new(Kind::Postgres(postgres), Environment::of_process())
+        Self::new(Kind::Postgres(postgres), Arc::new(SETTINGS.read(&Environment::of_process())))
     }
 }
 

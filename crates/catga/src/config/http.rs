@@ -2,28 +2,26 @@
 
 use std::sync::Arc;
 
+use catga_config::Settings;
 use catga_core::{Fault, NodeName};
-use catga_host::{Environment, Host};
+use catga_host::Host;
 use catga_http::{StartupListener, setting_faults};
 use catga_runtime::{AnyBackend, Backend, Limits, Memory, Overridable, Parts, StartFault};
 
-use super::SettingValues;
-
-pub(super) fn apply(values: SettingValues<'_>, node: &mut Overridable) {
-    let variables = values.variables().clone();
+pub(super) fn apply(settings: &Arc<Settings>, node: &mut Overridable) {
     // Only a warning: the program may run no server, or its own server with the same variables.
-    for fault in setting_faults(&variables) {
+    for fault in setting_faults(&settings.http) {
         tracing::warn!(%fault, "an HTTP server will not start with this setting");
     }
     let backend = std::mem::replace(&mut node.backend, AnyBackend::new(Memory));
-    node.backend = AnyBackend::new(WithOrigins { backend, variables });
+    node.backend = AnyBackend::new(WithOrigins { backend, settings: Arc::clone(settings) });
 }
 
 /// A backend whose port allows the configured origins while the node starts.
 #[derive(Debug)]
 struct WithOrigins {
     backend: AnyBackend,
-    variables: Environment,
+    settings: Arc<Settings>,
 }
 
 impl Backend for WithOrigins {
@@ -36,6 +34,6 @@ impl Backend for WithOrigins {
     }
 
     async fn open(self, host: Arc<dyn Host>, node: NodeName) -> Result<Parts, Fault> {
-        StartupListener::with_variables(self.variables, self.backend.open(host, node)).await
+        StartupListener::with_settings(self.settings, self.backend.open(host, node)).await
     }
 }

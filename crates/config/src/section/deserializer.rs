@@ -3,8 +3,9 @@ use serde::de::{Deserializer, Visitor};
 
 use super::access::{Child, Children};
 use super::{Error, SettingDeserializer};
-use crate::entry::{SourceEntry, Value, trimmed, variant_name};
+use crate::entry::{SourceEntry, Value, variant_name};
 use crate::kind::TIME;
+use crate::kind::trimmed;
 use crate::reader::FoundValue;
 use crate::{parse_duration, secret};
 

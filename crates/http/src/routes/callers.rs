@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use axum::Router;
+use catga_config::{AnySetting, HttpSettings, SETTINGS, with_origins};
 use catga_host::Environment;
 use catga_runtime::Node;
 
@@ -11,14 +12,8 @@ use crate::auth::access::{Access, Audience, NEEDS_CALLERS};
 use crate::auth::callers;
 use crate::auth::callers::Callers;
 use crate::auth::rates::{RateLimiter, RateOptions};
-use crate::server::settings::setting_origins::with_origins;
 use crate::{Authentication, Rate, ServeError, setting_faults};
 
-const FAILURES_PATHS: [&str; 3] = [
-    "http.failed_authentications.per_second",
-    "http.failed_authentications.per_minute",
-    "http.failed_authentications.burst",
-];
 const FAILURES_WITHOUT_CALLERS: &str = "`http.failed_authentications` has no effect without callers; set \
                                         `http.tokens` or `http.api_keys`, or remove the setting";
 const CA_WITHOUT_CERTIFICATES: &str = "`http.tls_client_ca` has no effect, since the program has no \
@@ -125,9 +120,9 @@ impl Routes {
     /// # Errors
     /// When settings of origins, proxies, callers or rates are invalid, incomplete or ambiguous.
     pub fn check_settings(mut self, variables: &Environment) -> Result<(), ServeError> {
-        let mut faults: Vec<_> =
-            setting_faults(variables).iter().map(ToString::to_string).collect();
-        let mut further = self.access.configure(variables);
+        let http = SETTINGS.http.read(variables);
+        let mut faults: Vec<_> = setting_faults(&http).iter().map(ToString::to_string).collect();
+        let mut further = self.access.apply(&http);
         further.retain(|fault| !faults.contains(fault));
         faults.append(&mut further);
         if faults.is_empty() { Ok(()) } else { Err(ServeError::Settings(faults)) }
@@ -135,8 +130,8 @@ impl Routes {
 
     /// Applies the callers and the rates in the configuration of `node`, if it has one.
     pub(crate) fn configured(mut self, node: &Node) -> Result<Self, Vec<String>> {
-        let Some(variables) = node.configured_variables() else { return Ok(self) };
-        let faults = self.access.configure(variables);
+        let Some(settings) = node.configured_settings() else { return Ok(self) };
+        let faults = self.access.apply(&settings.http);
         if faults.is_empty() { Ok(self) } else { Err(faults) }
     }
 }
@@ -147,9 +142,9 @@ impl AccessOptions {
     }
 
     /// Applies the settings of callers and rates, and returns their errors.
-    fn configure(&mut self, variables: &Environment) -> Vec<String> {
-        let mut faults = callers::configure(&mut self.callers, variables);
-        faults.extend(self.rates.configure(variables).err().map(|error| error.to_string()));
+    fn apply(&mut self, http: &HttpSettings) -> Vec<String> {
+        let mut faults = callers::configure(&mut self.callers, http);
+        faults.extend(self.rates.apply(http).err().map(|error| error.to_string()));
         faults
     }
 
@@ -162,10 +157,9 @@ impl AccessOptions {
     ) -> Arc<Access> {
         let has_callers = self.has_callers();
         // An error names the setting in place of the method, if a setting has caused it.
-        let of_settings = |text: &str, paths: &[&'static str]| {
-            let variables = node.configured_variables()?;
-            let is_set = paths.iter().any(|path| variables.contains(path));
-            is_set.then(|| with_origins(text, variables, paths))
+        let http = node.configured_settings().map_or(&SETTINGS.http, |settings| &settings.http);
+        let of_settings = |text: &str, settings: &[&AnySetting]| {
+            settings.iter().any(|it| it.is_set()).then(|| with_origins(text, settings))
         };
         let mut check = |is_wrong: bool, fault: &str| faults.extend(is_wrong.then(|| fault.into()));
         check(
@@ -183,7 +177,7 @@ impl AccessOptions {
         );
         check(
             !has_callers && self.rates.failures.is_some(),
-            &of_settings(FAILURES_WITHOUT_CALLERS, &FAILURES_PATHS)
+            &of_settings(FAILURES_WITHOUT_CALLERS, &http.failed_authentications.all())
                 .unwrap_or_else(|| format!("`Routes::failed_authentications` {NEEDS_CALLERS}")),
         );
         faults.extend(
@@ -192,7 +186,7 @@ impl AccessOptions {
         let callers = has_callers.then(|| Callers::start(self.callers, node.host(), faults));
         let reads_certificates = callers.as_ref().is_some_and(Callers::reads_certificates);
         if reads_certificates != settings.tls.as_ref().is_some_and(|tls| tls.verifies_clients()) {
-            let of_setting = of_settings(CA_WITHOUT_CERTIFICATES, &["http.tls_client_ca"]);
+            let of_setting = of_settings(CA_WITHOUT_CERTIFICATES, &[&http.tls_client_ca]);
             faults.push(String::from(match reads_certificates {
                 true => "`Certificates` needs the CAs of the clients; add `Server::tls` with `Https::clients`",
                 false => of_setting.as_deref().unwrap_or(

@@ -5,7 +5,7 @@ use crate::AdminToken;
 use crate::admin::BackupDirectory;
 use crate::auth::principal::PrincipalReader;
 use crate::auth::rates::Proxies;
-use crate::server::connections::{BODY_WAIT, Encryption};
+use crate::server::connections::{ClientLimits, Encryption};
 use crate::server::drain::DrainState;
 
 /// The settings of the server that its routes need.
@@ -24,7 +24,7 @@ pub(crate) struct RouteSettings {
 impl Default for RouteSettings {
     fn default() -> Self {
         Self {
-            body_wait: BODY_WAIT,
+            body_wait: ClientLimits::default().body_wait,
             admin: None,
             operator_grant: None,
             proxies: Proxies::default(),

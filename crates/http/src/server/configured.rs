@@ -1,67 +1,68 @@
 //! Applies the configuration of the node, which overrides the options that the program has set.
 
+use catga_config::{HttpSettings, SETTINGS, Settings, with_origins};
 use catga_host::Environment;
-use catga_runtime::{Backups, Node};
+use catga_runtime::StartFault;
 
 use super::Server;
+use crate::auth::rates;
 use crate::server::from_env;
-use crate::server::settings::setting_origins::with_origins;
-use crate::{Routes, ServeError};
-
-/// The files with the certificate, the key and the CAs of clients.
-const TLS: [&str; 3] =
-    ["CATGA__HTTP__TLS_CERT", "CATGA__HTTP__TLS_KEY", "CATGA__HTTP__TLS_CLIENT_CA"];
-const TLS_PATHS: [&str; 3] = ["http.tls_cert", "http.tls_key", "http.tls_client_ca"];
-
-/// The variables of the node's configuration, or else those of the process.
-pub(super) fn variables(node: &Node) -> Environment {
-    node.configured_variables().cloned().unwrap_or_else(Environment::of_process)
-}
+use crate::{AdminTokenError, Routes, ServeError};
 
 impl Server {
-    pub(super) fn configured(mut self) -> Result<Self, ServeError> {
-        let Some(variables) = self.node.configured_variables() else { return Ok(self) };
+    pub(super) fn apply(mut self, settings: &Settings) -> Result<Self, ServeError> {
+        let http = &settings.http;
         if let Some(address) = &mut self.address {
-            address.set_port(variables.port()?.unwrap_or(address.port()));
-            if variables.is_set("BIND") {
-                address.set_ip(from_env::address(variables)?.ip());
+            address.set_port(http.port.get()?.unwrap_or(address.port()));
+            if http.bind.is_set() {
+                address.set_ip(from_env::address(http)?.ip());
             }
         }
-        let time = |name| variables.duration(name, "it must be a time, such as 30s");
-        let limits = &mut self.limits;
-        limits.header_wait = time("CATGA__HTTP__HEADER_WAIT")?.or(limits.header_wait);
-        limits.body_wait = time("CATGA__HTTP__BODY_WAIT")?.unwrap_or(limits.body_wait);
-        limits.answer_wait = time("CATGA__HTTP__ANSWER_WAIT")?.unwrap_or(limits.answer_wait);
-        limits.idle_timeout = from_env::idle_timeout(variables)?.or(limits.idle_timeout);
-        let connections = variables.parse("CATGA__HTTP__CONNECTIONS_MAX", "it must be a number")?;
-        limits.connections_max = connections.or(limits.connections_max);
-        self.grace = from_env::drain_wait(variables)?.or(self.grace);
-        self.origins.take_if(|_| variables.contains("CORS_ORIGINS"));
-        self.proxies.take_if(|_| variables.contains("TRUSTED_PROXIES"));
-        self.admin = from_env::admin_token(variables)?.or(self.admin);
-        self.backups = match self.backups {
-            Some(backups) => Some(overridden(backups, variables)?),
-            None => from_env::backups(variables)?,
-        };
+        http.header_wait.assign(&mut self.limits.header_wait)?;
+        http.body_wait.assign(&mut self.limits.body_wait)?;
+        http.answer_wait.assign(&mut self.limits.answer_wait)?;
+        http.connections_max.assign(&mut self.limits.connections_max)?;
+        http.grace.assign(&mut self.grace)?;
+        self.limits.idle_timeout = from_env::idle_timeout(http)?.or(self.limits.idle_timeout);
+        // A server without these options takes them from the settings when it runs.
+        self.origins.take_if(|_| http.cors_origins.origin().is_some());
+        self.proxies.take_if(|_| http.trusted_proxies.origin().is_some());
+        self.admin = from_env::admin_token(http)?.or(self.admin);
+        self.backups = from_env::backups(self.backups, &settings.backup)?;
         #[cfg(feature = "https")]
         {
-            self.tls = https(self.tls, variables)?;
+            self.tls = https(self.tls, http)?;
         }
         #[cfg(not(feature = "https"))]
-        check_tls(variables)?;
+        check_tls(http)?;
         self.routes = self.routes.configured(&self.node).map_err(ServeError::Settings)?;
         Ok(self)
     }
 }
 
-fn overridden(mut backups: Backups, variables: &Environment) -> Result<Backups, ServeError> {
-    if let Some(dir) = variables.path("BACKUP_DIR")? {
-        backups = backups.with_dir(dir);
-    }
-    if let Some(keep) = variables.parse("BACKUP_KEEP", "it must be a number")? {
-        backups = backups.keep(keep);
-    }
-    Ok(backups)
+/// The errors in the settings of a server that do not depend on its routes.
+#[doc(hidden)]
+pub fn setting_faults(http: &HttpSettings) -> Vec<StartFault> {
+    let read = [
+        (&*http.admin_token, from_env::admin_token(http).err()),
+        (&*http.cors_origins, from_env::cors_origins(http).err()),
+        (&*http.trusted_proxies, from_env::trusted_proxies(http).err()),
+        (&*http.idle_timeout, from_env::idle_timeout(http).err()),
+    ];
+    let invalid = read.into_iter().filter_map(|(setting, error)| {
+        let (value, why) = match error? {
+            ServeError::Environment { value, expected, .. } if !value.is_empty() => {
+                (format!("`{value}`"), expected.to_owned())
+            }
+            ServeError::AdminToken(error @ AdminTokenError::TooShort(_)) => {
+                ("shorter than the minimum length".to_owned(), error.to_string())
+            }
+            error => ("this value".to_owned(), error.to_string()),
+        };
+        let value = with_origins(value, &[setting]);
+        Some(StartFault::BadOption { option: setting.path(), value, why })
+    });
+    invalid.chain(rates::contradictions(http)).collect()
 }
 
 impl Routes {
@@ -70,7 +71,7 @@ impl Routes {
     #[doc(hidden)]
     pub fn start_faults(&self, variables: &Environment) -> Vec<String> {
         let mut faults = self.faults_without_node();
-        faults.extend(check_tls(variables).err().map(|error| error.to_string()));
+        faults.extend(check_tls(&SETTINGS.http.read(variables)).err().map(|it| it.to_string()));
         faults
     }
 }
@@ -78,26 +79,26 @@ impl Routes {
 #[cfg(feature = "https")]
 fn https(
     of_program: Option<crate::Https>,
-    variables: &Environment,
+    http: &HttpSettings,
 ) -> Result<Option<crate::Https>, ServeError> {
-    let files = [variables.path(TLS[0])?, variables.path(TLS[1])?, variables.path(TLS[2])?];
-    crate::Https::configured(of_program, files).map_err(|why| invalid_tls(&why, variables))
+    let files = [http.tls_cert.get()?, http.tls_key.get()?, http.tls_client_ca.get()?];
+    crate::Https::configured(of_program, files).map_err(|why| invalid_tls(&why, http))
 }
 
 #[cfg(feature = "https")]
-fn check_tls(variables: &Environment) -> Result<(), ServeError> {
-    https(None, variables)?.map_or(Ok(()), |https| https.check().map_err(ServeError::Https))
+fn check_tls(http: &HttpSettings) -> Result<(), ServeError> {
+    https(None, http)?.map_or(Ok(()), |https| https.check().map_err(ServeError::Https))
 }
 
 #[cfg(not(feature = "https"))]
-fn check_tls(variables: &Environment) -> Result<(), ServeError> {
-    if TLS.iter().any(|name| variables.is_set(name)) {
+fn check_tls(http: &HttpSettings) -> Result<(), ServeError> {
+    if http.tls_cert.is_set() || http.tls_key.is_set() || http.tls_client_ca.is_set() {
         let why = "this program was built without the feature `https` of `catga`";
-        return Err(invalid_tls(why, variables));
+        return Err(invalid_tls(why, http));
     }
     Ok(())
 }
 
-fn invalid_tls(why: &str, variables: &Environment) -> ServeError {
-    ServeError::Https(with_origins(why, variables, &TLS_PATHS))
+fn invalid_tls(why: &str, http: &HttpSettings) -> ServeError {
+    ServeError::Https(with_origins(why, &[&http.tls_cert, &http.tls_key, &http.tls_client_ca]))
 }

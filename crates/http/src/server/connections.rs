@@ -21,6 +21,7 @@ use axum::extract::ConnectInfo;
 use axum::http::{Extensions, Request};
 use axum::response::Response;
 use axum::routing::future::RouteFuture;
+use catga_config::SETTINGS;
 use catga_host::{Connection, Host, Listener};
 use catga_runtime::Node;
 use hyper::body::Incoming;
@@ -40,19 +41,6 @@ use self::request_phase::RequestPhase;
 
 /// The longest head of a request; a longer one is answered with 431.
 const HEAD_BYTES_MAX: usize = 64 * 1024;
-
-/// The default time for the head of a request.
-pub(crate) const HEADER_WAIT: Duration = Duration::from_secs(10);
-
-/// The default time for which an idle connection is kept open. Load balancers close theirs after 60 s
-/// (nginx, `keepalive_timeout` of an upstream; AWS, idle timeout), and must be the first to close.
-const IDLE_TIMEOUT: Duration = Duration::from_secs(75);
-
-/// The default timeout for reading a body, and for discarding its unread rest after the response.
-pub(crate) const BODY_WAIT: Duration = Duration::from_secs(30);
-
-/// The default write timeout of a response.
-const ANSWER_WAIT: Duration = Duration::from_secs(30);
 
 /// The longest timeout, so that the sum with the current time does not overflow.
 const TIMEOUT_MAX: Duration = Duration::from_secs(365 * 24 * 3600);
@@ -76,8 +64,8 @@ impl Default for ClientLimits {
         Self {
             header_wait: None,
             idle_timeout: None,
-            body_wait: BODY_WAIT,
-            answer_wait: ANSWER_WAIT,
+            body_wait: SETTINGS.http.body_wait.built_in(),
+            answer_wait: SETTINGS.http.answer_wait.built_in(),
             connections_max: None,
         }
     }
@@ -85,8 +73,9 @@ impl Default for ClientLimits {
 
 impl ClientLimits {
     fn head_timeouts(&self) -> HeadTimeouts {
-        let head = self.header_wait.unwrap_or(HEADER_WAIT);
-        let idle = self.idle_timeout.or(self.header_wait).unwrap_or(IDLE_TIMEOUT);
+        let head = self.header_wait.unwrap_or(SETTINGS.http.header_wait.built_in());
+        let idle =
+            self.idle_timeout.or(self.header_wait).unwrap_or(SETTINGS.http.idle_timeout.built_in());
         HeadTimeouts { head: head.min(TIMEOUT_MAX), idle: idle.min(TIMEOUT_MAX) }
     }
 }

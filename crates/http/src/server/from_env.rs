@@ -1,32 +1,32 @@
+//! The options that a server also takes from variables, if its node has no configuration.
+
 #[cfg(test)]
 mod fuzz;
 
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use std::num::NonZeroUsize;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::str::FromStr;
+use std::sync::Arc;
 use std::time::Duration;
 
+use catga_config::{BackupSettings, HttpSettings, SETTINGS, Setting, Settings};
 use catga_host::Environment;
-use catga_runtime::Backups;
+use catga_runtime::{Backups, Node};
 
 use crate::auth::rates::{EXPECTED_PROXY, Network};
 use crate::server::error::ORIGIN_EXPECTED;
 use crate::server::origins::CorsOrigin;
 use crate::{AdminToken, ServeError};
 
-/// The default port.
-const PORT: u16 = 5001;
-
-/// The address to listen on: `BIND` (127.0.0.1) and `PORT` (5001).
-///
-/// The default is loopback because a server authenticates no callers by default.
-pub(crate) fn address(variables: &Environment) -> Result<SocketAddr, ServeError> {
-    let ip = variables.bind()?.unwrap_or(IpAddr::V4(Ipv4Addr::LOCALHOST));
-    Ok(SocketAddr::new(ip, variables.port()?.unwrap_or(PORT)))
+/// The settings of the node's configuration, or else those in the variables of the process.
+pub(super) fn settings(node: &Node) -> Arc<Settings> {
+    let of_process = || Arc::new(SETTINGS.read(&Environment::of_process()));
+    node.configured_settings().cloned().unwrap_or_else(of_process)
 }
 
-/// True if `BIND` is set: the server then listens on that address alone.
-pub(crate) fn has_bind(variables: &Environment) -> bool {
-    variables.bind().is_ok_and(|ip| ip.is_some())
+/// The address to listen on. The default is loopback because a server authenticates no callers by default.
+pub(super) fn address(http: &HttpSettings) -> Result<SocketAddr, ServeError> {
+    let ip = http.bind.get()?.unwrap_or(Ipv4Addr::LOCALHOST.into());
+    Ok(SocketAddr::new(ip, http.port.or_built_in()?))
 }
 
 /// Validates the environment variables that a [`Server`](crate::Server) reads, so that a program can fail
@@ -40,19 +40,17 @@ pub(crate) fn has_bind(variables: &Environment) -> bool {
 /// # Errors
 /// When a variable is invalid.
 pub fn check_environment() -> Result<(), ServeError> {
-    let variables = Environment::of_process();
-    address(&variables)?;
-    idle_timeout(&variables)?;
-    drain_wait(&variables)?;
-    trusted_proxies(&variables)?;
-    cors_origins(&variables).map(drop)
+    let http = SETTINGS.http.read(&Environment::of_process());
+    address(&http)?;
+    idle_timeout(&http)?;
+    http.grace.get()?;
+    trusted_proxies(&http)?;
+    cors_origins(&http).map(drop)
 }
 
-/// The token in `ADMIN_TOKEN`.
-pub(crate) fn admin_token(variables: &Environment) -> Result<Option<AdminToken>, ServeError> {
-    let token = variables.secret("ADMIN_TOKEN")?;
-    let token = token.map(|token| AdminToken::new(&token)).transpose();
-    token.map_err(ServeError::AdminToken)
+pub(super) fn admin_token(http: &HttpSettings) -> Result<Option<AdminToken>, ServeError> {
+    let token = http.admin_token.get()?.map(|token| AdminToken::new(&token));
+    token.transpose().map_err(ServeError::AdminToken)
 }
 
 /// The backup directory `BACKUP_DIR`, and the number of backups to keep there, `BACKUP_KEEP`. None if no
@@ -63,7 +61,7 @@ pub(crate) fn admin_token(variables: &Environment) -> Result<Option<AdminToken>,
 /// # Errors
 /// When a variable is invalid, as when `BACKUP_KEEP` is not a number above 0.
 pub fn backups_from_env() -> Result<Option<Backups>, ServeError> {
-    backups(&Environment::of_process())
+    backups_from_variables(&Environment::of_process())
 }
 
 /// As [`backups_from_env`], with other variables, such as those of a configuration.
@@ -77,60 +75,54 @@ pub fn backups_from_env() -> Result<Option<Backups>, ServeError> {
 /// # Errors
 /// As for [`backups_from_env`].
 pub fn backups_from_variables(variables: &Environment) -> Result<Option<Backups>, ServeError> {
-    backups(variables)
+    backups(None, &SETTINGS.backup.read(variables))
 }
 
-pub(crate) fn backups(variables: &Environment) -> Result<Option<Backups>, ServeError> {
-    let expected = "it must be the number of backups to keep, such as 30";
-    let keep = variables.parse::<NonZeroUsize>("BACKUP_KEEP", expected)?;
-    let Some(dir) = variables.path("BACKUP_DIR")? else {
-        if keep.is_some() {
-            tracing::warn!(
-                "BACKUP_KEEP has no effect because BACKUP_DIR is not set: no backups are made"
-            );
-        }
-        return Ok(None);
+/// Applies `settings` to the backups of the program, or to new ones.
+pub(super) fn backups(
+    of_program: Option<Backups>,
+    settings: &BackupSettings,
+) -> Result<Option<Backups>, ServeError> {
+    let keep = settings.keep.get()?;
+    let backups = match (of_program, settings.dir.get()?) {
+        (Some(backups), Some(dir)) => Some(backups.with_dir(dir)),
+        (backups, dir) => backups.or(dir.map(Backups::new)),
     };
-    Ok(Some(match keep {
-        Some(keep) => Backups::new(dir).keep(keep.get()),
-        None => Backups::new(dir),
-    }))
+    let Some(keep) = keep else { return Ok(backups) };
+    if backups.is_none() {
+        tracing::warn!(
+            "BACKUP_KEEP has no effect because BACKUP_DIR is not set: no backups are made"
+        );
+    }
+    Ok(backups.map(|backups| backups.keep(keep.get())))
 }
 
-/// How long a connection is kept open between requests: `HTTP_IDLE_TIMEOUT`.
-pub(crate) fn idle_timeout(variables: &Environment) -> Result<Option<Duration>, ServeError> {
-    let name = "HTTP_IDLE_TIMEOUT";
-    let expected = "it must be a time above 0 in seconds, such as 75, or as 75s or 2m";
-    match variables.duration(name, expected)? {
-        Some(Duration::ZERO) => {
-            Err(ServeError::Environment { name, value: "0".to_owned(), expected })
-        }
+pub(super) fn idle_timeout(http: &HttpSettings) -> Result<Option<Duration>, ServeError> {
+    let name = http.idle_timeout.variable();
+    let expected = "it must be a time above 0, such as 75s or 2m";
+    match http.idle_timeout.get()? {
+        Some(Duration::ZERO) => Err(ServeError::Environment { name, value: "0".into(), expected }),
         time => Ok(time),
     }
 }
 
-/// How long a draining server still accepts connections: `DRAIN_WAIT`.
-pub(crate) fn drain_wait(variables: &Environment) -> Result<Option<Duration>, ServeError> {
-    let expected = "it must be a time in seconds, such as 30, or as 500ms, 30s or 2m";
-    Ok(variables.duration("DRAIN_WAIT", expected)?)
+pub(super) fn cors_origins(http: &HttpSettings) -> Result<Vec<CorsOrigin>, ServeError> {
+    items(&http.cors_origins, ORIGIN_EXPECTED)
 }
 
-/// The allowed CORS origins: `CORS_ORIGINS`, separated by commas.
-pub(crate) fn cors_origins(variables: &Environment) -> Result<Vec<CorsOrigin>, ServeError> {
-    let read = |value: String| {
-        let (name, expected) = ("CORS_ORIGINS", ORIGIN_EXPECTED);
-        value.parse().map_err(|()| ServeError::Environment { name, value, expected })
-    };
-    variables.list("CORS_ORIGINS")?.into_iter().map(read).collect()
+pub(super) fn trusted_proxies(http: &HttpSettings) -> Result<Vec<Network>, ServeError> {
+    items(&http.trusted_proxies, EXPECTED_PROXY)
 }
 
-/// The networks of the trusted proxies: `TRUSTED_PROXIES`, separated by commas.
-pub(crate) fn trusted_proxies(variables: &Environment) -> Result<Vec<Network>, ServeError> {
-    let (name, expected) = ("TRUSTED_PROXIES", EXPECTED_PROXY);
+fn items<T: FromStr>(
+    list: &Setting<Vec<String>>,
+    expected: &'static str,
+) -> Result<Vec<T>, ServeError> {
+    let name = list.variable();
     let read = |value: String| {
-        value.parse().map_err(|()| ServeError::Environment { name, value, expected })
+        value.parse().map_err(|_| ServeError::Environment { name, value, expected })
     };
-    variables.list(name)?.into_iter().map(read).collect()
+    list.get()?.into_iter().flatten().map(read).collect()
 }
 
 /// The URL of a node that listens on `address`, for peers and people.
@@ -147,8 +139,12 @@ pub(crate) fn endpoint(scheme: &str, address: SocketAddr) -> String {
 mod tests {
     use super::*;
 
+    fn http(name: &str, value: &str) -> HttpSettings {
+        SETTINGS.http.read(&Environment::from_iter([(name, value)]))
+    }
+
     fn with<const N: usize>(variables: [(&str, &str); N]) -> Result<String, String> {
-        let address = address(&Environment::from_iter(variables));
+        let address = address(&SETTINGS.http.read(&Environment::from_iter(variables)));
         address.map(|address| address.to_string()).map_err(|error| error.to_string())
     }
 
@@ -171,7 +167,7 @@ mod tests {
     fn backup_dir_and_backup_keep_set_the_backups() {
         let with = |dir: &str, keep: &str| {
             let variables = Environment::from_iter([("BACKUP_DIR", dir), ("BACKUP_KEEP", keep)]);
-            backups(&variables).map_err(|error| error.to_string())
+            backups_from_variables(&variables).map_err(|error| error.to_string())
         };
         assert_eq!(with(" ", "3"), Ok(None));
         assert_eq!(with("/b", ""), Ok(Some(Backups::new("/b"))));
@@ -185,17 +181,16 @@ mod tests {
     #[test]
     fn an_error_names_the_variable_of_an_invalid_token_and_hides_the_token() {
         for wrong in ["", "\n", "'0123456789abcdef'"] {
-            let variables = Environment::from_iter([("ADMIN_TOKEN", wrong)]);
-            let why = admin_token(&variables).expect_err("it is no token").to_string();
+            let why =
+                admin_token(&http("ADMIN_TOKEN", wrong)).expect_err("it is no token").to_string();
             assert!(why.contains("ADMIN_TOKEN") && !why.contains("0123456789abcdef"), "{why}");
         }
     }
 
     #[test]
     fn durations_may_have_units_and_an_invalid_one_is_reported_by_name() {
-        let idle =
-            |value: &str| idle_timeout(&Environment::from_iter([("HTTP_IDLE_TIMEOUT", value)]));
-        let drain = |value: &str| drain_wait(&Environment::from_iter([("DRAIN_WAIT", value)]));
+        let idle = |value: &str| idle_timeout(&http("HTTP_IDLE_TIMEOUT", value));
+        let drain = |value: &str| http("DRAIN_WAIT", value).grace.get();
         assert_eq!(drain("").expect("not set"), None);
         assert_eq!(drain("0").expect("a time"), Some(Duration::ZERO));
         assert_eq!(drain("0.5").expect("a time"), Some(Duration::from_millis(500)));
@@ -208,7 +203,7 @@ mod tests {
 
     #[test]
     fn cors_origins_are_separated_by_commas_and_an_invalid_one_is_reported_by_name() {
-        let with = |value: &str| cors_origins(&Environment::from_iter([("CORS_ORIGINS", value)]));
+        let with = |value: &str| cors_origins(&http("CORS_ORIGINS", value));
         let both = with(" http://localhost:3000/,\nhttps://shop.example ").expect("two origins");
         let read = |text: &str| text.parse::<CorsOrigin>().expect("an origin");
         assert_eq!(both, [read("http://localhost:3000"), read("https://shop.example")]);

@@ -3,11 +3,12 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use catga_host::{Environment, Listener, listen_with_localhost, timeout};
+use catga_config::HttpSettings;
+use catga_host::{Listener, listen_with_localhost, timeout};
 use catga_runtime::Node;
 
 use super::shutdown_signal::ShutdownSignal;
-use super::{Server, configured, unread_settings};
+use super::{Server, unread_settings};
 use crate::ServeError;
 use crate::admin::BackupDirectory;
 use crate::auth::rates::Proxies;
@@ -18,13 +19,13 @@ use crate::server::{from_env, origins};
 
 impl Server {
     /// Takes the options that the routes need.
-    async fn settings(&mut self, variables: &Environment) -> Result<RouteSettings, ServeError> {
+    async fn settings(&mut self, http: &HttpSettings) -> Result<RouteSettings, ServeError> {
         let proxies = Proxies(match self.proxies.take() {
             Some(texts) => {
                 let read = |text: String| text.parse().map_err(|()| ServeError::Proxy(text));
                 texts.into_iter().map(read).collect::<Result<_, _>>()?
             }
-            None => from_env::trusted_proxies(variables)?,
+            None => from_env::trusted_proxies(http)?,
         });
         #[cfg(feature = "https")]
         let tls = self.tls.take().map(|https| https.start(self.node.host()));
@@ -47,15 +48,18 @@ impl Server {
     }
 
     pub(super) async fn run_until_stopped(mut self) -> Result<(), ServeError> {
-        self = self.configured()?;
-        let variables = configured::variables(&self.node);
-        let settings = self.settings(&variables).await?;
+        let all = from_env::settings(&self.node);
+        if self.node.configured_settings().is_some() {
+            self = self.apply(&all)?;
+        }
+        let http = &all.http;
+        let settings = self.settings(http).await?;
         let Self { node, routes, address, mut limits, grace, origins, drain_on, .. } = self;
-        limits.idle_timeout = limits.idle_timeout.or(from_env::idle_timeout(&variables)?);
-        let grace = grace.or(from_env::drain_wait(&variables)?).unwrap_or(DRAIN_STEP_MAX);
+        limits.idle_timeout = limits.idle_timeout.or(from_env::idle_timeout(http)?);
+        let grace = grace.unwrap_or(http.grace.or_built_in()?);
         let origins = match origins {
             Some(origins) => origins::read(&origins)?,
-            None => from_env::cors_origins(&variables)?,
+            None => from_env::cors_origins(http)?,
         };
         let knows_callers = routes.knows_callers();
         unread_settings::warn_of_invisible_characters();
@@ -75,7 +79,7 @@ impl Server {
             tracing::warn!("no backups can be made: they need an admin token, and none is set");
         }
         let mut stop = ShutdownSignal::listen(&node, drain_on).map_err(ServeError::Signals)?;
-        let (listener, local) = listen(&node, address).await?;
+        let (listener, local) = listen(&node, address, http).await?;
         let connections = Connections::new(node.host().clone(), regular, spare, limits)
             .with_tls(settings.tls.clone(), plain);
         let endpoint =
@@ -84,7 +88,7 @@ impl Server {
         let connections_max = connections.max();
         tracing::info!(node = %node.name(), address = %local, api, connections_max, authenticates = knows_callers, "serving");
         if !knows_callers && !local.ip().is_loopback() {
-            let advice = match node.configured_variables() {
+            let advice = match node.configured_settings() {
                 Some(_) => "set `http.tokens` or `http.api_keys`, or add `Routes::callers`,",
                 None => "add `Routes::callers`",
             };
@@ -139,6 +143,7 @@ const DRAIN_STEP_MAX: Duration = Duration::from_millis(500);
 async fn listen(
     node: &Node,
     address: Option<SocketAddr>,
+    http: &HttpSettings,
 ) -> Result<(Listener, SocketAddr), ServeError> {
     if let Some(own) = node.listening_at()
         && address.is_none_or(|address| address == own)
@@ -146,9 +151,8 @@ async fn listen(
     {
         return Ok((listener, own));
     }
-    let variables = configured::variables(node);
-    let is_given = address.is_some() || from_env::has_bind(&variables);
-    let address = address.map_or_else(|| from_env::address(&variables), Ok)?;
+    let is_given = address.is_some() || http.bind.get()?.is_some();
+    let address = address.map_or_else(|| from_env::address(http), Ok)?;
     let listening = match is_given && address.ip().is_loopback() {
         true => node.host().listen(address).await,
         false => listen_with_localhost(&**node.host(), address).await,

@@ -6,6 +6,7 @@ use axum::Router;
 use axum::extract::Request;
 use axum::middleware::map_response;
 use axum::response::Response;
+use catga_config::{SETTINGS, Settings};
 use catga_core::{Fault, FaultCode};
 use catga_host::{BoxFuture, Connection, Environment, Host, Listener};
 use catga_runtime::OpenListener;
@@ -16,14 +17,14 @@ use crate::admin::health;
 use crate::response::problem::Problem;
 use crate::response::reconnect;
 use crate::routes::metrics_page;
-use crate::server::connections::{ClientLimits, Connections, HEADER_WAIT};
+use crate::server::connections::{ClientLimits, Connections};
 use crate::server::drain::closing::close_after;
 use crate::server::observer::{new_trace, trace_of};
 use crate::server::{from_env, origins, upgrade};
 
 tokio::task_local! {
     /// The configuration of the node whose backend is being opened.
-    static VARIABLES: Environment;
+    static CONFIGURED: Arc<Settings>;
 }
 
 /// The HTTP port of a node that is starting.
@@ -45,14 +46,14 @@ pub struct StartupListener {
 pub type Entrance = StartupListener;
 
 impl StartupListener {
-    /// Makes listeners opened within `opening` read their CORS origins from `variables` instead of the process
+    /// Makes listeners opened within `opening` read their CORS origins from `settings` instead of the process
     /// environment. Backends then need not pass on HTTP settings.
     #[doc(hidden)]
-    pub fn with_variables<F: Future>(
-        variables: Environment,
+    pub fn with_settings<F: Future>(
+        settings: Arc<Settings>,
         opening: F,
     ) -> impl Future<Output = F::Output> {
-        VARIABLES.scope(variables, opening)
+        CONFIGURED.scope(settings, opening)
     }
 
     /// Serves `listener`, and hands the connections of peers to `peers`, whose futures run in tasks of
@@ -66,15 +67,17 @@ impl StartupListener {
         peers: impl Fn(Connection) -> BoxFuture<'static, ()> + Send + Sync + 'static,
     ) -> Arc<Self> {
         let address = listener.local_addr().expect("a listener has a local address");
-        let variables = VARIABLES.try_with(Clone::clone).unwrap_or(Environment::of_process());
+        let http = CONFIGURED.try_with(|settings| settings.http.clone());
+        let http = http.unwrap_or_else(|_| SETTINGS.http.read(&Environment::of_process()));
         // The server reports an invalid variable.
-        let origins = from_env::cors_origins(&variables).unwrap_or_default();
+        let origins = from_env::cors_origins(&http).unwrap_or_default();
         let app = match &*origins {
             [] => router(&host, Arc::new(peers)),
             some => origins::allow(some, router(&host, Arc::new(peers))),
         };
         // An idle connection has no use here, because each response closes its connection.
-        let limits = ClientLimits { idle_timeout: Some(HEADER_WAIT), ..ClientLimits::default() };
+        let idle_timeout = Some(http.header_wait.built_in());
+        let limits = ClientLimits { idle_timeout, ..ClientLimits::default() };
         let connections = Connections::new(host.clone(), app.clone(), app, limits);
         let (take, taken) = oneshot::channel::<oneshot::Sender<Listener>>();
         let accepting = async move {

@@ -3,6 +3,7 @@
 use std::env;
 use std::path::Path;
 
+use catga_config::SETTINGS;
 use catga_host::{Environment, folded_name, visible_name};
 use catga_runtime::Node;
 
@@ -15,7 +16,7 @@ const OF_CALLERS: [(&str, &str, &str); 2] =
 
 /// For a server without callers: fails if a variable was meant to configure them, and warns of an unread `catga.toml`.
 pub(super) fn check(node: &Node) -> Result<(), ServeError> {
-    let is_configured = node.configured_variables().is_some();
+    let is_configured = node.configured_settings().is_some();
     let meant = names().find_map(|name| Some((setting_of_callers(visible_name(&name))?, name)));
     if let Some((meant, name)) = meant {
         return Err(if visible_name(&name) != name {
@@ -61,17 +62,17 @@ pub(super) fn warn_of_invisible_characters() {
 /// Warns of backend variables that have no effect because the program chose its own backend.
 pub(super) fn warn_of_backend_variables(node: &Node) {
     // A configuration applies them, or warns.
-    if node.configured_variables().is_some() {
+    if node.configured_settings().is_some() {
         return;
     }
-    let variables = Environment::of_process();
+    let settings = SETTINGS.read(&Environment::of_process());
     let warn = |name: &str, instead: &str| {
         tracing::warn!(
             "the variable {name} has no effect, and the node {instead}: add `.config(&Config::load()?)` to the \
              builder of the node, or unset it"
         );
     };
-    if let Ok(Some(given)) = variables.path("DATA_DIR") {
+    if let Ok(Some(given)) = settings.node.data_dir.get() {
         let real = |dir: &Path| dir.canonicalize().unwrap_or_else(|_| dir.to_owned());
         match node.data_dir() {
             // The program has read the variable itself.
@@ -81,7 +82,7 @@ pub(super) fn warn_of_backend_variables(node: &Node) {
             None => warn("DATA_DIR", "has no data directory"),
         }
     }
-    if variables.is_set("CLUSTER_MEMBERS") && !node.has_peers() {
+    if settings.cluster.members.is_set() && !node.has_peers() {
         warn("CLUSTER_MEMBERS", "has no peers");
     }
 }

@@ -1,10 +1,9 @@
-//! Reads the options from environment variables.
+//! Applies the settings of `nats`.
 
+use catga_config::{NatsSettings, SETTINGS, Setting};
 use catga_host::{Environment, VariableError};
 
 use super::{Login, NatsOptions, urls};
-
-const DEFAULT_URL: &str = "nats://localhost:4222";
 
 impl NatsOptions {
     /// Options from the environment of this process. See [`with_variables`](Self::with_variables).
@@ -20,83 +19,56 @@ impl NatsOptions {
     /// # Errors
     /// As for [`from_env`](Self::from_env).
     pub fn from_variables(variables: &Environment) -> Result<Self, VariableError> {
-        Self::new(DEFAULT_URL).with_variables(variables)
+        Self::new(SETTINGS.nats.url.built_in()).with_variables(variables)
     }
 
-    /// Overrides the options whose variables are set.
-    ///
-    /// | variable | option |
-    /// |---|---|
-    /// | `Nats__Url` | [`new`](Self::new) |
-    /// | `Nats__User`, `Nats__Password` | [`user`](Self::user) |
-    /// | `Nats__Token` | [`token`](Self::token) |
-    /// | `Nats__Credentials` | [`credentials_file`](Self::credentials_file) |
-    /// | `Nats__TlsCa` | [`tls_ca`](Self::tls_ca) |
-    /// | `Nats__TlsCert`, `Nats__TlsKey` | [`tls_identity`](Self::tls_identity) |
-    /// | `Nats__Replicas` | [`replicas`](Self::replicas) |
-    /// | `Nats__MaxBytes` | [`max_bytes`](Self::max_bytes) |
-    /// | `Nats__Monitor` | [`monitor`](Self::monitor) |
+    /// Overrides the options whose variables are set: those of the section `nats`, such as `Nats__Url`, `Nats__User`
+    /// and `Nats__TlsCa`.
     ///
     /// # Errors
     /// As for [`from_env`](Self::from_env).
-    pub fn with_variables(mut self, variables: &Environment) -> Result<Self, VariableError> {
-        // The URL may contain a password. Unlike other secrets, it counts as unset if it is blank.
-        if variables.is_set("Nats__Url") {
-            self.servers = urls::servers(&variables.secret("Nats__Url")?.unwrap_or_default());
+    pub fn with_variables(self, variables: &Environment) -> Result<Self, VariableError> {
+        self.apply(&SETTINGS.nats.read(variables))
+    }
+
+    /// Overrides the options whose settings have a value.
+    ///
+    /// # Errors
+    /// When a setting is invalid, or lacks the setting that belongs to it.
+    pub fn apply(mut self, nats: &NatsSettings) -> Result<Self, VariableError> {
+        if let Some(urls) = nats.url.get()? {
+            self.servers = urls::servers(&urls);
         }
-        self.login = login(variables)?.or(self.login);
-        if variables.contains("Nats__TlsCa") && !variables.is_set("Nats__TlsCa") {
-            return Err(error(
-                "Nats__TlsCa",
-                "it is blank, and NATS might be used without TLS: set it, or remove it",
-            ));
+        self.login = login(nats)?.or(self.login);
+        nats.tls_ca.assign(&mut self.tls_ca)?;
+        // Two blank variables mean no identity.
+        if nats.tls_cert.is_set() || nats.tls_key.is_set() {
+            let missing = "set both Nats__TlsCert and Nats__TlsKey";
+            let file = |file: &Setting<_>| file.get()?.ok_or_else(|| file.error(missing));
+            self.tls_identity = Some((file(&nats.tls_cert)?, file(&nats.tls_key)?));
         }
-        self.tls_ca = variables.path("Nats__TlsCa")?.or(self.tls_ca);
-        match (variables.path("Nats__TlsCert")?, variables.path("Nats__TlsKey")?) {
-            (Some(certificate), Some(key)) => self.tls_identity = Some((certificate, key)),
-            (Some(_), None) => {
-                return Err(error("Nats__TlsKey", "set it to the key of Nats__TlsCert"));
-            }
-            (None, Some(_)) => {
-                return Err(error("Nats__TlsCert", "set it to the certificate of Nats__TlsKey"));
-            }
-            (None, None) => {}
-        }
-        let replicas = variables.parse("Nats__Replicas", "it must be a number, such as 1 or 3")?;
-        self.replicas = replicas.or(self.replicas);
-        let max_bytes = variables
-            .parse("Nats__MaxBytes", "it must be a number of bytes, such as 10000000000")?;
-        self.max_bytes = max_bytes.or(self.max_bytes);
-        if let Some(monitors) = variables.text("Nats__Monitor")? {
-            self.monitors = urls::monitors(&monitors);
-        }
-        Ok(self)
+        nats.replicas.assign(&mut self.replicas)?;
+        nats.max_bytes.assign(&mut self.max_bytes)?;
+        Ok(match nats.monitor.get()?.filter(|urls| !urls.is_empty()) {
+            Some(urls) => self.monitor(urls.join(",")),
+            None => self,
+        })
     }
 }
 
-fn login(variables: &Environment) -> Result<Option<Login>, VariableError> {
-    let user = match (variables.text("Nats__User")?, variables.secret("Nats__Password")?) {
+fn login(nats: &NatsSettings) -> Result<Option<Login>, VariableError> {
+    let user = match (nats.user.get()?, nats.password.get()?) {
         (Some(name), Some(password)) => Some(Login::User { name, password }),
-        (Some(_), None) => {
-            return Err(error("Nats__Password", "set it to the password of Nats__User"));
-        }
-        (None, Some(_)) => return Err(error("Nats__User", "set it to the user of Nats__Password")),
+        (Some(_), None) => return Err(nats.password.error("set it to the password of Nats__User")),
+        (None, Some(_)) => return Err(nats.user.error("set it to the user of Nats__Password")),
         (None, None) => None,
     };
-    let token = variables.secret("Nats__Token")?.map(Login::Token);
-    let file = variables.path("Nats__Credentials")?.map(Login::File);
-    let logins = [("Nats__User", user), ("Nats__Token", token), ("Nats__Credentials", file)];
-    let mut logins = logins.into_iter().filter_map(|(name, login)| Some((name, login?)));
-    match (logins.next(), logins.next()) {
-        (_, Some((name, _))) => {
-            Err(error(name, "set only one of Nats__User, Nats__Token and Nats__Credentials"))
-        }
-        (first, None) => Ok(first.map(|(_, login)| login)),
+    let only_one = "set only one of Nats__User, Nats__Token and Nats__Credentials";
+    match (user, nats.token.get()?.map(Login::Token), nats.credentials.get()?.map(Login::File)) {
+        (login, None, None) | (None, login, None) | (None, None, login) => Ok(login),
+        (_, _, None) => Err(nats.token.error(only_one)),
+        _ => Err(nats.credentials.error(only_one)),
     }
-}
-
-fn error(name: &'static str, expected: &'static str) -> VariableError {
-    VariableError { name, value: String::new(), expected }
 }
 
 #[cfg(test)]
@@ -109,7 +81,10 @@ mod tests {
 
     #[test]
     fn variables_override_options() {
-        assert_eq!(from(&[("Nats__Url", " ")]).expect("unset").to_string(), DEFAULT_URL);
+        assert_eq!(
+            from(&[("Nats__Url", " ")]).expect("unset").to_string(),
+            "nats://localhost:4222"
+        );
         let variables =
             [("Nats__Url", "a, b\r\n"), ("Nats__Token", "secret"), ("Nats__Replicas", " 5")];
         let options = NatsOptions::new("c").user("app", "secret").tls_ca("ca.pem");

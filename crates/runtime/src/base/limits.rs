@@ -1,5 +1,8 @@
 use std::time::Duration;
 
+use catga_config::{LimitSettings, SETTINGS};
+use catga_host::VariableError;
+
 use crate::StartFault;
 
 /// The limits of a node. Each queue and each wait has one.
@@ -61,32 +64,28 @@ pub struct Limits {
     pub ended_sagas: Duration,
 }
 
-impl Default for Limits {
-    fn default() -> Self {
-        Self {
-            command_bytes: 1 << 20,
-            answer_bytes: 1 << 20,
-            in_flight: 16_384,
-            queue_wait: Duration::from_secs(1),
-            free_backlog: 1024,
-            deadline: Duration::from_secs(10),
-            visible_wait: Duration::from_secs(1),
-            reruns: 32,
-            delivery_attempts: 10,
-            dead_letters: 256,
-            parked: 4096,
-            start_wait: Duration::from_secs(60),
-            drain_wait: Duration::from_secs(30),
-            keys: 1_000_000,
-            sends: 1_000_000,
-            sends_running: 256,
-            sagas_running: 4096,
-            attempt_timeout: Duration::from_mins(5),
-            stall_wait: Duration::from_secs(30),
-            retry_period: Duration::from_hours(24),
-            ended_sagas: Duration::from_hours(30 * 24),
+/// Each limit takes its default and its override from the setting of the same name.
+macro_rules! from_settings {
+    ($($limit:ident)*) => {
+        impl Default for Limits {
+            fn default() -> Self {
+                Self { $($limit: SETTINGS.limits.$limit.built_in()),* }
+            }
         }
-    }
+
+        impl Limits {
+            pub(crate) fn apply(&mut self, settings: &LimitSettings) -> Result<(), VariableError> {
+                $(settings.$limit.assign(&mut self.$limit)?;)*
+                Ok(())
+            }
+        }
+    };
+}
+
+from_settings! {
+    command_bytes answer_bytes in_flight queue_wait free_backlog deadline visible_wait reruns delivery_attempts
+    dead_letters parked start_wait drain_wait keys sends sends_running sagas_running attempt_timeout stall_wait
+    retry_period ended_sagas
 }
 
 impl Limits {

@@ -176,3 +176,9 @@ impl fmt::Debug for StartError {
 }
 
 impl std::error::Error for StartError {}
+
+impl From<catga_host::VariableError> for StartFault {
+    fn from(error: catga_host::VariableError) -> Self {
+        Self::BadOption { option: error.name, value: error.value, why: error.expected.to_owned() }
+    }
+}

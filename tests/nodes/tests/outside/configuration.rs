@@ -100,7 +100,7 @@ fn blank_files_for_tls_and_a_blank_archive_are_errors() {
     }
     let variables = [("CLUSTER_MEMBERS", "http://localhost:5001"), ("CLUSTER_TLS_CERT", "")];
     let error = Cluster::from_variables(&variables.into_iter().collect()).expect_err("blank");
-    assert!(error.to_string().contains("CLUSTER_TLS_CERT is blank"), "{error}");
+    assert!(error.to_string().contains("CLUSTER_TLS_CERT: it is blank"), "{error}");
 }
 
 #[test]

@@ -2,16 +2,14 @@
 mod fuzz;
 
 use std::net::{IpAddr, SocketAddr};
-use std::path::PathBuf;
 
+use catga_config::{SETTINGS, Settings};
 use catga_host::{Environment, VariableError};
 
 use super::Cluster;
 use super::member_address::MemberAddress;
 use crate::DataDir;
-
-/// The variables that name the TLS files.
-const TLS_FILES: [&str; 3] = ["CLUSTER_TLS_CA", "CLUSTER_TLS_CERT", "CLUSTER_TLS_KEY"];
+use crate::backend::peer_tls;
 
 /// Reports all environment variables that are invalid or missing.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -27,32 +25,9 @@ impl From<VariableError> for EnvironmentError {
     }
 }
 
-/// Reads variables and collects their errors.
-struct VariableReader<'a> {
-    variables: &'a Environment,
-    faults: Vec<String>,
-}
-
-impl VariableReader<'_> {
-    fn of(variables: &Environment) -> VariableReader<'_> {
-        VariableReader { variables, faults: Vec::new() }
-    }
-
-    /// Returns the value that `read` finds, or None after an error.
-    fn read<T>(
-        &mut self,
-        read: impl FnOnce(&Environment) -> Result<Option<T>, VariableError>,
-    ) -> Option<T> {
-        read(self.variables).unwrap_or_else(|error| {
-            self.faults.push(error.to_string());
-            None
-        })
-    }
-
-    fn finish(self, cluster: Cluster) -> Result<Cluster, EnvironmentError> {
-        let Self { faults, .. } = self;
-        if faults.is_empty() { Ok(cluster) } else { Err(EnvironmentError { faults }) }
-    }
+/// Returns the value, or adds its error to `faults`.
+fn valid<T>(value: Result<Option<T>, impl ToString>, faults: &mut Vec<String>) -> Option<T> {
+    value.map_err(|error| faults.push(error.to_string())).ok()?
 }
 
 impl Cluster {
@@ -62,7 +37,7 @@ impl Cluster {
     /// # Errors
     /// When variables are missing or invalid: all of them are reported.
     pub fn from_env() -> Result<Self, EnvironmentError> {
-        Self::read(&Environment::of_process())
+        Self::from_variables(&Environment::of_process())
     }
 
     /// Overrides the options of this node with environment variables: `NODE_ID`, `PORT`, `BIND`, `DATA_DIR`,
@@ -80,7 +55,16 @@ impl Cluster {
     /// # Errors
     /// As for [`from_env`](Self::from_env).
     pub fn from_variables(variables: &Environment) -> Result<Self, EnvironmentError> {
-        Self::read(variables)
+        let (settings, mut faults) = (SETTINGS.read(variables), Vec::new());
+        let members = valid(settings.cluster.members.get(), &mut faults).unwrap_or_default();
+        if members.is_empty() && faults.is_empty() {
+            let example = "http://node1:5001,http://node2:5001,http://node3:5001";
+            faults.push(format!(
+                "CLUSTER_MEMBERS is not set: it must list all members, such as {example}"
+            ));
+        }
+        let id = valid(settings.cluster.id.or_built_in().map(Some), &mut faults);
+        Self::new(id.unwrap_or_default(), members).apply(&settings, variables, faults)
     }
 
     /// As [`with_env`](Self::with_env), with these `variables`.
@@ -94,110 +78,43 @@ impl Cluster {
     /// # Errors
     /// As for [`with_env`](Self::with_env).
     pub fn with_variables(self, variables: &Environment) -> Result<Self, EnvironmentError> {
-        let mut reader = VariableReader::of(variables);
-        let this = self.with_node_variables(&mut reader);
-        reader.finish(this)
+        self.apply(&SETTINGS.read(variables), variables, Vec::new())
     }
 
-    fn read(variables: &Environment) -> Result<Self, EnvironmentError> {
-        let mut reader = VariableReader::of(variables);
-        let members = reader.read(|from| from.list("CLUSTER_MEMBERS").map(Some));
-        if members.as_ref().is_some_and(Vec::is_empty) {
-            reader.faults.push(
-                "CLUSTER_MEMBERS is not set: it must list all members, such as \
-                 http://node1:5001,http://node2:5001,http://node3:5001"
-                    .to_owned(),
-            );
-        }
-        let id = reader.read(|from| from.text("CLUSTER_ID"));
-        let this = Self::new(id.as_deref().unwrap_or("catga"), members.unwrap_or_default());
-        let this = this.with_node_variables(&mut reader);
-        reader.finish(this)
-    }
-
-    fn with_node_variables(mut self, reader: &mut VariableReader<'_>) -> Self {
-        if let Some(name) = reader.read(|from| from.text("NODE_ID")) {
-            self = self.name(name);
-        }
-        if let Some(dir) = reader.read(|from| from.path("DATA_DIR")) {
+    /// Applies the settings of this node. The error has `faults`, and each invalid setting.
+    pub(super) fn apply(
+        mut self,
+        Settings { node, cluster, http, .. }: &Settings,
+        variables: &Environment,
+        mut faults: Vec<String>,
+    ) -> Result<Self, EnvironmentError> {
+        self.name = valid(node.name.get(), &mut faults).or(self.name);
+        if let Some(dir) = valid(node.data_dir.get(), &mut faults) {
             // Keeps the other options of the program's data directory.
-            self.data = Some(match self.data.take() {
-                Some(data) => data.at(dir),
-                None => DataDir::new(dir),
-            });
+            self.data = Some(self.data.unwrap_or_else(|| DataDir::new("")).at(dir));
         }
-        if let Some(address) = reader.read(|from| from.text("CLUSTER_ADDRESS")) {
-            self = self.address(address);
-        }
-        if let Some(secret) = reader.read(|from| from.shared_secret("CLUSTER_SECRET")) {
+        self.address = valid(cluster.address.get(), &mut faults).or(self.address);
+        if let Some(secret) = valid(cluster.secret.get(), &mut faults) {
             self = self.secret(secret);
         }
-        self = self.with_tls(reader);
-        let version = |from: &Environment| from.parse("ENGINE_VERSION_MAX", "it must be a number");
-        if let Some(version) = reader.read(version) {
+        #[cfg(feature = "tls")]
+        if let Some(tls) = valid(peer_tls::apply(self.tls.clone(), cluster), &mut faults) {
+            self = self.tls(tls);
+        }
+        #[cfg(not(feature = "tls"))]
+        faults.extend(peer_tls::reject(cluster).err());
+        // Checked here, since `Enrolment::with_env` returns no errors.
+        valid(variables.path("CLUSTER_TLS_CA_KEY"), &mut faults);
+        if let Some(version) = valid(node.engine_version_max.get(), &mut faults) {
             self = self.engine_version_max(version);
         }
-        let port = reader.read(Environment::port);
-        let bind = reader.read(Environment::bind);
+        let (port, bind) =
+            (valid(http.port.get(), &mut faults), valid(http.bind.get(), &mut faults));
         if port.is_some() || bind.is_some() {
             self.listen = self.listen_address(port, bind).or(self.listen);
             self.has_listen_ip |= bind.is_some();
         }
-        self
-    }
-
-    /// Reads the variables for TLS, and reports missing ones if only some are set.
-    fn with_tls(self, reader: &mut VariableReader<'_>) -> Self {
-        let faults = reader.faults.len();
-        let read = TLS_FILES.map(|name| reader.read(|from| from.path(name)));
-        // Checked here, since `Enrolment::with_env` returns no errors.
-        reader.read(|from| from.path("CLUSTER_TLS_CA_KEY"));
-        if reader.faults.len() > faults {
-            return self;
-        }
-        let missing = TLS_FILES.iter().zip(&read).filter(|(_, file)| file.is_none());
-        let missing: Vec<_> = missing.map(|(name, _)| *name).collect();
-        match read {
-            [None, None, None] => {
-                let blank = TLS_FILES.iter().filter(|name| reader.variables.contains(name));
-                let fault = |name| {
-                    format!(
-                        "{name} is blank, and peers might connect without TLS: set it, or remove it"
-                    )
-                };
-                reader.faults.extend(blank.map(fault));
-                self
-            }
-            [Some(ca), Some(certificate), Some(key)] => {
-                self.with_tls_files([ca, certificate, key], &mut reader.faults)
-            }
-            _ => {
-                let are = if missing.len() == 1 { "is" } else { "are" };
-                let missing = missing.join(" and ");
-                let why = format!("TLS between peers needs three files: {missing} {are} not set");
-                reader.faults.push(why);
-                self
-            }
-        }
-    }
-
-    #[cfg(feature = "tls")]
-    fn with_tls_files(self, [ca, certificate, key]: [PathBuf; 3], _: &mut Vec<String>) -> Self {
-        // Keeps the other options of the program's TLS.
-        let tls = match self.tls.clone() {
-            Some(tls) => tls.at(ca, certificate, key),
-            None => catga_cluster::Tls::from_files(ca, certificate, key),
-        };
-        self.tls(tls)
-    }
-
-    #[cfg(not(feature = "tls"))]
-    fn with_tls_files(self, _: [PathBuf; 3], faults: &mut Vec<String>) -> Self {
-        let [ca, ..] = TLS_FILES;
-        faults.push(format!(
-            "{ca} is set, but this program was built without TLS: enable the feature `tls` of catga"
-        ));
-        self
+        if faults.is_empty() { Ok(self) } else { Err(EnvironmentError { faults }) }
     }
 
     /// Returns the address to listen on. A missing `port` or `bind` is derived from the node's member address. Returns
@@ -231,13 +148,14 @@ mod tests {
     const MEMBERS: &str = "http://node1:5001,http://node2:5001, http://node3:5001";
 
     fn read<const N: usize>(variables: [(&str, &str); N]) -> Result<Cluster, String> {
-        Cluster::read(&Environment::from_iter(variables)).map_err(|error| error.to_string())
+        Cluster::from_variables(&Environment::from_iter(variables))
+            .map_err(|error| error.to_string())
     }
 
     /// Applies one variable to `cluster`.
     fn with(cluster: &Cluster, name: &str, value: &str) -> Cluster {
         let variables = Environment::from_iter([(name, value)]);
-        cluster.clone().with_node_variables(&mut VariableReader::of(&variables))
+        cluster.clone().with_variables(&variables).expect("valid")
     }
 
     #[test]

@@ -1,15 +1,17 @@
+use std::error::Error;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use catga_cluster::Address as Endpoint;
-use catga_host::{Environment, Host, Listener, VariableError, listen_with_localhost};
+use catga_config::{SETTINGS, Settings};
+use catga_host::{Host, Listener, listen_with_localhost};
 use catga_postgres::Registry;
 use catga_tape::StoreError;
+#[cfg(feature = "tls")]
+use {catga_cluster::Credentials, catga_core::NodeName, std::sync::Arc};
 
 use crate::backend::cluster::listening::bind_error;
 use crate::backend::cluster::member_address::MemberAddress;
-
-/// As for the HTTP server of a single node.
-const DEFAULT_PORT: u16 = 5001;
+use crate::backend::peer_tls;
 
 /// Where a node listens, and where its peers reach it.
 #[derive(Clone, Debug, Default)]
@@ -24,20 +26,42 @@ pub(crate) struct LinkOptions {
 }
 
 impl LinkOptions {
-    /// Sets the missing options from `PORT`, `BIND` and `CLUSTER_ADDRESS`, and the TLS files from their variables.
+    /// Sets the missing addresses from `settings`, and overrides the files for TLS.
     ///
     /// # Errors
-    /// When a variable is invalid.
-    pub(crate) fn with_variables(mut self, variables: &Environment) -> Result<Self, VariableError> {
-        self = self.with_tls_variables(variables)?;
+    /// When a setting is invalid.
+    pub(crate) fn apply(mut self, settings: &Settings) -> Result<Self, Box<dyn Error>> {
+        let Settings { cluster, http, .. } = settings;
+        #[cfg(feature = "tls")]
+        {
+            self.tls = peer_tls::apply(self.tls, cluster)?;
+        }
+        #[cfg(not(feature = "tls"))]
+        peer_tls::reject(cluster)?;
         if self.listen.is_none() {
-            let ip = variables.bind()?.unwrap_or(Ipv4Addr::LOCALHOST.into());
-            self.listen = Some(SocketAddr::new(ip, variables.port()?.unwrap_or(DEFAULT_PORT)));
+            let ip = http.bind.get()?.unwrap_or(Ipv4Addr::LOCALHOST.into());
+            self.listen = Some(SocketAddr::new(ip, http.port.or_built_in()?));
         }
         if self.advertise.is_none() {
-            self.advertise = variables.text("CLUSTER_ADDRESS")?;
+            self.advertise = cluster.address.get()?;
         }
         Ok(self)
+    }
+
+    /// Loads the TLS files, if there are any.
+    ///
+    /// # Errors
+    /// When a file is invalid, or the certificate does not name the node `name` of `app`.
+    #[cfg(feature = "tls")]
+    pub(super) fn credentials(
+        &self,
+        host: &Arc<dyn Host>,
+        app: &str,
+        name: &NodeName,
+    ) -> Result<Option<Arc<Credentials>>, StoreError> {
+        let loaded =
+            self.tls.clone().map(|tls| Credentials::load(Arc::clone(host), tls, app, name));
+        loaded.transpose().map_err(|error| StoreError::Unusable(error.to_string()))
     }
 
     /// Opens the listener. It needs no database.
@@ -46,7 +70,8 @@ impl LinkOptions {
     /// When the advertised address is invalid, or the port is in use.
     pub(super) async fn listen(&self, host: &dyn Host) -> Result<BoundListener, StoreError> {
         let advertised = self.advertise.as_deref().map(parse_advertised).transpose()?;
-        let address = self.listen.unwrap_or((Ipv4Addr::LOCALHOST, DEFAULT_PORT).into());
+        let address =
+            self.listen.unwrap_or((Ipv4Addr::LOCALHOST, SETTINGS.http.port.built_in()).into());
         let failed = |error| StoreError::Unusable(bind_error(address, &error));
         // Another node may have the same port of 127.0.0.1 if this one has another loopback address.
         let listener = match address.ip() == Ipv4Addr::LOCALHOST || address.ip().is_unspecified() {

@@ -128,7 +128,8 @@ async fn the_registered_address_is_that_of_the_options() {
     let server = server();
     let registry = Postgres::new(server.url()).registry(APP).expect("valid");
     let options = |variables: &[(&str, &str)]| {
-        LinkOptions::default().with_variables(&Environment::from_iter(variables.iter().copied()))
+        LinkOptions::default()
+            .apply(&catga_config::SETTINGS.read(&Environment::from_iter(variables.iter().copied())))
     };
     let default = options(&[]).expect("valid").listen;
     assert_eq!(default, Some(SocketAddr::from((Ipv4Addr::LOCALHOST, 5001))));

@@ -13,10 +13,8 @@ use crate::backend::data_dir::log_checks;
 
 impl Backend for Servers {
     fn check(&self, faults: &mut Vec<StartFault>) {
-        for error in [self.application().err(), self.default_name().err()].into_iter().flatten() {
-            let (option, value, why) = (error.name, error.value, error.expected.to_owned());
-            faults.push(StartFault::BadOption { option, value, why });
-        }
+        let invalid = [self.application().err(), self.default_name().err()];
+        faults.extend(invalid.into_iter().flatten().map(StartFault::from));
         #[cfg(feature = "nats")]
         if let super::Kind::Nats(nats) = &self.kind
             && !nats.trusts_network

@@ -152,8 +152,11 @@ impl Servers {
             }
             #[cfg(feature = "postgres")]
             Kind::Postgres(postgres) => {
-                let options = self.links.clone().with_variables(&self.variables);
-                let options = options.map_err(|error| Fault::invalid(error.to_string()))?;
+                let options = self
+                    .links
+                    .clone()
+                    .apply(&self.settings)
+                    .map_err(|error| Fault::invalid(error.to_string()))?;
                 let open = || {
                     crate::backend::links::LinkTransport::open(
                         Arc::clone(host),

@@ -9,7 +9,7 @@ use catga_host::{BoxFuture, Host, VariableError, listen_with_localhost};
 use catga_http::StartupListener;
 use catga_runtime::OpenListener;
 
-use super::{DEFAULT_PORT, Kind, Nats, Servers};
+use super::{Kind, Nats, Servers};
 use crate::backend::cluster::listening::bind_error;
 
 impl Nats {
@@ -45,8 +45,8 @@ impl Servers {
             return Ok(None);
         }
         let invalid = |error: VariableError| Fault::invalid(error.to_string());
-        let bind = self.variables.bind().map_err(invalid)?;
-        let port = self.variables.port().map_err(invalid)?.unwrap_or(DEFAULT_PORT);
+        let bind = self.settings.http.bind.get().map_err(invalid)?;
+        let port = self.settings.http.port.or_built_in().map_err(invalid)?;
         let address = SocketAddr::new(bind.unwrap_or(Ipv4Addr::LOCALHOST.into()), port);
         let listener = match bind.is_some_and(|ip| ip.is_loopback()) {
             true => host.listen(address).await,

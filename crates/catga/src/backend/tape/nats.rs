@@ -1,5 +1,7 @@
 use std::path::PathBuf;
+use std::sync::Arc;
 
+use catga_config::{JournalKind, SETTINGS, Settings};
 use catga_host::{Environment, VariableError};
 use catga_nats::NatsOptions;
 
@@ -25,7 +27,7 @@ pub struct Nats {
     #[cfg(feature = "http")]
     pub(super) opens_port: bool,
     pub(super) application: Option<String>,
-    pub(super) variables: Environment,
+    pub(super) settings: Arc<Settings>,
 }
 
 /// The store of the journal for nodes on NATS; see [`Nats::journal`].
@@ -45,10 +47,10 @@ pub enum JournalStore {
 impl Nats {
     /// Uses the servers at `urls`, which are separated by commas. No `Nats__…` variable is read.
     pub fn new(urls: impl AsRef<str>) -> Self {
-        Self::with(NatsOptions::new(urls), Environment::of_process())
+        Self::with(NatsOptions::new(urls), Arc::new(SETTINGS.read(&Environment::of_process())))
     }
 
-    fn with(options: NatsOptions, variables: Environment) -> Self {
+    fn with(options: NatsOptions, settings: Arc<Settings>) -> Self {
         Self {
             options,
             journal: JournalStore::JetStream,
@@ -57,21 +59,12 @@ impl Nats {
             #[cfg(feature = "http")]
             opens_port: false,
             application: None,
-            variables,
+            settings,
         }
     }
 
-    /// Reads the environment of the process.
-    ///
-    /// | variable | meaning |
-    /// |---|---|
-    /// | `Nats__Url` | the servers (`nats://localhost:4222`) |
-    /// | `Nats__User`, `Nats__Password`, `Nats__Token`, `Nats__Credentials` | how to log in |
-    /// | `Nats__TlsCa`, `Nats__TlsCert`, `Nats__TlsKey` | the files for TLS |
-    /// | `Nats__Replicas`, `Nats__Monitor` | see [`replicas`](Self::replicas) and [`monitor`](Self::monitor) |
-    /// | `Nats__MaxBytes` | see [`max_bytes`](Self::max_bytes) |
-    /// | `Journal__In` | `jetstream` (the default), `redis` or `postgres` |
-    /// | `Redis__Connection` (`localhost:6379`), `Postgres__Connection` | the server that `Journal__In` chooses |
+    /// Reads the variables of the section `nats`, such as `Nats__Url` (`nats://localhost:4222`). `Journal__In` chooses
+    /// the store: `jetstream` (the default), `redis` at `Redis__Connection`, or `postgres` at `Postgres__Connection`.
     ///
     /// # Errors
     /// When a variable is invalid, or chooses a store whose feature this build lacks.
@@ -84,31 +77,46 @@ impl Nats {
     /// # Errors
     /// As for [`from_env`](Self::from_env).
     pub fn from_variables(variables: &Environment) -> Result<Self, VariableError> {
+        Self::from_settings(&Arc::new(SETTINGS.read(variables)), variables)
+    }
+
+    /// `variables` has the options of libpq.
+    #[cfg_attr(
+        not(feature = "postgres"),
+        allow(unused_variables, reason = "only PostgreSQL reads them")
+    )]
+    pub(super) fn from_settings(
+        settings: &Arc<Settings>,
+        variables: &Environment,
+    ) -> Result<Self, VariableError> {
+        let options = NatsOptions::new(settings.nats.url.built_in()).apply(&settings.nats)?;
         #[allow(unused_mut, reason = "the other stores are features")]
-        let mut nats = Self::with(NatsOptions::from_variables(variables)?, variables.clone());
+        let mut nats = Self::with(options, Arc::clone(settings));
         #[cfg(feature = "redis")]
-        nats.unused.extend(Redis::journal_from_variables(variables)?.map(JournalStore::Redis));
+        nats.unused.extend(settings.redis.connection.get()?.map(|it| Redis::new(it).into()));
         #[cfg(feature = "postgres")]
-        nats.unused
-            .extend(Postgres::journal_from_variables(variables)?.map(JournalStore::Postgres));
-        let Some(value) = variables.text("Journal__In")? else { return Ok(nats) };
-        let expected = match value.to_ascii_lowercase().as_str() {
-            "jetstream" | "nats" => return Ok(nats.journal(JournalStore::JetStream)),
+        nats.unused.extend(Postgres::from_settings(&settings.postgres, variables)?.map(Into::into));
+        match settings.journal.r#in.get()? {
+            None | Some(JournalKind::JetStream) => Ok(nats),
             #[cfg(feature = "redis")]
-            "redis" | "valkey" => return Ok(nats.journal(Redis::from_variables(variables)?)),
+            Some(JournalKind::Redis) => {
+                Ok(nats.journal(Redis::new(settings.redis.connection.or_built_in()?)))
+            }
             #[cfg(not(feature = "redis"))]
-            "redis" | "valkey" => "this program was built without the feature `redis` of `catga`",
+            Some(JournalKind::Redis) => Err(settings
+                .journal
+                .r#in
+                .error("this program was built without the feature `redis` of `catga`")),
             #[cfg(feature = "postgres")]
-            "postgres" | "postgresql" => {
-                return Ok(nats.journal(super::required_postgres(variables)?));
+            Some(JournalKind::Postgres) => {
+                Ok(nats.journal(super::required_postgres(settings, variables)?))
             }
             #[cfg(not(feature = "postgres"))]
-            "postgres" | "postgresql" => {
-                "this program was built without the feature `postgres` of `catga`"
-            }
-            _ => "it must be jetstream, redis or postgres",
-        };
-        Err(VariableError { name: "Journal__In", value, expected })
+            Some(JournalKind::Postgres) => Err(settings
+                .journal
+                .r#in
+                .error("this program was built without the feature `postgres` of `catga`")),
+        }
     }
 
     /// Stores the journal in `store`, such as a `Redis` or a `Postgres`. The NATS servers then need no JetStream.

@@ -3,10 +3,7 @@
 use catga_runtime::StartFault;
 
 use super::Servers;
-
-/// The variables with the files for TLS between peers: the CAs, the certificate and the key.
-pub(crate) const TLS_VARIABLES: [&str; 3] =
-    ["CLUSTER_TLS_CA", "CLUSTER_TLS_CERT", "CLUSTER_TLS_KEY"];
+use crate::backend::peer_tls;
 
 impl Servers {
     /// Requires mutual TLS between nodes on PostgreSQL, as [`Cluster::tls`](crate::Cluster::tls) does between members.
@@ -33,7 +30,8 @@ impl Servers {
         if self.has_links() {
             return;
         }
-        let given = TLS_VARIABLES.into_iter().filter(|name| self.variables.is_set(name));
+        let files = peer_tls::settings(&self.settings.cluster).into_iter();
+        let given = files.filter(|file| file.is_set()).map(|file| file.variable());
         #[cfg(all(feature = "postgres", feature = "tls"))]
         let given = given.chain(self.links.tls.as_ref().map(|_| "Servers::tls"));
         faults.extend(given.map(|option| {

@@ -2,61 +2,33 @@
 
 use std::error::Error;
 
-use catga_host::Environment;
+use catga_config::{AnySetting, ApiKeySettings, HttpSettings, TokenSettings, with_origins};
 
 use super::{ApiKeys, Authentication, CredentialOptions, check_given_prefixes};
-use crate::server::settings::setting_origins::with_origins;
-
-/// The variables of the settings `http.tokens`.
-pub(super) mod of_tokens {
-    pub(crate) const ISSUER: &str = "CATGA__HTTP__TOKENS__ISSUER";
-    pub(crate) const AUDIENCE: &str = "CATGA__HTTP__TOKENS__AUDIENCE";
-    pub(crate) const AUDIENCE_CLAIM: &str = "CATGA__HTTP__TOKENS__AUDIENCE_CLAIM";
-    pub(crate) const KEYS_URL: &str = "CATGA__HTTP__TOKENS__KEYS_URL";
-    pub(crate) const KEYS_FILE: &str = "CATGA__HTTP__TOKENS__KEYS_FILE";
-    pub(crate) const ISSUER_CA: &str = "CATGA__HTTP__TOKENS__ISSUER_CA";
-    pub(crate) const TENANT: &str = "CATGA__HTTP__TOKENS__TENANT_CLAIM";
-    pub(crate) const GRANTS: &str = "CATGA__HTTP__TOKENS__GRANT_CLAIMS";
-    pub(crate) const PREFIX: &str = "CATGA__HTTP__TOKENS__PREFIX";
-    pub(super) const ALL: [&str; 9] =
-        [ISSUER, AUDIENCE, AUDIENCE_CLAIM, KEYS_URL, KEYS_FILE, ISSUER_CA, TENANT, GRANTS, PREFIX];
-    pub(super) const PATHS: [&str; 9] = [
-        "http.tokens.issuer",
-        "http.tokens.audience",
-        "http.tokens.audience_claim",
-        "http.tokens.keys_url",
-        "http.tokens.keys_file",
-        "http.tokens.issuer_ca",
-        "http.tokens.tenant_claim",
-        "http.tokens.grant_claims",
-        "http.tokens.prefix",
-    ];
-}
-
-const KEYS_FILE: &str = "CATGA__HTTP__API_KEYS__FILE";
-const KEYS_PREFIX: &str = "CATGA__HTTP__API_KEYS__PREFIX";
-const KEYS_PATHS: [&str; 2] = ["http.api_keys.file", "http.api_keys.prefix"];
 
 /// Overrides or adds the tokens and API keys in `callers`. Returns errors for incomplete or ambiguous settings.
-pub(crate) fn configure(callers: &mut Vec<Authentication>, variables: &Environment) -> Vec<String> {
+pub(crate) fn configure(callers: &mut Vec<Authentication>, http: &HttpSettings) -> Vec<String> {
     let applied = [
-        (configure_tokens(callers, variables), &of_tokens::PATHS[..]),
-        (configure_keys(callers, variables), &KEYS_PATHS[..]),
+        configure_tokens(callers, &http.tokens)
+            .map_err(|why| with_origins(why, &http.tokens.all())),
+        configure_keys(callers, &http.api_keys)
+            .map_err(|why| with_origins(why, &http.api_keys.all())),
     ];
-    let fault =
-        |(result, paths): (Result<_, _>, _)| Some(with_origins(result.err()?, variables, paths));
-    let mut faults: Vec<_> = applied.into_iter().filter_map(fault).collect();
+    let mut faults: Vec<_> = applied.into_iter().filter_map(Result::err).collect();
     if faults.is_empty() {
-        faults.extend(missing_prefixes(callers, variables));
-        faults.extend(invalid_prefixes(callers, variables));
+        faults.extend(missing_prefixes(callers, http));
+        faults.extend(invalid_prefixes(callers, http));
     }
     faults
 }
 
+/// A blank prefix counts too: a section with only that setting must not leave the server unauthenticated.
+fn is_given(section: &[&AnySetting]) -> bool {
+    section.iter().any(|setting| setting.origin().is_some())
+}
+
 /// Returns an error that names the missing prefix settings. None if none are missing, or settings cannot add them.
-fn missing_prefixes(callers: &[Authentication], variables: &Environment) -> Option<String> {
-    let sets_keys = variables.contains(KEYS_FILE) || variables.contains(KEYS_PREFIX);
-    let sets_tokens = of_tokens::ALL.iter().any(|name| variables.contains(name));
+fn missing_prefixes(callers: &[Authentication], http: &HttpSettings) -> Option<String> {
     let without: Vec<_> = callers.iter().filter(|caller| caller.prefix.is_empty()).collect();
     let has = |are_keys: bool| {
         let mut options = without.iter().filter_map(|caller| caller.options.as_ref());
@@ -64,30 +36,27 @@ fn missing_prefixes(callers: &[Authentication], variables: &Environment) -> Opti
     };
     // Advises prefixes only for configured callers, so that the program's own callers keep their ids.
     let settings = [
-        (sets_keys && has(true), "`http.api_keys.prefix`, such as to `key:`", &KEYS_PATHS[..]),
-        (
-            sets_tokens && has(false),
-            "`http.tokens.prefix`, such as to `user:`",
-            &of_tokens::PATHS[..],
-        ),
+        (has(true), "`http.api_keys.prefix`, such as to `key:`", http.api_keys.all()),
+        (has(false), "`http.tokens.prefix`, such as to `user:`", http.tokens.all()),
     ];
-    let advice = settings.iter().filter(|(applies, ..)| *applies);
-    let advice: Vec<_> =
-        advice.map(|(_, text, paths)| with_origins(text, variables, paths)).collect();
+    let advice = settings.iter().filter(|(applies, _, section)| *applies && is_given(section));
+    let advice: Vec<_> = advice.map(|(_, text, section)| with_origins(text, section)).collect();
     let needed = advice.get(..without.len().checked_sub(1)?).filter(|it| !it.is_empty())?;
     let why = "several kinds of credentials may give the same id to different callers";
     Some(format!("{why}: set {}", needed.join(", and ")))
 }
 
 /// Validates the prefixes if a setting defines any. Each error names the origin of the setting.
-fn invalid_prefixes(callers: &[Authentication], variables: &Environment) -> Vec<String> {
+fn invalid_prefixes(callers: &[Authentication], http: &HttpSettings) -> Vec<String> {
     let mut faults = Vec::new();
-    if variables.is_set(KEYS_PREFIX) || variables.is_set(of_tokens::PREFIX) {
+    if http.api_keys.prefix.is_set() || http.tokens.prefix.is_set() {
         let prefixes: Vec<_> = callers.iter().map(|caller| caller.prefix.as_str()).collect();
         check_given_prefixes(&prefixes, &mut faults);
     }
-    let paths = ["http.tokens.prefix", "http.api_keys.prefix"];
-    faults.iter().map(|fault| with_origins(fault, variables, &paths)).collect()
+    faults
+        .iter()
+        .map(|fault| with_origins(fault, &[&http.tokens.prefix, &http.api_keys.prefix]))
+        .collect()
 }
 
 #[cfg_attr(
@@ -96,10 +65,9 @@ fn invalid_prefixes(callers: &[Authentication], variables: &Environment) -> Vec<
 )]
 fn configure_tokens(
     callers: &mut Vec<Authentication>,
-    variables: &Environment,
+    settings: &TokenSettings,
 ) -> Result<(), Box<dyn Error>> {
-    // A blank prefix counts too: a section with only that setting must not leave the server unauthenticated.
-    if of_tokens::ALL.iter().any(|name| variables.contains(name)) {
+    if is_given(&settings.all()) {
         #[cfg(not(feature = "tokens"))]
         return Err("`http.tokens` needs a program with the feature `tokens` of `catga`".into());
         #[cfg(feature = "tokens")]
@@ -108,8 +76,8 @@ fn configure_tokens(
                 CredentialOptions::Tokens(tokens) => Some(super::Tokens::clone(tokens)),
                 CredentialOptions::ApiKeys(_) => None,
             };
-            let make = |own| Ok(super::Tokens::configured(own, variables)?.into());
-            replace(callers, ("http.tokens", variables.text(of_tokens::PREFIX)?), of_kind, make)?;
+            let make = |own| Ok(super::Tokens::configured(own, settings)?.into());
+            replace(callers, ("http.tokens", settings.prefix.get()?), of_kind, make)?;
         }
     }
     Ok(())
@@ -117,10 +85,10 @@ fn configure_tokens(
 
 fn configure_keys(
     callers: &mut Vec<Authentication>,
-    variables: &Environment,
+    settings: &ApiKeySettings,
 ) -> Result<(), Box<dyn Error>> {
-    let (file, prefix) = (variables.path(KEYS_FILE)?, variables.text(KEYS_PREFIX)?);
-    if file.is_some() || variables.contains(KEYS_PREFIX) {
+    let (file, prefix) = (settings.file.get()?, settings.prefix.get()?);
+    if is_given(&settings.all()) {
         let of_kind = |options: &CredentialOptions| match options {
             CredentialOptions::ApiKeys(keys) => Some(keys.clone()),
             #[cfg(feature = "tokens")]

@@ -2,86 +2,55 @@
 
 use std::error::Error;
 
-use catga_host::Environment;
+use catga_config::{HttpSettings, RateSettings, with_origins};
 use catga_runtime::StartFault;
 
 use super::{FAILURES, Rate, RateOptions};
-use crate::server::settings::setting_origins::with_origins;
-
-/// A section, with its `per_second`, `per_minute` and `burst`.
-struct Section {
-    name: &'static str,
-    paths: [&'static str; 3],
-    variables: [&'static str; 3],
-}
-
-const ALL: Section = Section {
-    name: "http.rate",
-    paths: ["http.rate.per_second", "http.rate.per_minute", "http.rate.burst"],
-    variables: [
-        "CATGA__HTTP__RATE__PER_SECOND",
-        "CATGA__HTTP__RATE__PER_MINUTE",
-        "CATGA__HTTP__RATE__BURST",
-    ],
-};
-
-const FAILED: Section = Section {
-    name: "http.failed_authentications",
-    paths: [
-        "http.failed_authentications.per_second",
-        "http.failed_authentications.per_minute",
-        "http.failed_authentications.burst",
-    ],
-    variables: [
-        "CATGA__HTTP__FAILED_AUTHENTICATIONS__PER_SECOND",
-        "CATGA__HTTP__FAILED_AUTHENTICATIONS__PER_MINUTE",
-        "CATGA__HTTP__FAILED_AUTHENTICATIONS__BURST",
-    ],
-};
 
 impl RateOptions {
     /// # Errors
     /// When the settings are incomplete or contradict each other.
-    pub(crate) fn configure(&mut self, variables: &Environment) -> Result<(), Box<dyn Error>> {
-        self.all = ALL.read(variables, self.all)?.or(self.all);
-        self.failures = FAILED.read(variables, self.failures.or(Some(FAILURES)))?.or(self.failures);
+    pub(crate) fn apply(&mut self, http: &HttpSettings) -> Result<(), Box<dyn Error>> {
+        self.all = rate(&http.rate, self.all)?.or(self.all);
+        let failures = rate(&http.failed_authentications, self.failures.or(Some(FAILURES)))?;
+        self.failures = failures.or(self.failures);
         Ok(())
     }
 }
 
 /// Returns the errors of rate settings that are invalid regardless of the program's options.
-pub(crate) fn contradictions(variables: &Environment) -> impl Iterator<Item = StartFault> {
-    [ALL, FAILED].into_iter().filter_map(|section| section.contradiction(variables))
+pub(crate) fn contradictions(http: &HttpSettings) -> impl Iterator<Item = StartFault> {
+    [&http.rate, &http.failed_authentications].into_iter().filter_map(contradiction)
 }
 
-impl Section {
-    fn contradiction(&self, variables: &Environment) -> Option<StartFault> {
-        self.variables[..2].iter().all(|name| variables.is_set(name)).then(|| {
-            let value = with_origins("per second and per minute", variables, &self.paths[..2]);
-            let why = "remove `per_second` or `per_minute`".to_owned();
-            StartFault::BadOption { option: self.name, value, why }
-        })
-    }
+fn contradiction(section: &RateSettings) -> Option<StartFault> {
+    (section.per_second.is_set() && section.per_minute.is_set()).then(|| StartFault::BadOption {
+        option: name(section),
+        value: with_origins(
+            "per second and per minute",
+            &[&section.per_second, &section.per_minute],
+        ),
+        why: "remove `per_second` or `per_minute`".to_owned(),
+    })
+}
 
-    /// The rate of the section; none if it has no setting. A burst alone changes `former`.
-    fn read(
-        &self,
-        variables: &Environment,
-        former: Option<Rate>,
-    ) -> Result<Option<Rate>, Box<dyn Error>> {
-        if let Some(fault) = self.contradiction(variables) {
-            return Err(fault.to_string().into());
-        }
-        let [per_second, per_minute, burst] =
-            self.variables.map(|name| variables.parse::<u32>(name, "it must be a number"));
-        let given = per_second?.map(Rate::per_second).or(per_minute?.map(Rate::per_minute));
-        match (given.or(former), burst?) {
-            (_, None) => Ok(given),
-            (Some(rate), Some(burst)) => Ok(Some(rate.burst(burst))),
-            (None, Some(_)) => {
-                let why = format!("`{}` needs either `per_second` or `per_minute`", self.name);
-                Err(with_origins(why, variables, &self.paths).into())
-            }
+fn name(section: &RateSettings) -> &'static str {
+    section.burst.path().trim_end_matches(".burst")
+}
+
+/// The rate of the section; none if it has no setting. A burst alone changes `former`.
+fn rate(section: &RateSettings, former: Option<Rate>) -> Result<Option<Rate>, Box<dyn Error>> {
+    if let Some(fault) = contradiction(section) {
+        return Err(fault.to_string().into());
+    }
+    let per_minute = section.per_minute.get()?.map(Rate::per_minute);
+    let given = section.per_second.get()?.map(Rate::per_second).or(per_minute);
+    match (given.or(former), section.burst.get()?) {
+        (_, None) => Ok(given),
+        (Some(rate), Some(burst)) => Ok(Some(rate.burst(burst))),
+        (None, Some(_)) => {
+            let why = format!("`{}` needs either `per_second` or `per_minute`", name(section));
+            Err(with_origins(why, &section.all()).into())
         }
     }
 }

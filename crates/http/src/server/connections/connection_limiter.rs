@@ -18,9 +18,6 @@ use crate::response::problem::Problem;
 use crate::server::drain::closing::close_after;
 use crate::server::observer::{new_trace, trace_of};
 
-/// The default limit: far more than clients that pool their connections need.
-const CONNECTIONS_MAX: usize = 4096;
-
 /// How many connections are accepted above the limit, for one request each: probes and peers get through
 /// even when clients use up the limit.
 const SPARE: usize = 64;
@@ -61,7 +58,10 @@ impl ConnectionLimiter {
     pub(crate) fn new(wanted: Option<usize>, open_files: Option<u64>) -> Self {
         let room = open_files.and_then(|max| usize::try_from(max / 2).ok()).unwrap_or(usize::MAX);
         let spare = SPARE.min(room / 4);
-        let regular = wanted.unwrap_or(CONNECTIONS_MAX).min(room - spare).max(1);
+        let regular = wanted
+            .unwrap_or(catga_config::SETTINGS.http.connections_max.built_in())
+            .min(room - spare)
+            .max(1);
         let (regular, spare) = (PermitPool::new(regular), PermitPool::new(spare));
         Self { regular, spare, full_logged: LogInterval::default() }
     }

@@ -129,12 +129,12 @@ async fn serve_megabyte(client: impl AsyncFnOnce(DuplexStream)) -> Duration {
 async fn a_client_that_reads_nothing_is_disconnected_and_a_slow_one_is_not() {
     let mut kept = None;
     let took = serve_megabyte(async |stream| kept = Some(stream)).await;
-    assert_eq!(took.as_secs(), ANSWER_WAIT.as_secs(), "{took:?}");
+    assert_eq!(took.as_secs(), ClientLimits::default().answer_wait.as_secs(), "{took:?}");
     drop(kept);
     let took = serve_megabyte(async |mut stream| {
         let mut got = 0;
         while got < 1 << 20 {
-            tokio::time::sleep(ANSWER_WAIT / 2).await;
+            tokio::time::sleep(ClientLimits::default().answer_wait / 2).await;
             let mut bytes = vec![0; 1 << 16];
             let mut read = 0;
             while read < bytes.len() && got < 1 << 20 {
@@ -144,7 +144,7 @@ async fn a_client_that_reads_nothing_is_disconnected_and_a_slow_one_is_not() {
             }
         }
     });
-    assert!(took.await > ANSWER_WAIT * 5);
+    assert!(took.await > ClientLimits::default().answer_wait * 5);
 }
 
 /// Lets all other tasks of the test's one thread run.

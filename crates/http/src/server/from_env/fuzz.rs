@@ -1,5 +1,5 @@
+use catga_config::SETTINGS;
 use catga_fuzz::Choices;
-use catga_host::Environment;
 
 use super::{address, endpoint};
 use crate::{AdminToken, ServeError};
@@ -23,7 +23,7 @@ fn an_environment_gives_an_address_or_names_the_invalid_variable() {
         let bind = choices.flip().then(|| changed(&mut choices, good));
         let given = [("PORT", &port), ("BIND", &bind)];
         let given = given.into_iter().filter_map(|(name, value)| Some((name, value.as_ref()?)));
-        match address(&given.collect::<Environment>()) {
+        match address(&SETTINGS.http.read(&given.collect())) {
             Ok(address) => {
                 let port = port.as_deref().map(trimmed).filter(|port| !port.is_empty());
                 assert_eq!(port.map_or(Ok(5001), str::parse), Ok(address.port()));

@@ -3,11 +3,12 @@ use std::collections::{HashMap, HashSet};
 use std::fmt;
 use std::sync::{Arc, OnceLock};
 
+use catga_config::Settings;
 use catga_core::{
     Durable, Each, Event, Format, Handle, Journalled, Kind, Layer, Message, Offset, PersonCipher,
     Plain, PlainDispatch, Registrar, Registry, Request, Scope, Service, Stack, Subscriber,
 };
-use catga_host::{Environment, Task};
+use catga_host::Task;
 use parking_lot::Mutex;
 
 use crate::base::context::NodeContext;
@@ -46,7 +47,7 @@ pub(super) struct Assembly {
     /// The views that the service of each message type reads.
     views: HashMap<TypeId, Views>,
     pub(super) modules: Vec<ModuleParts>,
-    pub(super) variables: Option<Environment>,
+    pub(super) settings: Option<Arc<Settings>>,
     pub(super) subscribers: HashSet<&'static str>,
     pub(super) subscriptions: Subscriptions,
     registry: Registry,
@@ -79,7 +80,7 @@ impl Assembly {
             handled: HashMap::new(),
             views: HashMap::new(),
             modules: Vec::new(),
-            variables: None,
+            settings: None,
             subscribers: HashSet::new(),
             subscriptions: Subscriptions::default(),
             registry: Registry::default(),
@@ -254,7 +255,7 @@ impl Assembly {
             tables: Tables(self.wiring.tables),
             dependencies: self.wiring.dependencies,
             modules: self.modules,
-            variables: self.variables,
+            settings: self.settings,
             subscriptions: self.subscriptions,
             agenda,
             metrics,

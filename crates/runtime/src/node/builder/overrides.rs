@@ -4,8 +4,9 @@ use std::any::Any;
 use std::fmt;
 use std::sync::Arc;
 
+use catga_config::Settings;
 use catga_core::{Fault, Layer, NodeName};
-use catga_host::{BoxFuture, Environment, Host};
+use catga_host::{BoxFuture, Host};
 
 use super::Builder;
 use crate::{Backend, Limits, Parts, StartFault};
@@ -16,12 +17,10 @@ use crate::{Backend, Limits, Parts, StartFault};
 pub struct Overridable {
     /// The name of the node, if it has one.
     pub name: Option<NodeName>,
-    /// Its limits.
-    pub limits: Limits,
     /// Its backend.
     pub backend: AnyBackend,
-    /// The variables that override the options of its server.
-    pub variables: Option<Environment>,
+    /// The settings that override its limits, and the options of its server.
+    pub settings: Option<Arc<Settings>>,
     /// Configuration errors, which prevent the start.
     pub faults: Vec<StartFault>,
 }
@@ -44,19 +43,20 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
         let Self { mut options, backend, edge, handlers, mut steps } = self;
         let mut node = Overridable {
             name: options.name,
-            limits: options.limits,
             backend: AnyBackend::new(backend),
-            variables: None,
+            settings: None,
             faults: Vec::new(),
         };
         if let Some(change) = options.change.take() {
             change(&mut node);
         }
-        let Overridable { name, limits, backend, variables, faults } = node;
-        (options.name, options.limits) = (name, limits);
+        let Overridable { name, backend, settings, mut faults } = node;
+        options.name = name;
+        let applied = settings.as_ref().and_then(|it| options.limits.apply(&it.limits).err());
+        faults.extend(applied.map(StartFault::from));
         steps.push(Box::new(|assembly| {
             assembly.wiring.faults.extend(faults);
-            assembly.variables = variables;
+            assembly.settings = settings;
         }));
         Builder { options, backend, edge, handlers, steps }
     }

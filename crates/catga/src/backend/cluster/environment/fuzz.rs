@@ -44,7 +44,7 @@ fn an_environment_is_parsed_or_its_errors_name_the_variables() {
             let (name, good) = *choices.one_of(&VARIABLES);
             variables.insert(name, mutated(&mut choices, good));
         }
-        let cluster = match Cluster::read(&variables.clone().into_iter().collect()) {
+        let cluster = match Cluster::from_variables(&variables.clone().into_iter().collect()) {
             Ok(cluster) => cluster,
             Err(error) => {
                 assert!(!error.faults.is_empty());
