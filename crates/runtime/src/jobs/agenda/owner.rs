@@ -22,7 +22,7 @@ use crate::base::supervisor::WorkKind;
 use crate::base::supervisor::WorkKind::Task;
 use crate::command::balance::Workload;
 use crate::command::commit::Writes;
-use crate::jobs::saga::EventWaits;
+use crate::jobs::saga::{EventWaits, RestingSagas};
 use crate::jobs::{saga, sends};
 
 /// How often the journal time is recorded while a timer waits. The effect has a reading of both
@@ -33,6 +33,7 @@ const RECORD_TIME_INTERVAL: Duration = Duration::from_secs(60);
 pub(crate) struct Owner {
     pub(crate) agenda: Arc<Agenda>,
     event_waits: EventWaits,
+    resting: RestingSagas,
     sends: Workers,
     sagas: Workers,
     /// Ends the workers.
@@ -77,6 +78,7 @@ impl Owner {
         Arc::new(Self {
             agenda: Arc::clone(agenda),
             event_waits: EventWaits::default(),
+            resting: RestingSagas::default(),
             sends: Workers::new(supervisor, WorkKind::Send, limits.sends_running),
             sagas: Workers::new(supervisor, WorkKind::Saga, limits.sagas_running),
             ended: Watermark::default(),
@@ -145,6 +147,8 @@ impl Owner {
         let journal = &*self.agenda.committer.journal;
         let watch = journal.watch_records(DOWNTIMES);
         loop {
+            // Only a saga that is loaded counts a new downtime.
+            self.resting.clear();
             let mut scans = FuturesUnordered::<BoxFuture<'_, Result<(), Fault>>>::new();
             for cohort in Downtimes::read(journal).await?.cohorts() {
                 for kind in kinds {
@@ -186,7 +190,9 @@ impl Owner {
         let run = || -> BoxFuture<'_, _> {
             match kind {
                 JobKind::Send => Box::pin(sends::run(&self.agenda, mailbox)),
-                JobKind::Saga => Box::pin(saga::run(&self.agenda, &self.event_waits, mailbox)),
+                JobKind::Saga => {
+                    Box::pin(saga::run(&self.agenda, &self.event_waits, &self.resting, mailbox))
+                }
             }
         };
         while !self.workers(kind).release(mailbox) {

@@ -1,7 +1,5 @@
 //! Pointers: records whose keys, `catga.agenda/KIND/CLOCK/TIME/NONCE/JOB`, say when a job is due.
 
-use std::fmt::Write;
-
 use bytes::Bytes;
 use catga_core::StreamName;
 use prost::Message;
@@ -32,10 +30,21 @@ impl JobKind {
     /// The key of a pointer. `nonce` keeps pointers of the same job and time apart.
     pub(crate) fn pointer(self, time: Time, nonce: u64, job: &str) -> StreamName {
         let (kind, clock, ms) = (self.name(), time.clock().name(), time.ms);
-        // `format!` would grow its string several times.
+        // Each saga and each send has several pointers, and `format!` is slow.
         let mut key = String::with_capacity(64 + job.len());
-        write!(key, "{PREFIX}{kind}/{clock}/{ms:016x}/{nonce:x}/{job}").expect("a string grows");
+        key.extend([PREFIX, kind, "/", clock, "/"]);
+        push_hex(&mut key, ms, 16);
+        key.push('/');
+        push_hex(&mut key, nonce, nonce.max(1).ilog2() / 4 + 1);
+        key.extend(["/", job]);
         StreamName::from_stored(key)
+    }
+}
+
+/// Appends the last `digits` hexadecimal digits of `number`.
+fn push_hex(text: &mut String, number: u64, digits: u32) {
+    for digit in (0..digits).rev() {
+        text.push(char::from(b"0123456789abcdef"[(number >> (4 * digit)) as usize & 15]));
     }
 }
 

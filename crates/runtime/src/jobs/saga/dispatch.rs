@@ -22,7 +22,7 @@ use crate::base::context::{Feature, check_incarnation};
 use crate::base::metrics::HandlerMetrics;
 use crate::base::race::unless;
 use crate::base::telemetry::{CommandOrigin, CommandResult};
-use crate::command::commit::{AdmittedCommand, PayloadHashes};
+use crate::command::commit::{AdmittedCommand, PayloadHashes, Writes};
 use crate::command::durable::command_log::log;
 use crate::command::payload_order::{tuple_order, tuples_differ};
 use crate::command::schemas::CommandSchemas;
@@ -110,7 +110,7 @@ impl<M: Request> Call for SagaCall<'_, M> {
 
 /// Begins or joins a saga whose function is on other nodes.
 pub(crate) async fn call_saga<M: Request>(
-    agenda: &Agenda,
+    agenda: &Arc<Agenda>,
     views: &Views,
     message: M,
     context: &Context,
@@ -120,7 +120,7 @@ pub(crate) async fn call_saga<M: Request>(
 }
 
 struct Caller<'a> {
-    agenda: &'a Agenda,
+    agenda: &'a Arc<Agenda>,
     views: &'a Views,
     context: &'a Context,
     report: &'a mut Option<Report>,
@@ -145,7 +145,7 @@ enum Progress {
 
 impl<'a> Caller<'a> {
     fn new<M: Request>(
-        agenda: &'a Agenda,
+        agenda: &'a Arc<Agenda>,
         views: &'a Views,
         context: &'a Context,
         report: &'a mut Option<Report>,
@@ -179,16 +179,7 @@ impl<'a> Caller<'a> {
             let mut offer = None;
             let is_new = context.key.is_none() && context.message_id.is_none();
             if is_new || matches!(self.progress(&id, asked).await?, Progress::Absent) {
-                let context = StoredContext::new(context, call.id);
-                let began = RunStart {
-                    input: (&input).into(),
-                    context,
-                    digest,
-                    tuple_order,
-                    cause: Some(Cause::default()),
-                    ..RunStart::default()
-                };
-                offer = self.begin(&id, began, &mut call).await?;
+                offer = self.begin(&id, (&input, asked), &mut call).await?;
             }
             // A waiting caller does not count against `limits.in_flight`, which the steps need.
             drop(call);
@@ -234,34 +225,54 @@ impl<'a> Caller<'a> {
     async fn begin<'i>(
         &'i self,
         id: &'i SagaId,
-        began: RunStart,
+        (input, asked): (&EncodedCommand, Input<'_>),
         call: &mut AdmittedCommand<'_>,
     ) -> Result<Option<Offer<'i>>, Fault> {
         let committer = &self.agenda.committer;
         committer.wait_for(Feature::Agenda, call.until).await;
         committer.check_agenda()?;
-        let has_function = self.agenda.catalog.get(&began.input.name).is_ok();
-        let (mut saga, mut function) = (Instance::begin(committer, id.clone(), began), None);
-        // Planning the first steps here saves an effect. Only the leader has the journal time for their timers.
-        if committer.runs_here() && has_function {
-            let mut machine = Machine::new(self.agenda, saga);
-            machine.advance();
-            (saga, function) = (machine.saga, machine.function);
-        }
-        if saga.record.block.is_some() {
-            // The worker runs into the same blocker and reports it.
-            saga.unblock(Now::of(committer));
-        }
-        let writes = saga.take_writes();
-        // A retry is not handed over: the former call may have committed the effect and started a worker.
-        let is_offered =
-            self.context.message_id.is_none() && function.is_some() && saga.record.is_running();
-        let offer = is_offered.then(|| self.agenda.handovers.offer(id, call.id, (saga, function)));
+        let began = RunStart {
+            input: input.into(),
+            context: StoredContext::new(self.context, call.id),
+            digest: asked.digest,
+            tuple_order: asked.tuple_order,
+            cause: Some(Cause::default()),
+            ..RunStart::default()
+        };
+        let (writes, offer) = self.first_effect(id, began, call.id);
         match committer.append_writes(call, writes, self.context).await {
             // Another call with the same key has begun the saga.
             Err(fault) if fault.code() == FaultCode::Contention => Ok(None),
-            appended => appended.map(|()| offer.flatten()),
+            appended => appended.map(|()| offer),
         }
+    }
+
+    /// The effect `call` that begins the saga, and the offer to a worker on this node.
+    fn first_effect<'i>(
+        &'i self,
+        id: &'i SagaId,
+        began: RunStart,
+        call: MessageId,
+    ) -> (Writes, Option<Offer<'i>>) {
+        let (agenda, committer) = (self.agenda, &self.agenda.committer);
+        let has_function = agenda.catalog.get(&began.input.name).is_ok();
+        let mut saga = Instance::begin(committer, id.clone(), began);
+        // Planning the first steps here saves an effect. Only the leader has the journal time for their timers.
+        if !(committer.runs_here() && has_function) {
+            return (saga.take_writes(), None);
+        }
+        let mut machine = Machine::new(agenda, saga);
+        machine.advance();
+        if machine.saga.record.block.is_some() {
+            // The worker runs into the same blocker and reports it.
+            machine.saga.unblock(Now::of(committer));
+        }
+        let writes = machine.saga.take_writes();
+        // A retry is not handed over: the former call may have committed the effect and started a worker.
+        let is_offered = self.context.message_id.is_none()
+            && machine.function.is_some()
+            && machine.saga.record.is_running();
+        (writes, is_offered.then(|| agenda.handovers.offer(id, call, machine)).flatten())
     }
 
     async fn answer(

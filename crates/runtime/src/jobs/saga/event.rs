@@ -207,6 +207,9 @@ pub(crate) struct Plan {
     /// The build that planned a timer, a deadline or a compensation; zero if it has no id. Earlier builds recorded none.
     #[prost(fixed64, optional, tag = "13")]
     pub(super) build: Option<u64>,
+    /// True if the step may wait for its first attempt. `due` does not count until it is planned again.
+    #[prost(bool, tag = "14")]
+    pub(super) is_queued: bool,
 }
 
 impl Plan {

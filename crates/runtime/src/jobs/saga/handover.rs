@@ -11,8 +11,7 @@ use tokio::sync::oneshot;
 
 use super::SagaId;
 use super::event::StoredResult;
-use super::function::Function;
-use super::instance::Instance;
+use super::machine::Machine;
 
 /// The answer of a saga, and the offset of its effect.
 pub(super) type AnswerWithOffset = (StoredResult, Offset);
@@ -22,7 +21,7 @@ pub(super) type AnswerWithOffset = (StoredResult, Offset);
 pub(crate) struct Handovers(Mutex<Option<OfferTable>>);
 
 struct OfferTable {
-    by_job: BTreeMap<String, Box<Handover>>,
+    by_job: BTreeMap<String, Handover>,
     limit: usize,
 }
 
@@ -30,8 +29,7 @@ struct OfferTable {
 pub(super) struct Handover {
     /// The id of that effect.
     call: MessageId,
-    pub(super) saga: Instance,
-    pub(super) function: Option<Box<Function>>,
+    pub(super) machine: Box<Machine>,
     pub(super) answer: oneshot::Sender<AnswerWithOffset>,
 }
 
@@ -58,10 +56,10 @@ impl Handovers {
         &'a self,
         id: &'a SagaId,
         call: MessageId,
-        (saga, function): (Instance, Option<Box<Function>>),
+        machine: Box<Machine>,
     ) -> Option<Offer<'a>> {
         let (sender, answer) = oneshot::channel();
-        let handover = Box::new(Handover { call, saga, function, answer: sender });
+        let handover = Handover { call, machine, answer: sender };
         let mut offered = self.0.lock();
         let OfferTable { by_job, limit } = offered.as_mut()?;
         if by_job.len() >= *limit || by_job.contains_key(id.job()) {
@@ -76,18 +74,18 @@ impl Handovers {
         &self,
         id: &SagaId,
         journal: &dyn Journal,
-    ) -> Result<Option<Box<Handover>>, Fault> {
+    ) -> Result<Option<Handover>, Fault> {
         let Some(mut handover) = self.remove(id, None) else { return Ok(None) };
         let Some(record) = journal.record(id.stream()).await? else { return Ok(None) };
         if journal.outcome(record.offset).await?.message_id != handover.call {
             return Ok(None);
         }
-        handover.saga.begun(record.offset);
+        handover.machine.saga.begun(record.offset);
         Ok(Some(handover))
     }
 
     /// Removes the offer of any call, or only that of `call`. The caller drops its function outside of the lock.
-    fn remove(&self, id: &SagaId, call: Option<MessageId>) -> Option<Box<Handover>> {
+    fn remove(&self, id: &SagaId, call: Option<MessageId>) -> Option<Handover> {
         let mut offered = self.0.lock();
         let by_job = &mut offered.as_mut()?.by_job;
         let found = by_job.get(id.job())?.call;

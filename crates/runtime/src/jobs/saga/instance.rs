@@ -137,6 +137,12 @@ impl Instance {
         }
     }
 
+    /// True if no other effect has changed the saga since its last commit.
+    pub(super) async fn is_current(&self, journal: &dyn Journal) -> Result<bool, Fault> {
+        let head = journal.record(self.id.stream()).await?;
+        Ok(head.map(|head| head.offset) == self.stored.as_ref().map(|(offset, _)| *offset))
+    }
+
     pub(super) fn has_ended(&self) -> bool {
         self.history.ended_at.is_some()
     }

@@ -1,21 +1,28 @@
 //! Decides what a saga records and runs next. A step begins only after the worker has committed its plan.
+//!
+//! The [`Machine`] owns the saga and its function. [`open_steps`] indexes what the steps wait for, and [`signals`]
+//! reads the events and children among that. Results, signals and time go in; pending writes and attempts come out.
 
+mod attempt;
 mod attempts;
 mod ending;
+mod event_wait;
 mod injection;
 mod open_steps;
 mod planning;
 mod runnable;
 mod signals;
-mod step_span;
 
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 
 use catga_core::saga::StepResult;
 use catga_core::{Context, Fault, FaultCode, StreamName, Timestamp};
 
-use self::attempts::Attempt;
-use self::open_steps::{Group, OpenSteps};
+use self::attempt::Attempt;
+use self::open_steps::OpenSteps;
+use self::signals::Signals;
+use super::EventWaits;
 use super::event::{SagaChange, StepKind};
 use super::function::Function;
 use super::instance::Instance;
@@ -30,10 +37,10 @@ use crate::jobs::agenda::time::{Clock, Now, Time};
 /// The size of pending events above which an effect is committed before the saga continues.
 const BATCH_BYTES: usize = 1 << 20;
 
-pub(super) struct Machine<'a> {
-    agenda: &'a Agenda,
+pub(super) struct Machine {
+    agenda: Arc<Agenda>,
     pub(super) saga: Instance,
-    context: Context,
+    pub(super) context: Context,
     /// None before the function starts and after it ends. Boxed, since it is moved for each result.
     pub(super) function: Option<Box<Function>>,
     open: OpenSteps,
@@ -45,16 +52,7 @@ pub(super) struct Machine<'a> {
     attempts: BTreeMap<u32, Attempt>,
     /// The results that are not recorded yet.
     results: VecDeque<(u32, AttemptResult)>,
-    /// The time at which the stream ended, for each wait in `results` that failed for that reason.
-    stream_ends: BTreeMap<u32, Timestamp>,
-    /// True if an awaited event or the end of a child may have arrived. No timer fires before they are read.
-    pub(super) has_unread_signals: bool,
-    /// True if several steps waited for the same events at the last read of signals.
-    shared_waits: bool,
-    /// The waits that the function did not await at that read.
-    held_waits: Vec<u32>,
-    /// The time of that read.
-    signals_read: Now,
+    pub(super) signals: Signals,
     /// True if the function of a cancelled saga has failed, so that the saga ends without it.
     has_lost_function: bool,
     /// True if a call was polled since the last [`advance`](Self::advance).
@@ -67,29 +65,69 @@ pub(super) struct Machine<'a> {
     error_watch: ErrorWatch,
 }
 
-impl<'a> Machine<'a> {
-    pub(super) fn new(agenda: &'a Agenda, saga: Instance) -> Self {
+impl Machine {
+    /// Boxed, since it passes between a caller and workers.
+    pub(super) fn new(agenda: &Arc<Agenda>, saga: Instance) -> Box<Self> {
         let now = Now::of(&agenda.committer);
-        Self {
+        Box::new(Self {
             error_watch: agenda.committer.error_texts.watch(),
-            agenda,
+            agenda: Arc::clone(agenda),
             context: saga.history.began.context.to_context(),
             open: OpenSteps::of(&saga.history),
+            signals: Signals::of(&saga.history, now),
             saga,
             function: None,
             cancel: None,
             cancel_key: None,
             attempts: BTreeMap::new(),
             results: VecDeque::new(),
-            stream_ends: BTreeMap::new(),
-            has_unread_signals: false,
-            shared_waits: false,
             is_woken: false,
             has_more: false,
-            held_waits: Vec::new(),
-            signals_read: now,
             has_lost_function: false,
             now,
+        })
+    }
+
+    /// Prepares for a worker, which may have missed wake-ups.
+    pub(super) fn take_over(&mut self) {
+        self.error_watch = self.agenda.committer.error_texts.watch();
+        self.signals.expect(&self.saga);
+    }
+
+    /// Takes the due pointers, and reads the cancel request. A pointer is removed only after its signal has been read.
+    pub(super) async fn wake(&mut self, pointers: &[StreamName]) -> Result<(), Fault> {
+        let (journal, saga) = (&self.agenda.committer.journal, &mut self.saga);
+        for pointer in pointers {
+            if journal.record(pointer).await?.is_some() {
+                saga.pointers.push(pointer.clone());
+            }
+        }
+        let cancel_key = &*self.cancel_key.get_or_insert_with(|| saga.id.cancel_key());
+        if let Some(request) = journal.record(cancel_key).await? {
+            self.cancel = Some(String::from_utf8_lossy(&request.value).into_owned());
+            if saga.has_ended() {
+                saga.pending.delete(cancel_key.clone());
+            }
+        }
+        if !saga.pointers.is_empty() && !pointers.is_empty() {
+            self.signals.expect(saga);
+        }
+        Ok(())
+    }
+
+    /// Reads the events and the children that the saga waits for.
+    pub(super) async fn read_signals(&mut self, watcher: &EventWaits) -> Result<(), Fault> {
+        let (saga, function) = (&mut self.saga, self.function.as_deref_mut());
+        let results = self.signals.read((&self.agenda, watcher), saga, function).await?;
+        self.results.extend(results);
+        Ok(())
+    }
+
+    fn check_signals(&mut self) {
+        if let Some(function) = self.function.as_deref().filter(|_| self.signals.has_waits()) {
+            let timers = self.timers().map(|(_, due)| due).chain(self.deadline());
+            let needs_read = self.signals.needs_read(function, self.now, timers);
+            self.signals.is_unread |= needs_read;
         }
     }
 
@@ -175,17 +213,23 @@ impl<'a> Machine<'a> {
     }
 
     fn push(&mut self, step: u32, change: SagaChange) {
-        use SagaChange::{Abandoned, Completed, Deferred, Planned};
+        use SagaChange::{Abandoned, ChildEnded, Completed, Deferred, Planned};
         if matches!(&change, Planned(plan) if plan.due.is_some()) {
             record_clocks(self.now, &mut self.saga.pending);
         }
-        let moves_step = matches!(change, Planned(_) | Completed(_) | Deferred(_) | Abandoned(()));
+        let moves_step = matches!(
+            change,
+            Planned(_) | Completed(_) | Deferred(_) | Abandoned(()) | ChildEnded(_)
+        );
         if moves_step && let Some(former) = self.saga.history.steps.get(step as usize) {
             self.open.remove(step, former);
         }
         self.saga.push(self.now.wall, step, change);
         if moves_step && self.saga.history.step(step).is_open() {
             self.open.insert(step, self.saga.history.step(step));
+        }
+        if moves_step {
+            self.signals.update(step, &self.saga.history);
         }
     }
 
@@ -195,7 +239,7 @@ impl<'a> Machine<'a> {
             return;
         }
         let (history, is_by_crash) = (&self.saga.history, matches!(why, Interrupted::Crashed(_)));
-        let steps = self.open.steps(Group::Command).chain(self.open.steps(Group::External));
+        let steps = self.open.commands.iter().chain(&self.open.external).copied();
         let steps: Vec<_> = steps.filter(|step| history.step(*step).is_open()).take(2).collect();
         // Of several open steps, it is not known which one an operator should skip.
         let step = match history.outcome {
@@ -212,14 +256,16 @@ impl<'a> Machine<'a> {
         (self.function, self.saga.record.block) = (None, Some(block));
         self.attempts.clear();
         self.results.clear();
-        self.stream_ends.clear();
+        self.signals.stream_ends.clear();
     }
 
     /// The next result to record. Timers come last, unless they were due before the next event or end of a stream.
     fn next_result(&mut self) -> Option<(u32, AttemptResult)> {
         let earlier = match self.results.front() {
             Some((_, Ok(StepResult::Event(event)))) => self.next_timer(Some(event.meta.at)),
-            Some((step, _)) => self.stream_ends.get(step).and_then(|at| self.next_timer(Some(*at))),
+            Some((step, _)) => {
+                self.signals.stream_ends.get(step).and_then(|at| self.next_timer(Some(*at)))
+            }
             None => None,
         };
         earlier.or_else(|| self.next_attempted()).or_else(|| self.next_timer(None))
@@ -228,7 +274,9 @@ impl<'a> Machine<'a> {
     /// The result of the earliest expired timer or timeout. With `before`, it must be due before that wall time.
     fn next_timer(&self, before: Option<Timestamp>) -> Option<(u32, AttemptResult)> {
         let fired = self.timers().filter(|(_, due)| match before {
-            Some(before) => self.signals_read.has_reached(*due) && self.now.wall_at(*due) < before,
+            Some(before) => {
+                self.signals.read_at.has_reached(*due) && self.now.wall_at(*due) < before
+            }
             None => self.has_fired(*due),
         });
         let (step, _) = fired.min_by_key(|(step, due)| (self.now.wall_at(*due), *step))?;
@@ -245,10 +293,18 @@ impl<'a> Machine<'a> {
 
     /// On each clock, the awaited step that is due first.
     fn timers(&self) -> impl Iterator<Item = (u32, Time)> {
-        Clock::ALL.into_iter().filter_map(|clock| {
-            let step = self.awaited_in(Group::Timer(clock)).next()?;
-            Some((step, self.saga.history.step(step).plan.due?))
+        self.open.timers.iter().filter(|timers| !timers.is_empty()).filter_map(|timers| {
+            let function = self.function.as_ref()?;
+            let (_, step) = timers.iter().find(|(_, step)| function.awaits(*step))?;
+            Some((*step, self.saga.history.step(*step).plan.due?))
         })
+    }
+
+    /// True if all is recorded, and only a wake-up or a time lets the saga continue.
+    pub(super) fn is_waiting(&self) -> bool {
+        let record = &self.saga.record;
+        let is_open = !self.saga.has_ended() && record.block.is_none();
+        is_open && !record.is_running() && self.is_idle() && !self.saga.has_changes()
     }
 
     fn deadline(&self) -> Option<Time> {
@@ -256,7 +312,7 @@ impl<'a> Machine<'a> {
     }
 
     fn has_fired(&self, due: Time) -> bool {
-        !self.has_unread_signals && self.now.has_reached(due)
+        !self.signals.is_unread && self.now.has_reached(due)
     }
 
     /// The next time on each clock at which there is something to do.
@@ -279,7 +335,7 @@ impl<'a> Machine<'a> {
             return self.saga.record.alarms.clear();
         }
         let has_work = self.has_more
-            || self.has_unread_signals
+            || self.signals.is_unread
             || self.is_calling()
             || self.runnable().next().is_some();
         self.saga.record.alarms = match has_work {

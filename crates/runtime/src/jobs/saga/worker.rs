@@ -2,6 +2,7 @@
 
 use std::future::{pending, poll_fn};
 use std::pin::{Pin, pin};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::Poll;
 use std::time::Duration;
@@ -21,7 +22,7 @@ use super::handover::AnswerWithOffset;
 use super::hook::Moment;
 use super::instance::Instance;
 use super::machine::Machine;
-use super::{EventWaits, SagaId};
+use super::{EventWaits, RestingSagas, SagaId};
 use crate::base::race::{unless, yield_now};
 use crate::base::supervisor::Interrupted;
 use crate::command::commit::{JoinedJob, changed_meanwhile};
@@ -30,7 +31,7 @@ use crate::jobs::agenda::time::Now;
 use crate::jobs::agenda::workers::Mailbox;
 use crate::jobs::agenda::{Agenda, NO_TIME_LIMIT};
 
-/// How long a waiting saga stays in memory if a replay would be long.
+/// How long a waiting saga keeps its worker if a replay would be long.
 const LINGER: Duration = Duration::from_secs(1);
 
 /// The number of steps from which a replay counts as long.
@@ -38,22 +39,20 @@ const LONG_REPLAY_STEPS: usize = 32;
 
 /// Runs the saga of `mailbox`.
 pub(crate) async fn run(
-    agenda: &Agenda,
+    agenda: &Arc<Agenda>,
     event_waits: &EventWaits,
+    resting: &RestingSagas,
     mailbox: &Mailbox,
 ) -> Result<(), Fault> {
     let id = SagaId::of_job(&mailbox.job);
     let (journal, mut may_run_ahead) = (&*agenda.committer.journal, true);
     let mut interrupted = None;
     loop {
-        let (saga, function, caller) = match agenda.handovers.take(&id, journal).await? {
-            Some(handover) => (handover.saga, handover.function, Some(handover.answer)),
-            None => {
-                let missing = || unreadable(id.stream(), "it has a pointer and no record");
-                (Instance::load(journal, &id).await?.ok_or_else(missing)?, None, None)
-            }
+        let (mut machine, caller) = match agenda.handovers.take(&id, journal).await? {
+            Some(handover) => (handover.machine, Some(handover.answer)),
+            None => (load(agenda, resting, &id).await?, None),
         };
-        if !saga.has_ended() && agenda.holds(saga.record.incarnation).await? {
+        if !machine.saga.has_ended() && agenda.holds(machine.saga.record.incarnation).await? {
             // Check again after taking the pointers, so that a concurrent resume is not lost.
             let pointers = mailbox.take();
             if matches!(agenda.is_resumed().await, Ok(false)) {
@@ -62,11 +61,10 @@ pub(crate) async fn run(
             mailbox.put(pointers);
             continue;
         }
-        let context = saga.history.began.context.to_context();
+        let context = machine.context.clone();
         let trace_id = context.trace.map(|trace| format!("{:032x}", trace.trace_id));
         let span = tracing::debug_span!("saga", saga = %id, trace_id);
-        let mut machine = Machine::new(agenda, saga);
-        machine.function = function;
+        machine.take_over();
         if let Some(why) = &interrupted {
             machine.block_after(why);
         }
@@ -84,6 +82,10 @@ pub(crate) async fn run(
         let ran = pin!(worker.run()).instrument(span).await;
         match ran {
             Ok(()) => {
+                let machine = worker.machine.into_inner();
+                if machine.saga.history.steps.len() >= LONG_REPLAY_STEPS && machine.is_waiting() {
+                    resting.put(machine);
+                }
                 // The saga's own pointer may arrive during the effect that removes it.
                 mailbox.forget_removed(journal).await;
                 return Ok(());
@@ -105,6 +107,21 @@ pub(crate) async fn run(
     }
 }
 
+async fn load(
+    agenda: &Arc<Agenda>,
+    resting: &RestingSagas,
+    id: &SagaId,
+) -> Result<Box<Machine>, Fault> {
+    let journal = &*agenda.committer.journal;
+    if let Some(machine) = resting.take(id.job())
+        && machine.saga.is_current(journal).await?
+    {
+        return Ok(machine);
+    }
+    let missing = || unreadable(id.stream(), "it has a pointer and no record");
+    Ok(Machine::new(agenda, Instance::load(journal, id).await?.ok_or_else(missing)?))
+}
+
 /// Why a saga must be loaded again.
 enum Stop {
     /// The function has seen the answer of a command whose effect failed to commit.
@@ -124,7 +141,7 @@ struct Worker<'a> {
     event_waits: &'a EventWaits,
     mailbox: &'a Mailbox,
     /// Shared by the futures of one task, so the lock is never contended.
-    machine: Mutex<Machine<'a>>,
+    machine: Mutex<Box<Machine>>,
     context: Context,
     may_run_ahead: bool,
     /// The pointers from the mailbox since the last effect.
@@ -133,10 +150,10 @@ struct Worker<'a> {
     caller: Option<oneshot::Sender<AnswerWithOffset>>,
 }
 
-impl<'a> Worker<'a> {
+impl Worker<'_> {
     async fn run(&mut self) -> Result<(), Stop> {
         let mailbox = self.mailbox;
-        self.machine().has_unread_signals = true;
+
         loop {
             // With the version, a saga that advances between crashes is not suspected of them.
             let item = (mailbox.job.as_str(), self.machine().saga.record.version);
@@ -157,7 +174,7 @@ impl<'a> Worker<'a> {
             let machine = self.machine();
             machine.wake(&pointers).await?;
             machine.advance();
-            if machine.has_unread_signals
+            if machine.signals.is_unread
                 && (machine.saga.pending.events.is_empty() || Failpoint::WaitAfterRead.is_active())
             {
                 machine.read_signals(event_waits).await?;
@@ -176,7 +193,7 @@ impl<'a> Worker<'a> {
             if machine.saga.has_ended() || (agenda.is_draining() && !machine.is_calling()) {
                 return Ok(false);
             }
-            if has_mail || machine.has_more || machine.has_unread_signals {
+            if has_mail || machine.has_more || machine.signals.is_unread {
                 yield_now().await;
             } else if !machine.saga.record.is_running() {
                 return Ok(true);
@@ -312,7 +329,7 @@ impl<'a> Worker<'a> {
         unless(agenda.draining(), woken).await.is_some_and(|woken| woken.is_ok())
     }
 
-    fn machine(&mut self) -> &mut Machine<'a> {
+    fn machine(&mut self) -> &mut Machine {
         self.machine.get_mut()
     }
 }

@@ -4,11 +4,12 @@ use std::task::{Context, Poll};
 
 use catga_core::saga::{Action, AttemptError, StepResult};
 use catga_core::{Fault, FaultCode};
-use catga_host::BoxFuture;
+
 use tracing::Span;
 
 use super::Machine;
-use super::open_steps::Group;
+use super::attempt::Attempt;
+use super::injection::injected;
 use crate::base::error_texts::shortened;
 use crate::base::supervisor::Interrupted;
 use crate::command::catalog::{AttemptResult, Handler};
@@ -19,22 +20,12 @@ use crate::jobs::saga::event::{SagaChange, StoredResult};
 use crate::jobs::saga::record::Blocker;
 use crate::jobs::saga::upcast::{current_result, stored_result};
 
-pub(super) struct Attempt {
-    /// None if the step has a `within` limit.
-    timeout: Option<Time>,
-    /// None for a call, which runs within the function.
-    handler: Option<BoxFuture<'static, AttemptResult>>,
-    span: Span,
-    /// The start time on the host's clock; none without telemetry.
-    pub(super) started: Option<std::time::Duration>,
-}
-
-impl Machine<'_> {
+impl Machine {
     /// Starts the attempts that are due. Returns the first command whose handler takes a `Tx`, for the worker.
     pub(in crate::jobs::saga) fn start_attempts(&mut self) -> Option<(u32, StoredCommand)> {
-        let (agenda, mut durable) = (self.agenda, None);
+        let mut durable = None;
         if self.attempts.is_empty() {
-            self.error_watch = agenda.committer.error_texts.watch();
+            self.error_watch = self.agenda.committer.error_texts.watch();
         }
         for step in self.runnable().collect::<Vec<_>>() {
             if let Some(function) = &mut self.function {
@@ -43,8 +34,10 @@ impl Machine<'_> {
                     continue;
                 }
             }
-            let injected = agenda.hook.as_ref().and_then(|hook| self.injected(&**hook, step));
-            let handler = match self.command_of(step) {
+            let (agenda, command) = (&*self.agenda, self.command_of(step));
+            let inject = |hook| injected((agenda, hook), (&self.saga, step), command.as_ref());
+            let injected = agenda.hook.as_deref().and_then(inject);
+            let handler = match command {
                 _ if injected.is_some() => injected,
                 Some(command) => {
                     match agenda.catalog.get(&command.name).map(|entry| &entry.handler) {
@@ -72,7 +65,7 @@ impl Machine<'_> {
                 .insert(step, Attempt { timeout, handler, span: self.span(step), started });
             self.dequeue(step);
         }
-        self.queue_unstarted(durable.as_ref().map(|(step, _)| *step));
+
         // The new times of dequeued steps are committed first, since the command's effect may have no other event.
         durable.filter(|_| self.saga.pending.events.is_empty())
     }
@@ -152,7 +145,7 @@ impl Machine<'_> {
 
     /// The first deferred result that the function awaits.
     pub(super) fn next_deferred(&self) -> Option<(u32, &StoredResult)> {
-        let step = self.awaited_in(Group::Deferred).next()?;
+        let step = self.awaited_in(&self.open.deferred).next()?;
         Some((step, self.saga.history.step(step).deferred.as_ref()?))
     }
 
@@ -166,7 +159,9 @@ impl Machine<'_> {
             }
             attempted => attempted.map_err(|error| texts.clean_attempt(watch, error)),
         };
-        self.export_attempt(step, &attempted);
+        if let Some(attempt) = self.attempts.get(&step) {
+            attempt.export(&self.agenda, (&self.saga, step), &attempted);
+        }
         if let Some(function) = &mut self.function {
             let Some(&(id, _)) = function.open.get(&step) else { return };
             if !function.probe(step)
@@ -208,7 +203,7 @@ impl Machine<'_> {
     /// Withholds the result of a step that the function does not await: an unseen success must be compensated, and an
     /// event must not be consumed. Only the answer of an attempt is recorded; other results are read again later.
     fn defer(&mut self, step: u32, result: StepResult) {
-        self.has_unread_signals |= self.saga.history.step(step).plan.kind().is_wait();
+        self.signals.is_unread |= self.saga.history.step(step).plan.kind().is_wait();
         let is_timeout =
             matches!(&result, StepResult::Fault(it) if it.code() == FaultCode::StepTimedOut);
         if !is_timeout && self.attempts.remove(&step).is_some() {
@@ -257,8 +252,8 @@ impl Machine<'_> {
         ))
     }
 
-    /// Upcasts an already recorded result for `step`: a deferred result, or the answer of a child.
-    pub(super) fn recorded(&self, step: u32, result: &StoredResult) -> AttemptResult {
+    /// Upcasts the deferred result of `step`.
+    fn recorded(&self, step: u32, result: &StoredResult) -> AttemptResult {
         current_result(&self.agenda.catalog, &self.saga.history.step(step).plan, result)
             .map_err(AttemptError::Permanent)
     }

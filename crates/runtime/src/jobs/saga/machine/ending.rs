@@ -8,6 +8,7 @@ use catga_journal::failpoints::Failpoint;
 
 use super::Machine;
 use super::open_steps::OpenSteps;
+use super::signals::Signals;
 use crate::base::error_texts::shortened;
 use crate::command::catalog::Handler;
 use crate::command::retention_queue::RetentionQueue;
@@ -21,7 +22,7 @@ use crate::jobs::sends::SendRecord;
 /// The delay before the compensation of an external step that did not succeed is sent once more.
 const REPEAT_AFTER: Duration = Duration::from_hours(24);
 
-impl Machine<'_> {
+impl Machine {
     /// Records the answer of the function.
     pub(super) fn answer(&mut self, mut answer: StepResult) -> Result<(), Blocker> {
         if let StepResult::Fault(fault) = &mut answer {
@@ -58,14 +59,14 @@ impl Machine<'_> {
     pub(super) fn close(&mut self, outcome: SagaChange) {
         self.function = None;
         self.results.clear();
-        self.stream_ends.clear();
+        self.signals.stream_ends.clear();
         self.saga.record.failures.clear();
         for step in 0..self.saga.history.steps.len() as u32 {
             if self.saga.history.step(step).is_open() {
                 self.release(step);
             }
         }
-        self.has_unread_signals = !self.saga.history.children.is_empty();
+        self.signals.is_unread = !self.saga.history.children.is_empty();
         self.push(0, outcome);
     }
 
@@ -88,14 +89,15 @@ impl Machine<'_> {
                 ..history.began.clone()
             };
             self.saga.begin_run(self.now, began);
-            self.open = OpenSteps::default();
+            (self.open, self.signals) =
+                (OpenSteps::default(), Signals::of(&self.saga.history, self.now));
             // Otherwise `advance` would loop forever for a function without steps.
             self.has_more = true;
             return Ok(true);
         }
         if self.saga.cursor_records != CursorRecords::Absent {
             // The next read of signals removes them.
-            self.has_unread_signals = true;
+            self.signals.is_unread = true;
             return Ok(false);
         }
         if let Some(parent) = &history.began.parent {

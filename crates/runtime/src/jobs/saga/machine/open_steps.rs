@@ -6,30 +6,17 @@ use crate::jobs::agenda::time::Clock;
 use crate::jobs::saga::event::StepKind;
 use crate::jobs::saga::run_history::{RecordedStep, RunHistory};
 
-/// What a step waits for. A step may be in several groups.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Group {
-    /// An attempt at a call, or at a command without a `Tx`.
-    External,
-    /// An attempt at a command with a `Tx`.
-    Command,
-    /// An event or a child.
-    Wait,
-    /// The function, which must await its recorded result.
-    Deferred,
-    /// A time on this clock.
-    Timer(Clock),
-    /// Its first attempt, for which it has no slot yet. Its `within` does not run meanwhile.
-    Queued,
-}
-
-/// The steps that a function may hold. Whether it awaits them is for the caller to check.
+/// The steps that a function may hold, by what they wait for. Whether it awaits them is for the caller to check.
 #[derive(Debug, Default)]
 pub(super) struct OpenSteps {
-    /// The group, the time of a timer, and the step.
-    entries: BTreeSet<(Group, i128, u32)>,
-    /// The steps with a `within` that may have to be queued, until attempts are started the next time.
-    pub(super) new_with_limit: Vec<u32>,
+    /// The steps that need an attempt at a call, or at a command without a `Tx`.
+    pub(super) external: BTreeSet<u32>,
+    /// The steps that need an attempt at a command with a `Tx`.
+    pub(super) commands: BTreeSet<u32>,
+    /// The steps with a recorded result, which the function must await.
+    pub(super) deferred: BTreeSet<u32>,
+    /// The time and the step of each timer and each running `within`, for each [`Clock`].
+    pub(super) timers: [BTreeSet<(i128, u32)>; Clock::ALL.len()],
 }
 
 impl OpenSteps {
@@ -45,52 +32,28 @@ impl OpenSteps {
     }
 
     pub(super) fn insert(&mut self, number: u32, step: &RecordedStep) {
-        self.entries.extend(entries(number, step));
-        if step.plan.due.is_some() && attempt_group(step).is_some() {
-            self.new_with_limit.push(number);
+        if let Some(group) = self.group_of(step) {
+            group.insert(number);
+        }
+        if let Some(due) = step.plan.due.filter(|_| !step.plan.is_queued) {
+            self.timers[due.clock() as usize].insert((due.signed_ms(), number));
         }
     }
 
     pub(super) fn remove(&mut self, number: u32, step: &RecordedStep) {
-        for entry in entries(number, step).chain([(Group::Queued, 0, number)]) {
-            self.entries.remove(&entry);
+        if let Some(group) = self.group_of(step) {
+            group.remove(&number);
+        }
+        if let Some(due) = step.plan.due {
+            self.timers[due.clock() as usize].remove(&(due.signed_ms(), number));
         }
     }
 
-    /// Stops the timer of a step that waits for its attempt, until the step is planned again.
-    pub(super) fn queue(&mut self, number: u32, step: &RecordedStep) {
-        if let Some(due) = step.plan.due.filter(|_| attempt_group(step).is_some()) {
-            self.entries.remove(&(Group::Timer(due.clock()), due.signed_ms(), number));
-            self.entries.insert((Group::Queued, 0, number));
+    fn group_of(&mut self, step: &RecordedStep) -> Option<&mut BTreeSet<u32>> {
+        match step.plan.kind() {
+            _ if step.deferred.is_some() => Some(&mut self.deferred),
+            StepKind::Command => Some(&mut self.commands),
+            kind => kind.is_external().then_some(&mut self.external),
         }
-    }
-
-    pub(super) fn is_queued(&self, number: u32) -> bool {
-        self.entries.contains(&(Group::Queued, 0, number))
-    }
-
-    /// The steps of a group, by time and then by number.
-    pub(super) fn steps(&self, group: Group) -> impl Iterator<Item = u32> {
-        self.entries
-            .range((group, i128::MIN, 0)..=(group, i128::MAX, u32::MAX))
-            .map(|entry| entry.2)
-    }
-}
-
-fn entries(number: u32, step: &RecordedStep) -> impl Iterator<Item = (Group, i128, u32)> {
-    let groups = [
-        attempt_group(step),
-        step.plan.kind().is_wait().then_some(Group::Wait),
-        step.deferred.is_some().then_some(Group::Deferred),
-    ];
-    let timer = step.plan.due.map(|due| (Group::Timer(due.clock()), due.signed_ms(), number));
-    groups.into_iter().flatten().map(move |group| (group, 0, number)).chain(timer)
-}
-
-fn attempt_group(step: &RecordedStep) -> Option<Group> {
-    match step.plan.kind() {
-        _ if step.deferred.is_some() => None,
-        StepKind::Command => Some(Group::Command),
-        kind => kind.is_external().then_some(Group::External),
     }
 }

@@ -21,7 +21,7 @@ const INPUT_BYTES_MAX: usize = 512;
 /// The effect size at which planning stops. The log accepts entries of up to 16 MiB.
 const EFFECT_BYTES_MAX: usize = 7 << 20;
 
-impl Machine<'_> {
+impl Machine {
     /// Records the steps that the function has dropped and asked for. Returns the input of the next run, if it has
     /// asked for one.
     pub(super) fn plan_requests(
@@ -95,8 +95,6 @@ impl Machine<'_> {
         let plan = &history.step(step).plan;
         if plan.kind() == StepKind::Event {
             pending.delete(wait_key(&plan.target, step, id));
-            // Another step may wait behind this one.
-            self.has_unread_signals |= self.shared_waits;
         } else if history.children.contains(&step) && !Failpoint::ChildOutlivesParent.is_active() {
             let reason = "its parent does not wait for it any more";
             SagaId::of_job(&plan.target).cancel(reason, &self.agenda.committer, pending);
@@ -123,6 +121,7 @@ impl Machine<'_> {
             due: request.within.map(|within| self.now.time_of(Due::After(within))),
             ..Plan::default()
         };
+        plan.is_queued = request.within.is_some() && self.may_be_queued(plan.kind());
         match &request.action {
             Action::Command(command) => {
                 plan.schema = command.schema;
@@ -165,9 +164,12 @@ impl Machine<'_> {
             }
             _ => self.kind_of(request)?,
         };
-        self.has_unread_signals |= kind.is_wait();
+        self.signals.is_unread |= kind.is_wait();
         if recorded.is_abandoned || kind != recorded.plan.kind() {
-            self.record_plan(step, Plan { kind: kind.into(), ..recorded.plan.clone() }, request);
+            // A child has no attempt that would start its time.
+            let is_queued = recorded.plan.is_queued && kind != StepKind::Child;
+            let plan = Plan { kind: kind.into(), is_queued, ..recorded.plan.clone() };
+            self.record_plan(step, plan, request);
         }
         self.saga.has_former_waits |= kind == StepKind::Event;
         Ok(())
@@ -180,7 +182,7 @@ impl Machine<'_> {
             Action::Event(matcher) => {
                 saga.pending
                     .put(wait_key(&plan.target, step, &saga.id), wait_value(committer, matcher));
-                self.has_unread_signals = true;
+                self.signals.is_unread = true;
             }
             Action::Command(input) if plan.kind() == StepKind::Child && plan.target.is_empty() => {
                 let child = saga.id.child(&input.name, &saga.origin(step, plan.identity()));

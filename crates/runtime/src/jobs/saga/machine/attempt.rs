@@ -1,0 +1,57 @@
+//! One running attempt at a call, or at a command without a `Tx`.
+
+use std::time::Duration;
+
+use catga_core::saga::{AttemptError, StepResult};
+use catga_host::BoxFuture;
+use tracing::Span;
+
+use crate::base::telemetry::job_span;
+use crate::command::catalog::AttemptResult;
+use crate::jobs::agenda::Agenda;
+use crate::jobs::agenda::time::Time;
+use crate::jobs::saga::instance::Instance;
+
+pub(super) struct Attempt {
+    /// None if the step has a `within` limit.
+    pub(super) timeout: Option<Time>,
+    /// None for a call, which runs within the function.
+    pub(super) handler: Option<BoxFuture<'static, AttemptResult>>,
+    pub(super) span: Span,
+    /// The start time on the host's clock; none without telemetry.
+    pub(super) started: Option<Duration>,
+}
+
+impl Attempt {
+    /// Exports the span of the finished attempt at `step`, if sampled. A command with a `Tx` has its own spans.
+    pub(super) fn export(
+        &self,
+        agenda: &Agenda,
+        (saga, step): (&Instance, u32),
+        attempted: &AttemptResult,
+    ) {
+        let (Some(tracer), Some(started)) = (&agenda.committer.tracer, self.started) else {
+            return;
+        };
+        let error = match attempted {
+            Ok(StepResult::Fault(fault)) => Some(fault.message()),
+            Ok(_) => None,
+            Err(
+                AttemptError::Transient(error)
+                | AttemptError::Permanent(error)
+                | AttemptError::Postponed { error, .. },
+            ) => Some(error.as_str()),
+        };
+        let (history, failures) = (&saga.history, saga.record.failures.get(&step));
+        let (label, trace) =
+            (history.step(step).plan.label(), history.began.context.to_context().trace);
+        if let Some(mut span) = job_span(tracer, label, (trace, started), error) {
+            if history.outcome.is_some() {
+                span.name = format!("compensate {label}").into();
+            }
+            span.set_number("catga.step", step);
+            span.set_number("catga.attempt", failures.map_or(0, |it| it.attempts) + 1);
+            tracer.export(vec![span]);
+        }
+    }
+}
