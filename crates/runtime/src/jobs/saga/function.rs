@@ -1,3 +1,7 @@
+//! Replays the function of a saga: recorded results go in, and the requests that have no step yet come out.
+
+mod renames;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use catga_core::StreamName;
@@ -36,6 +40,10 @@ pub(super) struct Function {
     is_in_doubt: bool,
     /// A step that the function has asked for with a list in another order.
     reordered: Option<u32>,
+    /// The recorded steps that a trial has shown the function to ask for later.
+    asked_later: BTreeSet<u32>,
+    /// The highest order among the results that the function has got.
+    latest_result: Option<u32>,
     stream: StreamName,
     names: BTreeSet<String>,
     /// True if this build planned all steps, so a replay must request all of them again.
@@ -84,6 +92,8 @@ impl Function {
             unsettled: Vec::new(),
             is_in_doubt: false,
             reordered: None,
+            asked_later: BTreeSet::new(),
+            latest_result: None,
             stream: stream.clone(),
             names: BTreeSet::new(),
             is_same_build: false,
@@ -110,7 +120,9 @@ impl Function {
             }
             self.stand_ins.prove_timers();
         }
-        self.check_unclaimed(catalog, history).map(|()| answer)
+        self.check_unclaimed(catalog, history)?;
+        self.check_renames(catalog, history).inspect_err(|_| self.is_in_doubt = true)?;
+        Ok(answer)
     }
 
     fn deliver_results(
@@ -139,6 +151,7 @@ impl Function {
                 .map_err(Blocker::by_code)?;
             self.driver.deliver(id, result, completion.at);
             self.stand_ins.delivered(number);
+            self.latest_result = self.latest_result.max(Some(completion.order));
         }
     }
 
@@ -200,38 +213,6 @@ impl Function {
     /// False if the function is known to hold the step without awaiting it.
     pub(super) fn awaits(&self, number: u32) -> bool {
         self.open.get(&number).is_some_and(|(id, _)| self.driver.is_awaited(*id))
-    }
-
-    /// Describes suspected renames after a replay. They are only warnings: an added or removed step or id looks the
-    /// same.
-    pub(super) fn suspected_renames(&self, history: &RunHistory) -> Vec<String> {
-        let steps = self.new.values().filter_map(|request| {
-            let name = request.name.as_ref().filter(|_| matches!(request.action, Action::Call | Action::Command(_)))?;
-            let recorded = history.step(self.unclaimed.named_like(request, history)?).plan.label();
-            Some(format!(
-                "the function asks for the new step `{name}` and has not asked for the recorded step `{recorded}`; \
-                 if that was renamed, it runs again"
-            ))
-        });
-        let mut claimed = history
-            .steps
-            .iter()
-            .zip(0..)
-            .filter(|(step, number)| !self.unclaimed.contains(*number, &step.plan));
-        let id = claimed.find_map(|(step, _)| {
-            let (name, step) = (self.ids.in_place_of(&step.plan.ids)?, step.plan.label());
-            Some(format!(
-                "the function calls `saga.id` with the new name `{name}` and omits a name recorded at step `{step}`; if \
-                 the name was changed, external systems get another key: restore the former name"
-            ))
-        });
-        let reordered = self.reordered.map(|number| {
-            format!(
-                "the function asks for the step `{}` with a list in another order, and gets the recorded result",
-                history.step(number).plan.label()
-            )
-        });
-        steps.chain(id).chain(reordered).collect()
     }
 
     /// Matches all requests, and returns the first failure.
@@ -378,21 +359,7 @@ impl Function {
     /// Rejects a function that would repeat a recorded step with another input or name, or that is not deterministic.
     fn check_unclaimed(&self, catalog: &Catalog, history: &RunHistory) -> Result<(), Blocker> {
         for request in self.new.values() {
-            if let Some(name) = &request.name
-                && let Some(number) = self.unclaimed.with_compensation(catalog, request, history)
-            {
-                let reason = format!(
-                    "the new step `{name}` has the same compensation as the recorded step `{}`, so compensating \
-                     that step could also revert the new one; run `sagas accept` if the step was renamed, \
-                     or `sagas skip` to run it as a separate step",
-                    history.step(number).plan.label()
-                );
-                return Err(Blocker {
-                    step: Some(number),
-                    name: Some(name.clone()),
-                    ..Blocker::by_code(reason)
-                });
-            }
+            self.check_compensation(catalog, request, history)?;
             if matches!(request.action, Action::Command(_))
                 && let Some(number) = self.unclaimed.all_similar(request).next()
             {

@@ -3,6 +3,8 @@ use std::collections::BTreeMap;
 use prost::Message;
 use serde::{Deserialize, Serialize};
 
+use super::event::Plan;
+
 use crate::base::error_texts::shortened;
 use crate::jobs::agenda::failures::Failures;
 use crate::jobs::agenda::time::{Clock, Time};
@@ -62,6 +64,9 @@ pub(crate) struct Blocker {
     /// The name of the request, if that step has another name.
     #[prost(string, optional, tag = "5")]
     pub(super) name: Option<String>,
+    /// The kind and the operation of the request, if that step has another command.
+    #[prost(message, optional, boxed, tag = "6")]
+    pub(super) asked: Option<Box<Plan>>,
     /// True if the saga has ended the process several times. It is not rehearsed then.
     #[prost(bool, tag = "15")]
     pub(super) is_by_crash: bool,

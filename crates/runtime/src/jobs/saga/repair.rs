@@ -4,7 +4,7 @@ use catga_core::saga::StepResult;
 use catga_core::{Command, EncodedCommand, Fault, FaultCode, NO_CONTEXT};
 use futures_util::future::try_join_all;
 
-use super::event::SagaChange;
+use super::event::{Plan, SagaChange};
 use super::instance::Instance;
 use super::record::Blocker;
 use super::{PREFIX, SagaHandle, SagaId, SagaRecord};
@@ -50,13 +50,14 @@ impl SagaHandle<'_> {
         self.repair("skip", change).await
     }
 
-    /// Accepts a new release's changed input or name as a match for the recorded step.
+    /// Accepts a new release's changed input, name or command as a match for the recorded step.
     ///
     /// # Errors
     /// `wrong-state` if the saga is not paused for that reason.
     pub async fn accept(&self) -> Result<(), Fault> {
         let change = |block: &Blocker, _| {
-            let renamed = block.name.clone().map(SagaChange::RenameAccepted);
+            let name = block.name.clone().filter(|_| block.asked.is_none());
+            let renamed = name.map(SagaChange::RenameAccepted);
             renamed
                 .or(block.digest.map(SagaChange::InputAccepted))
                 .ok_or("no changed input blocks it")
@@ -105,7 +106,18 @@ impl SagaHandle<'_> {
         let change = change(&block, saga.record.is_compensating)
             .map_err(|why| self.wrong_state(request, why))?;
         let now = Now::of(committer);
-        saga.push(now.wall, block.step.unwrap_or_default(), change);
+        let step = block.step.unwrap_or_default();
+        if let (SagaChange::InputAccepted(_), Some(asked)) = (&change, &block.asked) {
+            let Plan { kind, operation, .. } = (**asked).clone();
+            let plan = Plan {
+                kind,
+                operation,
+                name: block.name.clone(),
+                ..saga.history.step(step).plan.clone()
+            };
+            saga.push(now.wall, step, SagaChange::Planned(Box::new(plan)));
+        }
+        saga.push(now.wall, step, change);
         saga.unblock(now);
         // The operator accepts that the function asks for other steps than it has recorded.
         saga.record.build.take_if(|_| block.is_by_code);

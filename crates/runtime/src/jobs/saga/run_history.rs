@@ -175,7 +175,7 @@ impl RunHistory {
         }
         let step = self.steps.get_mut(number as usize)?;
         match plan.kind() {
-            StepKind::Child => {
+            StepKind::Child if step.completion.is_none() => {
                 self.children.insert(number);
                 self.unshared_cursors.clear();
             }

@@ -34,7 +34,7 @@ pub(super) struct Place {
 
 impl Place {
     /// True if the function has asked for a step that was recorded after `number`, and not in parallel with it.
-    fn has_passed(self, number: u32, history: &RunHistory) -> bool {
+    pub(super) fn has_passed(self, number: u32, history: &RunHistory) -> bool {
         let step = history.step(number);
         self.furthest.filter(|furthest| *furthest > number).is_some_and(|furthest| {
             !step.plan.kind().has_result() || history.step(furthest).after != step.after

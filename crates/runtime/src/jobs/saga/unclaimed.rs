@@ -182,6 +182,10 @@ impl UnclaimedSteps {
         })
     }
 
+    pub(super) fn all(&self) -> BTreeSet<u32> {
+        self.by_input.iter().map(|found| found.3).collect()
+    }
+
     pub(super) fn first(&self) -> Option<u32> {
         self.by_input.iter().map(|found| found.3).min()
     }

@@ -1,0 +1,300 @@
+//! Finds the recorded steps that a release may have renamed, so that they do not run again.
+//!
+//! A new request may be an added step, or a recorded one with another name or command. A **trial** tells them apart:
+//! another replay gives the request the recorded result. If the function then still asks for the recorded step, the
+//! request is an added one. In doubt the saga pauses.
+
+use std::collections::BTreeSet;
+
+use catga_core::saga::{Action, StepRequest, StepResult};
+
+use super::Function;
+use crate::command::catalog::{Catalog, Handler};
+use crate::jobs::saga::event::{Plan, StepKind};
+use crate::jobs::saga::record::Blocker;
+use crate::jobs::saga::run_history::{RecordedStep, RunHistory};
+use crate::jobs::saga::unclaimed::{has_same_kind, kind_of};
+use crate::jobs::saga::upcast::current_result;
+
+/// The most trials for one request, and for all requests after one result. Each is a replay.
+const CANDIDATES_MAX: usize = 4;
+const TRIALS_MAX: usize = 16;
+
+/// The most results that one trial makes up.
+const TRIAL_STEPS_MAX: usize = 1000;
+
+/// A replay that has given a recorded result to a new request.
+struct Trial {
+    function: Function,
+    /// True if the function has asked for further new calls or commands afterwards.
+    has_later_steps: bool,
+}
+
+impl Function {
+    /// Fails if a new request may be a recorded step, or if an open step may get another id.
+    pub(super) fn check_renames(
+        &mut self,
+        catalog: &Catalog,
+        history: &RunHistory,
+    ) -> Result<(), Blocker> {
+        if !self.resumed.is_empty() {
+            self.check_ids(history)?;
+        }
+        if self.new.is_empty() || self.unclaimed.first().is_none() {
+            return Ok(());
+        }
+        let unasked = self.unclaimed.all();
+        let is_midway = unasked.iter().any(|step| history.step(*step).is_open());
+        let (mut asked_later, mut trials) = (std::mem::take(&mut self.asked_later), 0);
+        for request in self.new.values().filter(|it| !Self::is_declared_new(it, &unasked, history))
+        {
+            let is_candidate = |it: &u32| self.may_be(request, *it, is_midway, history);
+            let candidates: Vec<_> = unasked.iter().copied().filter(is_candidate).collect();
+            let mut likeliest = candidates.clone();
+            likeliest.retain(|step| !asked_later.contains(step));
+            likeliest.sort_by_key(|step| unlikeness(request, &history.step(*step).plan));
+            for number in likeliest.into_iter().take(CANDIDATES_MAX) {
+                let step = history.step(number);
+                if asked_later.contains(&number) || trials == TRIALS_MAX {
+                    continue;
+                }
+                let Some(result) = result_of(catalog, step) else {
+                    let is_child = |name| {
+                        catalog.get(name).is_ok_and(|it| matches!(it.handler, Handler::Saga(_)))
+                    };
+                    let is_open_child =
+                        step.plan.kind() == StepKind::Child && is_child(request.operation);
+                    match is_open_child || step.plan.kind() == StepKind::Compensation {
+                        true => return Err(renamed(number, &step.plan, request)),
+                        false => continue,
+                    }
+                };
+                trials += 1;
+                let Some(trial) = self.try_result(request, &result, catalog, history) else {
+                    continue;
+                };
+                let is_asked =
+                    |it: &&u32| !trial.function.unclaimed.contains(**it, &history.step(**it).plan);
+                asked_later.extend(unasked.iter().filter(is_asked));
+                // The function asks for other recorded steps first, so the request is not in this step's place.
+                let is_moved = candidates.iter().any(|it| *it < number && asked_later.contains(it));
+                let is_other =
+                    is_moved && (trial.has_later_steps || !has_same_input(request, &step.plan));
+                if !asked_later.contains(&number) && !is_other {
+                    return Err(renamed(number, &step.plan, request));
+                }
+            }
+        }
+        self.asked_later = asked_later;
+        Ok(())
+    }
+
+    /// True if an operator has answered a changed input of this command with `skip`.
+    fn is_declared_new(
+        request: &StepRequest,
+        unasked: &BTreeSet<u32>,
+        history: &RunHistory,
+    ) -> bool {
+        unasked.iter().map(|step| history.step(*step)).any(|step| {
+            step.is_skipped && step.plan.name.is_none() && step.plan.operation == request.operation
+        })
+    }
+
+    /// True if `request` may be the step `number`, which the function has not asked for. `is_midway` is true if it has
+    /// not asked for an open step either.
+    fn may_be(
+        &self,
+        request: &StepRequest,
+        number: u32,
+        is_midway: bool,
+        history: &RunHistory,
+    ) -> bool {
+        let step = history.step(number);
+        let (plan, is_same_kind) = (&step.plan, has_same_kind(request, &step.plan));
+        let is_passed = !is_midway
+            && step.completion.as_ref().is_some_and(|it| Some(it.order) < self.latest_result);
+        let has_effect = plan.kind() == StepKind::Call || plan.command().is_some();
+        !step.is_skipped
+            && match request.action {
+                Action::Command(_) if has_same_input(request, plan) => true,
+                Action::Call | Action::Command(_) => {
+                    has_effect && !is_passed && (is_same_kind || step.has_succeeded())
+                }
+                Action::Timer(_) | Action::Event(_) => {
+                    let are_named = request.name.is_some() && plan.name.is_some();
+                    are_named && !is_passed && has_same_input(request, plan)
+                }
+                Action::Compensation(_) => {
+                    let is_other_command = is_same_kind && plan.operation != request.operation;
+                    is_other_command
+                        && plan.digest == request.digest
+                        && step.compensation.is_none()
+                        && self.stand_ins.place.has_passed(number, history)
+                }
+                Action::Again(_) | Action::Keep(_) | Action::Deadline(_) => false,
+            }
+    }
+
+    /// Runs a trial as far as it gets. None if the function does not accept `result`, which is then of another step.
+    fn try_result(
+        &self,
+        request: &StepRequest,
+        result: &StepResult,
+        catalog: &Catalog,
+        history: &RunHistory,
+    ) -> Option<Trial> {
+        let mut trial = Self::new(catalog, &self.stream, history, self.stand_ins.build()).ok()?;
+        trial.deliver_results(catalog, history).ok()?;
+        let last = *trial.new.last_key_value()?.0;
+        let is_request = |it: &StepRequest| {
+            (it.operation, it.digest, &it.name)
+                == (request.operation, request.digest, &request.name)
+        };
+        let id = *trial.new.iter().find(|(_, it)| is_request(it))?.0;
+        trial.new.remove(&id);
+        trial.driver.deliver(id, result.clone(), history.began_at);
+        if let Some(Err(_)) = trial.driver.poll() {
+            return None;
+        }
+        let (mut has_later_steps, fired) = (false, StepResult::Reply(Default::default()));
+        for _ in 0..TRIAL_STEPS_MAX {
+            if !matches!(trial.deliver_results(catalog, history), Ok(None)) {
+                break;
+            }
+            let mut timers =
+                trial.open.iter().filter(|(_, (_, it))| matches!(it.action, Action::Timer(_)));
+            let timer = timers.next().map(|(step, _)| *step);
+            let next = trial.new.pop_first().or_else(|| trial.open.remove(&timer?));
+            let Some((id, next)) = next else { break };
+            match next.action {
+                Action::Call | Action::Command(_) => {
+                    has_later_steps |= id > last;
+                    trial.driver.deliver(id, result.clone(), history.began_at);
+                }
+                Action::Timer(_) => trial.driver.deliver(id, fired.clone(), history.began_at),
+                _ => {}
+            }
+        }
+        Some(Trial { function: trial, has_later_steps })
+    }
+
+    /// Fails if an external step is open, and the function asks for a new id in place of a recorded one.
+    fn check_ids(&self, history: &RunHistory) -> Result<(), Blocker> {
+        let is_external = |step: &u32| history.step(*step).plan.kind().is_external();
+        let Some((number, warning)) = self.renamed_id(history) else { return Ok(()) };
+        let step = history.step(number);
+        if step.is_skipped || step.is_input_accepted || !self.resumed.iter().any(is_external) {
+            return Ok(());
+        }
+        let reason = format!("{warning}, or run `sagas accept` to go on with the new one");
+        Err(Blocker {
+            step: Some(number),
+            digest: Some(step.plan.digest),
+            ..Blocker::by_code(reason)
+        })
+    }
+
+    /// The first step with an id that the function has replaced by another, and a description.
+    fn renamed_id(&self, history: &RunHistory) -> Option<(u32, String)> {
+        history.steps.iter().zip(0..).find_map(|(step, number)| {
+            let (name, label) = (self.ids.in_place_of(&step.plan.ids)?, step.plan.label());
+            let warning = format!(
+                "the function calls `saga.id` with the new name `{name}` and omits a name recorded at step `{label}`; \
+                 if the name was changed, external systems get another key: restore the former name"
+            );
+            (!self.unclaimed.contains(number, &step.plan)).then_some((number, warning))
+        })
+    }
+
+    /// Fails if the compensation of a recorded step could also revert the new step `request`.
+    pub(super) fn check_compensation(
+        &self,
+        catalog: &Catalog,
+        request: &StepRequest,
+        history: &RunHistory,
+    ) -> Result<(), Blocker> {
+        if let Some(name) = &request.name
+            && let Some(number) = self.unclaimed.with_compensation(catalog, request, history)
+        {
+            let reason = format!(
+                "the new step `{name}` has the same compensation as the recorded step `{}`, so compensating \
+                     that step could also revert the new one; run `sagas accept` if the step was renamed, \
+                     or `sagas skip` to run it as a separate step",
+                history.step(number).plan.label()
+            );
+            return Err(Blocker {
+                step: Some(number),
+                name: Some(name.clone()),
+                ..Blocker::by_code(reason)
+            });
+        }
+        Ok(())
+    }
+
+    /// Describes suspected renames after a replay. They are only warnings: an added or removed step or id looks the
+    /// same.
+    pub(in crate::jobs::saga) fn suspected_renames(&self, history: &RunHistory) -> Vec<String> {
+        let steps = self.new.values().filter_map(|request| {
+            let name = request.name.as_ref().filter(|_| matches!(request.action, Action::Call | Action::Command(_)))?;
+            let recorded = history.step(self.unclaimed.named_like(request, history)?).plan.label();
+            Some(format!(
+                "the function asks for the new step `{name}` and has not asked for the recorded step `{recorded}`; \
+                 if that was renamed, it runs again"
+            ))
+        });
+        let id = self.renamed_id(history).map(|(_, warning)| warning);
+        let reordered = self.reordered.map(|number| {
+            format!(
+                "the function asks for the step `{}` with a list in another order, and gets the recorded result",
+                history.step(number).plan.label()
+            )
+        });
+        steps.chain(id).chain(reordered).collect()
+    }
+}
+
+fn has_same_input(request: &StepRequest, plan: &Plan) -> bool {
+    has_same_kind(request, plan)
+        && plan.operation == request.operation
+        && plan.digest == request.digest
+}
+
+/// Sorts the steps that are most like `request` first.
+fn unlikeness(request: &StepRequest, plan: &Plan) -> [bool; 3] {
+    [
+        !has_same_kind(request, plan),
+        plan.digest != request.digest,
+        plan.operation != request.operation,
+    ]
+}
+
+/// The result that a step has, or that a timer will have.
+fn result_of(catalog: &Catalog, step: &RecordedStep) -> Option<StepResult> {
+    match step.completion.as_ref().map(|it| &it.result).or(step.deferred.as_ref()) {
+        Some(result) => current_result(catalog, &step.plan, result).ok(),
+        None => {
+            (step.plan.kind() == StepKind::Timer).then(|| StepResult::Reply(Default::default()))
+        }
+    }
+}
+
+/// Pauses a saga whose step `number` may be `request`.
+fn renamed(number: u32, plan: &Plan, request: &StepRequest) -> Blocker {
+    let reason = format!(
+        "the function asks for the new step `{}` and has not asked for the recorded step `{}`; run `sagas accept` \
+         if the step was renamed, or `sagas skip` to run it as a separate step",
+        request.label(),
+        plan.label()
+    );
+    let blocker =
+        Blocker { step: Some(number), name: request.name.clone(), ..Blocker::by_code(reason) };
+    let kind = match kind_of(request) {
+        _ if has_same_input(request, plan) && request.name.is_some() => return blocker,
+        _ if has_same_kind(request, plan) => plan.kind(),
+        Some(StepKind::Call) => StepKind::Call,
+        _ => StepKind::PlainCommand,
+    };
+    let asked =
+        Plan { kind: kind.into(), operation: request.operation.to_owned(), ..Plan::default() };
+    Blocker { digest: Some(request.digest), asked: Some(Box::new(asked)), ..blocker }
+}
