@@ -22,6 +22,9 @@ pub(crate) struct Failures {
     pub(crate) last_error: String,
     #[prost(message, required, tag = "4")]
     pub(crate) next_attempt: Time,
+    /// True if the attempts have ended the process.
+    #[prost(bool, tag = "5")]
+    pub(crate) is_by_crash: bool,
 }
 
 impl Failures {

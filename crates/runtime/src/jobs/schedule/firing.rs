@@ -1,3 +1,4 @@
+use std::future::pending;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use catga_core::{Fault, NO_CONTEXT, Timestamp, panic_message};
@@ -6,7 +7,7 @@ use super::cron::Cron;
 use super::{CheckedSchedule, LATE_MAX_MS, Missed, ScheduleRecord, key};
 use crate::Finding;
 use crate::base::context::Feature;
-use crate::base::supervisor::{Work, WorkKind};
+use crate::base::supervisor::{Interrupted, WorkKind};
 use crate::command::commit::{Committer, Writes};
 use crate::command::stored::{StoredCommand, StoredContext, encode, read};
 use crate::jobs::agenda::Agenda;
@@ -73,7 +74,12 @@ impl CheckedSchedule {
                 self.wait_for_former(agenda, &record).await?;
                 committer.confirm_wall().await;
                 let until = if former.is_some() { edited } else { Now::of(committer).wall };
-                self.fire(agenda, &work, (cron, until), &mut record, &mut writes)?;
+                // All occurrences are one item, since each start has another one.
+                let _attempt = match work.begin(()) {
+                    Ok(attempt) => attempt,
+                    Err(crashed) => return self.stop(agenda, &crashed).await,
+                };
+                self.fire(agenda, (cron, until), &mut record, &mut writes)?;
             }
             writes.require(key.clone(), offset);
             writes.put(key.clone(), encode(&record));
@@ -83,7 +89,19 @@ impl CheckedSchedule {
         }
     }
 
-    /// Waits until the former occurrence has run or is a dead letter, and until its saga has ended.
+    /// Stops a schedule until the next start, since making its command ends the process.
+    async fn stop(&self, agenda: &Agenda, why: &Interrupted) -> Result<(), Fault> {
+        let name = &self.name;
+        let message =
+            format!("schedule {name} skips all occurrences: its command cannot be made: {why}");
+        tracing::error!(schedule = name, %why, "a schedule is stopped");
+        let finding = Finding::new("schedule-skipped", message).with("schedule", name);
+        agenda.warnings().skipped_schedules.insert(name.clone(), finding);
+        pending().await
+    }
+
+    /// Waits until the former occurrence has run or is a dead letter, and until its saga has ended. A dead letter that
+    /// has ended the process holds the schedule, since each occurrence would do so again.
     async fn wait_for_former(&self, agenda: &Agenda, record: &ScheduleRecord) -> Result<(), Fault> {
         let journal = &*agenda.committer.journal;
         let (saga, send) =
@@ -91,7 +109,7 @@ impl CheckedSchedule {
         let watch = journal.watch_records(send.as_str());
         while read::<SendRecord>(journal, &send)
             .await?
-            .is_some_and(|(_, send)| !send.is_dead_letter())
+            .is_some_and(|(_, send)| !send.is_dead_letter() || send.failures.is_by_crash)
         {
             watch.changed().await;
         }
@@ -109,7 +127,6 @@ impl CheckedSchedule {
     fn fire(
         &self,
         agenda: &Agenda,
-        work: &Work,
         (cron, until): (&Cron, Timestamp),
         record: &mut ScheduleRecord,
         writes: &mut Writes,
@@ -127,17 +144,7 @@ impl CheckedSchedule {
         if is_skipped {
             return Ok(());
         }
-        let command =
-            match work.begin(at.as_millis()).map(|_attempt| self.command_at(at, committer)) {
-                Ok(Ok(command)) => Ok(command),
-                // It is tried again until the next occurrence is due.
-                Ok(Err(fault)) if cron.after(at).is_none_or(|next| next > now.wall) => {
-                    return Err(fault);
-                }
-                Ok(Err(fault)) => Err(fault.to_string()),
-                Err(crashed) => Err(crashed.to_string()),
-            };
-        match command {
+        match self.command_at(at, committer) {
             Ok(command) => {
                 let origin = format!("{}/{}", key(&self.name), at.as_millis());
                 let send = SendRecord::new(committer, &origin, command, StoredContext::default());
@@ -146,8 +153,10 @@ impl CheckedSchedule {
                 send.write(committer, &record.send, Some(now.ready()), writes);
                 agenda.warnings().skipped_schedules.remove(&self.name);
             }
+            // It is tried again until the next occurrence is due.
+            Err(fault) if cron.after(at).is_none_or(|next| next > now.wall) => return Err(fault),
             Err(error) => {
-                tracing::error!(schedule = self.name, %at, error, "a schedule skips an occurrence: its command cannot be made");
+                tracing::error!(schedule = self.name, %at, %error, "a schedule skips an occurrence: its command cannot be made");
                 let name = &self.name;
                 let message =
                     format!("schedule {name} has skipped {at}; send its command by hand: {error}");

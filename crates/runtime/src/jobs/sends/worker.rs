@@ -88,7 +88,10 @@ impl DueSend<'_> {
     async fn run(mut self) -> Result<(), Fault> {
         let texts = &self.agenda.committer.error_texts;
         let watch = texts.watch();
-        let attempted = self.attempt().await.map_err(|error| texts.clean_attempt(watch, error));
+        let mut is_by_crash = false;
+        let attempted = self.attempt(&mut is_by_crash).await;
+        let attempted = attempted.map_err(|error| texts.clean_attempt(watch, error));
+        self.send.record.failures.is_by_crash = is_by_crash;
         let (agenda, send, command) =
             (self.agenda, self.name, self.send.record.command.name.clone());
         let (committer, failures) = (&agenda.committer, &mut self.send.record.failures);
@@ -135,7 +138,7 @@ impl DueSend<'_> {
     }
 
     /// Runs the command and removes the send. Returns the rejection, if there is one.
-    async fn attempt(&self) -> Result<Option<String>, AttemptError> {
+    async fn attempt(&self, is_by_crash: &mut bool) -> Result<Option<String>, AttemptError> {
         let (agenda, record) = (self.agenda, &self.send.record);
         let time_limit = match agenda.catalog.get(&record.command.name).map(|it| &it.handler) {
             Ok(Handler::Plain(_)) => agenda.committer.limits.attempt_timeout,
@@ -145,10 +148,12 @@ impl DueSend<'_> {
         // With the offset, a send that an operator retries is a new item.
         let item = (record.id.as_str(), self.send.offset.0);
         let attempted = self.work.attempt(item, time_limit, pin!(self.call_handler())).await;
-        let Handled { rejection, uncommitted } = attempted.map_err(|why| match why {
-            Interrupted::Crashed(_) => AttemptError::Permanent(why.to_string()),
-            _ => AttemptError::Transient(why.to_string()),
-        })??;
+        *is_by_crash = matches!(attempted, Err(Interrupted::Crashed(_)));
+        let Handled { rejection, uncommitted } =
+            attempted.map_err(|why| match *is_by_crash {
+                true => AttemptError::Permanent(why.to_string()),
+                false => AttemptError::Transient(why.to_string()),
+            })??;
         if let Some(writes) = uncommitted {
             // Only the commit is retried, so that a full disk does not rerun the handler.
             let commit = || agenda.committer.commit_writes(writes.clone(), &self.context);
