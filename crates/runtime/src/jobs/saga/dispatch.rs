@@ -175,7 +175,7 @@ impl<'a> Caller<'a> {
             call.key = None;
             let (mut report, until) = (Report::new(call.id), call.until);
             *self.report = Some(report);
-            let id = self.saga_id(&input.name, call.id);
+            let id = self.saga_id(&input.name, call.id).await?;
             let mut offer = None;
             let is_new = context.key.is_none() && context.message_id.is_none();
             if is_new || matches!(self.progress(&id, asked).await?, Progress::Absent) {
@@ -193,11 +193,17 @@ impl<'a> Caller<'a> {
         })
     }
 
-    fn saga_id(&self, name: &str, call: MessageId) -> SagaId {
-        let journal = &self.agenda.committer.journal;
+    async fn saga_id(&self, name: &str, call: MessageId) -> Result<SagaId, Fault> {
+        let (journal, context) = (&*self.agenda.committer.journal, self.context);
         let generated = || SagaId::key_of_call(journal.incarnation(), call).into();
-        let key = self.context.key.clone().unwrap_or_else(generated);
-        SagaId::new(name, &key, self.context.owner_of_key())
+        let key = context.key.clone().unwrap_or_else(generated);
+        if context.key.is_some()
+            && context.key_owner.is_none()
+            && context.principal.as_deref() == Some("")
+        {
+            return Box::pin(SagaId::of_empty_principal(name, &key).stored(journal)).await;
+        }
+        Ok(SagaId::new(name, &key, context.owner_of_key()))
     }
 
     /// True unless the call repeats a saga that runs or has finished.
@@ -206,7 +212,7 @@ impl<'a> Caller<'a> {
         if key.is_none() && message_id.is_none() {
             return Ok(true);
         }
-        let id = self.saga_id(name, message_id.unwrap_or_default());
+        let id = self.saga_id(name, message_id.unwrap_or_default()).await?;
         Ok(matches!(self.progress(&id, input).await?, Progress::Absent))
     }
 

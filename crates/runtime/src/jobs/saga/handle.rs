@@ -40,7 +40,11 @@ pub struct SagaHandle<'n> {
 impl<'n> Sagas<'n> {
     /// The saga that `principal` has begun with `command` under `key`.
     pub fn get(self, command: &str, key: &str, principal: Option<&str>) -> SagaHandle<'n> {
-        SagaHandle { agenda: self.0, id: SagaId::new(command, key, principal) }
+        let id = match principal {
+            Some("") => SagaId::of_empty_principal(command, key),
+            _ => SagaId::new(command, key, principal),
+        };
+        SagaHandle { agenda: self.0, id }
     }
 
     /// The key of the saga that a call without a key has begun, by the id in its [report](crate::Sending::reported).
@@ -119,17 +123,22 @@ impl SagaHandle<'_> {
     /// # Errors
     /// `wrong-state` if the saga has answered.
     pub async fn cancel(&self, reason: &str) -> Result<(), Fault> {
-        if let Some(answer) = self.status().await?.answer {
+        let (committer, saga) = (&self.agenda.committer, self.load().await?);
+        if let Some(answer) = SagaStatus::of(&saga, false, Now::of(committer)).answer {
             let answer = shortened(&serde_json::to_string(&answer).unwrap_or_default());
             return Err(self.wrong_state("cancel", &format!("it has answered {answer}")));
         }
-        let (committer, mut writes) = (&self.agenda.committer, Writes::default());
-        self.id.cancel(&shortened(reason), committer, &mut writes);
+        let mut writes = Writes::default();
+        saga.id.cancel(&shortened(reason), committer, &mut writes);
         committer.request_writes(writes).await
     }
 
     pub(super) async fn load(&self) -> Result<Instance, Fault> {
-        let saga = Instance::load(self.agenda.committer.current_journal().await?, &self.id).await?;
+        let journal = self.agenda.committer.current_journal().await?;
+        let saga = match (Instance::load(journal, &self.id).await?, self.id.former()) {
+            (None, Some(former)) => Instance::load(journal, &former).await?,
+            (saga, _) => saga,
+        };
         saga.ok_or_else(|| Fault::new(FaultCode::NotFound, format!("there is no saga {}", self.id)))
     }
 

@@ -2,7 +2,8 @@ use std::fmt;
 
 use bytes::Bytes;
 use catga_core::saga::CATEGORY;
-use catga_core::{MessageId, StreamName};
+use catga_core::{Fault, MessageId, Offset, StreamName};
+use catga_journal::Journal;
 use catga_journal::failpoints::Failpoint;
 
 use crate::command::commit::{Committer, Writes};
@@ -25,6 +26,25 @@ impl SagaId {
             Some(principal) => StreamName::new(CATEGORY, &(command, key, principal)),
             None => StreamName::new(CATEGORY, &(command, key)),
         })
+    }
+
+    /// The id for the empty principal, which earlier builds did not tell from none.
+    pub(super) fn of_empty_principal(command: &str, key: &str) -> Self {
+        Self(StreamName::new(CATEGORY, &(command, key, "")))
+    }
+
+    /// The id that earlier builds gave this saga, if that is another one.
+    pub(super) fn former(&self) -> Option<Self> {
+        let (command, key, principal) = self.parts();
+        (principal?.is_empty()).then(|| Self::new(&command, &key, None))
+    }
+
+    /// The id under which the saga is stored, or would be.
+    pub(super) async fn stored(self, journal: &dyn Journal) -> Result<Self, Fault> {
+        let Some(former) = self.former() else { return Ok(self) };
+        let first = journal.stream_page(former.stream(), Offset::ZERO, 1).await?.events;
+        let is_own = first.first().is_some_and(|it| it.meta.principal.as_deref() == Some(""));
+        Ok(if is_own { former } else { self })
     }
 
     pub(super) fn of_job(job: &str) -> Self {
