@@ -90,7 +90,15 @@ impl Compactions {
     ) -> Result<Verdict, Fault> {
         let at = Timestamp::from_millis(self.0.host.wall_ms());
         let (context, events) = (&Context::default(), Vec::new());
-        let effect = InternalEffect { at, context, events, records, conditions, directive: None };
+        let effect = InternalEffect {
+            at,
+            context,
+            events,
+            records,
+            conditions,
+            directive: None,
+            cause: None,
+        };
         self.0.commit_internal(effect).await.1
     }
 }

@@ -60,6 +60,7 @@ impl EngineUpgrade {
             records: Vec::new(),
             conditions: Vec::new(),
             directive: Some(directive),
+            cause: None,
         };
         match self.0.commit_internal(effect).await {
             (_, Ok(Verdict::Counted { .. })) => {}

@@ -121,6 +121,7 @@ impl SingleNodeUpgrade {
             records,
             conditions: Vec::new(),
             directive,
+            cause: None,
         };
         match self.0.commit_internal(effect).await.1? {
             Verdict::Counted { .. } => Ok(()),

@@ -4,6 +4,7 @@ use catga_engine::{Directive, Effect, InvalidEffect, RecordWrite, Verdict};
 use super::call_context::metadata;
 use super::faults::in_doubt;
 use super::{Committer, SessionGuard};
+use crate::command::sends::Cause;
 
 /// An effect that comes from this node and not from a command: the events of a subscriber, the move of
 /// its cursor, or a directive to the engine.
@@ -15,6 +16,8 @@ pub(crate) struct InternalEffect<'a> {
     pub(crate) records: Vec<RecordWrite>,
     pub(crate) conditions: Vec<Condition>,
     pub(crate) directive: Option<Directive>,
+    /// What the subscribers of its events get as their cause.
+    pub(crate) cause: Option<Cause>,
 }
 
 impl Committer {
@@ -26,7 +29,8 @@ impl Committer {
         &self,
         internal: InternalEffect<'_>,
     ) -> (MessageId, Result<Verdict, Fault>) {
-        let InternalEffect { at, context, events, records, conditions, directive } = internal;
+        let InternalEffect { at, context, events, records, conditions, directive, cause } =
+            internal;
         if let Err(fault) = self.check_session() {
             return (MessageId::default(), Err(fault));
         }
@@ -39,6 +43,7 @@ impl Committer {
         (effect.at, effect.events) = (at, events);
         (effect.records, effect.conditions) = (records, conditions);
         effect.directive = directive;
+        effect.answer = cause.as_ref().map(Cause::to_answer).unwrap_or_default();
         effect.metadata = metadata(context);
         let until = self.host.now().saturating_add(self.limits.deadline);
         let verdict = if self.is_balanced_follower() && effect.directive.is_none() {

@@ -79,7 +79,15 @@ impl Committer {
         }
         let Writes { events, records, conditions } = writes;
         let at = Timestamp::from_millis(self.host.wall_ms());
-        let effect = InternalEffect { at, context, events, records, conditions, directive: None };
+        let effect = InternalEffect {
+            at,
+            context,
+            events,
+            records,
+            conditions,
+            directive: None,
+            cause: None,
+        };
         let (id, verdict) = self.commit_internal(effect).await;
         match verdict? {
             Verdict::Counted { offset } | Verdict::Duplicate { of: offset } => Ok(Some(offset)),

@@ -1,7 +1,14 @@
-use catga_core::{EventMeta, payload_hash};
+use std::collections::BTreeMap;
+
+use catga_core::{Fault, RecordedEvent, payload_hash};
+use catga_engine::RecordedAnswer;
+use catga_journal::Journal;
 use prost::Message;
 
-/// Where a chain of sends and sagas began. Its sagas get the events from there on, however late they begin.
+/// Begins a cause that is recorded as the answer of a subscriber's effect. No JSON or MessagePack has its first byte.
+const MARK: &[u8] = b"\xc1catga.cause";
+
+/// Where a chain of subscribers, sends and sagas began. Its sagas get the events from there on, however late they begin.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Cause {
     /// The offset from which events count; none until the first job of the chain knows its own.
@@ -12,20 +19,48 @@ pub(crate) struct Cause {
     stream: String,
     #[prost(uint64, tag = "3")]
     version: u64,
-    /// The hashes of the names of the commands in the chain.
+    /// The hashes of the names of the commands and subscribers in the chain.
     #[prost(fixed32, repeated, tag = "4")]
     commands: Vec<u32>,
+    /// The versions of the later events that have passed the chain on, by `EVENT STREAM`.
+    #[prost(btree_map = "string, uint64", tag = "5")]
+    links: BTreeMap<String, u64>,
 }
 
 impl Cause {
-    pub(crate) fn of_event(event: &EventMeta) -> Self {
-        let (offset, stream) = (Some(event.position.offset.0), event.stream.to_string());
-        Self { offset, stream, version: event.version, commands: Vec::new() }
+    /// The cause of what `subscriber` records for `event`. That is the event, unless another subscriber has recorded it
+    /// and the chain has not come to this one before.
+    pub(crate) async fn of_delivery(
+        journal: &dyn Journal,
+        subscriber: &str,
+        event: &RecordedEvent,
+    ) -> Result<Self, Fault> {
+        let (meta, subscriber) = (&event.meta, format!("subscriber {subscriber}"));
+        if meta.causation.is_some()
+            && let Some(recorded) =
+                journal.outcome(meta.position.offset).await?.payload.strip_prefix(MARK)
+            && let Ok(mut cause) = Self::decode(recorded)
+            && cause.add(&subscriber)
+        {
+            cause.links.insert(format!("{} {}", event.name, meta.stream), meta.version);
+            return Ok(cause);
+        }
+        let (offset, stream) = (Some(meta.position.offset.0), meta.stream.to_string());
+        let mut cause = Self { offset, stream, version: meta.version, ..Self::default() };
+        cause.add(&subscriber);
+        Ok(cause)
     }
 
-    /// The version of `stream` after which events count. The event that began the chain does not.
-    pub(crate) fn version_in(&self, stream: &str) -> u64 {
-        if self.stream == stream { self.version } else { 0 }
+    /// The answer of a subscriber's effect, from which the subscribers of its events read their cause.
+    pub(crate) fn to_answer(&self) -> RecordedAnswer {
+        RecordedAnswer::Reply([MARK, &self.encode_to_vec()].concat().into())
+    }
+
+    /// The version of `stream` after which events count. `names` has their `EVENT STREAM`. The events that began the
+    /// chain or passed it on do not count.
+    pub(crate) fn version_in(&self, stream: &str, names: &[String]) -> u64 {
+        let links = names.iter().filter_map(|name| self.links.get(name).copied());
+        links.chain((self.stream == stream).then_some(self.version)).max().unwrap_or_default()
     }
 
     /// Adds a command to the chain. Returns false if the chain has had it before.
@@ -40,5 +75,6 @@ impl Cause {
     /// rounds would get the same first event.
     pub(crate) fn begin_again(&mut self, offset: Option<u64>) {
         (self.offset, self.stream, self.version) = (offset, String::new(), 0);
+        self.links.clear();
     }
 }

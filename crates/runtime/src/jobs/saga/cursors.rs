@@ -51,7 +51,7 @@ impl Instance {
         }
         let first = EventCursor {
             offset: self.events_from().unwrap_or_default(),
-            version: began.cause.as_ref().map_or(0, |cause| cause.version_in(&plan.target)),
+            version: began.cause.as_ref().map_or(0, |cause| cause.version_in(&plan.target, &names)),
         };
         Ok(cursors.into_iter().max_by_key(|cursor| cursor.version).unwrap_or(first))
     }

@@ -126,13 +126,20 @@ impl OwnershipEpoch<'_> {
                 };
             let (added, mut records) = people_added(&staged.people);
             let context = &event.meta.context();
+            let (has_events, mut cause) = (!staged.events.is_empty(), None);
+            if has_events || !staged.sends.is_empty() {
+                match Cause::of_delivery(&*committer.journal, subscription.name, event).await {
+                    Ok(found) => cause = Some(found),
+                    Err(fault) => return Ok(Err(failed(fault))),
+                }
+            }
             if !staged.sends.is_empty() {
                 // Wait instead of failing: a rolling upgrade must not cause dead letters.
                 self.unless_stopped(committer.activated(Feature::Agenda)).await?;
                 let meta = &event.meta;
                 let origin =
                     format!("{}/{}/{}/{}", subscription.name, meta.stream, meta.version, meta.at);
-                let cause = Some(&Cause::of_event(meta));
+                let cause = cause.as_ref();
                 let sender =
                     SendOrigin { context, origin, id: meta.message_id, is_job: false, cause };
                 match committer.send_writes(&staged.sends, &sender) {
@@ -179,6 +186,7 @@ impl OwnershipEpoch<'_> {
                 records,
                 conditions: staged.conditions,
                 directive: None,
+                cause: cause.filter(|_| has_events),
             };
             let conflict = match self.commit(effect, next.clone()).await {
                 Err(StopReason::Failed(fault)) if fault.kind() == FaultKind::TooLarge => {

@@ -135,7 +135,15 @@ impl OwnershipEpoch<'_> {
         writes.delete(key);
         let Writes { events, records, conditions } = writes;
         let (at, context) = (self.wall_time(), &Context::default());
-        let effect = InternalEffect { at, context, events, records, conditions, directive: None };
+        let effect = InternalEffect {
+            at,
+            context,
+            events,
+            records,
+            conditions,
+            directive: None,
+            cause: None,
+        };
         match self.commit(effect, next).await? {
             None => Ok(()),
             Some(_) => Err(StopReason::Fenced),

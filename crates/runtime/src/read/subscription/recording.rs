@@ -43,6 +43,7 @@ impl OwnershipEpoch<'_> {
             records: Vec::new(),
             conditions: Vec::new(),
             directive: None,
+            cause: None,
         };
         match self.commit(effect, self.progress.clone()).await? {
             None => Ok(()),

@@ -65,6 +65,7 @@ async fn rotate(committer: &Committer, people: &[&str]) -> Result<u64, Fault> {
             records,
             conditions,
             directive: None,
+            cause: None,
         };
         match committer.commit_internal(effect).await.1? {
             Verdict::Conflict { at, .. } => {
