@@ -65,6 +65,26 @@ impl Starter {
     }
 }
 
+/// Stamps each order, and then notes in another book that it is placed.
+struct Clerks;
+
+#[service]
+impl Clerks {
+    #[subscriber(name = "acceptor", each = "cluster", from = "start")]
+    async fn accept(&self, event: &Noted, tx: &mut Tx) -> Result<(), Fault> {
+        if event.text == "ordered" {
+            tx.append(Stamped { book: event.book.clone() });
+        }
+        Ok(())
+    }
+
+    #[subscriber(name = "placer", each = "cluster", from = "start")]
+    async fn place(&self, _event: &Stamped, tx: &mut Tx) -> Result<(), Fault> {
+        tx.append(noted("out", "placed"));
+        Ok(())
+    }
+}
+
 fn with_starter(builder: catga::Builder) -> catga::Builder {
     builder.service(|_| Starter)
 }
@@ -84,6 +104,24 @@ fn a_saga_that_a_subscriber_begins_gets_the_events_after_the_delivered_one() {
         sent.await.expect("recorded");
         app.pass(SECOND).await;
         assert_eq!(app.notes().await, ["paid"]);
+    });
+}
+
+#[test]
+fn a_saga_at_the_end_of_a_chain_of_subscribers_gets_the_events_after_the_first_one() {
+    run(1, async |host| {
+        let function =
+            function!(|saga, _, _| join(note_next(saga, "in"), note_next(saga, "out")).await.0);
+        let app =
+            TestApp::start_with(&host, function, |it| with_starter(it).service(|_| Clerks)).await;
+        let texts = ["before", "ordered", "paid"];
+        let sent =
+            app.transact(move |tx| texts.iter().for_each(|text| tx.append(noted("in", text))));
+        sent.await.expect("recorded");
+        app.pass(SECOND).await;
+        app.publish("out", "shipped").await;
+        app.pass(SECOND).await;
+        assert_eq!(app.notes().await, ["paid", "shipped"]);
     });
 }
 

@@ -191,7 +191,7 @@ fn sagas_that_schedules_steps_and_parents_begin_have_the_same_ids_in_each_journa
 }
 
 #[test]
-fn the_rehearsal_warns_of_a_renamed_step_and_of_a_renamed_id() {
+fn the_rehearsal_finds_a_renamed_step_and_warns_of_a_renamed_id() {
     /// Calls the partner with an id, and sleeps.
     async fn pay(saga: &Saga, partner: &Partner, step: &str, id: &str) -> Reply {
         let id = saga.id::<Uuid>(id).to_string();
@@ -221,9 +221,11 @@ fn the_rehearsal_warns_of_a_renamed_step_and_of_a_renamed_id() {
             app.power_cut().await;
             app.function = function;
             let rehearsal = Box::pin(app.builder().backend(app.backend()).rehearse());
-            let catga::Rehearsal { failed, warnings, .. } = rehearsal.await.expect("opened");
-            assert_eq!((failed, warnings.len()), (0, expected.iter().len()), "{warnings:?}");
-            assert!(expected.is_none_or(|text| warnings[0].contains(text)), "{warnings:?}");
+            let catga::Rehearsal { findings, warnings, .. } = rehearsal.await.expect("opened");
+            assert_eq!(findings.is_empty(), expected.is_none_or(|it| it.starts_with("new name")));
+            let all = [findings, warnings].concat();
+            assert_eq!(all.len(), expected.iter().len(), "{all:?}");
+            assert!(expected.is_none_or(|text| all[0].contains(text)), "{all:?}");
         }
     });
 }

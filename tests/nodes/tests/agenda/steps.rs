@@ -274,3 +274,27 @@ fn the_worker_goes_on_with_the_function_that_a_caller_on_the_leader_has_started(
         assert_eq!(app.answer().await, ok("1"));
     });
 }
+
+#[test]
+fn the_empty_principal_has_its_own_keys_and_finds_a_saga_under_its_former_id() {
+    run(1, async |host| {
+        let function = function!(|saga, _, _| ok(&saga.id::<Uuid>("id").to_string()));
+        let app = TestApp::start(&host, function).await;
+        let call = |key: &'static str| app.node().send(Flow { number: 0 }).key(key);
+        assert_ne!(call("k").principal("").await, call("k").await);
+        let answer =
+            async |saga: catga::SagaHandle<'_>| saga.status().await.expect("it exists").answer;
+        assert_ne!(answer(app.saga().principal("")).await, answer(app.saga()).await);
+        // A saga that a send begins has the id that earlier builds gave to all sagas of this principal.
+        app.partner.set_transaction(|tx| {
+            tx.send(Flow { number: 0 }).after(SECOND);
+            ok("")
+        });
+        app.node().send(Transact {}).principal("").await.expect("sent");
+        let key = app.node().sends().list("", 1).await.expect("listed").items.remove(0).name;
+        app.pass(2 * SECOND).await;
+        let call = || app.node().send(Flow { number: 0 }).key(key.as_str());
+        assert_eq!(call().principal("").await, call().await);
+        app.node().saga::<Flow>(&key).principal("").status().await.expect("it exists");
+    });
+}

@@ -210,3 +210,73 @@ fn a_send_that_runs_at_each_crash_becomes_a_dead_letter() {
         assert_eq!(node.sends().dead_letters("", 10).await.expect("listed").items.len(), 1);
     });
 }
+
+#[test]
+fn a_step_that_was_queued_at_a_restart_has_all_its_time() {
+    let calls = function!(|saga, _, _| {
+        let results = join_all((0..260).map(|_| saga.send(tell("slow")).within(7 * SECOND))).await;
+        results.into_iter().last().expect("a result")
+    });
+    let commands = function!(|saga, _, _| {
+        let results = join_all((0..3).map(|_| saga.send(note("slow")).within(7 * SECOND))).await;
+        results.into_iter().last().expect("a result")
+    });
+    for function in [calls, commands] {
+        run(1, async |host| {
+            let mut app = TestApp::start(&host, function).await;
+            app.dir = Some("/data");
+            app.restart().await;
+            app.begin().await;
+            app.power_cut().await;
+            app.pass(MINUTE).await;
+            app.restart().await;
+            let answer = app.answer().await;
+            assert!(answer.is_ok(), "{answer:?}");
+        });
+    }
+}
+
+#[test]
+fn a_schedule_whose_occurrence_ends_the_process_waits_for_an_operator() {
+    static ATTEMPTS: AtomicUsize = AtomicUsize::new(0);
+    struct Renderer;
+    #[service]
+    impl Renderer {
+        async fn render(&self, _cmd: Hang) -> Reply {
+            ATTEMPTS.fetch_add(1, Relaxed);
+            pending().await
+        }
+    }
+    run(1, async |host| {
+        let configure =
+            |it: Builder| it.service(|_| Renderer).schedule("often", "* * * * * *", || Hang {});
+        let mut app = TestApp::start(&host, NO_SAGA).await;
+        app.configure = configure;
+        let node = app.builder().data_dir("/data").start().await.expect("it starts");
+        app.pass(SECOND).await;
+        let node = crash_repeatedly(&app, node, &ATTEMPTS).await;
+        let attempts = ATTEMPTS.load(Relaxed);
+        app.pass(2 * MINUTE).await;
+        assert!(findings(&node).contains(&"schedule-overdue often".to_owned()));
+        let dead = node.sends().dead_letters("", 10).await.expect("listed").items;
+        assert_eq!((ATTEMPTS.load(Relaxed), dead.len()), (attempts, 1));
+        node.sends().discard(&dead[0].name).await.expect("discarded");
+        app.pass(SECOND).await;
+        assert_eq!(ATTEMPTS.load(Relaxed), attempts + 1);
+    });
+}
+
+#[test]
+fn a_step_that_makes_a_send_with_too_long_a_name_is_not_retried() {
+    run(1, async |host| {
+        let function = function!(|saga, _, _| {
+            ok(code(&saga.send(Transact {}).await).map_or("", FaultCode::as_str))
+        });
+        let app = TestApp::start(&host, function).await;
+        app.partner.set_transaction(|tx| {
+            tx.send(tell("a")).named(&"x".repeat(600));
+            ok("")
+        });
+        assert_eq!(app.node().send(Flow { number: 0 }).await, ok("invalid-message"));
+    });
+}
