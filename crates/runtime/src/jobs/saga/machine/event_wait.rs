@@ -68,9 +68,10 @@ impl EventWait {
     pub(super) async fn find(
         &self,
         journal: &dyn Journal,
+        searched: Offset,
         end: Offset,
     ) -> Result<Option<RecordedEvent>, Fault> {
-        let mut after = Offset(self.cursor.offset.saturating_sub(1));
+        let mut after = Offset(self.cursor.offset.saturating_sub(1)).max(searched);
         loop {
             let page = journal.stream_page(&self.stream, after, PAGE).await?;
             let mut later =

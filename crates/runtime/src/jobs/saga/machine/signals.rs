@@ -42,6 +42,8 @@ pub(in crate::jobs::saga) struct Signals {
     /// The streams to read next. The others had no signal up to `read_upto`.
     stale: BTreeSet<u64>,
     read_upto: Option<Offset>,
+    /// The offset up to which the stream of a wait has no event for it.
+    searched: BTreeMap<u32, Offset>,
     /// The time of the last read.
     pub(super) read_at: Now,
     /// The waits that the function did not await at that read.
@@ -66,6 +68,7 @@ impl Signals {
             waits: steps.map(|step| key_of(step, &history.step(step).plan)).collect(),
             stale: BTreeSet::new(),
             read_upto: None,
+            searched: BTreeMap::new(),
             read_at: now,
             held: Vec::new(),
             has_aliases: false,
@@ -81,6 +84,7 @@ impl Signals {
         }
         let (is_event, key) = (step.plan.kind() == StepKind::Event, key_of(number, &step.plan));
         self.stale.insert(key.0);
+        self.searched.remove(&number);
         if history.children.contains(&number) || (is_event && step.is_open()) {
             self.waits.insert(key);
         } else if self.waits.remove(&key) && is_event {
@@ -152,7 +156,9 @@ impl Signals {
         }
         saga.tidy_cursors(journal).await?;
         for wait in waits {
-            if let Some(event) = wait.find(journal, watched_from).await? {
+            let searched = self.searched.insert(wait.step, watched_from).unwrap_or_default();
+            if let Some(event) = wait.find(journal, searched, watched_from).await? {
+                self.searched.insert(wait.step, searched);
                 let place = (event.meta.position.offset, event.meta.index);
                 signals.push((place, wait.step, Ok(StepResult::Event(Box::new(event)))));
             } else if let Some((offset, at, fault)) = wait.ended(journal, watched_from).await? {
