@@ -65,6 +65,10 @@ impl Starter {
     }
 }
 
+#[derive(Command, Serialize, Deserialize)]
+#[command(name = "confirm")]
+struct Confirm {}
+
 /// Stamps each order, and then notes in another book that it is placed.
 struct Clerks;
 
@@ -80,6 +84,11 @@ impl Clerks {
 
     #[subscriber(name = "placer", each = "cluster", from = "start")]
     async fn place(&self, _event: &Stamped, tx: &mut Tx) -> Result<(), Fault> {
+        tx.send(Confirm {});
+        Ok(())
+    }
+
+    async fn confirm(&self, _cmd: Confirm, tx: &mut Tx) -> Answer<()> {
         tx.append(noted("out", "placed"));
         Ok(())
     }

@@ -233,6 +233,11 @@ impl<S, E, H> DurableDispatch<S, E, H> {
                 RecordedAnswer::Rejection(error) => StepResult::Rejection(error),
                 RecordedAnswer::None => return Err(Fault::internal("a command has no answer")),
             };
+            if let Some(cause) =
+                joined.cause.filter(|it| it.is_event() && !effect.events.is_empty())
+            {
+                effect.answer = cause.to_answer();
+            }
             (joined.writes)(answer)?.join(&mut effect);
         } else if let Some(version) = self.versions.of_answer::<M>(call) {
             effect.records.push(version.to_write());

@@ -5,7 +5,7 @@ use catga_engine::RecordedAnswer;
 use catga_journal::Journal;
 use prost::Message;
 
-/// Begins a cause that is recorded as the answer of a subscriber's effect. No JSON or MessagePack has its first byte.
+/// Begins a cause that is recorded as the answer of an effect without a caller. No JSON or MessagePack has its first byte.
 const MARK: &[u8] = b"\xc1catga.cause";
 
 /// Where a chain of subscribers, sends and sagas began. Its sagas get the events from there on, however late they begin.
@@ -28,8 +28,8 @@ pub(crate) struct Cause {
 }
 
 impl Cause {
-    /// The cause of what `subscriber` records for `event`. That is the event, unless another subscriber has recorded it
-    /// and the chain has not come to this one before.
+    /// The cause of what `subscriber` records for `event`. That is the event, unless it belongs to a chain
+    /// that has not come to this subscriber before.
     pub(crate) async fn of_delivery(
         journal: &dyn Journal,
         subscriber: &str,
@@ -51,7 +51,12 @@ impl Cause {
         Ok(cause)
     }
 
-    /// The answer of a subscriber's effect, from which the subscribers of its events read their cause.
+    /// True if an event has begun the chain.
+    pub(crate) fn is_event(&self) -> bool {
+        !self.stream.is_empty()
+    }
+
+    /// The answer of an effect in the chain, from which the subscribers of its events read their cause.
     pub(crate) fn to_answer(&self) -> RecordedAnswer {
         RecordedAnswer::Reply([MARK, &self.encode_to_vec()].concat().into())
     }
