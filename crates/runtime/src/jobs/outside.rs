@@ -1,4 +1,5 @@
-//! Guards calls to external systems.
+//! Guards calls to external systems. It owns the breaker, the rate and the retries of each system. Calls of the program
+//! go in; their results, or the time until the next attempt, come out.
 
 mod breaker;
 mod call;

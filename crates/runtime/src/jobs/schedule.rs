@@ -1,4 +1,7 @@
 //! Schedules: commands that the leader sends at the times of a cron expression.
+//!
+//! Each schedule owns one record with its last occurrence. The wall time goes in, and a send for each occurrence comes
+//! out.
 
 mod cron;
 mod dialect;

@@ -1,4 +1,7 @@
 //! Sends: commands that a transaction records, and that the leader runs when they are due.
+//!
+//! This module owns the record of each send and its failures. Due pointers go in; a handler's effect, a retry or a dead
+//! letter comes out.
 
 mod handle;
 mod record;
