@@ -158,6 +158,14 @@ impl Servers {
         false
     }
 
+    fn default_name(&self) -> Result<String, VariableError> {
+        #[cfg(feature = "postgres")]
+        let port = self.links.listen.map(|address| address.port());
+        #[cfg(not(feature = "postgres"))]
+        let port = None;
+        node_name::default_name(&self.settings, port)
+    }
+
     fn application(&self) -> Result<String, VariableError> {
         let name = self.settings.app.get()?.or_else(|| self.application.clone());
         Ok(name.unwrap_or_else(|| self.settings.app.built_in()))

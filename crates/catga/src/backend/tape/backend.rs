@@ -61,7 +61,10 @@ impl Servers {
                 ),
             }
             #[cfg(all(feature = "http", feature = "nats"))]
-            let http_port = self.open_http_port(&host).await?;
+            let http_port = match &self.kind {
+                super::Kind::Nats(nats) => nats.open_http_port(&self.settings, &host).await?,
+                _ => None,
+            };
             let app = options.application.clone();
             let stores = self.stores(&*host, &app).await?;
             stores.check_unused(&*host, &app).await?;

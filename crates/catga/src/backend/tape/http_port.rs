@@ -4,12 +4,13 @@ use std::future::ready;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
+use catga_config::Settings;
 use catga_core::{Fault, FaultCode};
 use catga_host::{BoxFuture, Host, VariableError, listen_with_localhost};
 use catga_http::StartupListener;
 use catga_runtime::OpenListener;
 
-use super::{Kind, Nats, Servers};
+use super::Nats;
 use crate::backend::cluster::listening::bind_error;
 
 impl Nats {
@@ -33,20 +34,19 @@ impl Nats {
     pub fn open_port(self) -> Self {
         Self { opens_port: true, ..self }
     }
-}
 
-impl Servers {
     /// Binds the address of the HTTP server if the program called [`Nats::open_port`].
     pub(super) async fn open_http_port(
         &self,
+        settings: &Settings,
         host: &Arc<dyn Host>,
     ) -> Result<Option<Arc<dyn OpenListener>>, Fault> {
-        if !matches!(&self.kind, Kind::Nats(nats) if nats.opens_port) {
+        if !self.opens_port {
             return Ok(None);
         }
         let invalid = |error: VariableError| Fault::invalid(error.to_string());
-        let bind = self.settings.http.bind.get().map_err(invalid)?;
-        let port = self.settings.http.port.or_built_in().map_err(invalid)?;
+        let bind = settings.http.bind.get().map_err(invalid)?;
+        let port = settings.http.port.or_built_in().map_err(invalid)?;
         let address = SocketAddr::new(bind.unwrap_or(Ipv4Addr::LOCALHOST.into()), port);
         let listener = match bind.is_some_and(|ip| ip.is_loopback()) {
             true => host.listen(address).await,
