@@ -24,7 +24,8 @@ pub use self::certificate_names::certificate_name;
 pub use self::credentials::{Certificate, Credentials};
 pub use self::files::TlsError;
 pub use self::options::Tls;
-pub use self::pem::{certificates_in, read_pem};
+pub use self::pem::read_pem;
+pub use catga_host::pem::certificates_in;
 
 pub(crate) use self::certificate_names::CertificateNames;
 pub(crate) use self::credentials::KeyChanges;

@@ -1,12 +1,12 @@
 use std::fmt;
 
 use catga_host::Files;
-use rustls::pki_types::pem::PemObject;
+use catga_host::pem::{certificates_in, private_key_in};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use sha2::{Digest, Sha256};
 
 use super::Tls;
-use super::pem::{certificates_in, read_pem};
+use super::pem::read_pem;
 
 /// The TLS files cannot be used.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -69,11 +69,7 @@ impl TlsFileContents {
         let cas = self.ca.and_then(|pem| certificates_in(&pem, tls.ca.display()));
         let chain = self.certificate;
         let chain = chain.and_then(|pem| certificates_in(&pem, tls.certificate.display()));
-        let key = self.key.and_then(|pem| {
-            // The error of the parser is dropped, because it quotes the file.
-            let why = "holds no private key in PEM format, or an encrypted one";
-            PrivateKeyDer::from_pem_slice(&pem).map_err(|_| format!("{} {why}", tls.key.display()))
-        });
+        let key = self.key.and_then(|pem| private_key_in(&pem, tls.key.display()));
         match (cas, chain, key) {
             (Ok(cas), Ok(chain), Ok(key)) => Ok(ParsedFiles { cas, chain, key }),
             (cas, chain, key) => {
