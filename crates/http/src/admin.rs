@@ -20,23 +20,24 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
-use axum::extract::{Path, Request, State};
-use axum::http::{Method, StatusCode};
+use axum::extract::Path;
+use axum::http::{HeaderMap, Method, StatusCode};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodRouter, delete, post};
 use catga_core::FaultCode;
-use catga_runtime::{ClusterView, MembershipError, Node};
+use catga_runtime::{MembershipError, Node};
 
 pub(crate) use self::backup::BackupDirectory;
 use self::history::HistoryState;
 pub(crate) use self::history::parameters::Parameters;
 pub(crate) use self::history::{Aggregates, parameters};
+use self::request::AdminRequest;
 pub use self::token::{AdminToken, AdminTokenError};
 use crate::openapi::document::BuiltIn;
 use crate::response::problem::Problem;
 use crate::routes::RouteSettings;
 use crate::routes::operation::Operation;
-use crate::server::observer::{Observer, trace_of};
+use crate::server::observer::{Observer, trace_in};
 
 /// The state of the operator routes.
 #[derive(Clone)]
@@ -146,53 +147,35 @@ const LEAD: BuiltIn = BuiltIn {
     ..REMOVE
 };
 
-async fn remove(
-    State(state): State<AdminState>,
-    Path(name): Path<String>,
-    request: Request,
-) -> Response {
-    state.change_membership(trace_of(&request), async |cluster| cluster.remove(name).await).await
+async fn remove(Path(name): Path<String>, request: AdminRequest) -> Response {
+    membership_response(request.node.cluster().remove(name).await, &request)
 }
 
-async fn promote(
-    State(state): State<AdminState>,
-    Path(name): Path<String>,
-    request: Request,
-) -> Response {
-    state.change_membership(trace_of(&request), async |cluster| cluster.promote(name).await).await
+async fn promote(Path(name): Path<String>, request: AdminRequest) -> Response {
+    membership_response(request.node.cluster().promote(name).await, &request)
 }
 
-async fn lead(
-    State(state): State<AdminState>,
-    Path(name): Path<String>,
-    request: Request,
-) -> Response {
-    state.change_membership(trace_of(&request), async |cluster| cluster.lead(name).await).await
+async fn lead(Path(name): Path<String>, request: AdminRequest) -> Response {
+    membership_response(request.node.cluster().lead(name).await, &request)
+}
+
+fn membership_response(changed: Result<(), MembershipError>, request: &AdminRequest) -> Response {
+    match changed {
+        Ok(()) => StatusCode::NO_CONTENT.into_response(),
+        Err(MembershipError::Unfinished(fault)) => request.reject(fault),
+        Err(error) => {
+            let status = match error {
+                MembershipError::NoSuchMember { .. } => StatusCode::NOT_FOUND,
+                _ => StatusCode::CONFLICT,
+            };
+            let code = FaultCode::InvalidMessage.as_str();
+            Problem::new(status, code, &error.to_string(), request.trace).into_response()
+        }
+    }
 }
 
 impl AdminState {
-    fn trace(&self, request: &Request) -> u128 {
-        trace_of(request).unwrap_or_else(|| self.observer.new_trace())
-    }
-
-    async fn change_membership(
-        &self,
-        trace: Option<u128>,
-        change: impl AsyncFnOnce(ClusterView) -> Result<(), MembershipError>,
-    ) -> Response {
-        let trace = trace.unwrap_or_else(|| self.observer.new_trace());
-        let problem = match change(self.node.cluster()).await {
-            Ok(()) => return StatusCode::NO_CONTENT.into_response(),
-            Err(MembershipError::Unfinished(fault)) => Problem::fault(&fault, true, trace),
-            Err(error) => {
-                let status = match error {
-                    MembershipError::NoSuchMember { .. } => StatusCode::NOT_FOUND,
-                    _ => StatusCode::CONFLICT,
-                };
-                let code = FaultCode::InvalidMessage.as_str();
-                Problem::new(status, code, &error.to_string(), trace)
-            }
-        };
-        problem.into_response()
+    fn trace(&self, headers: &HeaderMap) -> u128 {
+        trace_in(headers).unwrap_or_else(|| self.observer.new_trace())
     }
 }

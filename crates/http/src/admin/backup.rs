@@ -3,8 +3,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use axum::Json;
-use axum::extract::{Request, State};
-use axum::http::{Method, StatusCode};
+use axum::extract::State;
+use axum::http::{HeaderMap, Method, StatusCode};
 use axum::response::{IntoResponse, Response};
 use catga_core::{Fault, FaultCode};
 use catga_runtime::{Backup, BackupError, Backups, Node};
@@ -15,7 +15,6 @@ use super::AdminState;
 use crate::openapi::document::BuiltIn;
 use crate::openapi::schema::named;
 use crate::response::problem::Problem;
-use crate::server::observer::trace_of;
 
 pub(super) const OPERATION: BuiltIn = BuiltIn {
     method: Method::POST,
@@ -93,8 +92,8 @@ impl BackupDirectory {
     }
 }
 
-pub(super) async fn back_up(State(state): State<AdminState>, request: Request) -> Response {
-    let trace = trace_of(&request).unwrap_or_else(|| state.observer.new_trace());
+pub(super) async fn back_up(State(state): State<AdminState>, headers: HeaderMap) -> Response {
+    let trace = state.trace(&headers);
     let Some(directory) = &state.backups else {
         let detail = "this node has no backup directory: set BACKUP_DIR, or call `Server::backups`";
         let code = FaultCode::InvalidMessage.as_str();

@@ -1,5 +1,5 @@
 use axum::Json;
-use axum::extract::{Path, Request, State};
+use axum::extract::Path;
 use axum::http::{Method, StatusCode};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodRouter, delete, get, post};
@@ -9,6 +9,7 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 use super::AdminState;
+use super::request::AdminRequest;
 use crate::openapi::document::BuiltIn;
 use crate::openapi::schema::named;
 use crate::response::problem::Problem;
@@ -101,39 +102,33 @@ impl From<DeadLetter> for DeadLetterBody {
     }
 }
 
-async fn list(
-    State(state): State<AdminState>,
-    Path(subscriber): Path<String>,
-    request: Request,
-) -> Response {
-    let trace = state.trace(&request);
-    match state.node.dead_letters(&subscriber).await {
+async fn list(Path(subscriber): Path<String>, request: AdminRequest) -> Response {
+    match request.node.dead_letters(&subscriber).await {
         Ok(letters) => {
             let dead_letters = letters.into_iter().map(DeadLetterBody::from).collect();
             Json(DeadLetters { dead_letters }).into_response()
         }
-        Err(fault) => problem(&fault, trace),
+        Err(fault) => problem(&fault, request.trace),
     }
 }
 
 async fn retry(
-    State(state): State<AdminState>,
     Path((subscriber, event)): Path<(String, String)>,
-    request: Request,
+    request: AdminRequest,
 ) -> Response {
     let retry =
-        async |position, index| state.node.retry_dead_letter(&subscriber, position, index).await;
-    change(&event, state.trace(&request), retry).await
+        async |position, index| request.node.retry_dead_letter(&subscriber, position, index).await;
+    change(&event, request.trace, retry).await
 }
 
 async fn discard(
-    State(state): State<AdminState>,
     Path((subscriber, event)): Path<(String, String)>,
-    request: Request,
+    request: AdminRequest,
 ) -> Response {
-    let discard =
-        async |position, index| state.node.discard_dead_letter(&subscriber, position, index).await;
-    change(&event, state.trace(&request), discard).await
+    let discard = async |position, index| {
+        request.node.discard_dead_letter(&subscriber, position, index).await
+    };
+    change(&event, request.trace, discard).await
 }
 
 /// Requests a change of the dead letter `event`, which is text from the path.

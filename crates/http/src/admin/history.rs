@@ -15,7 +15,7 @@ mod views;
 use std::sync::Arc;
 
 use axum::Json;
-use axum::extract::{Path, Request, State};
+use axum::extract::{Path, State};
 use axum::http::Method;
 use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response};
@@ -36,7 +36,6 @@ use crate::openapi::document::{BuiltIn, QueryParam};
 use crate::openapi::schema::named;
 use crate::response::sse;
 use crate::server::drain::DrainState;
-use crate::server::observer::trace_of;
 
 /// The default page size.
 const LIMIT: usize = 100;
@@ -171,8 +170,7 @@ const DIFFERENCE: BuiltIn = BuiltIn {
     ..EVENTS
 };
 
-async fn events(State(state): State<AdminState>, request: Request) -> Response {
-    let (trace, request) = state.open(request);
+async fn events(State(state): State<AdminState>, request: Parts) -> Response {
     let read = async {
         let mut parameters = Parameters::of(&request);
         let mut events = state.node.events();
@@ -181,29 +179,27 @@ async fn events(State(state): State<AdminState>, request: Request) -> Response {
         }
         state.read(events, parameters, &request).await
     };
-    respond(read.await, trace)
+    state.respond(read.await, &request)
 }
 
 async fn stream(
     State(state): State<AdminState>,
     Path((category, key)): Path<(String, String)>,
-    request: Request,
+    request: Parts,
 ) -> Response {
-    let (trace, request) = state.open(request);
     let read = async {
         let stream = existing_stream(&state.node, &category, &key).await?;
         let events = state.node.events().stream_named(stream);
         state.read(events, Parameters::of(&request), &request).await
     };
-    respond(read.await, trace)
+    state.respond(read.await, &request)
 }
 
 async fn effect(
     State(state): State<AdminState>,
     Path(place): Path<String>,
-    request: Request,
+    request: Parts,
 ) -> Response {
-    let (trace, request) = state.open(request);
     let read = async {
         Parameters::of(&request).finish()?;
         let place =
@@ -233,15 +229,14 @@ async fn effect(
         }
         Ok(Json(Effect { position: position.to_string(), events: found }).into_response())
     };
-    respond(read.await, trace)
+    state.respond(read.await, &request)
 }
 
 async fn past_state(
     State(state): State<AdminState>,
     Path((category, key)): Path<(String, String)>,
-    request: Request,
+    request: Parts,
 ) -> Response {
-    let (trace, request) = state.open(request);
     let read = async {
         let mut parameters = Parameters::of(&request);
         let at = parameters.state_point();
@@ -251,15 +246,14 @@ async fn past_state(
         let past = aggregate.at(&state.node, stream.clone(), at?).await?;
         Ok(Json(PastState::new(&stream, past)).into_response())
     };
-    respond(read.await, trace)
+    state.respond(read.await, &request)
 }
 
 async fn difference(
     State(state): State<AdminState>,
     Path((category, key)): Path<(String, String)>,
-    request: Request,
+    request: Parts,
 ) -> Response {
-    let (trace, request) = state.open(request);
     let read = async {
         let mut parameters = Parameters::of(&request);
         let (from, to) = (parameters.one("from", Point::parse), parameters.one("to", Point::parse));
@@ -289,7 +283,7 @@ async fn difference(
         })
         .into_response())
     };
-    respond(read.await, trace)
+    state.respond(read.await, &request)
 }
 
 impl AdminState {
@@ -339,15 +333,9 @@ impl AdminState {
         Ok(Json(EventList { events, next, has_more: page.has_more }).into_response())
     }
 
-    /// Returns the trace id and the head of a request.
-    fn open(&self, request: Request) -> (u128, Parts) {
-        let trace = trace_of(&request).unwrap_or_else(|| self.observer.new_trace());
-        (trace, request.into_parts().0)
+    fn respond(&self, response: Result<Response, Rejection>, request: &Parts) -> Response {
+        response.unwrap_or_else(|why| why.problem(self.trace(&request.headers)).into_response())
     }
-}
-
-fn respond(response: Result<Response, Rejection>, trace: u128) -> Response {
-    response.unwrap_or_else(|rejection| rejection.problem(trace).into_response())
 }
 
 /// The query parameters of a request, used to build the link to the next page.

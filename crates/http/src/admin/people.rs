@@ -1,6 +1,6 @@
 use axum::Json;
-use axum::extract::{Path, Request, State};
-use axum::http::{Method, StatusCode};
+use axum::extract::Path;
+use axum::http::{Method, StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodRouter, post};
 use catga_core::{Fault, FaultCode};
@@ -9,6 +9,7 @@ use utoipa::ToSchema;
 use utoipa::openapi::schema::Type;
 
 use super::AdminState;
+use super::request::AdminRequest;
 use crate::openapi::document::{BuiltIn, QueryParam};
 use crate::openapi::schema::named;
 use crate::response::problem::Problem;
@@ -55,34 +56,28 @@ struct Rotated {
     rotated: u64,
 }
 
-async fn erase(
-    State(state): State<AdminState>,
-    Path(person): Path<String>,
-    request: Request,
-) -> Response {
-    let trace = state.trace(&request);
-    let query = request.uri().query().unwrap_or_default();
+async fn erase(Path(person): Path<String>, uri: Uri, request: AdminRequest) -> Response {
+    let query = uri.query().unwrap_or_default();
     let mut params = form_urlencoded::parse(query.as_bytes());
     let reason = params.find(|(name, _)| name == "reason").map(|(_, reason)| reason);
     let erased = match reason.filter(|reason| !reason.trim().is_empty()) {
-        Some(reason) => state.node.erase_person(&person, &reason).await,
+        Some(reason) => request.node.erase_person(&person, &reason).await,
         None => Err(Fault::invalid("give the reason for the journal: `?reason=…`")),
     };
     match erased {
         Ok(()) => StatusCode::NO_CONTENT.into_response(),
-        Err(fault) => Problem::fault(&fault, true, trace).into_response(),
+        Err(fault) => request.reject(fault),
     }
 }
 
-async fn rotate(State(state): State<AdminState>, request: Request) -> Response {
-    let trace = state.trace(&request);
-    match state.node.rotate_person_keys().await {
+async fn rotate(request: AdminRequest) -> Response {
+    match request.node.rotate_person_keys().await {
         Ok(rotated) => Json(Rotated { rotated }).into_response(),
         // 409, because the caller must choose another node instead of retrying here.
         Err(fault) if fault.code() == FaultCode::NotLeader => {
             let (code, message) = (fault.code().as_str(), fault.message());
-            Problem::new(StatusCode::CONFLICT, code, message, trace).into_response()
+            Problem::new(StatusCode::CONFLICT, code, message, request.trace).into_response()
         }
-        Err(fault) => Problem::fault(&fault, true, trace).into_response(),
+        Err(fault) => request.reject(fault),
     }
 }

@@ -1,17 +1,21 @@
-//! Helpers for the routes of sagas, sends and schedules.
+//! The extractor of the operator routes, and the parameters of their lists.
+
+use std::convert::Infallible;
 
 use axum::Json;
-use axum::extract::Request;
+use axum::extract::FromRequestParts;
 use axum::http::StatusCode;
+use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response};
+use catga_core::Fault;
+use catga_runtime::Node;
 use serde::Serialize;
 use utoipa::openapi::RefOr;
 use utoipa::openapi::schema::{ObjectBuilder, Schema, Type};
 
 use super::AdminState;
-pub(super) use super::history::parameters::Parameters;
-use super::history::parameters::limit;
-pub(super) use super::history::rejection::Rejection;
+use super::history::parameters::{Parameters, limit};
+use super::history::rejection::Rejection;
 use crate::openapi::document::QueryParam;
 use crate::routes::fields::Schemas;
 
@@ -35,23 +39,52 @@ pub(super) fn object(_: &mut Schemas) -> RefOr<Schema> {
     RefOr::T(Schema::Object(ObjectBuilder::new().schema_type(Type::Object).build()))
 }
 
-impl AdminState {
-    /// The trace id and the query string of a request without a body.
-    pub(super) fn trace_and_query(&self, request: Request) -> (u128, Parameters) {
-        (self.trace(&request), Parameters::untrimmed(&request.into_parts().0))
+/// The request of an operator, who has been authenticated before.
+pub(super) struct AdminRequest {
+    pub(super) node: Node,
+    pub(super) trace: u128,
+    pub(super) query: Parameters,
+}
+
+impl FromRequestParts<AdminState> for AdminRequest {
+    type Rejection = Infallible;
+
+    async fn from_request_parts(head: &mut Parts, state: &AdminState) -> Result<Self, Infallible> {
+        let (trace, query) = (state.trace(&head.headers), Parameters::untrimmed(head));
+        Ok(Self { node: state.node.clone(), trace, query })
     }
 }
 
-pub(super) fn found(result: Result<impl Serialize, Rejection>, trace: u128) -> Response {
-    match result {
-        Ok(reply) => Json(reply).into_response(),
-        Err(why) => why.problem(trace).into_response(),
+impl AdminRequest {
+    /// Responds with the result of `read`, which is not polled if a parameter is invalid or has not been read.
+    pub(super) fn found<T: Serialize>(
+        &self,
+        read: impl Future<Output = Result<T, Fault>>,
+    ) -> impl Future<Output = Response> {
+        // Boxed, since the operations of a node have large futures.
+        self.respond(Box::pin(read), |reply: T| Json(reply).into_response())
     }
-}
 
-pub(super) fn recorded(result: Result<(), Rejection>, trace: u128) -> Response {
-    match result {
-        Ok(()) => StatusCode::NO_CONTENT.into_response(),
-        Err(why) => why.problem(trace).into_response(),
+    /// As [`found`](Self::found), for a response without a body.
+    pub(super) fn recorded(
+        &self,
+        change: impl Future<Output = Result<(), Fault>>,
+    ) -> impl Future<Output = Response> {
+        self.respond(Box::pin(change), |()| StatusCode::NO_CONTENT.into_response())
+    }
+
+    pub(super) fn reject(&self, why: impl Into<Rejection>) -> Response {
+        why.into().problem(self.trace).into_response()
+    }
+
+    async fn respond<T>(
+        &self,
+        run: impl Future<Output = Result<T, Fault>>,
+        reply: fn(T) -> Response,
+    ) -> Response {
+        if let Err(invalid) = self.query.clone().finish() {
+            return self.reject(invalid);
+        }
+        run.await.map_or_else(|fault| self.reject(fault), reply)
     }
 }

@@ -1,12 +1,11 @@
 //! Resumes the sagas, sends and schedules of a restored backup.
 
-use axum::extract::{Request, State};
 use axum::http::Method;
 use axum::response::Response;
 use axum::routing::{MethodRouter, post};
 
 use super::AdminState;
-use super::request::recorded;
+use super::request::AdminRequest;
 use crate::openapi::document::BuiltIn;
 
 /// The OpenAPI description and the handler.
@@ -28,11 +27,6 @@ const RESUME: BuiltIn = BuiltIn {
     reply: None,
 };
 
-async fn resume(State(state): State<AdminState>, request: Request) -> Response {
-    let (trace, query) = state.trace_and_query(request);
-    let result = async {
-        query.finish()?;
-        Ok(state.node.resume_restored().await?)
-    };
-    recorded(result.await, trace)
+async fn resume(request: AdminRequest) -> Response {
+    request.recorded(request.node.resume_restored()).await
 }

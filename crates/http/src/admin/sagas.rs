@@ -1,15 +1,18 @@
 //! Shows, cancels and repairs sagas.
 
-use axum::extract::{Path, Request, State};
-use axum::http::Method;
+use axum::body::Body;
+use axum::extract::{Path, State};
+use axum::http::{HeaderMap, Method};
 use axum::response::Response;
 use axum::routing::{MethodRouter, get, post};
-use catga_runtime::{SagaHandle, SagaState};
+use catga_runtime::{Node, SagaHandle, SagaState};
 use serde::Deserialize;
 use utoipa::openapi::schema::Type;
 
 use super::AdminState;
-use super::request::{FROM, LIMIT, Parameters, Rejection, found, object, page, recorded};
+use super::history::parameters::Parameters;
+use super::history::rejection::Rejection;
+use super::request::{AdminRequest, FROM, LIMIT, object, page};
 use crate::openapi::document::{BuiltIn, QueryParam};
 use crate::request::body;
 use crate::request::call_headers::CallHeaders;
@@ -124,100 +127,66 @@ struct SagaPath {
 }
 
 impl SagaPath {
-    /// Returns the saga for this path and the `principal` parameter. Consumes `query`: read other parameters first.
-    fn saga<'n>(
-        &self,
-        state: &'n AdminState,
-        mut query: Parameters,
-    ) -> Result<SagaHandle<'n>, Rejection> {
-        let principal = query.text(PRINCIPAL.name);
-        query.finish()?;
-        Ok(state.node.sagas().get(self.command.trim(), &self.key, principal.as_deref()))
+    /// Returns the saga for this path and the `principal` parameter.
+    fn saga<'n>(&self, node: &'n Node, query: &mut Parameters) -> SagaHandle<'n> {
+        node.sagas().get(self.command.trim(), &self.key, query.text(PRINCIPAL.name).as_deref())
     }
 }
 
-async fn list(State(state): State<AdminState>, request: Request) -> Response {
-    let (trace, mut query) = state.trace_and_query(request);
-    let result = async {
-        let (wanted, (from, limit)) = (query.one(STATE.name, parse_state), page(&mut query));
-        query.finish()?;
-        Ok(state.node.sagas().list(wanted, &from, limit).await?)
+async fn list(mut request: AdminRequest) -> Response {
+    let wanted = request.query.one(STATE.name, parse_state);
+    let (from, limit) = page(&mut request.query);
+    request.found(request.node.sagas().list(wanted, &from, limit)).await
+}
+
+async fn status(Path(path): Path<SagaPath>, mut request: AdminRequest) -> Response {
+    let saga = path.saga(&request.node, &mut request.query);
+    request.found(saga.status()).await
+}
+
+async fn cancel(Path(path): Path<SagaPath>, mut request: AdminRequest) -> Response {
+    let reason = match required(&mut request.query, REASON.name) {
+        Ok(reason) => reason,
+        Err(why) => return request.reject(why),
     };
-    found(result.await, trace)
+    let saga = path.saga(&request.node, &mut request.query);
+    request.recorded(saga.cancel(&reason)).await
 }
 
-async fn status(
-    State(state): State<AdminState>,
-    Path(path): Path<SagaPath>,
-    request: Request,
-) -> Response {
-    let (trace, query) = state.trace_and_query(request);
-    let result = async { Ok(path.saga(&state, query)?.status().await?) };
-    found(result.await, trace)
+async fn retry(Path(path): Path<SagaPath>, mut request: AdminRequest) -> Response {
+    let saga = path.saga(&request.node, &mut request.query);
+    request.recorded(saga.retry()).await
 }
 
-async fn cancel(
-    State(state): State<AdminState>,
-    Path(path): Path<SagaPath>,
-    request: Request,
-) -> Response {
-    let (trace, mut query) = state.trace_and_query(request);
-    let result = async {
-        let reason = required(&mut query, REASON.name)?;
-        Ok(path.saga(&state, query)?.cancel(&reason).await?)
-    };
-    recorded(result.await, trace)
+async fn skip(Path(path): Path<SagaPath>, mut request: AdminRequest) -> Response {
+    let saga = path.saga(&request.node, &mut request.query);
+    request.recorded(saga.skip()).await
 }
 
-async fn retry(
-    State(state): State<AdminState>,
-    Path(path): Path<SagaPath>,
-    request: Request,
-) -> Response {
-    let (trace, query) = state.trace_and_query(request);
-    let result = async { Ok(path.saga(&state, query)?.retry().await?) };
-    recorded(result.await, trace)
-}
-
-async fn skip(
-    State(state): State<AdminState>,
-    Path(path): Path<SagaPath>,
-    request: Request,
-) -> Response {
-    let (trace, query) = state.trace_and_query(request);
-    let result = async { Ok(path.saga(&state, query)?.skip().await?) };
-    recorded(result.await, trace)
-}
-
-async fn accept(
-    State(state): State<AdminState>,
-    Path(path): Path<SagaPath>,
-    request: Request,
-) -> Response {
-    let (trace, query) = state.trace_and_query(request);
-    let result = async { Ok(path.saga(&state, query)?.accept().await?) };
-    recorded(result.await, trace)
+async fn accept(Path(path): Path<SagaPath>, mut request: AdminRequest) -> Response {
+    let saga = path.saga(&request.node, &mut request.query);
+    request.recorded(saga.accept()).await
 }
 
 async fn replace(
     State(state): State<AdminState>,
     Path(path): Path<SagaPath>,
-    request: Request,
+    mut request: AdminRequest,
+    headers: HeaderMap,
+    json: Body,
 ) -> Response {
-    let (trace, (parts, json)) = (state.trace(&request), request.into_parts());
-    let is_json = CallHeaders::read(&parts.headers, true).sends_json;
-    let json = match body::read(&state.node, &parts.headers, is_json, json, state.body_wait).await {
+    let is_json = CallHeaders::read(&headers, true).sends_json;
+    let json = match body::read(&state.node, &headers, is_json, json, state.body_wait).await {
         Ok(json) => json,
-        Err(error) => return error.problem(trace).into_response(),
+        Err(error) => return error.problem(request.trace).into_response(),
     };
-    let result = async {
-        let mut query = Parameters::untrimmed(&parts);
-        let command = required(&mut query, WITH.name)?;
-        let json = str::from_utf8(catga_host::without_mark(&json));
-        let json = json.map_err(|_| Rejection::invalid("body", "is not UTF-8"))?;
-        Ok(path.saga(&state, query)?.replace_json(&command, json).await?)
-    };
-    recorded(result.await, trace)
+    let command = required(&mut request.query, WITH.name);
+    let saga = path.saga(&request.node, &mut request.query);
+    match (command, str::from_utf8(catga_host::without_mark(&json))) {
+        (Ok(command), Ok(json)) => request.recorded(saga.replace_json(&command, json)).await,
+        (Ok(_), Err(_)) => request.reject(Rejection::invalid("body", "is not UTF-8")),
+        (Err(why), _) => request.reject(why),
+    }
 }
 
 fn required(query: &mut Parameters, name: &'static str) -> Result<String, Rejection> {

@@ -1,13 +1,13 @@
 //! Lists schedules, and removes those of former releases.
 
-use axum::extract::{Path, Request, State};
+use axum::extract::Path;
 use axum::http::Method;
 use axum::response::Response;
 use axum::routing::{MethodRouter, delete, get};
 use serde_json::json;
 
 use super::AdminState;
-use super::request::{found, object, recorded};
+use super::request::{AdminRequest, object};
 use crate::openapi::document::BuiltIn;
 
 /// The OpenAPI description and the handler of each route.
@@ -41,25 +41,11 @@ const REMOVE: BuiltIn = BuiltIn {
     ..LIST
 };
 
-async fn list(State(state): State<AdminState>, request: Request) -> Response {
-    let (trace, query) = state.trace_and_query(request);
-    let result = async {
-        query.finish()?;
-        let items = state.node.schedules().await?;
-        Ok(json!({ "items": items }))
-    };
-    found(result.await, trace)
+async fn list(request: AdminRequest) -> Response {
+    let read = async { request.node.schedules().await.map(|items| json!({ "items": items })) };
+    request.found(read).await
 }
 
-async fn remove(
-    State(state): State<AdminState>,
-    Path(name): Path<String>,
-    request: Request,
-) -> Response {
-    let (trace, query) = state.trace_and_query(request);
-    let result = async {
-        query.finish()?;
-        Ok(state.node.remove_schedule(&name).await?)
-    };
-    recorded(result.await, trace)
+async fn remove(Path(name): Path<String>, request: AdminRequest) -> Response {
+    request.recorded(request.node.remove_schedule(&name)).await
 }

@@ -1,6 +1,6 @@
 //! Shows, retries and discards the sends that have not run.
 
-use axum::extract::{Path, Request, State};
+use axum::extract::Path;
 use axum::http::Method;
 use axum::response::Response;
 use axum::routing::{MethodRouter, delete, get, post};
@@ -9,7 +9,7 @@ use catga_runtime::Node;
 use utoipa::openapi::schema::Type;
 
 use super::AdminState;
-use super::request::{FROM, LIMIT, found, object, page, recorded};
+use super::request::{AdminRequest, FROM, LIMIT, object, page};
 use crate::openapi::document::{BuiltIn, QueryParam};
 
 /// The OpenAPI description and the handler of each route.
@@ -69,56 +69,28 @@ const DISCARD: BuiltIn = BuiltIn {
     ..RETRY
 };
 
-async fn list(State(state): State<AdminState>, request: Request) -> Response {
-    let (trace, mut query) = state.trace_and_query(request);
-    let result = async {
-        let (only_dead, (from, limit)) = (query.flag(DEAD_LETTERS.name), page(&mut query));
-        query.finish()?;
-        Ok(match only_dead {
-            true => state.node.sends().dead_letters(&from, limit).await?,
-            false => state.node.sends().list(&from, limit).await?,
-        })
-    };
-    found(result.await, trace)
+async fn list(mut request: AdminRequest) -> Response {
+    let only_dead = request.query.flag(DEAD_LETTERS.name);
+    let (from, limit) = page(&mut request.query);
+    match only_dead {
+        true => request.found(request.node.sends().dead_letters(&from, limit)).await,
+        false => request.found(request.node.sends().list(&from, limit)).await,
+    }
 }
 
-async fn show(
-    State(state): State<AdminState>,
-    Path(name): Path<String>,
-    request: Request,
-) -> Response {
-    let (trace, query) = state.trace_and_query(request);
-    let result = async {
-        query.finish()?;
-        Ok(state.node.sends().get(&listed_name(&state.node, name).await).await?)
-    };
-    found(result.await, trace)
+async fn show(Path(name): Path<String>, request: AdminRequest) -> Response {
+    let node = &request.node;
+    request.found(async { node.sends().get(&listed_name(node, name).await).await }).await
 }
 
-async fn retry(
-    State(state): State<AdminState>,
-    Path(name): Path<String>,
-    request: Request,
-) -> Response {
-    let (trace, query) = state.trace_and_query(request);
-    let result = async {
-        query.finish()?;
-        Ok(state.node.sends().retry(&listed_name(&state.node, name).await).await?)
-    };
-    recorded(result.await, trace)
+async fn retry(Path(name): Path<String>, request: AdminRequest) -> Response {
+    let node = &request.node;
+    request.recorded(async { node.sends().retry(&listed_name(node, name).await).await }).await
 }
 
-async fn discard(
-    State(state): State<AdminState>,
-    Path(name): Path<String>,
-    request: Request,
-) -> Response {
-    let (trace, query) = state.trace_and_query(request);
-    let result = async {
-        query.finish()?;
-        Ok(state.node.sends().discard(&listed_name(&state.node, name).await).await?)
-    };
-    recorded(result.await, trace)
+async fn discard(Path(name): Path<String>, request: AdminRequest) -> Response {
+    let node = &request.node;
+    request.recorded(async { node.sends().discard(&listed_name(node, name).await).await }).await
 }
 
 /// The name under which a send is listed: `name`, unless only the send whose name has that text exists.

@@ -1,6 +1,6 @@
 //! Lists subscribers, gets paused ones going, and removes or hands over those of former releases.
 
-use axum::extract::{Path, Request, State};
+use axum::extract::Path;
 use axum::http::Method;
 use axum::response::Response;
 use axum::routing::{MethodRouter, delete, get, post};
@@ -9,7 +9,7 @@ use catga_runtime::{OwnerlessSubscriber, SubscriberState, SubscriberStatus};
 use serde_json::{Value, json};
 
 use super::AdminState;
-use super::request::{found, object, recorded};
+use super::request::{AdminRequest, object};
 use crate::openapi::document::BuiltIn;
 
 /// The OpenAPI description and the handler of each route.
@@ -76,15 +76,13 @@ const SKIP: BuiltIn = BuiltIn {
     ..RESUME
 };
 
-async fn list(State(state): State<AdminState>, request: Request) -> Response {
-    let (trace, query) = state.trace_and_query(request);
-    let result = async {
-        query.finish()?;
-        let ownerless = state.node.ownerless_subscribers().await?.into_iter().map(ownerless_item);
-        let items: Vec<_> = state.node.subscribers().iter().map(item).chain(ownerless).collect();
+async fn list(request: AdminRequest) -> Response {
+    let read = async {
+        let ownerless = request.node.ownerless_subscribers().await?.into_iter().map(ownerless_item);
+        let items: Vec<_> = request.node.subscribers().iter().map(item).chain(ownerless).collect();
         Ok(json!({ "items": items }))
     };
-    found(result.await, trace)
+    request.found(read).await
 }
 
 fn item(status: &SubscriberStatus) -> Value {
@@ -123,38 +121,25 @@ fn each(each: Each) -> &'static str {
     if each == Each::Cluster { "cluster" } else { "node" }
 }
 
-async fn remove(
-    State(state): State<AdminState>,
-    Path(name): Path<String>,
-    request: Request,
-) -> Response {
-    change(&state, request, state.node.remove_subscriber(&name)).await
+async fn remove(Path(name): Path<String>, request: AdminRequest) -> Response {
+    request.recorded(request.node.remove_subscriber(&name)).await
 }
 
 async fn hand_over(
-    State(state): State<AdminState>,
     Path((name, successor)): Path<(String, String)>,
-    request: Request,
+    request: AdminRequest,
 ) -> Response {
-    change(&state, request, state.node.hand_over_subscriber(&name, &successor)).await
+    request.recorded(request.node.hand_over_subscriber(&name, &successor)).await
 }
 
-async fn resume(
-    State(state): State<AdminState>,
-    Path(name): Path<String>,
-    request: Request,
-) -> Response {
-    let resume = async { check_paused(state.node.resume_subscriber(&name), &name, "paused") };
-    change(&state, request, resume).await
+async fn resume(Path(name): Path<String>, request: AdminRequest) -> Response {
+    let resume = async { check_paused(request.node.resume_subscriber(&name), &name, "paused") };
+    request.recorded(resume).await
 }
 
-async fn skip(
-    State(state): State<AdminState>,
-    Path(name): Path<String>,
-    request: Request,
-) -> Response {
-    let skip = async { check_paused(state.node.skip_event(&name), &name, "paused at an event") };
-    change(&state, request, skip).await
+async fn skip(Path(name): Path<String>, request: AdminRequest) -> Response {
+    let skip = async { check_paused(request.node.skip_event(&name), &name, "paused at an event") };
+    request.recorded(skip).await
 }
 
 fn check_paused(was_paused: bool, name: &str, paused: &str) -> Result<(), Fault> {
@@ -164,17 +149,4 @@ fn check_paused(was_paused: bool, name: &str, paused: &str) -> Result<(), Fault>
         );
         Fault::new(FaultCode::WrongState, message)
     })
-}
-
-async fn change(
-    state: &AdminState,
-    request: Request,
-    change: impl Future<Output = Result<(), Fault>>,
-) -> Response {
-    let (trace, query) = state.trace_and_query(request);
-    let result = async {
-        query.finish()?;
-        Ok(change.await?)
-    };
-    recorded(result.await, trace)
 }

@@ -7,6 +7,7 @@ use crate::request::invalid::Invalid;
 
 /// The query string of a request. Unknown parameters are rejected, since ignoring a misspelled filter would silently
 /// change the result.
+#[derive(Clone)]
 pub(crate) struct Parameters {
     /// An empty value counts as absent, since forms send empty values.
     given: Vec<(String, String)>,
