@@ -1,7 +1,6 @@
 //! Owns the routes of a program. Messages and their paths go in; a checked router with an endpoint for each comes out.
 
 mod assembly;
-mod axum_routes;
 mod callers;
 pub(crate) mod endpoint;
 pub(crate) mod event_route;
@@ -17,19 +16,22 @@ pub(crate) mod route_path;
 mod settings;
 mod swagger;
 
+use std::convert::Infallible;
 use std::fmt;
 use std::sync::Arc;
 
 use axum::Router;
+use axum::extract::Request;
 use axum::http::HeaderMap;
-use axum::routing::MethodRouter;
+use axum::response::IntoResponse;
+use axum::routing::{MethodRouter, Route as AxumRoute};
 use catga_core::Aggregate;
 use catga_runtime::Node;
 use serde::Serialize;
+use tower::{Layer, Service};
 use utoipa::ToSchema;
 
 pub(crate) use self::assembly::{Assembly, Routers};
-use self::axum_routes::ApplyLayer;
 use self::callers::AccessOptions;
 pub(crate) use self::events::EventsOperation;
 pub(crate) use self::settings::RouteSettings;
@@ -75,6 +77,9 @@ pub struct Routes {
     aggregates: Aggregates,
     principal: Option<PrincipalReader>,
 }
+
+/// Puts a layer around the routes of a router.
+type ApplyLayer = Box<dyn FnOnce(Router) -> Router + Send>;
 
 /// A route without the type of its message.
 struct ErasedRoute {
@@ -190,6 +195,60 @@ impl Routes {
     /// True if the program authenticates callers or reads a principal.
     pub(crate) fn knows_callers(&self) -> bool {
         self.access.has_callers() || self.principal.is_some()
+    }
+
+    /// Puts a layer of tower around all routes, whether they are added before or after it. The last layer is the
+    /// outermost. Layers run before authentication. Probes, `/health` and peers are outside of them.
+    ///
+    /// As in axum, a layer must not fail, runs after routing, and has one instance for each route.
+    ///
+    /// ```
+    /// use catga_http::Routes;
+    /// use tower_http::compression::CompressionLayer;
+    /// use tower_http::cors::CorsLayer;
+    ///
+    /// let routes = Routes::new("Shop").layer(CompressionLayer::new()).layer(CorsLayer::permissive());
+    /// ```
+    pub fn layer<L>(mut self, layer: L) -> Self
+    where
+        L: Layer<AxumRoute> + Clone + Send + Sync + 'static,
+        L::Service: Service<Request> + Clone + Send + Sync + 'static,
+        <L::Service as Service<Request>>::Response: IntoResponse + 'static,
+        <L::Service as Service<Request>>::Error: Into<Infallible> + 'static,
+        <L::Service as Service<Request>>::Future: Send + 'static,
+    {
+        self.layers.push(Box::new(move |router| router.layer(layer)));
+        self
+    }
+
+    /// Serves unmatched paths, including `/`. On a server with [callers](Self::callers), it needs a caller.
+    pub fn fallback<S>(mut self, service: S) -> Self
+    where
+        S: Service<Request, Error = Infallible> + Clone + Send + Sync + 'static,
+        S::Response: IntoResponse,
+        S::Future: Send + 'static,
+    {
+        self.fallback = Some((Router::new().fallback_service(service), Audience::Callers));
+        self
+    }
+
+    /// As [`fallback`](Self::fallback), without a caller: for the files of a web application that logs its users in.
+    ///
+    /// ```
+    /// use catga_http::Routes;
+    /// use tower_http::services::{ServeDir, ServeFile};
+    ///
+    /// let files = ServeDir::new("ui").fallback(ServeFile::new("ui/index.html"));
+    /// let routes = Routes::new("Shop").fallback_open(files);
+    /// ```
+    pub fn fallback_open<S>(mut self, service: S) -> Self
+    where
+        S: Service<Request, Error = Infallible> + Clone + Send + Sync + 'static,
+        S::Response: IntoResponse,
+        S::Future: Send + 'static,
+    {
+        self.fallback = Some((Router::new().fallback_service(service), Audience::Anyone));
+        self
     }
 }
 
