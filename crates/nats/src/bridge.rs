@@ -1,3 +1,5 @@
+//! Implements the ports of bridges on JetStream: messages go to streams, and come from streams and consumers.
+
 mod consumer;
 mod pull;
 mod reader;

@@ -1,3 +1,5 @@
+//! Owns the options of a connection. URLs, credentials and settings go in; checked endpoints and a login come out.
+
 pub(crate) mod urls;
 mod variables;
 

@@ -1,3 +1,5 @@
+//! Builds the OpenAPI document from the operations of the program and the built-in ones.
+
 mod built_in;
 mod events;
 mod saga;

@@ -1,3 +1,5 @@
+//! Reads the headers of a request into the context of its call, and collects those that are invalid.
+
 mod prefer;
 
 use std::sync::Arc;

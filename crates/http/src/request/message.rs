@@ -1,3 +1,5 @@
+//! Builds a message from the body, the path and the query string of a request.
+
 pub(crate) mod json_with_params;
 
 use std::cell::RefCell;

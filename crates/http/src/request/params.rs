@@ -1,3 +1,5 @@
+//! Deserializes the parameters of a path and a query string as the fields of a message.
+
 #[cfg(test)]
 mod fuzz;
 pub(crate) mod param_value;

@@ -1,3 +1,5 @@
+//! Turns faults, rejections and invalid requests into responses with problem details.
+
 pub(crate) mod fault_status;
 mod public_text;
 

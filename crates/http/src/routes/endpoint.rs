@@ -1,3 +1,5 @@
+//! Serves one route: admits the caller, builds the message, calls the node, and writes the response.
+
 mod live;
 mod reading;
 mod saga;

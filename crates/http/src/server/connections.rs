@@ -1,3 +1,5 @@
+//! Owns the connections of a server: accepts them, serves HTTP on them, and enforces their limits and timeouts.
+
 mod body_discarder;
 pub(crate) mod client_stream;
 pub(crate) mod connection_limiter;

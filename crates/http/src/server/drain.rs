@@ -1,3 +1,5 @@
+//! Owns the state of a server that shuts down: what becomes of new requests, and when connections close.
+
 pub(crate) mod closing;
 pub(crate) mod draining;
 

@@ -1,3 +1,5 @@
+//! Observes requests: each becomes metrics, a span and a line of the access log.
+
 mod conventions;
 
 use std::sync::Arc;

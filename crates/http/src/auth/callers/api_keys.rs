@@ -1,3 +1,5 @@
+//! Authenticates callers by API keys: the key of a request goes in, its caller comes out.
+
 mod file;
 #[cfg(test)]
 mod fuzz;

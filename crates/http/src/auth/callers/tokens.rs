@@ -1,3 +1,5 @@
+//! Authenticates callers by JSON Web Tokens, and owns the keys of their issuers.
+
 mod claims;
 mod configured;
 mod fetch;
