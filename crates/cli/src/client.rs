@@ -1,4 +1,6 @@
-//! An HTTP client for nodes.
+//! An HTTP client for nodes. It sends a [`Call`] once, or until a node answers it.
+
+mod retry;
 
 use std::io;
 use std::net::SocketAddr;
@@ -20,6 +22,8 @@ use tokio::net::TcpStream;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
+
+pub use self::retry::Answered;
 
 /// A request that can be sent repeatedly.
 #[derive(Clone, Debug)]
@@ -128,6 +132,9 @@ pub enum RequestError {
     /// There was no response in time.
     #[error("no response within {0:?}")]
     TimedOut(Duration),
+    /// No attempt of [`Client::send_until_answered`] got an answer in time. It has the time, and the last failure.
+    #[error("no answer within {0:?}: {1}")]
+    Unanswered(Duration, String),
 }
 
 /// Sends requests to one of several servers over a persistent connection. After a failure it switches to

@@ -5,8 +5,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, bail, ensure};
-use catga_cli::client::{Call, Client};
+use anyhow::{Context, Result, ensure};
+use catga::host::Backoff;
+use catga_cli::client::{Answered, Call, Client};
 use catga_fleet::Servers;
 use serde::de::DeserializeOwned;
 use tokio::task::JoinSet;
@@ -127,21 +128,9 @@ pub(super) async fn send<T: DeserializeOwned>(
     client: &mut Client,
     call: &Call,
 ) -> Result<(T, Instant)> {
-    let since = Instant::now();
-    loop {
-        let sent = Instant::now();
-        match client.send(call).await {
-            Ok(answer) if !answer.is_retryable() => {
-                ensure!(answer.status.is_success(), "{call:?} got {answer:?}");
-                return Ok((
-                    answer.json().with_context(|| format!("cannot read {answer:?}"))?,
-                    sent,
-                ));
-            }
-            last if since.elapsed() > TIMEOUT => {
-                bail!("{call:?} has no answer after {TIMEOUT:?}: {last:?}")
-            }
-            _ => sleep(RETRY_DELAY).await,
-        }
-    }
+    let answered =
+        client.send_until_answered(call, TIMEOUT, Backoff::new(RETRY_DELAY, RETRY_DELAY));
+    let Answered { answer, sent, .. } = answered.await.with_context(|| format!("{call:?}"))?;
+    ensure!(answer.status.is_success(), "{call:?} got {answer:?}");
+    Ok((answer.json().with_context(|| format!("cannot read {answer:?}"))?, sent))
 }

@@ -7,8 +7,8 @@ use crate::anomalies::Anomaly;
 use crate::counters::Counters;
 use crate::ledger::{AcknowledgedOrder, Acknowledgement, ClientRecord, create};
 use crate::order::{Order, OrderStatus};
-use crate::retry::{Response, send_until_answered};
-use catga_cli::client::{Answer, Client};
+use crate::retry::send_until_answered;
+use catga_cli::client::{Answer, Answered, Client};
 
 /// The current phase of the clients of a crash test.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -111,7 +111,7 @@ impl OrderClient {
     fn expect(
         &self,
         key: &str,
-        response: &Response,
+        response: &Answered,
         status: StatusCode,
         order_status: OrderStatus,
     ) -> Result<Acknowledgement, Aborted> {
@@ -124,7 +124,7 @@ impl OrderClient {
         if response.retries > 0 {
             self.counters.counts.lock().retried += 1;
         }
-        Ok(Acknowledgement { body: answer.body.clone(), node: response.node, order })
+        Ok(Acknowledgement { body: answer.body.clone(), node: response.server, order })
     }
 }
 
@@ -139,10 +139,10 @@ pub(super) async fn replay(
     let created = (order.create_call(customer), StatusCode::CREATED, &order.created);
     let cancelled = order.cancelled.as_ref().map(|it| (order.cancel_call(), StatusCode::OK, it));
     for (call, status, first) in [created].into_iter().chain(cancelled) {
-        let Response { answer, node, .. } = send_until_answered(client, &call, counters).await?;
+        let Answered { answer, server, .. } = send_until_answered(client, &call, counters).await?;
         let mut counts = counters.counts.lock();
         counts.replayed += 1;
-        counts.replayed_elsewhere += usize::from(node != first.node);
+        counts.replayed_elsewhere += usize::from(server != first.node);
         counts.replayed_after_kill += usize::from(order.kills < counts.kills);
         if answer.status != status || answer.body != first.body {
             let first = String::from_utf8_lossy(&first.body);

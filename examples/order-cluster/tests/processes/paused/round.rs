@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use catga::host::Backoff;
 use catga_cli::client::{Answer, Call, Client, RequestError};
 use catga_fleet::Servers;
 use fastrand::Rng;
@@ -312,14 +313,9 @@ fn create(customer: &str, key: &str) -> Call {
 
 /// Repeats `call` until it is answered.
 async fn send_until_answered(client: &mut Client, call: &Call) -> Answer {
-    let since = Instant::now();
-    loop {
-        match client.send(call).await {
-            Ok(answer) if !answer.is_retryable() => return answer,
-            failed => assert!(since.elapsed() < TIMEOUT, "{call:?}: {failed:?}"),
-        }
-        tokio::time::sleep(Duration::from_millis(10)).await;
-    }
+    let backoff = Backoff::new(Duration::from_millis(10), Duration::from_millis(10));
+    let answered = client.send_until_answered(call, TIMEOUT, backoff).await;
+    answered.unwrap_or_else(|why| panic!("{call:?}: {why}")).answer
 }
 
 fn order_in(answer: &Answer, status: u16) -> Order {
