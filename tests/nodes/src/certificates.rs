@@ -5,38 +5,31 @@ use std::time::Duration;
 
 use catga::host::{Host, Open};
 use catga::{Tls, certificate_name};
+use catga_servers::Ca;
 use catga_testkit::VirtualHost;
-use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair, SanType};
 
 use crate::cluster::{CLUSTER, name};
 
 const DIR: &str = "/tls";
 
 /// Signs the certificates of nodes.
-#[allow(missing_debug_implementations, reason = "it contains a private key")]
-pub struct CertificateAuthority(CertifiedIssuer<'static, KeyPair>);
+#[derive(Debug)]
+pub struct CertificateAuthority(Ca);
 
 impl Default for CertificateAuthority {
     fn default() -> Self {
-        let mut params = CertificateParams::default();
-        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        let key = KeyPair::generate().expect("a key");
-        Self(CertifiedIssuer::self_signed(params, key).expect("a CA"))
+        Self(Ca::new("a CA"))
     }
 }
 
 impl CertificateAuthority {
     /// Installs a new certificate for the node on machine `number`, and `trusted` as its CAs.
     pub async fn install(&self, host: &VirtualHost, number: usize, trusted: &[&Self]) {
-        let mut params = CertificateParams::default();
-        let uri = certificate_name(CLUSTER, &name(number));
-        params.subject_alt_names = vec![SanType::URI(uri.try_into().expect("it is ASCII"))];
-        let key = KeyPair::generate().expect("a key");
-        let certificate = params.signed_by(&key, &self.0).expect("a certificate");
+        let issued = self.0.issue("node", &[&certificate_name(CLUSTER, &name(number))]);
         let cas: String = trusted.iter().map(|ca| ca.0.pem()).collect();
         put(host, "ca.pem", &cas).await;
-        put(host, "node.pem", &certificate.pem()).await;
-        put(host, "node.key", &key.serialize_pem()).await;
+        put(host, "node.pem", &issued.certificate).await;
+        put(host, "node.key", &issued.key).await;
     }
 
     /// Returns the CA certificate as PEM.
@@ -46,7 +39,7 @@ impl CertificateAuthority {
 
     /// Returns the private key as PEM.
     pub fn key_pem(&self) -> String {
-        self.0.key().serialize_pem()
+        self.0.key_pem()
     }
 }
 

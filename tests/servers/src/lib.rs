@@ -3,6 +3,8 @@
 //! `cargo xtask test` installs missing servers [once](install_missing), before the first test. Each test then starts a
 //! private server on a free port. The server stops when the test ends or is killed.
 
+#[cfg(feature = "certificates")]
+mod certificates;
 mod install;
 mod missing;
 mod mock_kafka;
@@ -17,6 +19,8 @@ mod redis;
 mod tansu;
 mod user;
 
+#[cfg(feature = "certificates")]
+pub use certificates::{Ca, Certificates, Issued};
 pub use install::install_packages;
 pub use missing::install_missing;
 pub use mock_kafka::MockKafka;

@@ -10,11 +10,12 @@ use axum::body::Body;
 use axum::http::Request;
 use catga::Cluster;
 use catga::prelude::*;
+use catga_host::pem::{certificates_in, private_key_in};
 use catga_http::{Certificates, Https, Routes, Server, get, post};
+use catga_servers::Issued;
 use hyper::client::conn::http1::handshake;
 use hyper_util::rt::TokioIo;
-use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair, SanType};
-use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer};
+use rustls::pki_types::CertificateDer;
 use rustls::version::{TLS12, TLS13};
 use rustls::{ClientConfig, RootCertStore, SupportedProtocolVersion};
 use tokio::net::TcpStream;
@@ -27,58 +28,41 @@ use crate::shop::TestResponse;
 use crate::store::{Draw, Served, WhoAmI, builder, by_header};
 use crate::stream::rest;
 
-struct Ca(CertifiedIssuer<'static, KeyPair>);
+struct Ca(catga_servers::Ca);
 
-type Identity = (rcgen::Certificate, KeyPair);
+fn der(pem: &str) -> CertificateDer<'static> {
+    certificates_in(pem.as_bytes(), "it").expect("PEM").remove(0)
+}
 
 impl Ca {
     fn new(name: &str) -> Self {
-        let mut params = CertificateParams::default();
-        params.distinguished_name.push(DnType::CommonName, name);
-        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        Self(
-            CertifiedIssuer::self_signed(params, KeyPair::generate().expect("a key"))
-                .expect("a CA"),
-        )
-    }
-
-    fn issue(&self, common_name: &str, names: &[&str]) -> Identity {
-        let name = |name: &&str| match name.contains("://") {
-            true => SanType::URI((*name).try_into().expect("ASCII")),
-            false => SanType::DnsName((*name).try_into().expect("ASCII")),
-        };
-        let (mut params, key) = (CertificateParams::default(), KeyPair::generate().expect("a key"));
-        params.distinguished_name.push(DnType::CommonName, common_name);
-        params.subject_alt_names = names.iter().map(name).collect();
-        (params.signed_by(&key, &self.0).expect("it is signed"), key)
+        Self(catga_servers::Ca::new(name))
     }
 
     /// Writes a new certificate of the server into `dir`.
     fn certify(&self, dir: &Path) -> (Https, CertificateDer<'static>) {
-        let (certificate, key) = self.issue("server", &["localhost"]);
-        fs::write(dir.join("cert.pem"), certificate.pem().replace('\n', "\r\n")).expect("written");
-        fs::write(dir.join("key.pem"), key.serialize_pem()).expect("written");
-        (Https::from_files(dir.join("cert.pem"), dir.join("key.pem")), certificate.der().clone())
+        let Issued { certificate, key } = self.0.issue("server", &["localhost"]);
+        fs::write(dir.join("cert.pem"), certificate.replace('\n', "\r\n")).expect("written");
+        fs::write(dir.join("key.pem"), key).expect("written");
+        (Https::from_files(dir.join("cert.pem"), dir.join("key.pem")), der(&certificate))
     }
 
     async fn connect(
         &self,
         served: &Served,
         version: &'static SupportedProtocolVersion,
-        client: Option<&Identity>,
+        client: Option<&Issued>,
     ) -> TlsStream<TcpStream> {
         let mut roots = RootCertStore::empty();
-        roots.add(self.0.der().clone()).expect("it is valid");
+        roots.add(der(&self.0.pem())).expect("it is valid");
         let config =
             ClientConfig::builder_with_provider(rustls::crypto::ring::default_provider().into());
         let config =
             config.with_protocol_versions(&[version]).expect("valid").with_root_certificates(roots);
         let config = match client {
-            Some((certificate, key)) => {
-                let key = PrivatePkcs8KeyDer::from(key.serialize_der());
-                config
-                    .with_client_auth_cert(vec![certificate.der().clone()], key.into())
-                    .expect("valid")
+            Some(Issued { certificate, key }) => {
+                let key = private_key_in(key.as_bytes(), "it").expect("PEM");
+                config.with_client_auth_cert(vec![der(certificate)], key).expect("valid")
             }
             None => config.with_no_client_auth(),
         };
@@ -109,7 +93,7 @@ async fn settings_switch_https_on_and_replace_the_files_of_the_program() {
     let own = Https::from_files("missing.pem", "missing.pem").clients(format!("{dir}/ca.pem"));
     let routes = routes().callers(Certificates::new());
     let served = Served::start_with(configured(&files), routes, |server| server.tls(own)).await;
-    let stream = ca.connect(&served, &TLS13, Some(&ca.issue("billing", &[]))).await;
+    let stream = ca.connect(&served, &TLS13, Some(&ca.0.issue("billing", &[]))).await;
     assert_eq!(send(stream, "GET /me", &[]).await.json(), "billing {}");
 }
 
@@ -135,7 +119,7 @@ async fn one_port_serves_https_and_plain_probes_with_a_renewed_certificate() {
         let stream = ca.connect(&served, &TLS13, None).await;
         stream.get_ref().1.peer_certificates().expect("it has one")[0].clone()
     };
-    fs::write(dir.path().join("key.pem"), ca.issue("", &[]).1.serialize_pem()).expect("written");
+    fs::write(dir.path().join("key.pem"), ca.0.issue("", &[]).key).expect("written");
     served.skip_secs(1);
     assert_eq!(presented().await, first, "half of a renewal changes nothing");
     assert!(served.get("/health", &[]).await.text().contains("is not a usable key"));
@@ -174,22 +158,21 @@ async fn a_client_certificate_is_a_caller_while_its_ca_is_trusted() {
     let callers = Certificates::new().grant("billing", ["read"]).prefix("cert:");
     let routes = routes().callers(callers).callers(by_header);
     let served = Served::start_with(builder(), routes, |server| server.tls(https)).await;
-    let connect =
-        async |client: Option<Identity>| ca.connect(&served, &TLS13, client.as_ref()).await;
+    let connect = async |client: Option<Issued>| ca.connect(&served, &TLS13, client.as_ref()).await;
     for (names, expected) in [
         (&[][..], r#"cert:billing {"read"}"#),
         (&["mail.internal"], "cert:mail.internal {}"),
         (&["mail.internal", "spiffe://shop/mail"], "cert:spiffe://shop/mail {}"),
     ] {
-        let stream = connect(Some(ca.issue("billing", names))).await;
+        let stream = connect(Some(ca.0.issue("billing", names))).await;
         assert_eq!(send(stream, "GET /me", &[]).await.json(), expected);
     }
     assert_eq!(send(connect(None).await, "GET /me", &[]).await.status, 401);
     assert_eq!(send(connect(None).await, "GET /me", &[("x-user", "7")]).await.json(), "7 {}");
-    let forged = connect(Some(other.issue("billing", &[]))).await;
+    let forged = connect(Some(other.0.issue("billing", &[]))).await;
     assert!(request(forged, "GET /me", &[], "").await.is_err(), "the handshake fails");
 
-    let kept = TokioIo::new(connect(Some(ca.issue("billing", &[]))).await);
+    let kept = TokioIo::new(connect(Some(ca.0.issue("billing", &[]))).await);
     let (mut sender, connection) = handshake(kept).await.expect("it speaks HTTP");
     tokio::spawn(connection);
     let mut status = async || {

@@ -5,10 +5,10 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use catga_host::TokioHost;
 use catga_nats::NatsOptions;
-use catga_servers::{Nats, NatsCluster};
+use catga_servers::{Certificates, Nats, NatsCluster};
 use catga_tape::conformance::{Subject, courier_suite, store_suite, tape_suite};
 
-use crate::login::Certificates;
+use crate::login::tls_settings;
 
 /// Runs all suites. The clients take turns among `servers`.
 async fn run_suites(servers: Vec<NatsOptions>, backlog_bytes: usize) {
@@ -34,10 +34,12 @@ async fn run_suites(servers: Vec<NatsOptions>, backlog_bytes: usize) {
 
 #[tokio::test]
 async fn a_server_with_a_password_and_tls_conforms() {
-    let certificates = Certificates::new();
+    let certificates = Certificates::generate();
     let users = "authorization { user: app, password: secret }";
-    let server = Nats::start(&format!("{users}\n{}", certificates.settings(false))).expect("NATS");
-    let options = NatsOptions::new(server.url()).user("app", "secret").tls_ca(certificates.ca());
+    let server =
+        Nats::start(&format!("{users}\n{}", tls_settings(&certificates, false))).expect("NATS");
+    let options =
+        NatsOptions::new(server.url()).user("app", "secret").tls_ca(certificates.path("ca.pem"));
     // More than the window of flow control, and than what the server keeps for a connection.
     run_suites(vec![options], 80 << 20).await;
 }

@@ -3,54 +3,23 @@
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
 use std::net::{Ipv4Addr, TcpListener};
-use std::path::PathBuf;
 
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
 use catga_nats::NatsOptions;
-use catga_servers::{Nats, Port};
+use catga_servers::{Certificates, Nats, Port};
 use catga_tape::StoreError;
 use futures_util::StreamExt;
 use nkeys::KeyPair;
-use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa};
 use serde_json::{Value, json};
-use tempfile::TempDir;
 
 use crate::fixture::{courier, record, store, tape, unusable, wait_until};
 
-/// The files of an authority, and of a certificate for 127.0.0.1 that it has signed.
-pub(crate) struct Certificates(TempDir);
-
-impl Certificates {
-    pub(crate) fn new() -> Self {
-        let key = || rcgen::KeyPair::generate().expect("a key");
-        let mut ca = CertificateParams::default();
-        ca.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        ca.distinguished_name.push(DnType::CommonName, "authority");
-        let (ca, key) = (CertifiedIssuer::self_signed(ca, key()).expect("an authority"), key());
-        let own = CertificateParams::new(["127.0.0.1".to_owned()]).expect("a name");
-        let own = own.signed_by(&key, &ca).expect("a certificate");
-        let dir = tempfile::tempdir().expect("a directory");
-        for (name, pem) in [("ca", ca.pem()), ("own", own.pem()), ("key", key.serialize_pem())] {
-            fs::write(dir.path().join(name), pem).expect("written");
-        }
-        Self(dir)
-    }
-
-    pub(crate) fn ca(&self) -> PathBuf {
-        self.file("ca")
-    }
-
-    fn file(&self, name: &str) -> PathBuf {
-        self.0.path().join(name)
-    }
-
-    /// The settings of a server, which may `verify` the certificates of clients.
-    pub(crate) fn settings(&self, verify: bool) -> String {
-        let [ca, own, key] = ["ca", "own", "key"].map(|name| self.file(name));
-        format!(
-            "tls {{ ca_file: {ca:?}, cert_file: {own:?}, key_file: {key:?}, verify: {verify}, timeout: 30 }}"
-        )
-    }
+/// The settings of a server, which may `verify` the certificates of clients.
+pub(crate) fn tls_settings(files: &Certificates, verify: bool) -> String {
+    let [ca, own, key] = files.of_server();
+    format!(
+        "tls {{ ca_file: {ca:?}, cert_file: {own:?}, key_file: {key:?}, verify: {verify}, timeout: 30 }}"
+    )
 }
 
 #[tokio::test]
@@ -150,26 +119,29 @@ async fn a_credentials_file_logs_in_to_an_account() {
 
 #[tokio::test]
 async fn tls_verifies_both_ends() {
-    let (certificates, others) = (Certificates::new(), Certificates::new());
-    let server = Nats::start(&certificates.settings(true)).expect("NATS");
+    let (certificates, others) = (Certificates::generate(), Certificates::generate());
+    let server = Nats::start(&tls_settings(&certificates, true)).expect("NATS");
     let identity = |of: &Certificates| {
-        NatsOptions::new(server.url()).tls_identity(of.file("own"), of.file("key"))
+        NatsOptions::new(server.url()).tls_identity(of.path("client.pem"), of.path("client.key"))
     };
-    let valid = identity(&certificates).tls_ca(certificates.ca());
-    assert_eq!(store(valid).await.pointer().await, Ok(None));
+    for ca in ["ca.pem", "windows-ca.pem"] {
+        let valid = identity(&certificates).tls_ca(certificates.path(ca));
+        assert_eq!(store(valid).await.pointer().await, Ok(None));
+    }
 
     let plain = Nats::start("").expect("NATS");
     for (options, cause) in [
-        (identity(&certificates).tls_ca(others.ca()), "invalid peer certificate"),
-        (identity(&certificates).tls_ca(others.file("key")), "holds no certificate"),
-        (identity(&certificates).tls_ca(others.file("missing")), "missing"),
+        (identity(&certificates).tls_ca(others.path("ca.pem")), "invalid peer certificate"),
+        (identity(&certificates).tls_ca(others.path("windows-ca.pem")), "invalid peer certificate"),
+        (identity(&certificates).tls_ca(others.path("client.key")), "holds no certificate"),
+        (identity(&certificates).tls_ca(others.path("missing")), "missing"),
         (NatsOptions::new(plain.url().replace("nats:", "tls:")), "does not offer TLS"),
     ] {
         let error = unusable(options.connect().await);
         assert!(error.contains(cause) && error.contains("Nats__TlsCa"), "{error}");
     }
     // The server may reset the connection before its alert is read.
-    assert!(identity(&others).tls_ca(certificates.ca()).connect().await.is_err());
+    assert!(identity(&others).tls_ca(certificates.path("ca.pem")).connect().await.is_err());
 }
 
 #[tokio::test]

@@ -1,23 +1,16 @@
 use catga_core::TableError;
-use catga_servers::Postgres as Server;
-use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair};
+use catga_servers::{Ca, Postgres as Server};
 
 use crate::table::{count, execute, open, query, server};
 
 /// Starts a server with a certificate for `name`, and returns it with the file of its CA.
 fn server_with_certificate(name: &str) -> Server {
     let mut server = server(&[]);
-    let key = KeyPair::generate().expect("a key");
-    let mut ca = CertificateParams::new(Vec::new()).expect("no names");
-    ca.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    let ca_certificate = ca.self_signed(&key).expect("signed");
-    let issuer = Issuer::new(ca, key);
-    let key = KeyPair::generate().expect("a key");
-    let own = CertificateParams::new(vec![name.to_owned()]).expect("a name");
-    let certificate = own.signed_by(&key, &issuer).expect("signed");
-    server.write("ca.pem", &ca_certificate.pem()).expect("written");
-    server.write("server.pem", &certificate.pem()).expect("written");
-    server.write("key.pem", &key.serialize_pem()).expect("written");
+    let ca = Ca::new("a CA");
+    let issued = ca.issue("server", &[name]);
+    server.write("ca.pem", &format!("\u{feff}{}", ca.pem())).expect("written");
+    server.write("server.pem", &issued.certificate).expect("written");
+    server.write("key.pem", &issued.key).expect("written");
     server.stop().expect("stopped");
     server.set(&["ssl=on", "ssl_cert_file=../server.pem", "ssl_key_file=../key.pem"]);
     server.resume().expect("started");

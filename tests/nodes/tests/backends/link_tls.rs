@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use catga::prelude::*;
 use catga::{Backend, Environment, Nats, Postgres, Servers, Tls, certificate_name};
+use catga_servers::Ca;
 use catga_tests::shop::{Runs, add, worker};
-use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair, SanType};
 use tempfile::TempDir;
 
 use crate::real_servers::{from_variables, run_program};
@@ -16,24 +16,17 @@ const APP: &str = "orders";
 const VARIABLES: [&str; 3] = ["CLUSTER_TLS_CA", "CLUSTER_TLS_CERT", "CLUSTER_TLS_KEY"];
 
 /// A CA, and a directory for the files that it signs.
-struct Certificates(CertifiedIssuer<'static, KeyPair>, TempDir);
+struct Certificates(Ca, TempDir);
 
 impl Certificates {
     fn new() -> Self {
-        let mut params = CertificateParams::default();
-        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        let ca = CertifiedIssuer::self_signed(params, KeyPair::generate().expect("a key"));
-        Self(ca.expect("a CA"), tempfile::tempdir().expect("a directory"))
+        Self(Ca::new("a CA"), tempfile::tempdir().expect("a directory"))
     }
 
     /// Writes new files for `node`, and returns their paths in the order of [`VARIABLES`].
     fn issue(&self, node: &str) -> [String; 3] {
-        let (mut params, key) = (CertificateParams::default(), KeyPair::generate().expect("a key"));
-        let uri = certificate_name(APP, node).try_into().expect("it is ASCII");
-        params.subject_alt_names = vec![SanType::URI(uri)];
-        let certificate = params.signed_by(&key, &self.0).expect("a certificate");
-        let files =
-            [("ca", self.0.pem()), ("pem", certificate.pem()), ("key", key.serialize_pem())];
+        let issued = self.0.issue(node, &[&certificate_name(APP, node)]);
+        let files = [("ca", self.0.pem()), ("pem", issued.certificate), ("key", issued.key)];
         files.map(|(extension, pem)| {
             let path = self.1.path().join(format!("{node}.{extension}"));
             std::fs::write(&path, pem).expect("written");

@@ -6,11 +6,10 @@ mod tansu;
 use catga::bridges::{Destination, Kafka, Topic};
 use catga::host::TokioHost;
 use catga_broker::conformance::{Subject, suite};
-use catga_servers::MockKafka;
+use catga_servers::{Certificates, MockKafka};
 use futures_util::StreamExt;
 
 use self::proxy::{Login, Proxy};
-use crate::certificates::Certificates;
 use crate::ledger::message;
 use crate::relay::{Relay, TOO_LARGE, expect_outage};
 
@@ -48,7 +47,7 @@ async fn expect_partition_of_key(kafka: &Kafka, partitions: usize) {
 #[tokio::test(flavor = "multi_thread")]
 async fn topics_conform_with_tls_and_a_password() {
     let broker = MockKafka::start(&["checked", "keyed"]).expect("a broker");
-    let files = Certificates::new();
+    let files = Certificates::generate();
     let proxy = Proxy::start(&files, &broker.address(), Login::Proxy).await;
     let anonymous = client(&proxy, &files);
     let kafka = anonymous.clone().sasl_plain("shop", "secret");
@@ -56,7 +55,7 @@ async fn topics_conform_with_tls_and_a_password() {
     expect_partition_of_key(&kafka, 4).await;
 
     expect_outage(kafka.topic("none"), "no such topic").await;
-    let others = Certificates::new();
+    let others = Certificates::generate();
     expect_outage(kafka.tls_ca(others.path("ca.pem")).topic("checked"), "certificate").await;
     for (kafka, login) in [
         (anonymous.clone().sasl_plain("shop", "no secret"), "PLAIN \0shop\0no secret"),
@@ -71,7 +70,8 @@ async fn topics_conform_with_tls_and_a_password() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn each_message_counts_once_although_the_broker_is_cut_off() {
-    let (broker, files) = (MockKafka::start(&["relay"]).expect("a broker"), Certificates::new());
+    let (broker, files) =
+        (MockKafka::start(&["relay"]).expect("a broker"), Certificates::generate());
     let proxy = Proxy::start(&files, &broker.address(), Login::Proxy).await;
     let topic = client(&proxy, &files).sasl_plain("shop", "secret").topic("relay");
     let relay = Relay::start(topic.clone(), vec![(topic.into(), true)]).await;

@@ -9,7 +9,6 @@ mod outbox;
 mod real_logs;
 mod stops;
 
-mod certificates;
 mod kafka;
 mod nats;
 mod nats_faults;

@@ -5,10 +5,9 @@ use async_nats::jetstream::{self, stream};
 use catga::bridges::{Destination, Inbox, JetStream, NatsOptions, Topic};
 use catga::host::TokioHost;
 use catga_broker::conformance::{Subject, suite};
-use catga_servers::Nats;
+use catga_servers::{Certificates, Nats};
 use futures_util::StreamExt;
 
-use crate::certificates::Certificates;
 use crate::ledger::*;
 use crate::relay::{Relay, TOO_LARGE, expect_outage};
 
@@ -28,7 +27,7 @@ async fn create(context: &jetstream::Context, name: &str) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn streams_and_consumers_conform_with_tls_and_a_password() {
-    let files = Certificates::new();
+    let files = Certificates::generate();
     let [ca, certificate, key] = files.of_server();
     let settings = format!(
         "authorization {{ user: shop, password: secret }}\n\

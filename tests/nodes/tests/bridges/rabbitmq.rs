@@ -2,13 +2,12 @@ use catga::bridges::{Destination, Inbox, Queue, RabbitMq};
 use catga::host::TokioHost;
 use catga_broker::PublishError;
 use catga_broker::conformance::{Subject, suite};
-use catga_servers::Port;
+use catga_servers::{Certificates, Port};
 use futures_util::StreamExt;
 use lapin::options::{ExchangeDeclareOptions, QueueDeclareOptions};
 use lapin::types::{AMQPValue, FieldTable};
 use lapin::{BasicProperties, Channel, Connection, ExchangeKind};
 
-use crate::certificates::Certificates;
 use crate::ledger::*;
 use crate::relay::{Relay, TOO_LARGE, expect_outage};
 
@@ -78,7 +77,7 @@ async fn check_stream_is_refused(rabbit: &RabbitMq) {
 /// All checks are one test, since the server takes seconds to start.
 #[tokio::test(flavor = "multi_thread")]
 async fn queues_conform_and_each_message_counts_once_although_the_server_is_killed() {
-    let (files, tls_port) = (Certificates::new(), Port::reserve().expect("a port"));
+    let (files, tls_port) = (Certificates::generate(), Port::reserve().expect("a port"));
     let ([ca, certificate, key], port) = (files.of_server(), tls_port.number());
     let settings = format!(
         "max_message_size = 65536\nlisteners.ssl.1 = 127.0.0.1:{port}\nssl_options.cacertfile = {ca}\n\

@@ -6,11 +6,9 @@ use std::time::Duration;
 
 use catga_core::NodeName;
 use catga_host::{Deadlines, Files, Host, Open};
+use catga_servers::Ca;
+pub(super) use catga_servers::Issued;
 use catga_testkit::VirtualHost;
-use rcgen::{
-    BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair, SanType,
-    date_time_ymd,
-};
 
 use super::super::{Credentials, Tls, TlsError, certificate_name};
 use crate::TransportOptions;
@@ -19,14 +17,7 @@ use crate::tests::{TestHost, TestNetwork, options};
 
 pub(super) const CLUSTER: &str = "shop";
 
-pub(super) struct Authority(CertifiedIssuer<'static, KeyPair>);
-
-/// A certificate and its key, as PEM.
-#[derive(Clone)]
-pub(super) struct Issued {
-    pub(super) certificate: String,
-    pub(super) key: String,
-}
+pub(super) struct Authority(Ca);
 
 impl Authority {
     pub(super) fn new() -> Self {
@@ -35,11 +26,7 @@ impl Authority {
 
     /// A CA with this name, which need not be unique.
     pub(super) fn with_name(name: &str) -> Self {
-        let mut params = CertificateParams::default();
-        params.distinguished_name.push(DnType::CommonName, name);
-        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        let key = KeyPair::generate().expect("a key");
-        Self(CertifiedIssuer::self_signed(params, key).expect("a CA"))
+        Self(Ca::new(name))
     }
 
     pub(super) fn pem(&self) -> String {
@@ -53,15 +40,7 @@ impl Authority {
 
     /// Issues a certificate with these URIs. `not_after` is the time since the Unix epoch.
     pub(super) fn issue_as(&self, uris: &[&str], not_after: Option<Duration>) -> Issued {
-        let mut params = CertificateParams::default();
-        let uri = |uri: &&str| SanType::URI((*uri).try_into().expect("an ASCII URI"));
-        params.subject_alt_names = uris.iter().map(uri).collect();
-        if let Some(not_after) = not_after {
-            params.not_after = date_time_ymd(1970, 1, 1) + not_after;
-        }
-        let key = KeyPair::generate().expect("a key");
-        let certificate = params.signed_by(&key, &self.0).expect("a certificate");
-        Issued { certificate: certificate.pem(), key: key.serialize_pem() }
+        self.0.issue_until("node", uris, not_after)
     }
 }
 

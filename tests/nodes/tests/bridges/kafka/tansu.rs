@@ -1,12 +1,11 @@
 //! The second broker. Only `cargo xtask test --long` builds it, and runs these tests.
 
 use catga::bridges::Kafka;
-use catga_servers::Tansu;
+use catga_servers::{Certificates, Tansu};
 use rskafka::client::ClientBuilder;
 
 use super::proxy::{Login, Proxy};
 use super::{client, expect_conformance, expect_partition_of_key};
-use crate::certificates::Certificates;
 use crate::relay::{Relay, expect_outage};
 
 async fn create(broker: &Tansu, topic: &str, partitions: i32) {
@@ -17,7 +16,7 @@ async fn create(broker: &Tansu, topic: &str, partitions: i32) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn topics_conform_with_tls_and_a_password() {
-    let (mut broker, files) = (Tansu::start().expect("a broker"), Certificates::new());
+    let (mut broker, files) = (Tansu::start().expect("a broker"), Certificates::generate());
     create(&broker, "checked", 3).await;
     create(&broker, "keyed", 7).await;
     broker.add_user("shop", "secret").expect("a user");
