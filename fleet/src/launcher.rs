@@ -19,6 +19,7 @@ use std::pin::Pin;
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::thread::available_parallelism;
+use std::time::Duration;
 
 use catga::tools::EventReaders;
 use catga::{Builder, Catga, Cluster, Environment, Routes};
@@ -259,8 +260,10 @@ fn block_on(main: Pin<Box<dyn Future<Output = Outcome> + '_>>) -> ExitCode {
         let threads = threads.or_else(|| available_parallelism().ok()).map_or(1, NonZeroUsize::get);
         let mut builder = tokio::runtime::Builder::new_multi_thread();
         let runtime = builder.worker_threads(threads).enable_all().build()?;
-        // The error is written first: dropping the runtime waits for its blocking tasks.
-        Ok(finish(runtime.block_on(main)))
+        let code = finish(runtime.block_on(main));
+        // Dropping the runtime would wait without a limit for code that blocks a thread.
+        runtime.shutdown_timeout(Duration::from_secs(2));
+        Ok(code)
     };
     run().unwrap_or_else(|error| finish(Err(error)))
 }

@@ -5,6 +5,7 @@ pub(crate) mod configured;
 pub(crate) mod connections;
 pub(crate) mod drain;
 pub(crate) mod error;
+mod exit_watch;
 pub(crate) mod from_env;
 #[cfg(feature = "https")]
 pub(crate) mod https;

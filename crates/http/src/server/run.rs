@@ -7,7 +7,8 @@ use catga_config::HttpSettings;
 use catga_host::{Listener, listen_with_localhost, timeout};
 use catga_runtime::Node;
 
-use super::shutdown_signal::ShutdownSignal;
+use super::exit_watch::ExitWatch;
+use super::shutdown_signal::{SAME_REQUEST, ShutdownSignal};
 use super::{Server, unread_settings};
 use crate::ServeError;
 use crate::admin::BackupDirectory;
@@ -79,6 +80,10 @@ impl Server {
             tracing::warn!("no backups can be made: they need an admin token, and none is set");
         }
         let mut stop = ShutdownSignal::listen(&node, drain_on).map_err(ServeError::Signals)?;
+        let drains = node.limits().drain_wait.saturating_mul(2).saturating_add(grace);
+        let exit_watch = matches!(stop, ShutdownSignal::Signals(_))
+            .then(|| ExitWatch::start(&**node.host(), drains.saturating_add(SHUTDOWN_STEPS)))
+            .flatten();
         let (listener, local) = listen(&node, address, http).await?;
         let connections = Connections::new(node.host().clone(), regular, spare, limits)
             .with_tls(settings.tls.clone(), plain);
@@ -111,20 +116,23 @@ impl Server {
         }
         settings.drain.begin();
         tracing::info!(node = %node.name(), accepts_for = ?grace, "draining; a second signal stops the server at once");
-        tokio::select! {
-            () = drain(&node, listener, &connections, &settings.drain, grace) => Ok(()),
-            () = second_request(&node, &mut stop) => Err(ServeError::Forced),
+        let (is_drained, served) = tokio::select! {
+            is_drained = drain(&node, listener, &connections, &settings.drain, grace) => (is_drained, Ok(())),
+            () = second_request(&node, &mut stop) => (false, Err(ServeError::Forced)),
             fault = node.failed() => {
                 node.shutdown().await;
-                Err(ServeError::Node(fault))
+                (false, Err(ServeError::Node(fault)))
             }
+        };
+        if let Some(exit_watch) = exit_watch.filter(|_| !is_drained) {
+            exit_watch.keep(&**node.host());
         }
+        served
     }
 }
 
-/// Signals within this time count as one stop request. For example, coreutils' `timeout` signals both the process and
-/// its group.
-const SAME_REQUEST: Duration = Duration::from_millis(500);
+/// The time for the steps of a shutdown that have fixed limits.
+const SHUTDOWN_STEPS: Duration = Duration::from_secs(60);
 
 async fn second_request(node: &Node, stop: &mut ShutdownSignal) {
     let first = node.host().now();
@@ -162,13 +170,14 @@ async fn listen(
     Ok((listener, local))
 }
 
+/// Returns true if all requests and deliveries in flight completed.
 async fn drain(
     node: &Node,
     listener: Listener,
     connections: &Connections,
     state: &DrainState,
     grace: Duration,
-) {
+) -> bool {
     let host = &**node.host();
     let _ = timeout(host, grace, connections.accept_from(&listener)).await;
     state.reject();
@@ -180,7 +189,8 @@ async fn drain(
     let _ = timeout(host, grace, connections.closed()).await;
     node.sagas().release_callers();
     let wait = node.limits().drain_wait;
-    if timeout(host, wait, connections.drain()).await.is_err() {
+    let is_drained = timeout(host, wait, connections.drain()).await.is_ok();
+    if !is_drained {
         tracing::warn!(
             ?wait,
             "some requests did not finish in time: the node shuts down without them"
@@ -190,7 +200,7 @@ async fn drain(
         // Other members may be draining too, and their requests need this node for a quorum.
         host.sleep(grace).await;
     }
-    node.shutdown().await;
+    node.shutdown().await && is_drained
 }
 
 #[cfg(test)]

@@ -1,7 +1,12 @@
 use std::io;
+use std::time::Duration;
 
 use catga_host::{BoxFuture, StopSignals};
 use catga_runtime::Node;
+
+/// Signals within this time count as one stop request. For example, coreutils' `timeout` signals both the process and
+/// its group.
+pub(super) const SAME_REQUEST: Duration = Duration::from_millis(500);
 
 /// The trigger that stops a server: a process signal, or a future of the program.
 pub(crate) enum ShutdownSignal {

@@ -1,12 +1,15 @@
 use std::time::Duration;
 
 use catga_host::{BoxFuture, timeout};
-use futures_util::future::join;
+use futures_util::future::{join, join_all};
 
 use super::Node;
 
 /// How long a stopping leader waits for its successor. A normal election is faster than that.
 const LEADER_TRANSFER_WAIT: Duration = Duration::from_secs(5);
+
+/// How long a stopping node waits for its aborted tasks. A task that blocks its thread ignores the abort.
+const ABORT_WAIT: Duration = Duration::from_secs(5);
 
 impl Node {
     /// Shuts down gracefully. Returns true if all calls and deliveries in flight completed. A second call
@@ -18,6 +21,9 @@ impl Node {
     /// 3. Deliveries to subscribers with `each = "node"` have the rest of that time to complete.
     /// 4. The node writes their cursors and the last checkpoints of its projections, and closes its tables, within
     ///    10 s each, and closes the journal.
+    ///
+    /// Code that blocks its thread cannot be stopped. The node stops 5 s later without it, but dropping the runtime of
+    /// tokio still waits for that thread: end the process if this returns false.
     ///
     /// # Cancel safety
     /// After dropping the future, the node keeps draining and calls in flight continue.
@@ -51,13 +57,14 @@ impl Node {
         let left = until.saturating_sub(inner.context.host.now());
         let stopped =
             timeout(&*inner.context.host, left, inner.subscriptions.stop_node_subscribers()).await;
-        let drained = drained && stopped.is_ok();
+        let mut drained = drained && stopped.is_ok();
         let tasks = std::mem::take(&mut *inner.tasks.lock());
         for task in &tasks {
             task.abort();
         }
-        for task in tasks {
-            task.await;
+        if timeout(&*inner.context.host, ABORT_WAIT, join_all(tasks)).await.is_err() {
+            tracing::error!(node = %inner.context.name, "a subscriber or a fold blocks its thread: the node stops without it");
+            drained = false;
         }
         inner.subscriptions.finish(&inner.context.host).await;
         inner.projections.finish(&inner.context.host).await;
