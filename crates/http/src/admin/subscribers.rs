@@ -133,7 +133,12 @@ async fn hand_over(
 }
 
 async fn resume(Path(name): Path<String>, request: AdminRequest) -> Response {
-    let resume = async { check_paused(request.node.resume_subscriber(&name), &name, "paused") };
+    let resume = async {
+        match request.node.health().findings.into_iter().find(|it| it.code == "jobs-held") {
+            Some(held) => Err(Fault::new(FaultCode::WrongState, held.message)),
+            None => check_paused(request.node.resume_subscriber(&name), &name, "paused"),
+        }
+    };
     request.recorded(resume).await
 }
 

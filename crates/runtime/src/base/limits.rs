@@ -117,7 +117,7 @@ impl Limits {
             let value = self.in_flight.to_string();
             faults.push(StartFault::BadOption { option: "limits.in_flight", value, why });
         }
-        // Both are stored in one record, which each change rewrites.
+        // Both must fit into one record.
         for (option, limit, most) in [
             ("limits.dead_letters", self.dead_letters, 1024),
             ("limits.parked", self.parked, 65_536),

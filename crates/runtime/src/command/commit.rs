@@ -57,7 +57,7 @@ pub(crate) use self::payload_hashes::{
 use self::session::{Session, SessionAcks};
 use self::stream_queues::StreamQueues;
 pub(crate) use self::writes::{JoinedJob, Writes, changed_meanwhile};
-use crate::base::context::NodeContext;
+use crate::base::context::{Feature, NodeContext};
 use crate::base::telemetry::Stage;
 use crate::command::balance::{Announcement, Balance, Reservations};
 use crate::command::forward::{ForwardContext, LeaderCall, RequestBatcher, catch_up, open_session};
@@ -292,7 +292,8 @@ impl Committer {
         effect.key = command.key.clone();
         effect.key_retention_ms = key_retention_ms(context);
         effect.payload_hash = command.hashes.exact;
-        if self.records_digests() {
+        // The only job with a digest is the message of an inbox, whose key keeps a hash of it anyway.
+        if self.records_digests() || (command.joined.is_some() && self.has(Feature::Agenda)) {
             effect.digest = command.hashes.digest;
         }
         effect.at = command.at;

@@ -13,9 +13,10 @@ impl Node {
         self.0.subscriptions.status(self.0.context.journal.applied().get())
     }
 
-    /// Resumes a paused subscriber. Returns false if none of that name is paused on this node.
+    /// Resumes a paused subscriber. Returns false if none of that name is paused on this node, or if the jobs of this
+    /// node are held.
     pub fn resume_subscriber(&self, name: &str) -> bool {
-        self.0.subscriptions.resume(name)
+        !self.0.committer.supervisor.is_held() && self.0.subscriptions.resume(name)
     }
 
     /// Resumes a subscriber that is paused at an event, without delivering that event. Returns false if none of that

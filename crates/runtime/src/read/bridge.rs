@@ -1,6 +1,7 @@
 //! Bridges to message brokers: an [`Outbox`] publishes recorded events, and an [`Inbox`] turns messages into commands.
 //!
-//! Each is a subscriber with `each = "cluster"`, so ownership, status and dead letters work the same way.
+//! Each is a subscriber with `each = "cluster"`, so ownership, status and dead letters work the same way. This module
+//! owns the mappings between messages and events or commands, the connections to brokers, and the offsets of inboxes.
 
 mod cloud_event;
 mod event_set;

@@ -1,3 +1,13 @@
+//! Delivers recorded events to subscribers, outboxes and inboxes, and keeps how far each has come.
+//!
+//! In come the events of the journal and the requests of operators. Out go calls of the program's subscribers, the
+//! effects that those stage, and a status for each. A [`Subscription`] is one subscriber on this node.
+//!
+//! With `each = "node"`, a [`NodeSubscriber`] delivers every event, and its cursor is a file. With `each = "cluster"`,
+//! the [`Owner`] runs an [epoch](ownership_epoch) while this node owns the subscriber. The epoch has a
+//! [recorder](recording) for the cursor and the [dead letters](dead_letter_queue), which are records of the journal, and
+//! the [retries] of failed events.
+
 mod attempt;
 mod bridges;
 mod cause;
@@ -13,7 +23,6 @@ mod inbox;
 mod node_cursor;
 mod node_cursors;
 mod node_subscriber;
-mod outage;
 mod outbox;
 mod outcome;
 mod owner;
@@ -54,9 +63,12 @@ use futures_util::future::select;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
+use self::cursor::Cursor;
 use self::delivery_target::{LayeredSubscriber, SubscriptionTarget};
 use self::node_cursor::NodeCursor;
 use self::node_cursors::NodeCursors;
+use self::node_subscriber::NodeSubscriber;
+use self::owner::Owner;
 use self::ownerless::ForeignCursors;
 use self::ownerless_files::OwnerlessFiles;
 use self::pause::Skip;
@@ -161,11 +173,20 @@ impl Subscription {
     /// Delivers events until the node drains or the journal closes. `now` is the head of the journal when
     /// the node started.
     async fn run(self: Arc<Self>, committer: Arc<Committer>, now: Offset) {
+        let _ended = EndedGuard(&self);
         match self.each {
-            Each::Cluster => self.run_owned(committer, now).await,
+            Each::Cluster => Owner::run(self.clone(), committer, now).await,
             // `Each` is non-exhaustive, but core and runtime have the same version.
-            _ => self.run_node_subscriber(committer, now).await,
+            _ => NodeSubscriber::run(&self, &committer, now).await,
         }
+    }
+
+    /// The cursor of a new subscriber, with the journal at `now`.
+    fn beginning(&self, now: Offset) -> Cursor {
+        Cursor::at(match self.from {
+            StartFrom::Now => now,
+            StartFrom::Start => Offset::ZERO,
+        })
     }
 
     fn status(&self, applied: Offset) -> SubscriberStatus {
@@ -346,6 +367,15 @@ async fn stop<'a>(subscriptions: impl Iterator<Item = &'a Arc<Subscription>> + C
     subscriptions.clone().for_each(|subscription| subscription.draining.advance(SIGNALLED));
     for subscription in subscriptions {
         subscription.ended.reach(SIGNALLED).await;
+    }
+}
+
+/// Signals on drop that the subscription delivers no more events.
+struct EndedGuard<'a>(&'a Subscription);
+
+impl Drop for EndedGuard<'_> {
+    fn drop(&mut self) {
+        self.0.ended.advance(SIGNALLED);
     }
 }
 

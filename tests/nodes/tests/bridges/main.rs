@@ -6,6 +6,7 @@ mod identity;
 mod inbox;
 mod ledger;
 mod outbox;
+mod privacy;
 mod real_logs;
 mod stops;
 

@@ -1,12 +1,13 @@
 //! One event that hangs, fails or cannot be recorded stops no other stream.
 
-use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Barrier};
 use std::time::Duration;
 
 use catga::prelude::*;
 use catga::{FaultCode, Limits, SubscriberState};
 use catga_host::Host;
-use catga_testkit::{VirtualHost, Wait};
+use catga_testkit::{SkippingHost, VirtualHost, Wait};
 use catga_tests::TestCluster;
 use catga_tests::shop::{DeliveryProbe, OrderItem, Ordered, parcels};
 
@@ -26,6 +27,82 @@ fn delivery_that_hangs_times_out_and_becomes_a_dead_letter() {
         let letter = shop.letters("ship").await.remove(0);
         assert!(letter.error.contains("attempt_timeout"), "{letter:?}");
     });
+}
+
+/// Hangs at the number zero, and takes as many seconds as another number says. Counts those.
+struct Printer(Arc<VirtualHost>, Arc<AtomicU64>);
+
+#[service]
+impl Printer {
+    #[subscriber(name = "printer", each = "cluster", from = "start")]
+    async fn print(&self, event: &Ordered) -> Result<(), Fault> {
+        if event.number == 0 {
+            std::future::pending::<()>().await;
+        }
+        self.0.sleep(Duration::from_secs(event.number)).await;
+        self.1.fetch_add(1, Ordering::Relaxed);
+        Ok(())
+    }
+}
+
+#[test]
+fn only_the_first_attempt_that_hangs_delays_other_streams() {
+    catga_testkit::run(41, async |host| {
+        let (printed, mut limits) = (Arc::<AtomicU64>::default(), Limits::default());
+        (limits.delivery_attempts, limits.attempt_timeout) = (3, Duration::from_secs(100));
+        let printer = Printer(host.clone(), printed.clone());
+        let builder = parcels(&DeliveryProbe::new(&host), "node1", &[]).service(|_| printer);
+        let node = builder.limits(limits).start().await.expect("it starts");
+        // The last two are slower than the owner waits, and of one stream.
+        for (parcel, number) in "abcdefghh".chars().zip([0, 0, 0, 0, 0, 0, 1, 20, 20]) {
+            node.send(OrderItem { parcel: parcel.into(), number }).await.expect("ordered");
+        }
+        host.sleep(Duration::from_secs(199)).await;
+        assert_eq!(printed.load(Ordering::Relaxed), 3);
+        host.sleep(Duration::from_secs(600)).await;
+        let letters = node.dead_letters("printer").await.expect("listed");
+        assert_eq!((letters.len(), printed.load(Ordering::Relaxed)), (6, 3));
+    });
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 3)]
+async fn node_stops_although_a_subscriber_blocks_its_thread() {
+    let (host, gate) = (SkippingHost::current(), Arc::new(Barrier::new(2)));
+    let blocker = Blocker(gate.clone());
+    let builder = Catga::builder().host(Arc::new(host.clone())).service(|_| blocker);
+    let node = builder.start().await.expect("it starts");
+    let published = node.publish(Ordered { parcel: "a".to_owned(), number: 1 }).await;
+    published.expect("published");
+    gate.wait();
+    let shutdown = tokio::spawn(async move { node.shutdown().await });
+    let is_stopped = || {
+        host.skip(Duration::from_secs(5));
+        shutdown.is_finished()
+    };
+    let _release = Release(gate);
+    Wait::secs(20).until("the node has stopped", is_stopped).await;
+    assert!(!shutdown.await.expect("no panic"));
+}
+
+/// Opens the gate when it is dropped.
+struct Release(Arc<Barrier>);
+
+impl Drop for Release {
+    fn drop(&mut self) {
+        self.0.wait();
+    }
+}
+
+struct Blocker(Arc<Barrier>);
+
+#[service]
+impl Blocker {
+    /// Blocks from the first opening of the gate to the second.
+    #[subscriber(name = "blocker", each = "cluster", from = "start")]
+    async fn block(&self, _event: &Ordered) -> Result<(), Fault> {
+        tokio::task::block_in_place(|| [self.0.wait(), self.0.wait()]);
+        Ok(())
+    }
 }
 
 #[test]

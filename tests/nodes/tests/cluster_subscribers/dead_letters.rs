@@ -112,3 +112,24 @@ fn policy_pass_does_not_park_events() {
         assert_eq!(shop.letters("notify").await, [], "which is recorded at once");
     });
 }
+
+#[test]
+fn long_queue_is_read_on_every_node_and_by_the_next_owner() {
+    catga_testkit::run(14, async |host| {
+        let shop = ParcelShop::start(&host, &["ship"]).await;
+        shop.probe.fail_only([1]);
+        for number in 1..=100 {
+            shop.order(0, "a", number).await;
+            host.sleep(Duration::from_millis(1100)).await;
+            let parked = shop.letters("ship").await[0].parked;
+            assert_eq!(parked as u64, number - 1);
+            if number % 45 == 0 {
+                shop.cluster.log().elect(Some(number as usize / 45));
+            }
+        }
+        shop.probe.fail_only([]);
+        shop.retry("ship", &shop.letters("ship").await[0]).await;
+        assert_eq!(shop.shipped_in_the_end(&host, 100).await, Vec::from_iter(1..=100));
+        assert_eq!(shop.letters("ship").await, []);
+    });
+}

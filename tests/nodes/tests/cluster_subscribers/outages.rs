@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use catga::Limits;
 use catga_host::Host;
 
 use crate::fixture::ParcelShop;
@@ -26,7 +27,8 @@ fn outage_makes_three_dead_letters_that_are_delivered_when_it_is_over() {
         assert_eq!(letters.len(), 3, "{letters:?}");
         assert!(letters.iter().all(|letter| letter.cause() == "# cannot be handled"));
         shop.probe.fail_only([]);
-        let shipped = shop.shipped_in_the_end(&host, 8).await;
+        let mut shipped = shop.shipped_in_the_end(&host, 8).await;
+        shipped.sort_unstable();
         assert_eq!(shipped, [1, 2, 3, 4, 5, 6, 7, 8]);
         assert_eq!(shop.letters("ship").await, []);
     });
@@ -39,10 +41,13 @@ fn dead_letters_of_a_long_outage_are_delivered_after_a_failover() {
         shop.probe.fail_only([1, 2, 3, 4, 5, 6, 7, 8]);
         order_all(&shop).await;
         host.sleep(Duration::from_secs(800)).await;
+        let before = shop.nodes[0].position();
+        host.sleep(Duration::from_secs(800)).await;
+        let effects = shop.nodes[0].position().offset.0 - before.offset.0;
+        assert!(effects < 8, "probes are not recorded: {effects}");
         shop.cluster.log().elect(Some(1));
         host.sleep(Duration::from_secs(800)).await;
-        let count = shop.letters("ship").await.len();
-        assert!((4..8).contains(&count), "one more every five minutes: {count}");
+        assert_eq!(shop.letters("ship").await.len(), 3);
         shop.probe.fail_only([]);
         let mut shipped = shop.shipped_in_the_end(&host, 8).await;
         shipped.sort_unstable();
@@ -67,19 +72,30 @@ fn dead_letters_are_delivered_after_an_outage_that_no_event_has_waited_for() {
 }
 
 #[test]
-fn events_that_fail_in_a_row_do_not_hold_up_the_others_for_ever() {
-    catga_testkit::run(22, async |host| {
+fn next_owner_finds_the_end_of_an_outage_without_a_new_event() {
+    catga_testkit::run(26, async |host| {
         let shop = ParcelShop::start(&host, &["ship"]).await;
-        shop.probe.fail_only([1, 2, 3, 4]);
+        shop.probe.fail_only([1, 2, 3]);
+        for (parcel, number) in PARCELS.into_iter().zip(1..=3) {
+            shop.order(0, parcel, number).await;
+        }
+        shop.wait_until_held("ship", 3, 0).await;
+        shop.cluster.log().elect(Some(1));
+        shop.probe.fail_only([]);
+        assert_eq!(shop.shipped_in_the_end(&host, 3).await, [1, 2, 3]);
+    });
+}
+
+#[test]
+fn bad_events_of_one_cause_hold_up_no_other_stream_and_become_dead_letters() {
+    catga_testkit::run(22, async |host| {
+        let shop = ParcelShop::start_with(&host, Limits::default(), &["ship"]).await;
+        shop.probe.fail_only([1, 2, 3, 4, 5, 6]);
         order_all(&shop).await;
-        assert_eq!(shop.shipped_in_the_end(&host, 4).await, [5, 6, 7, 8]);
-        assert_eq!(shop.letters("ship").await.len(), 4);
-        // A delivered event ends the row.
-        shop.probe.fail_only([9]);
-        shop.order(0, "x", 9).await;
-        shop.order(0, "y", 10).await;
-        assert_eq!(shop.shipped_in_the_end(&host, 5).await, [5, 6, 7, 8, 10]);
-        assert_eq!(shop.letters("ship").await.len(), 5);
+        host.sleep(Duration::from_secs(5)).await;
+        assert_eq!(shop.shipped().await, [7, 8]);
+        host.sleep(Duration::from_secs(300)).await;
+        assert_eq!(shop.letters("ship").await.len(), 6);
     });
 }
 

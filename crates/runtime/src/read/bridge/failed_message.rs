@@ -1,17 +1,28 @@
-use std::collections::BTreeMap;
+//! The event that keeps a message which an inbox could not run.
+//!
+//! The message may have personal data, and the inbox cannot know whose. So a node with root keys encrypts the body as
+//! the data of a person of its own, and erases that person once the dead letter is retried or discarded.
 
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use base64::prelude::{BASE64_STANDARD, Engine};
+use bytes::Bytes;
 use catga_broker::BrokerMessage;
-use catga_core::{NewEvent, RecordedEvent, StreamName};
+use catga_core::{Fault, NewEvent, Person, RecordedEvent, StagedPerson, StreamName, person_id};
+use catga_engine::RecordWrite;
 use serde::{Deserialize, Serialize};
 
 use crate::base::error_texts::shortened;
+use crate::command::commit::{Committer, Writes};
+use crate::command::people::keys::{RecordedPerson, key_record, people_added};
 
 /// The name of the event that keeps a failed message.
 pub(crate) const FAILED: &str = "catga.inbox.failed";
 
 const SCHEMA: u32 = 1;
 
-/// The maximum size of the event. It equals the upper bound of `limits.answer_bytes`.
+/// The maximum size of the event, before its encryption. It equals the upper bound of `limits.answer_bytes`.
 const BYTES_MAX: usize = 4 << 20;
 
 /// A message that an inbox could not run. The owner of the inbox makes each such event a dead letter.
@@ -22,6 +33,8 @@ pub(crate) struct FailedMessage {
     pub(crate) attempts: u32,
     pub(crate) error: String,
     pub(crate) partition: Option<PartitionNotice>,
+    /// The person with whose key the body is encrypted.
+    pub(super) person: Option<String>,
 }
 
 /// Messages of a partition were removed before they were read, or the partition is another one.
@@ -62,20 +75,64 @@ struct StoredMessage {
 enum Body {
     Text(String),
     Bytes(Vec<u8>),
+    /// An earlier build cannot decode this, and keeps the dead letter.
+    Encrypted {
+        person: String,
+        base64: String,
+    },
 }
 
 impl FailedMessage {
+    /// Encrypts the body if the node has root keys. Returns the writes that record its key.
+    pub(super) fn encrypt(&mut self, committer: &Committer) -> Result<Writes, Fault> {
+        let (Ok(cipher), Some(message)) = (committer.person_cipher(), &mut self.message) else {
+            return Ok(Writes::default());
+        };
+        let id: Arc<str> = person_id(&format!(
+            "catga.inbox.{:016x}{:016x}",
+            committer.host.random(),
+            committer.host.random()
+        ));
+        let failed = |error| Fault::internal(format!("cannot encrypt a failed message: {error}"));
+        let key = cipher.create_key(&id).map_err(failed)?;
+        message.body = cipher.encrypt(&id, &key, &message.body).map_err(failed)?;
+        self.person = Some(id.to_string());
+        let person = StagedPerson { person: Person::new(id, key, cipher.clone()), recorded: None };
+        let (events, records) = people_added(&[person]);
+        Ok(Writes { events, records, conditions: Vec::new() })
+    }
+
+    pub(crate) async fn decrypt(&mut self, committer: &Committer) -> Result<(), String> {
+        let (Some(id), Some(message)) = (self.person.take(), &mut self.message) else {
+            return Ok(());
+        };
+        let failed = |why: &dyn std::fmt::Display| format!("cannot decrypt the message: {why}");
+        let person = committer.recorded_person(&id).await.map_err(|fault| failed(&fault))?;
+        let RecordedPerson::Known { key, .. } = person else {
+            return Err(failed(&"its key was erased; discard it"));
+        };
+        let cipher = committer.person_cipher().map_err(|fault| failed(&fault))?;
+        message.body = cipher.decrypt(&id, &key, &message.body).map_err(|why| failed(&why))?.into();
+        Ok(())
+    }
+
+    /// The write that erases the key of the failed message `event`, if it has one.
+    pub(crate) fn erasure(event: &RecordedEvent) -> Option<RecordWrite> {
+        Some(key_record(&Self::of(event).ok()?.person?, Bytes::new()))
+    }
+
     pub(super) fn into_event(self, stream: StreamName) -> NewEvent {
-        let Self { message, attempts, error, partition } = self;
+        let Self { message, attempts, error, partition, person } = self;
+        let bytes_max = if person.is_some() { BYTES_MAX / 3 * 4 } else { BYTES_MAX };
         let mut payload = Payload {
-            message: message.map(Into::into),
+            message: message.map(|message| StoredMessage::of(message, person)),
             attempts,
             error: shortened(&error),
             partition,
         };
         let encode = |payload: &Payload| serde_json::to_vec(payload).expect("all keys are text");
         let mut bytes = encode(&payload);
-        if bytes.len() > BYTES_MAX {
+        if bytes.len() > bytes_max {
             payload.message = None;
             bytes = encode(&payload);
         }
@@ -95,31 +152,36 @@ impl FailedMessage {
         }
         let Payload { message, attempts, error, partition } =
             serde_json::from_slice(payload).map_err(|error| error.to_string())?;
-        Ok(Self { message: message.map(Into::into), attempts, error, partition })
+        let (message, person) = message.map(StoredMessage::open).transpose()?.unzip();
+        Ok(Self { message, attempts, error, partition, person: person.flatten() })
     }
 }
 
-impl From<BrokerMessage> for StoredMessage {
-    fn from(message: BrokerMessage) -> Self {
+impl StoredMessage {
+    fn of(message: BrokerMessage, person: Option<String>) -> Self {
         let BrokerMessage { id, key, route, content_type, attributes, headers, body, .. } = message;
-        let body = match String::from_utf8(body.into()) {
-            Ok(text) => Body::Text(text),
-            Err(error) => Body::Bytes(error.into_bytes()),
+        let body = match person {
+            Some(person) => Body::Encrypted { person, base64: BASE64_STANDARD.encode(body) },
+            None => String::from_utf8(body.into())
+                .map_or_else(|it| Body::Bytes(it.into_bytes()), Body::Text),
         };
         Self { id, key, route, content_type, attributes, headers, body }
     }
-}
 
-impl From<StoredMessage> for BrokerMessage {
-    fn from(stored: StoredMessage) -> Self {
-        let mut message = Self::default();
-        (message.id, message.key, message.route) = (stored.id, stored.key, stored.route);
-        (message.attributes, message.headers) = (stored.attributes, stored.headers);
-        message.content_type = stored.content_type;
-        message.body = match stored.body {
-            Body::Text(text) => text.into(),
-            Body::Bytes(bytes) => bytes.into(),
+    /// Returns the message, and the person if its body is encrypted.
+    fn open(self) -> Result<(BrokerMessage, Option<String>), String> {
+        let mut message = BrokerMessage::default();
+        (message.id, message.key, message.route) = (self.id, self.key, self.route);
+        (message.attributes, message.headers) = (self.attributes, self.headers);
+        message.content_type = self.content_type;
+        let (body, person) = match self.body {
+            Body::Text(text) => (text.into_bytes(), None),
+            Body::Bytes(bytes) => (bytes, None),
+            Body::Encrypted { person, base64 } => {
+                (BASE64_STANDARD.decode(base64).map_err(|error| error.to_string())?, Some(person))
+            }
         };
-        message
+        message.body = body.into();
+        Ok((message, person))
     }
 }

@@ -27,7 +27,8 @@ fn failed_messages_round_trip_or_are_rejected() {
             retry_from,
             halts: attempts,
         });
-        let failed = FailedMessage { message: Some(message), attempts, error, partition };
+        let person = choices.flip().then(|| choices.text(9));
+        let failed = FailedMessage { message: Some(message), attempts, error, partition, person };
         let event = failed.clone().into_event(StreamName::new("catga.inbox", "a"));
         assert_eq!(FailedMessage::decode(event.schema, &event.payload), Ok(failed));
         assert!(FailedMessage::decode(event.schema + 1, &event.payload).is_err());

@@ -1,9 +1,10 @@
 //! Tells a message that is delivered again from another message with the same id.
 //!
-//! The journal stores the keys and the hashes, so neither may change.
+//! The journal stores the keys and the hashes, so neither may change. The hash of an effect is that of the body without
+//! any order, which is all that earlier releases compare. Its digest is the hash of the whole content.
 
 use catga_broker::{BrokerMessage, bytes_of};
-use catga_core::MessageId;
+use catga_core::{Fault, MessageId};
 use catga_engine::{IdempotencyKey, Lookup};
 use catga_journal::Journal;
 use serde_json::Value;
@@ -16,10 +17,11 @@ use crate::command::stored::derived_key;
 /// A number with more digits may be rounded in a [`Value`].
 const EXACT_DIGITS: usize = 15;
 
-/// The idempotency key of a message, and the hash of its content.
+/// The idempotency key of a message, and its hashes.
 pub(super) struct MessageKey {
     key: IdempotencyKey,
-    hash: u64,
+    body: u64,
+    content: u64,
 }
 
 /// What the journal knows of a [`MessageKey`].
@@ -50,37 +52,49 @@ impl MessageKey {
         let body = body.wrapping_add(long_numbers_hash(&message.body));
         Some(Self {
             key,
-            hash: texts.fold(body, |hash, it| xxh3_64_with_seed(it.as_bytes(), hash)),
+            body: body_hash(&message.body, false),
+            content: texts.fold(body, |hash, it| xxh3_64_with_seed(it.as_bytes(), hash)),
         })
     }
 
     /// True if an earlier release has recorded `message`. It kept only the valid bytes of an id, and of the content
     /// only the body without any order.
-    pub(super) fn is_recorded_earlier(
+    pub(super) async fn is_recorded_earlier(
         journal: &dyn Journal,
         scope: String,
         message: &BrokerMessage,
-    ) -> bool {
-        let Some(id) = &message.id else { return false };
+    ) -> Result<bool, Fault> {
+        let Some(id) = &message.id else { return Ok(false) };
         let lossy = |text: &str| String::from_utf8_lossy(&bytes_of(text)).into_owned();
         let key =
             key_of(scope, &lossy(message.attribute("source").unwrap_or_default()), &lossy(id));
-        let mut earlier = Self { key, hash: body_hash(&message.body, false) };
-        match earlier.look_up(journal) {
-            Seen::WithOtherContent => matches!(earlier.look_up(journal), Seen::Before),
+        let body = body_hash(&message.body, false);
+        let mut earlier = Self { key, body, content: body };
+        Ok(match earlier.look_up(journal).await? {
+            Seen::WithOtherContent => matches!(earlier.look_up(journal).await?, Seen::Before),
             seen => matches!(seen, Seen::Before),
-        }
+        })
     }
 
-    pub(super) fn look_up(&mut self, journal: &dyn Journal) -> Seen {
-        match journal.lookup(MessageId::default(), Some(&self.key), self.hash) {
-            Lookup::New | Lookup::Expired => Seen::Never,
-            Lookup::Known { .. } => Seen::Before,
-            Lookup::PayloadMismatch => {
-                self.key.key = derived_key(&format!("{}/{:x}", self.key.key, self.hash));
-                Seen::WithOtherContent
+    pub(super) async fn look_up(&mut self, journal: &dyn Journal) -> Result<Seen, Fault> {
+        let (id, key) = (MessageId::default(), Some(&self.key));
+        let is_same = match journal.lookup(id, key, self.body) {
+            Lookup::New | Lookup::Expired => return Ok(Seen::Never),
+            Lookup::Known { .. } => {
+                let digest = journal.recorded(id, key).await?.map_or(0, |(_, digest)| digest);
+                // An earlier release may have recorded no digest.
+                digest == 0 || digest == self.content.max(1)
             }
+            // Some builds have recorded the content as the hash.
+            Lookup::PayloadMismatch => {
+                matches!(journal.lookup(id, key, self.content), Lookup::Known { .. })
+            }
+        };
+        if is_same {
+            return Ok(Seen::Before);
         }
+        self.key.key = derived_key(&format!("{}/{:x}", self.key.key, self.body));
+        Ok(Seen::WithOtherContent)
     }
 
     pub(super) fn as_str(&self) -> &str {
@@ -88,7 +102,7 @@ impl MessageKey {
     }
 
     pub(super) fn for_effect(&self) -> (IdempotencyKey, PayloadHashes) {
-        (self.key.clone(), PayloadHashes { exact: self.hash, digest: self.hash.max(1) })
+        (self.key.clone(), PayloadHashes { exact: self.body, digest: self.content.max(1) })
     }
 }
 
@@ -118,4 +132,18 @@ fn value_hash(value: &Value, has_order: bool) -> u64 {
 fn long_numbers_hash(body: &[u8]) -> u64 {
     let numbers = body.split(|byte| !byte.is_ascii_digit() && *byte != b'.');
     numbers.filter(|it| it.len() > EXACT_DIGITS).map(xxh3_64).fold(0, u64::wrapping_add)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_effect_has_the_hash_that_earlier_releases_compare() {
+        let mut message = BrokerMessage::default();
+        (message.id, message.key) = (Some("1".to_owned()), Some("ann".to_owned()));
+        message.body = "no JSON".into();
+        let key = MessageKey::of(String::new(), &message, Some("order.place")).expect("an id");
+        assert_eq!(key.for_effect().1.exact, xxh3_64(b"no JSON"));
+    }
 }

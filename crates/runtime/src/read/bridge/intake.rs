@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use catga_broker::{BrokerMessage, Source};
-use catga_core::{FaultCode, FaultKind, Offset, StreamName};
+use catga_core::{Fault, FaultCode, FaultKind, Offset, StreamName};
 use catga_host::Host;
 use catga_journal::Watermark;
 use tokio::sync::SetOnce;
@@ -131,10 +131,10 @@ impl Intake<'_> {
                 self.sleep(PAUSE_INTERVAL).await?;
             }
             if let Some(key) = &mut key {
-                if MessageKey::is_recorded_earlier(journal, scope(), &binary) {
+                if MessageKey::is_recorded_earlier(journal, scope(), &binary).await? {
                     return Ok(MessageOutcome::Duplicate);
                 }
-                match key.look_up(journal) {
+                match key.look_up(journal).await? {
                     Seen::Before => return Ok(MessageOutcome::Duplicate),
                     Seen::WithOtherContent => {
                         command = Err(OTHER_CONTENT.to_owned());
@@ -148,7 +148,7 @@ impl Intake<'_> {
                 }
             }
             let (key, writes) = (key.as_ref().map(MessageKey::for_effect), origin.writes.clone());
-            let mut effect =
+            let effect =
                 MessageEffect { handlers: self.handlers, context, origin: &unique, key, writes };
             let executed = match &command {
                 Ok(command) => {
@@ -157,19 +157,9 @@ impl Intake<'_> {
                     run.await.map_err(AttemptError::from).and_then(|ran| Ok(ran?))
                 }
                 Err(error) => {
-                    let (message, error) =
-                        (Some(message.clone()), format!("{}: {error}", origin.name));
-                    let failed = FailedMessage {
-                        message,
-                        attempts: attempts.max(1),
-                        error,
-                        partition: None,
-                    };
-                    effect.writes.events.push(failed.into_event(inbox.stream()));
-                    effect
-                        .commit(None)
-                        .await
-                        .map_err(|fault| AttemptError::Outage(fault.to_string()))
+                    let failed = (&*origin.name, attempts.max(1), &**error);
+                    let recorded = self.record_failed(message, failed, effect).await;
+                    recorded.map_err(|fault| AttemptError::Outage(fault.to_string()))
                 }
             };
             let now = self.host().now();
@@ -196,6 +186,33 @@ impl Intake<'_> {
             }
             self.check_fence(&origin).await?;
         }
+    }
+
+    /// Records the message `name` as failed, in `effect`.
+    async fn record_failed(
+        &self,
+        message: &BrokerMessage,
+        (name, attempts, error): (&str, u32, &str),
+        mut effect: MessageEffect<'_>,
+    ) -> Result<Offset, Fault> {
+        let (committer, message) = (&self.handlers.committer, Some(message.clone()));
+        let mut failed = FailedMessage {
+            message,
+            attempts,
+            error: String::new(),
+            partition: None,
+            person: None,
+        };
+        let watch = committer.error_texts.watch();
+        let key = failed.encrypt(committer)?;
+        failed.error = match error {
+            NO_ID | OTHER_CONTENT => format!("{name}: {error}"),
+            // The body has just passed the cipher, so its words are removed.
+            _ => format!("{name}: {}", committer.error_texts.clean(watch, error)),
+        };
+        effect.writes.events.push(failed.into_event(self.target.inbox.stream()));
+        effect.writes.append(key);
+        effect.commit(None).await
     }
 
     /// Fails if another owner, or an attempt whose outcome was unknown, has moved the offset.

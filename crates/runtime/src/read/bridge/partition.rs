@@ -243,7 +243,7 @@ impl<'a> PartitionIntake<'a> {
     ) -> Result<(), Interruption> {
         let partition =
             Some(PartitionNotice { name: self.partition.clone(), retry_from, halts: self.halts });
-        let failed = FailedMessage { message: None, attempts: 1, error, partition };
+        let failed = FailedMessage { message: None, attempts: 1, error, partition, person: None };
         let mut writes = self.writes(next, retry_from.is_some());
         writes.events.push(failed.into_event(self.intake.target.inbox.stream()));
         self.commit(writes, next).await

@@ -34,12 +34,7 @@ impl Subscription {
         };
         let delivered = delivered.map_err(|error| error.map_text(clean));
         let Some(tracer) = tracer else { return delivered };
-        let error = delivered.as_ref().err().map(|error| match error {
-            DeliveryError::Failed(error)
-            | DeliveryError::Permanent(error)
-            | DeliveryError::Postponed(error, _) => error.reason(),
-            DeliveryError::Unreadable(error) => error,
-        });
+        let error = delivered.as_ref().err().map(DeliveryError::reason);
         if let Some(mut span) = job_span(tracer, self.name, (event.meta.trace, started), error) {
             span.kind = SpanKind::Consumer;
             span.set_text("catga.position", event.meta.position);

@@ -1,4 +1,5 @@
-use catga_core::{Offset, RecordedEvent};
+use catga_core::{Fault, Offset, RecordedEvent};
+use catga_journal::{Filter, Journal};
 
 /// The position of one event: the offset of its effect and its index within it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -35,6 +36,12 @@ pub(super) struct Coverage {
 impl EventPosition {
     pub(super) fn of(event: &RecordedEvent) -> Self {
         Self { offset: event.meta.position.offset, index: event.meta.index }
+    }
+
+    /// Reads the event; none if it is forgotten.
+    pub(super) async fn read(self, journal: &dyn Journal) -> Result<Option<RecordedEvent>, Fault> {
+        let page = journal.page(Offset(self.offset.0.saturating_sub(1)), &Filter::All, 1).await?;
+        Ok(page.events.into_iter().find(|event| Self::of(event) == self))
     }
 }
 

@@ -1,3 +1,6 @@
+//! The files with the cursors of subscribers with `each = "node"`: a cursor goes in, and comes out only for the same
+//! subscriber and journal.
+
 #[cfg(test)]
 mod fuzz;
 

@@ -1,10 +1,20 @@
-use std::collections::VecDeque;
+//! The failed events of a subscriber, the events parked behind them, and whether they show an outage.
+//!
+//! A failure may be that of the event, or that of a system which the subscriber calls. Only a success tells them apart.
+//! So an event is *doubtful* from its first failure until any delivery succeeds, and doubtful events of several streams
+//! are an outage. New events are still attempted then, so bad events stop no other stream.
 
-use catga_core::{StreamName, Timestamp};
+use std::collections::{BTreeSet, VecDeque};
+
+use catga_core::{RecordedEvent, StreamName, Timestamp};
 
 use super::cursor::EventPosition;
+use crate::base::error_texts::shortened;
 
-/// The maximum total size of the stream names in a queue, which is stored in one record.
+/// The number of streams with a doubtful event that are an outage.
+const OUTAGE_STREAMS: usize = 3;
+
+/// The maximum total size of the stream names in a queue, which must fit into one record.
 const NAMES_BYTES_MAX: usize = 256 << 10;
 
 /// The dead letters of one subscriber and the events parked behind them.
@@ -36,12 +46,53 @@ pub(super) struct FailedEvent {
     pub(super) attempts_left: u32,
     /// True until it has used up its first attempts. Only then is it a dead letter to operators.
     pub(super) is_deferred: bool,
+    /// True if a retry can change its failure, and no delivery has succeeded since its first one.
+    pub(super) is_doubtful: bool,
+}
+
+/// A change of a queue. The journal stores changes, so what [`DeadLetterQueue::apply`] makes of one must not change.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum QueueChange {
+    /// An event has failed, or failed again. If it `parks`, later events of its stream wait behind it.
+    Failed {
+        stream: StreamName,
+        parks: bool,
+        event: FailedEvent,
+    },
+    Parked {
+        stream: StreamName,
+        position: EventPosition,
+    },
+    /// A failed or a released event is delivered or discarded.
+    Removed(EventPosition),
+}
+
+impl FailedEvent {
+    /// A dead letter without attempts left.
+    pub(super) fn new(event: &RecordedEvent, attempts: u32, error: &str, at: Timestamp) -> Self {
+        Self {
+            position: EventPosition::of(event),
+            event_name: event.name.to_string(),
+            attempts,
+            last_error: shortened(error),
+            at,
+            attempts_left: 0,
+            is_deferred: false,
+            is_doubtful: false,
+        }
+    }
 }
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct DeadLetterLimits {
     pub(super) dead_letters: usize,
     pub(super) parked: usize,
+}
+
+impl StreamEntry {
+    pub(super) fn has_failed(&self, position: EventPosition) -> bool {
+        self.dead_letter.as_ref().is_some_and(|event| event.position == position)
+    }
 }
 
 impl DeadLetterQueue {
@@ -75,20 +126,53 @@ impl DeadLetterQueue {
         }
     }
 
+    /// True if a change is much smaller than the whole queue.
+    pub(super) fn is_long(&self) -> bool {
+        self.entries.len() > 4 || self.parked() > 32
+    }
+
+    /// True if what the subscriber calls seems to be down. The doubtful events are then retried until one succeeds.
+    pub(super) fn is_outage(&self) -> bool {
+        self.has_several_streams(|event| event.is_doubtful)
+    }
+
+    /// True if an outage has made enough dead letters to alert operators. Further doubtful events stay deferred.
+    pub(super) fn withholds_dead_letters(&self) -> bool {
+        self.has_several_streams(|event| event.is_doubtful && !event.is_deferred)
+    }
+
+    fn has_several_streams(&self, counts: impl Fn(&FailedEvent) -> bool) -> bool {
+        let mut streams = BTreeSet::new();
+        let mut entries =
+            self.entries.iter().filter(|it| it.dead_letter.as_ref().is_some_and(&counts));
+        entries.any(|entry| streams.insert(&entry.stream) && streams.len() == OUTAGE_STREAMS)
+    }
+
+    pub(super) fn apply(&mut self, change: QueueChange) {
+        match change {
+            QueueChange::Failed { stream, parks, event } => self.fail(&stream, parks, event),
+            QueueChange::Parked { stream, position } => self.park(&stream, position),
+            QueueChange::Removed(position) => self.remove(position),
+        }
+    }
+
     /// True if events of `stream` must be parked.
     pub(super) fn blocks(&self, stream: &StreamName) -> bool {
         self.entries.iter().any(|entry| entry.parks && entry.stream == *stream)
     }
 
-    pub(super) fn park(&mut self, stream: &StreamName, position: EventPosition) {
+    fn park(&mut self, stream: &StreamName, position: EventPosition) {
         if let Some(entry) = self.blocking(stream) {
             // After a handover, earlier events may arrive after later ones.
             entry.parked.insert(entry.parked.partition_point(|it| *it < position), position);
         }
     }
 
-    /// Makes `event` a dead letter. If it `parks`, the parked events of the stream stay parked behind it.
-    pub(super) fn dead_letter(&mut self, stream: &StreamName, parks: bool, event: FailedEvent) {
+    fn fail(&mut self, stream: &StreamName, parks: bool, event: FailedEvent) {
+        match self.entries.iter_mut().find(|entry| entry.has_failed(event.position)) {
+            Some(entry) if parks || !entry.parks => return entry.dead_letter = Some(event),
+            _ => self.remove(event.position),
+        }
         match self.blocking(stream) {
             Some(released) if parks && released.dead_letter.is_none() => {
                 released.dead_letter = Some(event)
@@ -104,28 +188,6 @@ impl DeadLetterQueue {
 
     pub(super) fn get(&self, position: EventPosition) -> Option<&FailedEvent> {
         self.failed().find(|event| event.position == position)
-    }
-
-    pub(super) fn get_mut(&mut self, position: EventPosition) -> Option<&mut FailedEvent> {
-        let mut events = self.entries.iter_mut().filter_map(|entry| entry.dead_letter.as_mut());
-        events.find(|event| event.position == position)
-    }
-
-    /// Makes the deferred event at `position` a dead letter. Unless it `parks`, that releases the events behind it.
-    pub(super) fn give_up(&mut self, position: EventPosition, parks: bool) {
-        let has_it = |entry: &&mut StreamEntry| {
-            entry.dead_letter.as_ref().is_some_and(|event| event.position == position)
-        };
-        let Some(entry) = self.entries.iter_mut().find(has_it) else { return };
-        let event = entry.dead_letter.take();
-        let event = event.map(|event| FailedEvent { is_deferred: false, ..event });
-        if parks {
-            entry.dead_letter = event;
-            return;
-        }
-        let (stream, parked) = (entry.stream.clone(), VecDeque::new());
-        self.entries.push(StreamEntry { stream, parks, dead_letter: event, parked });
-        self.remove_empty();
     }
 
     /// Adds the events of a predecessor's queue, except those that this subscriber has `processed`.
@@ -154,26 +216,20 @@ impl DeadLetterQueue {
         *self = inherited;
     }
 
-    /// Removes the dead letter at `position` and releases the events parked behind it.
-    pub(super) fn remove(&mut self, position: EventPosition) {
+    /// Removes a released event, or a failed one, which releases the events parked behind it.
+    fn remove(&mut self, position: EventPosition) {
         for entry in &mut self.entries {
             entry.dead_letter.take_if(|event| event.position == position);
+            if entry.parked.front() == Some(&position) {
+                entry.parked.pop_front();
+            }
         }
         self.remove_empty();
     }
 
     /// The next released event, which is still in the queue.
-    pub(super) fn next_released(&self) -> Option<(StreamName, EventPosition)> {
-        let entry = self.entries.iter().find(|entry| entry.dead_letter.is_none())?;
-        Some((entry.stream.clone(), *entry.parked.front()?))
-    }
-
-    /// Removes the next released event of `stream`.
-    pub(super) fn pop_released(&mut self, stream: &StreamName) {
-        if let Some(entry) = self.blocking(stream).filter(|entry| entry.dead_letter.is_none()) {
-            entry.parked.pop_front();
-        }
-        self.remove_empty();
+    pub(super) fn next_released(&self) -> Option<EventPosition> {
+        self.entries.iter().find(|entry| entry.dead_letter.is_none())?.parked.front().copied()
     }
 
     /// The entry that parks the events of `stream`. There is at most one.
@@ -207,6 +263,7 @@ mod tests {
             at: Timestamp::default(),
             attempts_left: 0,
             is_deferred: false,
+            is_doubtful: false,
         }
     }
 
@@ -217,36 +274,35 @@ mod tests {
     #[test]
     fn parked_events_are_released_in_order_and_parked_again_after_a_failure() {
         let (mut queue, a) = (DeadLetterQueue::default(), stream("a"));
-        queue.dead_letter(&a, true, failed(1));
+        queue.fail(&a, true, failed(1));
         assert!(queue.blocks(&a) && !queue.blocks(&stream("b")));
         for offset in [4, 6, 9] {
             queue.park(&a, at(offset));
         }
         assert_eq!((queue.dead_letters(), queue.parked(), queue.next_released()), (1, 3, None));
         queue.remove(at(1));
-        assert_eq!(queue.next_released(), Some((a.clone(), at(4))));
+        assert_eq!(queue.next_released(), Some(at(4)));
         assert!(queue.blocks(&a), "new events wait behind the released ones");
-        queue.pop_released(&a);
-        queue.pop_released(&a);
-        queue.dead_letter(&a, true, failed(6));
+        queue.remove(at(4));
+        queue.fail(&a, true, failed(6));
         assert_eq!((queue.dead_letters(), queue.parked(), queue.next_released()), (1, 1, None));
         queue.remove(at(6));
-        queue.pop_released(&a);
+        queue.remove(at(9));
         assert_eq!(queue, DeadLetterQueue::default());
     }
 
     #[test]
     fn a_stream_that_does_not_park_can_have_several_dead_letters() {
         let (mut queue, a) = (DeadLetterQueue::default(), stream("a"));
-        queue.dead_letter(&a, false, failed(1));
-        queue.dead_letter(&a, false, failed(2));
+        queue.fail(&a, false, failed(1));
+        queue.fail(&a, false, failed(2));
         assert!(!queue.blocks(&a));
         queue.remove(at(1));
         assert_eq!(queue.get(at(1)), None);
-        queue.get_mut(at(2)).expect("a dead letter").attempts = 6;
+        queue.fail(&a, false, FailedEvent { attempts: 6, ..failed(2) });
         assert_eq!(queue.get(at(2)).expect("a dead letter").attempts, 6);
         // The subscriber parks from now on.
-        queue.dead_letter(&a, true, failed(3));
+        queue.fail(&a, true, failed(3));
         queue.park(&a, at(4));
         queue.remove(at(2));
         assert_eq!((queue.dead_letters(), queue.parked()), (1, 1));
@@ -256,10 +312,10 @@ mod tests {
     fn an_inherited_dead_letter_parks_the_later_one_of_its_stream() {
         let (mut former, mut queue, a) =
             (DeadLetterQueue::default(), DeadLetterQueue::default(), stream("a"));
-        former.dead_letter(&a, true, failed(1));
+        former.fail(&a, true, failed(1));
         [2, 5].into_iter().for_each(|offset| former.park(&a, at(offset)));
-        former.dead_letter(&stream("b"), true, failed(6));
-        queue.dead_letter(&a, true, failed(5));
+        former.fail(&stream("b"), true, failed(6));
+        queue.fail(&a, true, failed(5));
         queue.park(&a, at(7));
         queue.inherit(&former, |position| position > at(4));
         queue.park(&a, at(3));
@@ -270,20 +326,20 @@ mod tests {
     #[test]
     fn a_queue_is_full_at_each_of_its_limits() {
         let mut queue = DeadLetterQueue::default();
-        queue.dead_letter(&stream("a"), true, failed(1));
+        queue.fail(&stream("a"), true, failed(1));
         for offset in 2..6 {
             assert_eq!(queue.full_reason(LIMITS), None);
             queue.park(&stream("a"), at(offset));
         }
         assert!(queue.full_reason(LIMITS).expect("full").contains("4 events wait"));
         queue.remove(at(1));
-        queue.pop_released(&stream("a"));
+        queue.remove(at(2));
         assert_eq!(queue.full_reason(LIMITS), None);
-        queue.dead_letter(&stream("b"), false, failed(7));
-        queue.dead_letter(&stream("c"), false, failed(8));
+        queue.fail(&stream("b"), false, failed(7));
+        queue.fail(&stream("c"), false, failed(8));
         assert!(queue.full_reason(LIMITS).expect("full").contains("3 dead letters"));
         let mut long_name = DeadLetterQueue::default();
-        long_name.dead_letter(&stream(&"x".repeat(NAMES_BYTES_MAX)), false, failed(1));
+        long_name.fail(&stream(&"x".repeat(NAMES_BYTES_MAX)), false, failed(1));
         assert!(long_name.full_reason(LIMITS).is_some());
     }
 }

@@ -1,12 +1,12 @@
 use catga_core::{Fault, FaultCode, Position, StreamName, Timestamp};
 
+use super::Subscriptions;
 use super::cause::cause;
 use super::cursor::EventPosition;
-use super::records::RecordKeys;
+use super::progress::read_queue;
 use super::requests::DeadLetterRequest;
 use crate::base::context::check_incarnation;
 use crate::command::commit::Committer;
-use crate::read::subscription::Subscriptions;
 
 /// An event that a subscriber with `each = "cluster"` failed to process in all attempts, or that a table could not
 /// store.
@@ -50,21 +50,14 @@ pub(crate) struct SubscriberAdmin<'a> {
 impl SubscriberAdmin<'_> {
     pub(crate) async fn dead_letters(&self, subscriber: &str) -> Result<Vec<DeadLetter>, Fault> {
         self.committer.confirmed_head(self.committer.limits.deadline).await?;
-        let keys = RecordKeys::of(subscriber);
-        if !self.subscriptions.has_cluster_wide(subscriber)
-            && self.committer.journal.record(&keys.cursor).await?.is_none()
-        {
+        let queue = read_queue(&*self.committer.journal, subscriber).await?;
+        if !self.subscriptions.has_cluster_wide(subscriber) && queue.is_none() {
             let message =
                 format!("no subscriber with `each = \"cluster\"` is called `{subscriber}`");
             return Err(Fault::new(FaultCode::InvalidMessage, message));
         }
-        let Some(record) = self.committer.journal.record(&keys.queue).await? else {
-            return Ok(Vec::new());
-        };
-        let queue = keys.decode_queue(&record.value);
-        let queue = queue.map_err(|why| Fault::new(FaultCode::Unreadable, why.to_string()))?;
         let is_run = self.subscriptions.is_run(subscriber, self.committer);
-        let dead_letters = queue.entries.into_iter().filter_map(|entry| {
+        let dead_letters = queue.unwrap_or_default().entries.into_iter().filter_map(|entry| {
             let failed = entry.dead_letter.filter(|failed| !(failed.is_deferred && is_run))?;
             Some(DeadLetter {
                 event: failed.event_name,

@@ -53,6 +53,15 @@ pub(super) enum DeliveryError {
 }
 
 impl DeliveryError {
+    pub(super) fn reason(&self) -> &str {
+        match self {
+            Self::Failed(error) | Self::Permanent(error) | Self::Postponed(error, _) => {
+                error.reason()
+            }
+            Self::Unreadable(error) => error,
+        }
+    }
+
     pub(super) fn map_text(self, map: impl FnOnce(&str) -> String) -> Self {
         match self {
             Self::Failed(error) => Self::Failed(SubscriberError::new(map(error.reason()))),

@@ -1,11 +1,12 @@
 //! Finds the events that subscribers may still need, so that retention keeps them.
 
-use catga_core::{Fault, FaultCode, Offset, RecordedEvent, StreamName};
+use catga_core::{Fault, Offset, RecordedEvent, StreamName};
 use catga_journal::{Filter, Journal};
 
 use super::Subscription;
 use super::cursor::{Cursor, EventPosition};
-use super::records::{RecordKeys, UnreadableRecord};
+use super::progress::read_queue;
+use super::records::RecordKeys;
 use crate::read::read_upto::read_upto;
 
 impl Subscription {
@@ -18,9 +19,7 @@ impl Subscription {
         let cursor = if self.is_cluster_wide() {
             let keys = RecordKeys::of(self.name);
             let record = journal.record(&keys.cursor).await?;
-            record
-                .and_then(|record| keys.decode_cursor(&record.value).ok())
-                .map(|(cursor, ..)| cursor)
+            record.and_then(|record| keys.decode_cursor(&record.value).ok()).map(|it| it.cursor)
         } else {
             match self.node_cursor.get() {
                 Some(stored) => stored.synced().await,
@@ -38,9 +37,6 @@ pub(crate) async fn streams_with_dead_letters(
     journal: &dyn Journal,
     subscriber: &str,
 ) -> Result<Vec<StreamName>, Fault> {
-    let keys = RecordKeys::of(subscriber);
-    let Some(record) = journal.record(&keys.queue).await? else { return Ok(Vec::new()) };
-    let unreadable = |why: UnreadableRecord| Fault::new(FaultCode::Unreadable, why.to_string());
-    let queue = keys.decode_queue(&record.value).map_err(unreadable)?;
+    let queue = read_queue(journal, subscriber).await?.unwrap_or_default();
     Ok(queue.entries.into_iter().map(|entry| entry.stream).collect())
 }

@@ -2,8 +2,10 @@ use catga_core::{Offset, StreamName, Timestamp};
 use catga_fuzz::{Choices, allocated};
 
 use super::cursor::{Coverage, Cursor, EventPosition, ProcessedRange};
-use super::dead_letter_queue::{DeadLetterQueue, FailedEvent, StreamEntry};
-use super::records::{RecordKeys, cursor_value, decode_position, encode_position, queue_value};
+use super::dead_letter_queue::{DeadLetterQueue, FailedEvent, QueueChange, StreamEntry};
+use super::records::{
+    RecordKeys, StoredCursor, changes_value, decode_position, encode_position, queue_value,
+};
 
 fn position(choices: &mut Choices<'_>) -> EventPosition {
     EventPosition { offset: Offset(choices.number()), index: choices.number() as u32 }
@@ -21,6 +23,7 @@ fn entry(choices: &mut Choices<'_>) -> StreamEntry {
             at: Timestamp::from_millis(choices.number()),
             attempts_left: choices.number() as u32,
             is_deferred: choices.flip(),
+            is_doubtful: choices.flip(),
         }),
         parked: (0..choices.below(5)).map(|_| position(choices)).collect(),
     }
@@ -37,44 +40,55 @@ fn records_of_a_subscriber_round_trip_or_are_rejected() {
         let ahead = (0..choices.below(3))
             .map(|_| ProcessedRange { after: Offset(choices.number()), end: cursor });
         let coverage = Coverage { began, ahead: ahead.collect() };
-        let value = cursor_value(cursor, requests_upto, &coverage);
-        assert_eq!(keys.decode_cursor(&value), Ok((cursor, requests_upto, coverage)));
+        let stored =
+            StoredCursor { cursor, requests_upto, coverage, changes: choices.number() as u32 };
+        let value = stored.encode();
+        assert_eq!(keys.decode_cursor(&value).ok(), Some(stored));
         let name = choices.text(12) + ["", "%2F", "/%25"][usize::from(choices.byte() % 3)];
         let named = RecordKeys::of(&name);
         assert_eq!(RecordKeys::subscriber_of(&named.queue), None);
         assert_eq!(RecordKeys::subscriber_of(&named.cursor), Some(name));
         let entries = (0..choices.below(4)).map(|_| entry(&mut choices)).collect();
         let queue = DeadLetterQueue { entries };
-        if let Some(value) = queue_value(&queue) {
-            assert_eq!(keys.decode_queue(&value), Ok(queue.clone()));
-        }
-        let mut bytes = match choices.byte() % 4 {
+        let with_changes = choices.flip();
+        let whole = queue_value(&queue, with_changes);
+        assert_eq!(keys.decode_queue(&whole).ok(), Some((queue.clone(), with_changes)));
+        let change = |StreamEntry { stream, parks, dead_letter, parked }| match dead_letter {
+            Some(event) => QueueChange::Failed { stream, parks, event },
+            None => match parked.front().copied() {
+                Some(position) => QueueChange::Parked { stream, position },
+                None => QueueChange::Removed(EventPosition { offset: cursor.upto, index: 0 }),
+            },
+        };
+        let changes: Vec<_> = queue.entries.iter().cloned().map(change).collect();
+        assert_eq!(keys.decode_changes(&changes_value(&changes)).ok().as_ref(), Some(&changes));
+        let mut bytes = match choices.byte() % 5 {
             0 => value.to_vec(),
             1 => encode_position(position(&mut choices)).to_vec(),
             2 => choices.bytes(200).to_vec(),
-            _ => queue_value(&queue).unwrap_or_default().to_vec(),
+            3 => changes_value(&changes).to_vec(),
+            _ => whole.to_vec(),
         };
         choices.change(&mut bytes);
         match keys.decode_cursor(&bytes) {
-            Ok((cursor, requests_upto, coverage)) => {
-                let value = cursor_value(cursor, requests_upto, &coverage);
-                assert_eq!(keys.decode_cursor(&value), Ok((cursor, requests_upto, coverage)));
+            Ok(stored) => {
                 let next = position(&mut choices);
-                assert!(cursor.is_past(next) || next.offset > cursor.upto);
+                assert!(stored.cursor.is_past(next) || next.offset > stored.cursor.upto);
+                assert_eq!(keys.decode_cursor(&stored.encode()).ok(), Some(stored));
             }
             Err(why) => assert!(why.to_string().contains(keys.cursor.as_str()), "{why}"),
         }
-        let (queue, took) = allocated(|| keys.decode_queue(&bytes));
+        let (read, took) = allocated(|| (keys.decode_queue(&bytes), keys.decode_changes(&bytes)));
         assert!(took.largest <= 256 * bytes.len() + 1024, "{took:?} of {} bytes", bytes.len());
-        match queue {
-            Ok(queue) if queue.is_empty() => assert_eq!(queue_value(&queue), None),
-            Ok(queue) => {
-                assert!(queue.dead_letters() <= queue.entries.len());
-                let value = queue_value(&queue).expect("not empty");
-                assert_eq!(keys.decode_queue(&value), Ok(queue));
+        match read.0 {
+            Ok(read) => {
+                assert_eq!(keys.decode_queue(&queue_value(&read.0, read.1)).ok(), Some(read))
             }
             Err(why) => assert!(why.to_string().contains(keys.queue.as_str()), "{why}"),
         }
+        let mut changed = queue;
+        read.1.into_iter().flatten().for_each(|change| changed.apply(change));
+        assert!(changed.dead_letters() <= changed.entries.len());
         if let Some(position) = decode_position(&bytes) {
             assert_eq!(decode_position(&encode_position(position)), Some(position));
         }

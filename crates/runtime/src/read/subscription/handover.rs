@@ -3,16 +3,19 @@
 //! Any node records a handover. The owner of the successor then merges both progresses and deletes the records of the
 //! predecessor, in one effect.
 
-use catga_core::{Context, Fault, FaultCode, Offset};
+use catga_core::{Fault, FaultCode, Offset};
+use catga_journal::Journal;
 
+use super::SubscriberAdmin;
 use super::delivery_target::SubscriptionTarget;
 use super::outcome::StopReason;
-use super::ownership_epoch::OwnershipEpoch;
-use super::progress::read_progress;
+use super::owner::Owner;
+use super::progress::{read_progress, read_queue};
+use super::recording::Recorder;
 use super::records::RecordKeys;
-use crate::command::commit::{InternalEffect, Writes};
+use crate::command::commit::Writes;
 use crate::command::forward::subscribers_of;
-use crate::read::subscription::SubscriberAdmin;
+use crate::read::bridge::{FAILED, FailedMessage};
 
 impl SubscriberAdmin<'_> {
     pub(crate) async fn remove_subscriber(&self, name: &str) -> Result<(), Fault> {
@@ -20,7 +23,8 @@ impl SubscriberAdmin<'_> {
             return files.remove(self.committer, name, None).await;
         }
         let cursor_at = self.check_ownerless(name).await?;
-        self.committer.request_writes(removal(name, cursor_at)).await
+        let writes = final_removal(&*self.committer.journal, name, cursor_at).await?;
+        self.committer.request_writes(writes).await
     }
 
     pub(crate) async fn hand_over_subscriber(
@@ -102,62 +106,70 @@ impl SubscriberAdmin<'_> {
     }
 }
 
-impl OwnershipEpoch<'_> {
-    /// Takes over the subscriber that was handed over to this one, if there is one.
-    pub(super) async fn take_over(&mut self) -> Result<(), StopReason> {
-        let (journal, key) = (&*self.committer.journal, self.keys.predecessor.clone());
-        let Some(request) = journal.record(&key).await.map_err(StopReason::Failed)? else {
-            return Ok(());
-        };
-        let predecessor = String::from_utf8_lossy(&request.value);
-        let (mut next, mut writes) = (self.progress.clone(), Writes::default());
-        match read_progress(journal, &predecessor).await {
-            Ok(Some((cursor_at, former))) => {
-                if next.queue().is_empty() {
-                    next.requests_upto = request.offset;
-                }
-                if matches!(self.subscription.target, SubscriptionTarget::Inbox(_)) {
-                    // An inbox passes over the failed messages of other inboxes.
-                    next.queue_mut().inherit(former.queue(), |_| false);
-                } else {
-                    next.inherit(&former);
-                }
-                writes = removal(&predecessor, cursor_at);
+/// Takes over the subscriber that was handed over to that of `recorder`, if there is one.
+pub(super) async fn take_over(recorder: &mut Recorder<'_>) -> Result<(), StopReason> {
+    let Owner { subscription, committer, .. } = recorder.owner;
+    let (journal, key) = (&*committer.journal, RecordKeys::of(subscription.name).predecessor);
+    let Some(request) = journal.record(&key).await? else { return Ok(()) };
+    let predecessor = String::from_utf8_lossy(&request.value);
+    let (mut next, mut writes) = (recorder.progress.clone(), Writes::default());
+    match read_progress(journal, &predecessor).await {
+        Ok(Some((cursor_at, former))) => {
+            if next.queue().is_empty() {
+                next.requests_upto = request.offset;
             }
-            Ok(None) => {}
-            // The predecessor stays a finding.
-            Err(fault) if fault.code() == FaultCode::Unreadable => {
-                tracing::error!(subscriber = self.subscription.name, %fault, "cannot take over a subscriber");
+            if matches!(subscription.target, SubscriptionTarget::Inbox(_)) {
+                // An inbox passes over the failed messages of other inboxes.
+                next.queue_mut().inherit(former.queue(), |_| false);
+            } else {
+                next.inherit(&former);
             }
-            Err(fault) => return Err(StopReason::Failed(fault)),
+            writes = removal(journal, &predecessor, cursor_at).await?;
         }
-        writes.require(key.clone(), Some(request.offset));
-        writes.delete(key);
-        let Writes { events, records, conditions } = writes;
-        let (at, context) = (self.wall_time(), &Context::default());
-        let effect = InternalEffect {
-            at,
-            context,
-            events,
-            records,
-            conditions,
-            directive: None,
-            cause: None,
-        };
-        match self.commit(effect, next).await? {
-            None => Ok(()),
-            Some(_) => Err(StopReason::Fenced),
+        Ok(None) => {}
+        // The predecessor stays a finding.
+        Err(fault) if fault.code() == FaultCode::Unreadable => {
+            tracing::error!(subscriber = subscription.name, %fault, "cannot take over a subscriber");
         }
+        Err(fault) => return Err(fault.into()),
     }
+    writes.require(key.clone(), Some(request.offset));
+    writes.delete(key);
+    recorder.record_with(writes, next).await
+}
+
+/// Deletes the records of `subscriber` and discards its dead letters, if its cursor was last written at `cursor_at`.
+async fn final_removal(
+    journal: &dyn Journal,
+    subscriber: &str,
+    cursor_at: Offset,
+) -> Result<Writes, Fault> {
+    let mut writes = removal(journal, subscriber, cursor_at).await?;
+    // A subscriber whose records are unreadable can be removed too.
+    let queue = read_queue(journal, subscriber).await.ok().flatten().unwrap_or_default();
+    let messages: Vec<_> =
+        queue.failed().filter(|it| it.event_name == FAILED).map(|it| it.position).collect();
+    for position in messages {
+        writes
+            .records
+            .extend(position.read(journal).await?.as_ref().and_then(FailedMessage::erasure));
+    }
+    Ok(writes)
 }
 
 /// Deletes the records of `subscriber`, if its cursor was last written at `cursor_at`.
-fn removal(subscriber: &str, cursor_at: Offset) -> Writes {
-    let RecordKeys { cursor, queue, predecessor } = RecordKeys::of(subscriber);
-    let mut writes = Writes::default();
-    writes.require(cursor.clone(), Some(cursor_at));
-    [cursor, queue, predecessor].into_iter().for_each(|key| writes.delete(key));
-    writes
+async fn removal(
+    journal: &dyn Journal,
+    subscriber: &str,
+    cursor_at: Offset,
+) -> Result<Writes, Fault> {
+    let (keys, mut writes) = (RecordKeys::of(subscriber), Writes::default());
+    let cursor =
+        journal.record(&keys.cursor).await?.and_then(|it| keys.decode_cursor(&it.value).ok());
+    (0..cursor.map_or(0, |it| it.changes)).for_each(|number| writes.delete(keys.changes(number)));
+    writes.require(keys.cursor.clone(), Some(cursor_at));
+    [keys.cursor, keys.queue, keys.predecessor].into_iter().for_each(|key| writes.delete(key));
+    Ok(writes)
 }
 
 fn wrong_state(message: String) -> Fault {

@@ -2,116 +2,167 @@
 //! offset or the key of the message. The subscriber makes that event a dead letter, and runs the message again on
 //! request.
 
-use std::sync::Arc;
-
-use catga_core::{Fault, NO_CONTEXT, Offset, RecordedEvent};
+use catga_core::{Condition, Fault, NO_CONTEXT, NewEvent, Offset, RecordedEvent, StreamName};
 use catga_journal::{Journal, Watermark};
 use futures_util::future::join;
 
-use super::SIGNALLED;
 use super::cursor::EventPosition;
+use super::delivery::permanent;
 use super::outcome::{DeliveryOutcome, StopReason};
-use super::ownership_epoch::OwnershipEpoch;
+use super::owner::Owner;
 use super::progress::{SubscriberProgress, read_progress};
-use crate::SubscriberState;
+use super::recording::Recorder;
+use super::{SIGNALLED, Subscription};
+use crate::base::context::Feature;
 use crate::base::race::unless;
 use crate::command::commit::Writes;
-use crate::read::bridge::{FailedMessage, InboxTarget, Intake, MessageEffect};
+use crate::command::retention_queue::RetentionQueue;
+use crate::read::bridge::{FAILED, FailedMessage, InboxTarget, Intake, MessageEffect};
 
-impl OwnershipEpoch<'_> {
-    /// Runs the epoch, and consumes messages until it ends.
-    pub(super) async fn run_with_intake(
-        &mut self,
-        target: &InboxTarget,
-        now: Offset,
-    ) -> StopReason {
-        let (subscription, released) = (self.subscription, &Watermark::default());
-        let intake = async {
-            let started = async {
-                // Otherwise the cursor could begin after a failed message.
-                subscription.cursor_recorded.reach(SIGNALLED).await;
-                target.handlers.wait().await
-            };
-            let Some(handlers) = unless(released.reach(SIGNALLED), started).await else { return };
-            let is_paused =
-                &|| matches!(subscription.status.lock().state, SubscriberState::Paused { .. });
-            Box::pin(Intake { target, handlers, released, is_paused }.run()).await;
+/// The event after which the failed messages before it are forgotten.
+const SETTLED: &str = "catga.inbox.settled";
+
+/// Runs `epoch`, and consumes messages until it ends.
+pub(super) async fn beside_intake(
+    subscription: &Subscription,
+    target: &InboxTarget,
+    epoch: impl Future<Output = StopReason>,
+) -> StopReason {
+    let released = &Watermark::default();
+    let intake = async {
+        let started = async {
+            // Otherwise the cursor could begin after a failed message.
+            subscription.cursor_recorded.reach(SIGNALLED).await;
+            target.handlers.wait().await
         };
-        let epoch = async {
-            let reason = self.run(now).await;
-            released.advance(SIGNALLED);
-            reason
-        };
-        join(epoch, intake).await.0
+        let Some(handlers) = unless(released.reach(SIGNALLED), started).await else { return };
+        let is_paused = &|| subscription.is_paused();
+        Box::pin(Intake { target, handlers, released, is_paused }.run()).await;
+    };
+    let epoch = async {
+        let reason = epoch.await;
+        released.advance(SIGNALLED);
+        reason
+    };
+    join(epoch, intake).await.0
+}
+
+/// Makes the event a dead letter if it is a failed message of this inbox.
+pub(super) async fn dead_letter_failed_message(
+    recorder: &mut Recorder<'_>,
+    target: &InboxTarget,
+    event: &RecordedEvent,
+) -> Result<(), StopReason> {
+    let next = recorder.progress.after(EventPosition::of(event));
+    if event.meta.stream != target.inbox.stream() {
+        recorder.advance(next);
+        return Ok(());
     }
+    let failed = FailedMessage::of(event).map(|failed| (failed.attempts, failed.error));
+    let (attempts, error) = failed.unwrap_or_else(|error| (1, error));
+    recorder.dead_letter(event, (attempts, &error), next).await
+}
 
-    /// Makes the event a dead letter if it is a failed message of this inbox.
-    pub(super) async fn dead_letter_failed_message(
-        &mut self,
-        target: &InboxTarget,
-        event: &RecordedEvent,
-    ) -> Result<(), StopReason> {
-        let next = self.progress.after(EventPosition::of(event));
-        if event.meta.stream != target.inbox.stream() {
-            self.advance(next);
-            return Ok(());
+/// Makes one attempt at a failed message, in one effect with `next`.
+pub(super) async fn retry_failed_message(
+    recorder: &mut Recorder<'_>,
+    target: &InboxTarget,
+    event: &RecordedEvent,
+    mut next: SubscriberProgress,
+) -> Result<DeliveryOutcome, StopReason> {
+    let owner @ Owner { committer, work, .. } = recorder.owner;
+    let (inbox, meta) = (&target.inbox, &event.meta);
+    let handlers = owner.unless_stopped(target.handlers.wait()).await?;
+    let mut writes = recorder.writes(&mut next).await;
+    writes.records.extend(FailedMessage::erasure(event));
+    let origin = &format!("{}/{}/{}", meta.stream, meta.version, meta.at);
+    let watch = committer.error_texts.watch();
+    let run = async {
+        let mut failed = FailedMessage::of(event)?;
+        failed.decrypt(committer).await?;
+        match (failed.message, failed.partition) {
+            (Some(message), _) => {
+                // An earlier release has kept it without these attributes.
+                let message = message.with_attributes_of_other_bindings().unwrap_or(message);
+                if let Some(command) = inbox.command_of(&message)? {
+                    let context = &inbox.context_of(&message);
+                    let effect = MessageEffect { handlers, context, origin, key: None, writes };
+                    return effect.run(&command).await.map_err(|error| error.to_string());
+                }
+            }
+            (None, Some(notice)) => writes.append(notice.retry_writes(inbox, meta.position.offset)),
+            (None, None) => {
+                return Err(format!(
+                    "the message was too large to keep; discard it: {}",
+                    failed.error
+                ));
+            }
         }
-        let failed = FailedMessage::of(event).map(|failed| (failed.attempts, failed.error));
-        let (attempts, error) = failed.unwrap_or_else(|error| (1, error));
-        self.dead_letter(event, attempts, &error, next).await
-    }
-
-    /// Makes one attempt at a failed message, in one effect with `next`.
-    pub(super) async fn retry_failed_message(
-        &mut self,
-        target: &InboxTarget,
-        event: &RecordedEvent,
-        tried: u32,
-        next: &SubscriberProgress,
-    ) -> Result<DeliveryOutcome, StopReason> {
-        let failed =
-            |error| Ok(DeliveryOutcome::Failed { attempts: tried.saturating_add(1), error });
-        let (inbox, committer, meta) = (&target.inbox, self.committer, &event.meta);
-        let mut writes = Writes { records: next.writes(&self.keys), ..Writes::default() };
-        writes.require(self.keys.cursor.clone(), self.fence);
-        let message = match FailedMessage::of(event) {
-            // An earlier release has kept it without these attributes.
-            Ok(FailedMessage { message: Some(it), .. }) => {
-                it.with_attributes_of_other_bindings().unwrap_or(it)
-            }
-            Ok(FailedMessage { partition: Some(notice), .. }) => {
-                writes.append(notice.retry_writes(inbox, meta.position.offset));
-                let committed = committer.commit_writes(writes, &NO_CONTEXT).await;
-                let Some(offset) = committed.map_err(StopReason::Failed)? else {
-                    return failed(
-                        "the inbox has read on in the partition; discard this".to_owned(),
-                    );
-                };
-                self.adopt(offset, next.clone());
-                return Ok(DeliveryOutcome::Delivered);
-            }
-            Ok(FailedMessage { error, .. }) => {
-                return failed(format!("the message was too large to keep; discard it: {error}"));
-            }
-            Err(error) => return Ok(DeliveryOutcome::Unreadable(error)),
-        };
-        let handlers: &Arc<_> = self.unless_stopped(target.handlers.wait()).await?;
-        let context = &inbox.context_of(&message);
-        let origin = &format!("{}/{}/{}", meta.stream, meta.version, meta.at);
-        let run = async {
-            let Some(command) = inbox.command_of(&message)? else { return Ok(None) };
-            let effect = MessageEffect { handlers, context, origin, key: None, writes };
-            effect.run(&command).await.map(Some).map_err(|error| error.to_string())
-        };
-        let attempt = self.work.attempt(origin, committer.limits.attempt_timeout, Box::pin(run));
-        // If the outcome is unknown, either this effect or the next one of the epoch conflicts.
-        match self.unless_stopped(attempt).await?.unwrap_or_else(|why| Err(why.to_string())) {
-            Ok(Some(offset)) => self.adopt(offset, next.clone()),
-            Ok(None) => self.advance(next.clone()),
-            Err(error) => return failed(error),
+        let committed = committer.commit_writes(writes, &NO_CONTEXT).await;
+        let committed = committed.map_err(|fault| fault.to_string())?;
+        committed.ok_or_else(|| "the inbox has read on in the partition; discard this".to_owned())
+    };
+    let attempt = work.attempt(origin, committer.limits.attempt_timeout, Box::pin(run));
+    // If the outcome is unknown, either this effect or the next one of the epoch conflicts.
+    match owner.unless_stopped(attempt).await?.unwrap_or_else(|why| Err(why.to_string())) {
+        Ok(offset) => recorder.adopt(offset, next),
+        Err(error) => {
+            return Ok(DeliveryOutcome::Failed(permanent(
+                committer.error_texts.clean(watch, error),
+            )));
         }
-        Ok(DeliveryOutcome::Delivered)
     }
+    forget_settled(recorder, &meta.stream).await.map(|()| DeliveryOutcome::Delivered)
+}
+
+/// Records `next`, which lacks the failed message at `position`, and removes that message.
+pub(super) async fn discard_failed_message(
+    recorder: &mut Recorder<'_>,
+    position: EventPosition,
+    next: SubscriberProgress,
+) -> Result<(), StopReason> {
+    let event = position.read(&*recorder.owner.committer.journal).await?;
+    let records = event.iter().filter_map(FailedMessage::erasure).collect();
+    recorder.record_with(Writes { records, ..Writes::default() }, next).await?;
+    match event {
+        Some(event) => forget_settled(recorder, &event.meta.stream).await,
+        None => Ok(()),
+    }
+}
+
+/// Lets the journal forget the failed messages in `stream`, once none of them is a dead letter.
+pub(super) async fn forget_settled(
+    recorder: &mut Recorder<'_>,
+    stream: &StreamName,
+) -> Result<(), StopReason> {
+    let (committer, progress) = (&recorder.owner.committer, &recorder.progress);
+    if !committer.has(Feature::Forgetting)
+        || progress.queue().entries.iter().any(|it| it.stream == *stream)
+    {
+        return Ok(());
+    }
+    let page = committer.journal.stream_page_before(stream, Offset(u64::MAX), 1).await?;
+    let Some(last) = page.events.iter().max_by_key(|event| event.meta.version) else {
+        return Ok(());
+    };
+    if &*last.name != FAILED || !progress.cursor.is_past(EventPosition::of(last)) {
+        return Ok(());
+    }
+    let (mut writes, version, payload) = (Writes::default(), last.meta.version, b"{}"[..].into());
+    writes.conditions.push(Condition::StreamAt { stream: stream.clone(), version });
+    writes.events.push(NewEvent {
+        stream: stream.clone(),
+        name: SETTLED.into(),
+        schema: 1,
+        tags: Vec::new(),
+        payload,
+    });
+    RetentionQueue::Streams.push(committer.journal_time_ms(), stream, version + 1, &mut writes);
+    // After a conflict there is a new dead letter, whose end comes here again.
+    recorder
+        .commit(writes, (recorder.owner.wall_time(), &NO_CONTEXT, None), progress.clone())
+        .await
+        .map(drop)
 }
 
 /// True once the dead letter of the failed message at `offset` is retried or discarded.

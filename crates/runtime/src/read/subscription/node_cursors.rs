@@ -1,13 +1,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{Offset, StartFrom};
+use catga_core::Offset;
 use catga_host::{Host, timeout};
 use catga_journal::Journal;
 use tokio::sync::Notify;
 
 use super::Subscription;
-use super::cursor::Cursor;
 use super::cursor_store::{CursorKey, CursorStore};
 use super::node_cursor::NodeCursor;
 use crate::Finding;
@@ -111,15 +110,5 @@ impl NodeCursors {
             durable &= cursor.save(syncs).await;
         }
         durable
-    }
-}
-
-impl Subscription {
-    /// The cursor of a new subscriber, with the journal at `now`.
-    pub(super) fn beginning(&self, now: Offset) -> Cursor {
-        Cursor::at(match self.from {
-            StartFrom::Now => now,
-            StartFrom::Start => Offset::ZERO,
-        })
     }
 }

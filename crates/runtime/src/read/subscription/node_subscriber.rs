@@ -1,14 +1,12 @@
 //! A subscriber with `each = "node"`: each node delivers all events and has a cursor of its own.
 
 use std::convert::Infallible;
-use std::sync::Arc;
 
 use catga_core::{Offset, RecordedEvent, SubscriberError};
 use catga_journal::Filter;
 
 use super::cursor::{Cursor, EventPosition};
 use super::delivery_target::{DeliveryError, SubscriptionTarget};
-use super::owner::EndedGuard;
 use super::pause::{HELD, resting};
 use super::{PAGE, SIGNALLED, Subscription};
 use crate::base::race::unless;
@@ -19,32 +17,34 @@ use crate::read::projector::is_retried_read;
 /// The node drains, or the journal has closed.
 struct Stopped;
 
-impl Subscription {
+pub(super) struct NodeSubscriber<'a> {
+    subscription: &'a Subscription,
+    committer: &'a Committer,
+    work: Work,
+}
+
+impl<'a> NodeSubscriber<'a> {
     /// Delivers events in order until the node drains or the journal closes. `now` is the head of the
     /// journal when the node started.
-    pub(super) async fn run_node_subscriber(
-        self: Arc<Self>,
-        committer: Arc<Committer>,
-        now: Offset,
-    ) {
-        let _ended = EndedGuard(&self);
-        let Err(Stopped) = self.deliver_until_stopped(&committer, now).await;
+    pub(super) async fn run(subscription: &'a Subscription, committer: &'a Committer, now: Offset) {
+        let subscriber = Self { subscription, committer, work: subscription.work(committer) };
+        let Err(Stopped) = subscriber.deliver_until_stopped(now).await;
     }
 
-    async fn deliver_until_stopped(
-        &self,
-        committer: &Committer,
-        now: Offset,
-    ) -> Result<Infallible, Stopped> {
+    async fn deliver_until_stopped(&self, now: Offset) -> Result<Infallible, Stopped> {
+        let Self { subscription, committer, work } = self;
         let (host, journal) = (&*committer.host, &*committer.journal);
-        let (work, stored) = (&self.work(committer), self.node_cursor.get());
-        let mut cursor = self.first_cursor(work, now).await?;
-        let filter = Filter::Names(self.events);
-        let mut check = committer.misses.check_of("subscriber", self.name);
+        let stored = subscription.node_cursor.get();
+        let mut cursor = self.first_cursor(now).await?;
+        let filter = Filter::Names(subscription.events);
+        let mut check = committer.misses.check_of("subscriber", subscription.name);
         'pages: loop {
             cursor = stored.and_then(|stored| stored.take_inherited()).unwrap_or(cursor);
-            self.set(|status| status.cursor = cursor.upto);
-            let more = unless(self.resumed.notified(), journal.applied().reach(cursor.upto.next()));
+            subscription.set(|status| status.cursor = cursor.upto);
+            let more = unless(
+                subscription.resumed.notified(),
+                journal.applied().reach(cursor.upto.next()),
+            );
             let is_open = match journal.applied().get() > cursor.upto {
                 true => self.unless_draining(more).await?,
                 false => self.unless_draining(resting(work, more)).await?,
@@ -65,10 +65,10 @@ impl Subscription {
                         if cursor.is_past(position) {
                             continue;
                         }
-                        self.deliver_or_pause((committer, work), event).await?;
+                        self.deliver_or_pause(event).await?;
                         work.advanced();
                         cursor = Cursor::after(position);
-                        self.set(|status| status.cursor = cursor.upto);
+                        subscription.set(|status| status.cursor = cursor.upto);
                         if stored.is_some_and(|stored| !stored.advance(cursor)) {
                             continue 'pages;
                         }
@@ -82,15 +82,18 @@ impl Subscription {
                 Err(fault) if is_retried_read(&fault) => {
                     self.unless_draining(host.sleep(work.failed(&fault))).await?;
                 }
-                Err(fault) => self.unless_draining(self.pause(work, fault.to_string())).await?,
+                Err(fault) => {
+                    self.unless_draining(subscription.pause(work, fault.to_string())).await?
+                }
             }
         }
     }
 
     /// The stored cursor, or the initial cursor if the node stores none.
-    async fn first_cursor(&self, work: &Work, now: Offset) -> Result<Cursor, Stopped> {
-        let beginning = self.beginning(now);
-        let Some(stored) = self.node_cursor.get() else { return Ok(beginning) };
+    async fn first_cursor(&self, now: Offset) -> Result<Cursor, Stopped> {
+        let Self { subscription, work, .. } = self;
+        let beginning = subscription.beginning(now);
+        let Some(stored) = subscription.node_cursor.get() else { return Ok(beginning) };
         match stored.get() {
             Ok(cursor) => Ok(cursor),
             Err(error) => {
@@ -102,7 +105,7 @@ impl Subscription {
                     "its cursor is unusable, so it is unknown which events it has processed; \
                      once resumed, it begins with {begins}: {error}"
                 );
-                self.unless_draining(self.pause(work, why)).await?;
+                self.unless_draining(subscription.pause(work, why)).await?;
                 stored.advance(beginning);
                 Ok(beginning)
             }
@@ -111,32 +114,29 @@ impl Subscription {
 
     /// Delivers one event. Retries with backoff, and pauses after the last attempt until the subscriber is
     /// resumed or the event is skipped.
-    async fn deliver_or_pause(
-        &self,
-        (committer, work): (&Committer, &Work),
-        event: &RecordedEvent,
-    ) -> Result<(), Stopped> {
+    async fn deliver_or_pause(&self, event: &RecordedEvent) -> Result<(), Stopped> {
+        let Self { subscription, committer, work } = self;
         let (host, attempts) = (&*committer.host, committer.limits.delivery_attempts);
-        let SubscriptionTarget::Subscriber(target) = &self.target else {
+        let SubscriptionTarget::Subscriber(target) = &subscription.target else {
             unreachable!("a bridge has one owner in the cluster")
         };
         let mut attempt = 1;
         loop {
-            if self.draining.get() >= SIGNALLED {
+            if subscription.draining.get() >= SIGNALLED {
                 return Err(Stopped);
             }
             let delivery = target.deliver(event, attempt, None);
             let delivered = match committer.supervisor.is_held() {
                 true => Err(DeliveryError::Permanent(SubscriberError::new(HELD))),
-                false => self.attempt((committer, work), (event, attempt), delivery).await,
+                false => subscription.attempt((committer, work), (event, attempt), delivery).await,
             };
             let why = match delivered {
                 Ok(()) => {
-                    self.running();
+                    subscription.running();
                     return Ok(());
                 }
                 Err(DeliveryError::Failed(error)) if attempt < attempts => {
-                    self.retrying(event, attempt, error.reason());
+                    subscription.retrying(event, attempt, error.reason());
                     // All later events wait, as during an outage.
                     work.failed(&error);
                     self.unless_draining(host.sleep(BACKOFF.delay(attempt - 1, host.random())))
@@ -145,7 +145,7 @@ impl Subscription {
                     continue;
                 }
                 Err(DeliveryError::Postponed(error, wait)) => {
-                    self.postponed(attempt, &error, wait);
+                    subscription.postponed(attempt, &error, wait);
                     self.unless_draining(host.sleep(wait)).await?;
                     continue;
                 }
@@ -155,7 +155,7 @@ impl Subscription {
                 Err(DeliveryError::Permanent(error)) => error.to_string(),
                 Err(DeliveryError::Unreadable(error)) => error,
             };
-            if self.unless_draining(self.pause_at(work, event, &why)).await? {
+            if self.unless_draining(subscription.pause_at(work, event, &why)).await? {
                 return Ok(());
             }
             attempt = 1;
@@ -163,6 +163,6 @@ impl Subscription {
     }
 
     async fn unless_draining<T>(&self, future: impl Future<Output = T>) -> Result<T, Stopped> {
-        unless(self.draining.reach(SIGNALLED), future).await.ok_or(Stopped)
+        unless(self.subscription.draining.reach(SIGNALLED), future).await.ok_or(Stopped)
     }
 }

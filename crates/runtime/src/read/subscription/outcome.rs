@@ -1,30 +1,15 @@
-//! The outcomes of a delivery and of an ownership epoch.
+//! The outcomes of an attempt and of an ownership epoch.
 
 use catga_core::Fault;
 
-/// The result of all attempts to deliver an event.
-#[derive(Debug)]
+use super::delivery_target::DeliveryError;
+
+/// The result of one attempt to deliver an event.
 pub(super) enum DeliveryOutcome {
     Delivered,
-    /// All attempts failed.
-    Failed {
-        /// Includes the attempts of earlier deliveries.
-        attempts: u32,
-        error: String,
-    },
-    /// The attempts failed for so long that the remaining ones must not delay other streams.
-    Deferred {
-        attempts: u32,
-        attempts_left: u32,
-        error: String,
-    },
-    /// An attempt failed in a way that no further attempt can change.
-    Permanent {
-        attempts: u32,
-        error: String,
-    },
-    /// The event cannot be decoded.
-    Unreadable(String),
+    /// The attempt takes long, and continues beside the deliveries of other streams.
+    Running,
+    Failed(DeliveryError),
 }
 
 /// Why an owner stops delivering.
@@ -39,4 +24,10 @@ pub(super) enum StopReason {
     JournalClosed,
     /// An effect failed, or its outcome is unknown.
     Failed(Fault),
+}
+
+impl From<Fault> for StopReason {
+    fn from(fault: Fault) -> Self {
+        Self::Failed(fault)
+    }
 }

@@ -4,41 +4,56 @@ use std::future::{pending, poll_fn};
 use std::pin::pin;
 use std::sync::Arc;
 use std::task::Poll;
+use std::time::Duration;
 
-use catga_core::Offset;
+use catga_core::{Offset, Timestamp};
 use catga_host::timeout;
 
 use super::delivery_target::SubscriptionTarget;
+use super::inbox::beside_intake;
 use super::outcome::StopReason;
 use super::ownership_epoch::OwnershipEpoch;
 use super::pause::resting;
 use super::{SIGNALLED, Subscription};
 use crate::SubscriberState;
+use crate::base::supervisor::Work;
 use crate::command::balance::Workload;
 use crate::command::commit::Committer;
 
-impl Subscription {
+/// A subscriber on this node, until the next change of ownership.
+#[derive(Clone)]
+pub(super) struct Owner {
+    pub(super) subscription: Arc<Subscription>,
+    pub(super) committer: Arc<Committer>,
+    pub(super) work: Work,
+    /// The number of ownership changes so far.
+    changes: Offset,
+}
+
+impl Owner {
     /// Delivers events while this node owns the subscriber. `now` is the head of the journal when the node started.
-    pub(super) async fn run_owned(self: Arc<Self>, committer: Arc<Committer>, now: Offset) {
-        let _ended = EndedGuard(&self);
-        let host = &committer.host;
-        let (work, mut follows_fault) = (self.work(&committer), false);
+    pub(super) async fn run(
+        subscription: Arc<Subscription>,
+        committer: Arc<Committer>,
+        now: Offset,
+    ) {
+        let work = subscription.work(&committer);
+        let mut owner = Self { subscription, committer, work, changes: Offset::ZERO };
+        let mut follows_fault = false;
         loop {
             // Read before the role, so that no change in between is missed.
-            let changes = committer.ownership_changes().get();
-            let reason = if committer.owns(Workload::Subscriber(self.name)) {
-                let mut epoch = OwnershipEpoch::new(&self, &committer, changes);
-                epoch.follows_fault = follows_fault;
-                match &self.target {
+            owner.changes = owner.committer.ownership_changes().get();
+            let reason = if owner.committer.owns(Workload::Subscriber(owner.subscription.name)) {
+                let epoch = Box::pin(OwnershipEpoch::run(&owner, now, follows_fault));
+                match &owner.subscription.target {
                     SubscriptionTarget::Inbox(target) => {
-                        Box::pin(epoch.run_with_intake(target, now)).await
+                        Box::pin(beside_intake(&owner.subscription, target, epoch)).await
                     }
-                    _ => epoch.run(now).await,
+                    _ => epoch.await,
                 }
             } else {
-                self.idle(SubscriberState::Idle);
-                let idle = resting(&work, pending::<()>());
-                match self.unless_stopped(&committer, changes, idle).await {
+                owner.idle(SubscriberState::Idle);
+                match owner.unless_stopped(resting(&owner.work, pending::<()>())).await {
                     Ok(()) => continue,
                     Err(reason) => reason,
                 }
@@ -46,40 +61,50 @@ impl Subscription {
             follows_fault = matches!(reason, StopReason::Failed(_));
             let error = match reason {
                 StopReason::Draining | StopReason::JournalClosed => {
-                    return self.idle(SubscriberState::Idle);
+                    return owner.idle(SubscriberState::Idle);
                 }
                 StopReason::LeadershipChanged => continue,
                 StopReason::Fenced => "the cursor changed after this owner read it".to_owned(),
                 StopReason::Failed(fault) => fault.to_string(),
             };
-            let wait = work.failed(&error);
-            let attempts = work.outage().map_or(1, |(failures, _)| failures);
-            self.idle(SubscriberState::Retrying { attempts, error });
-            let stopped = self.unless_stopped(&committer, changes, pending::<()>());
-            let _ = timeout(&**host, wait, stopped).await;
+            let wait = owner.work.failed(&error);
+            let attempts = owner.work.outage().map_or(1, |(failures, _)| failures);
+            owner.idle(SubscriberState::Retrying { attempts, error });
+            let _ =
+                timeout(&*owner.committer.host, wait, owner.unless_stopped(pending::<()>())).await;
         }
     }
 
     fn idle(&self, state: SubscriberState) {
-        if let Some(monitor) = self.target.monitor() {
+        if let Some(monitor) = self.subscription.target.monitor() {
             monitor.clear();
         }
-        self.set(|status| {
+        self.subscription.set(|status| {
             status.is_owner = false;
             status.state = state;
         });
     }
 
-    /// Runs `future` until the node drains or ownership has changed more than `changes` times.
+    /// # Errors
+    /// When the epoch must end.
+    pub(super) fn check_active(&self) -> Result<(), StopReason> {
+        if self.subscription.draining.get() >= SIGNALLED {
+            return Err(StopReason::Draining);
+        }
+        if self.committer.ownership_changes().get() > self.changes {
+            return Err(StopReason::LeadershipChanged);
+        }
+        Ok(())
+    }
+
+    /// Runs `future` until the node drains or ownership changes.
     pub(super) async fn unless_stopped<T>(
         &self,
-        committer: &Committer,
-        changes: Offset,
         future: impl Future<Output = T>,
     ) -> Result<T, StopReason> {
         let mut future = pin!(future);
-        let mut draining = pin!(self.draining.reach(SIGNALLED));
-        let mut changed = pin!(committer.ownership_changes().reach(changes.next()));
+        let mut draining = pin!(self.subscription.draining.reach(SIGNALLED));
+        let mut changed = pin!(self.committer.ownership_changes().reach(self.changes.next()));
         poll_fn(|cx| {
             if draining.as_mut().poll(cx).is_ready() {
                 return Poll::Ready(Err(StopReason::Draining));
@@ -94,13 +119,12 @@ impl Subscription {
         })
         .await
     }
-}
 
-/// Signals on drop that the subscription delivers no more events.
-pub(super) struct EndedGuard<'a>(pub(super) &'a Subscription);
+    pub(super) async fn sleep(&self, time: Duration) -> Result<(), StopReason> {
+        self.unless_stopped(self.committer.host.sleep(time)).await
+    }
 
-impl Drop for EndedGuard<'_> {
-    fn drop(&mut self) {
-        self.0.ended.advance(SIGNALLED);
+    pub(super) fn wall_time(&self) -> Timestamp {
+        Timestamp::from_millis(self.committer.host.wall_ms())
     }
 }

@@ -1,6 +1,5 @@
 //! Finds the subscribers that have a cursor and that no node runs, as after a release has renamed or dropped one.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,11 +7,12 @@ use catga_core::{Each, Fault};
 use catga_journal::Journal;
 use parking_lot::Mutex;
 
+use super::SubscriberAdmin;
+use super::progress::read_queue;
 use super::records::{PREFIX, RecordKeys};
 use super::{PAGE, Subscriptions};
 use crate::Finding;
 use crate::command::commit::Committer;
-use crate::read::subscription::SubscriberAdmin;
 
 /// The minimum time between two reads of the records, which change with each delivery.
 const READ_INTERVAL: Duration = Duration::from_secs(1);
@@ -113,19 +113,18 @@ async fn read_others(
     known: &(dyn Fn(&str) -> bool + Sync),
 ) -> Result<Vec<OwnerlessSubscriber>, Fault> {
     // A journal without journal time reads no ranges of records.
-    let (mut records, mut next) = (BTreeMap::new(), journal.time_ms().map(|_| PREFIX.to_owned()));
+    let (mut others, mut next) = (Vec::new(), journal.time_ms().map(|_| PREFIX.to_owned()));
     while let Some(from) = next {
         let page = journal.records(PREFIX, &from, PAGE).await?;
-        records.extend(page.records);
+        for (key, _) in page.records {
+            let Some(name) = RecordKeys::subscriber_of(&key).filter(|it| !known(it)) else {
+                continue;
+            };
+            let queue = read_queue(journal, &name).await.ok().flatten().unwrap_or_default();
+            let (dead_letters, parked) = (queue.failed().count(), queue.parked());
+            others.push(OwnerlessSubscriber { name, each: Each::Cluster, dead_letters, parked });
+        }
         next = page.next;
     }
-    let names = records.keys().filter_map(RecordKeys::subscriber_of);
-    let others = names.filter(|name| !known(name)).map(|name| {
-        let keys = RecordKeys::of(&name);
-        let queue = records.get(&keys.queue).and_then(|it| keys.decode_queue(&it.value).ok());
-        let queue = queue.unwrap_or_default();
-        let (dead_letters, parked) = (queue.failed().count(), queue.parked());
-        OwnerlessSubscriber { name, each: Each::Cluster, dead_letters, parked }
-    });
-    Ok(others.collect())
+    Ok(others)
 }

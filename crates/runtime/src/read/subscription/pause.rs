@@ -2,10 +2,10 @@
 
 use catga_core::RecordedEvent;
 
+use super::SubscriberAdmin;
 use super::Subscription;
 use crate::SubscriberState;
 use crate::base::supervisor::Work;
-use crate::read::subscription::SubscriberAdmin;
 
 /// The reason for the pause of a subscriber on a node that was started with its jobs held.
 pub(super) const HELD: &str = "the jobs of this node are held";
@@ -43,7 +43,6 @@ impl Subscription {
     /// Pauses until the subscriber is resumed. True if it must skip `event`.
     pub(super) async fn pause_at(&self, work: &Work, event: &RecordedEvent, error: &str) -> bool {
         let place = format!("{}.{}", event.meta.position, event.meta.index);
-        // While the jobs are held, a resumed subscriber only pauses again.
         let resume =
             if error == HELD { "start it without the hold" } else { "resume the subscriber" };
         let stream = &event.meta.stream;

@@ -1,81 +1,170 @@
-//! Decides what becomes of the event after the cursor.
+//! Decides what becomes of an event: it is delivered, parked, deferred or a dead letter.
+
+use std::time::Duration;
 
 use catga_core::RecordedEvent;
 use catga_journal::failpoints::Failpoint;
 
 use super::cursor::EventPosition;
-use super::outage::Recovery;
+use super::dead_letter_queue::FailedEvent;
+use super::delivery_target::DeliveryError;
 use super::outcome::{DeliveryOutcome, StopReason};
+use super::owner::Owner;
 use super::ownership_epoch::OwnershipEpoch;
 use super::pause::HELD;
+use super::progress::SubscriberProgress;
+use super::retries::IN_LINE;
+use crate::base::supervisor::BACKOFF;
+use crate::command::commit::Writes;
 
 impl OwnershipEpoch<'_> {
-    /// Parks the event after the cursor, delivers it, defers it or makes it a dead letter.
+    /// Processes the event after the cursor.
     pub(super) async fn process(&mut self, event: &RecordedEvent) -> Result<(), StopReason> {
-        let (position, stream) = (EventPosition::of(event), &event.meta.stream);
-        if self.progress.queue().blocks(stream) {
-            let mut next = self.progress.after(position);
-            next.queue_mut().park(stream, position);
-            self.advance(next);
+        let position = EventPosition::of(event);
+        if self.recorder.progress.queue().blocks(&event.meta.stream) {
+            self.recorder.park(event);
             return Ok(());
         }
-        while self.committer.supervisor.is_held() {
-            if Box::pin(self.pause_at(event, HELD.to_owned())).await? {
+        if Failpoint::CursorBeforeDelivery.is_active() {
+            self.recorder
+                .record_with(Writes::default(), self.recorder.progress.after(position))
+                .await?;
+        }
+        loop {
+            let why = match self.owner.committer.supervisor.is_held() {
+                true => Some(HELD.to_owned()),
+                false => self.deliver(event, self.recorder.progress.after(position)).await?,
+            };
+            let Some(why) = why else { return Ok(()) };
+            if Box::pin(self.recorder.pause_at(event, &why)).await? {
                 return Ok(());
             }
         }
-        if Failpoint::CursorBeforeDelivery.is_active() {
-            self.progress = self.progress.after(position);
-            self.record().await?;
-        }
-        let (attempts, error, is_transient) = loop {
-            let next = self.progress.after(position);
-            let attempts_max = self.committer.limits.delivery_attempts;
-            let (attempts, left, error) = match self.deliver(event, 0, &next, attempts_max).await? {
-                DeliveryOutcome::Delivered => return self.end_failures().await,
-                DeliveryOutcome::Unreadable(error) => {
-                    if Box::pin(self.pause_at(event, error)).await? {
-                        return Ok(());
-                    }
-                    continue;
-                }
-                DeliveryOutcome::Permanent { attempts, error } => {
-                    break ((attempts, 0), error, false);
-                }
-                DeliveryOutcome::Failed { attempts, error } => (attempts, 0, error),
-                DeliveryOutcome::Deferred { attempts, attempts_left, error } => {
-                    (attempts, attempts_left, error)
-                }
+    }
+
+    /// Delivers the events that were parked behind removed dead letters, in order.
+    pub(super) async fn deliver_released(&mut self) -> Result<(), StopReason> {
+        while let Some(position) = self.recorder.progress.queue().next_released()
+            && !self.owner.committer.supervisor.is_held()
+        {
+            self.owner.check_active()?;
+            let next = self.recorder.progress.without(position);
+            let Some(event) = position.read(&*self.owner.committer.journal).await? else {
+                self.recorder.advance(next);
+                continue;
             };
-            if !self.failures.are_outage(&error) {
-                break ((attempts, left), error, true);
+            if let Some(why) = Box::pin(self.deliver(&event, next.clone())).await? {
+                // A pause would block the other streams.
+                self.recorder.dead_letter(&event, (1, &why), next).await?;
             }
-            match Box::pin(self.wait_for_recovery(event, attempts, &error)).await? {
-                Recovery::Delivered => return Ok(()),
-                Recovery::Deliver => {}
-                Recovery::DeadLetter { attempts, error } => break ((attempts, 0), error, true),
-            }
-        };
-        self.set_aside(event, attempts, &error, self.progress.after(position)).await?;
-        self.failures.set_transient(is_transient);
+            self.recorder.record_if_due().await?;
+        }
         Ok(())
     }
 
-    /// Pauses at the event after the cursor. True if an operator has skipped it, which makes it a dead letter.
-    pub(super) async fn pause_at(
+    /// Makes the first attempts at an event, and sets it aside if they fail. Either way `next` becomes the progress,
+    /// unless this returns why the event cannot be decoded.
+    async fn deliver(
         &mut self,
         event: &RecordedEvent,
-        error: String,
-    ) -> Result<bool, StopReason> {
-        if self.unrecorded > 0 {
-            self.record().await?;
+        next: SubscriberProgress,
+    ) -> Result<Option<String>, StopReason> {
+        let owner @ Owner { subscription, committer, .. } = self.owner;
+        let (host, attempts_max) = (&committer.host, committer.limits.delivery_attempts);
+        let (mut attempts, started) = (0, host.now());
+        let (error, is_transient) = loop {
+            match self.attempt(event, attempts + 1, &next).await? {
+                DeliveryOutcome::Delivered => {
+                    subscription.running();
+                    return Ok(None);
+                }
+                DeliveryOutcome::Running => {
+                    break ("an attempt has not returned yet".to_owned(), true);
+                }
+                DeliveryOutcome::Failed(DeliveryError::Unreadable(why)) => return Ok(Some(why)),
+                DeliveryOutcome::Failed(DeliveryError::Postponed(error, wait)) => {
+                    subscription.postponed(attempts + 1, &error, wait);
+                    owner.sleep(wait).await?;
+                }
+                DeliveryOutcome::Failed(DeliveryError::Permanent(error)) => {
+                    attempts += 1;
+                    break (error.reason().to_owned(), false);
+                }
+                DeliveryOutcome::Failed(DeliveryError::Failed(error)) => {
+                    let wait = BACKOFF.delay(attempts, host.random());
+                    attempts += 1;
+                    subscription.retrying(event, attempts, error.reason());
+                    // Once an event is deferred, waiting no longer keeps the order of the streams.
+                    if attempts >= attempts_max
+                        || host.now().saturating_sub(started) + wait > IN_LINE
+                        || next.queue().failed().any(|it| it.is_deferred)
+                    {
+                        break (error.reason().to_owned(), true);
+                    }
+                    owner.sleep(wait).await?;
+                }
+            }
+        };
+        subscription.running();
+        let mut failed = FailedEvent::new(event, attempts, &error, owner.wall_time());
+        if is_transient {
+            (failed.attempts_left, failed.is_doubtful) = (attempts_max - attempts, true);
+            failed.is_deferred = failed.attempts_left > 0 || next.queue().withholds_dead_letters();
         }
-        let paused = self.subscription.pause_at(&self.work, event, &error);
-        let is_skipped = self.unless_stopped(paused).await?;
-        if is_skipped {
-            let next = self.progress.after(EventPosition::of(event));
-            self.dead_letter(event, 1, &error, next).await?;
+        self.retries.schedule(&failed, committer);
+        Box::pin(self.recorder.set_aside(event, failed, next)).await.map(|()| None)
+    }
+
+    /// Makes one attempt at an event in the queue, or takes the result of the attempt that has been running.
+    pub(super) async fn retry(&mut self, position: EventPosition) -> Result<(), StopReason> {
+        let owner @ Owner { committer, .. } = self.owner;
+        let Some(before) = self.recorder.progress.queue().get(position).cloned() else {
+            return Ok(());
+        };
+        let without = self.recorder.progress.without(position);
+        let Some(event) = position.read(&*self.owner.committer.journal).await? else {
+            let (last_error, attempts) =
+                ("the event is not in the journal".to_owned(), before.attempts + 1);
+            let failed = FailedEvent { last_error, attempts, attempts_left: 0, ..before };
+            self.recorder.progress.update(FailedEvent {
+                is_deferred: false,
+                is_doubtful: false,
+                ..failed
+            });
+            return self.recorder.record().await;
+        };
+        let attempt = before.attempts.saturating_add(1);
+        let (error, is_transient) = match self.attempt(&event, attempt, &without).await? {
+            DeliveryOutcome::Delivered => {
+                self.retries.forget(position);
+                // At once, so that the dead letter is no longer listed.
+                return self.recorder.flush().await;
+            }
+            DeliveryOutcome::Running => return Ok(()),
+            DeliveryOutcome::Failed(DeliveryError::Postponed(_, wait)) => {
+                self.retries.postpone(position, committer.host.now().saturating_add(wait));
+                return Ok(());
+            }
+            DeliveryOutcome::Failed(error) => {
+                (error.reason().to_owned(), matches!(error, DeliveryError::Failed(_)))
+            }
+        };
+        let mut failed = FailedEvent::new(&event, attempt, &error, owner.wall_time());
+        if is_transient {
+            let waited =
+                Duration::from_millis(failed.at.as_millis().saturating_sub(before.at.as_millis()));
+            let is_withheld = before.is_doubtful
+                && without.queue().withholds_dead_letters()
+                && waited < committer.limits.retry_period;
+            failed.attempts_left = before.attempts_left.saturating_sub(1);
+            failed.is_deferred = before.is_deferred && (failed.attempts_left > 0 || is_withheld);
+            failed.is_doubtful = before.is_doubtful;
         }
-        Ok(is_skipped)
+        self.retries.schedule(&failed, committer);
+        if is_transient && before.attempts_left == 0 && failed.is_deferred == before.is_deferred {
+            // The probes of an outage are not recorded, so that its length adds nothing to the journal.
+            return Ok(());
+        }
+        self.recorder.set_aside(&event, failed, self.recorder.progress.clone()).await
     }
 }

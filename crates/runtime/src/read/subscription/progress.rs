@@ -1,45 +1,49 @@
+//! The state of a subscriber in the memory of its owner, and its way to and from the [records](super::records).
+
+use std::mem;
 use std::sync::Arc;
 
-use bytes::Bytes;
-use catga_core::{Fault, FaultCode, Offset};
-use catga_engine::RecordWrite;
+use catga_core::{Fault, Offset};
 use catga_journal::Journal;
 
 use super::cursor::{Coverage, Cursor, EventPosition, ProcessedRange};
-use super::dead_letter_queue::DeadLetterQueue;
-use super::records::{RecordKeys, UnreadableRecord, cursor_value, queue_value};
+use super::dead_letter_queue::{DeadLetterQueue, FailedEvent, QueueChange};
+use super::records::{RecordKeys, StoredCursor, changes_value, queue_value, unreadable};
+use crate::command::commit::Writes;
 
-/// The state of a subscriber in the memory of its owner.
-///
+/// What a record of changes costs besides its value: its key, twice, and its place in an index.
+const RECORD_BYTES: usize = 128;
+
 /// The owner changes a copy and adopts it once the effect that records it is committed.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct SubscriberProgress {
     pub(super) cursor: Cursor,
     /// Requests about dead letters are handled up to here. Meaningless without dead letters.
     pub(super) requests_upto: Offset,
     pub(super) coverage: Coverage,
     queue: Arc<DeadLetterQueue>,
-    /// True if the queue differs from its record.
-    queue_changed: bool,
+    /// The changes of the queue that are not recorded.
+    unrecorded: Vec<QueueChange>,
+    /// True if the queue has changed in another way.
+    must_rewrite: bool,
+    /// The number of records with changes.
+    stored_changes: u32,
+    /// The bytes that further such records may take; none if no changes may follow the record of the queue.
+    allowance: Option<usize>,
 }
 
 impl SubscriberProgress {
     /// The state of a new subscriber that begins after `upto`.
     pub(super) fn beginning(upto: Offset) -> Self {
-        let (cursor, queue) = (Cursor::at(upto), Arc::default());
         let coverage = Coverage { began: Some(upto), ahead: Vec::new() };
-        Self { cursor, requests_upto: upto, coverage, queue, queue_changed: false }
+        Self { cursor: Cursor::at(upto), requests_upto: upto, coverage, ..Self::default() }
     }
 
-    /// Decodes the values of the two records.
-    pub(super) fn decode(
-        keys: &RecordKeys,
-        cursor: &[u8],
-        queue: Option<&Bytes>,
-    ) -> Result<Self, UnreadableRecord> {
-        let (cursor, requests_upto, coverage) = keys.decode_cursor(cursor)?;
-        let queue = queue.map(|queue| keys.decode_queue(queue)).transpose()?.unwrap_or_default();
-        Ok(Self { cursor, requests_upto, coverage, queue: Arc::new(queue), queue_changed: false })
+    /// The state after the failed or released event at `position` has left the queue.
+    pub(super) fn without(&self, position: EventPosition) -> Self {
+        let mut next = self.clone();
+        next.change(QueueChange::Removed(position));
+        next
     }
 
     /// The state after the next event, which is at `position`, is processed.
@@ -82,24 +86,72 @@ impl SubscriberProgress {
         &self.queue
     }
 
+    /// The queue, for a change after which it is recorded as a whole.
     pub(super) fn queue_mut(&mut self) -> &mut DeadLetterQueue {
-        self.queue_changed = true;
+        self.must_rewrite = true;
         Arc::make_mut(&mut self.queue)
     }
 
-    /// The writes that record this state.
-    pub(super) fn writes(&self, keys: &RecordKeys) -> Vec<RecordWrite> {
-        let value = Some(cursor_value(self.cursor, self.requests_upto, &self.coverage));
-        let mut writes = vec![RecordWrite { key: keys.cursor.clone(), value }];
-        if self.queue_changed {
-            writes.push(RecordWrite { key: keys.queue.clone(), value: queue_value(&self.queue) });
-        }
-        writes
+    pub(super) fn change(&mut self, change: QueueChange) {
+        Arc::make_mut(&mut self.queue).apply(change.clone());
+        self.unrecorded.push(change);
     }
 
-    /// The same state once it is recorded.
-    pub(super) fn recorded(self) -> Self {
-        Self { queue_changed: false, ..self }
+    /// Replaces the failed event at the position of `event`.
+    pub(super) fn update(&mut self, event: FailedEvent) {
+        if let Some(entry) = self.queue.entries.iter().find(|it| it.has_failed(event.position)) {
+            self.change(QueueChange::Failed {
+                stream: entry.stream.clone(),
+                parks: entry.parks,
+                event,
+            });
+        }
+    }
+
+    /// Notes a success, after which no event is doubtful. The doubtful ones then have at least `attempts` left.
+    pub(super) fn end_doubts(&mut self, attempts: u32) {
+        for event in self.queue.failed().filter(|it| it.is_doubtful).cloned().collect::<Vec<_>>() {
+            let attempts_left = event.attempts_left.max(attempts);
+            self.update(FailedEvent { attempts_left, is_doubtful: false, ..event });
+        }
+    }
+
+    /// True if an earlier build cannot read the recorded queue.
+    pub(super) fn is_stored_with_changes(&self) -> bool {
+        self.allowance.is_some()
+    }
+
+    /// Returns the writes that record this state, which then counts as recorded. Unless it `stores_changes`, every build
+    /// can read them.
+    pub(super) fn take_writes(&mut self, keys: &RecordKeys, stores_changes: bool) -> Writes {
+        let (mut writes, changes) = (Writes::default(), mem::take(&mut self.unrecorded));
+        let with_changes = stores_changes && self.queue.is_long();
+        let mut rewrites =
+            mem::take(&mut self.must_rewrite) || (self.allowance.is_some() && !with_changes);
+        if !rewrites && !changes.is_empty() {
+            let value = changes_value(&changes);
+            self.allowance =
+                self.allowance.and_then(|it| it.checked_sub(value.len() + RECORD_BYTES));
+            rewrites = self.allowance.is_none();
+            if !rewrites {
+                writes.put(keys.changes(self.stored_changes), value);
+                self.stored_changes += 1;
+            }
+        }
+        if rewrites {
+            (0..mem::take(&mut self.stored_changes)).for_each(|it| writes.delete(keys.changes(it)));
+            let value = queue_value(&self.queue, with_changes);
+            self.allowance = with_changes.then_some(value.len());
+            match self.queue.is_empty() {
+                true => writes.delete(keys.queue.clone()),
+                false => writes.put(keys.queue.clone(), value),
+            }
+        }
+        let (cursor, requests_upto, coverage) =
+            (self.cursor, self.requests_upto, self.coverage.clone());
+        let stored = StoredCursor { cursor, requests_upto, coverage, changes: self.stored_changes };
+        writes.put(keys.cursor.clone(), stored.encode());
+        writes
     }
 }
 
@@ -108,12 +160,102 @@ pub(super) async fn read_progress(
     journal: &dyn Journal,
     subscriber: &str,
 ) -> Result<Option<(Offset, SubscriberProgress)>, Fault> {
-    let keys = RecordKeys::of(subscriber);
-    // Read the cursor first: if both records change in between, a condition on the cursor fails.
-    let Some(cursor) = journal.record(&keys.cursor).await? else { return Ok(None) };
-    let queue = journal.record(&keys.queue).await?;
-    match SubscriberProgress::decode(&keys, &cursor.value, queue.as_ref().map(|it| &it.value)) {
-        Ok(progress) => Ok(Some((cursor.offset, progress))),
-        Err(why) => Err(Fault::new(FaultCode::Unreadable, why.to_string())),
+    let (keys, mut former) = (RecordKeys::of(subscriber), None);
+    // The owner may rewrite the queue between two reads. It then writes the cursor too.
+    'read: while let Some(head) = journal.record(&keys.cursor).await? {
+        if former.replace(head.offset) == Some(head.offset) {
+            return Err(unreadable(
+                &keys.queue,
+                "it does not belong to the cursor, or lacks changes",
+            ));
+        }
+        let StoredCursor { cursor, requests_upto, coverage, changes } =
+            keys.decode_cursor(&head.value)?;
+        let (mut queue, mut allowance) = (DeadLetterQueue::default(), None);
+        if let Some(record) = journal.record(&keys.queue).await? {
+            if record.offset > head.offset {
+                continue;
+            }
+            let with_changes;
+            (queue, with_changes) = keys.decode_queue(&record.value)?;
+            allowance = with_changes.then_some(record.value.len());
+        }
+        for number in 0..changes {
+            let record = journal.record(&keys.changes(number)).await?;
+            let Some(record) = record.filter(|it| it.offset <= head.offset) else { continue 'read };
+            keys.decode_changes(&record.value)?.into_iter().for_each(|change| queue.apply(change));
+            allowance = allowance.map(|it| it.saturating_sub(record.value.len() + RECORD_BYTES));
+        }
+        let progress = SubscriberProgress {
+            cursor,
+            requests_upto,
+            coverage,
+            queue: Arc::new(queue),
+            stored_changes: changes,
+            allowance,
+            ..SubscriberProgress::default()
+        };
+        return Ok(Some((head.offset, progress)));
+    }
+    Ok(None)
+}
+
+/// The recorded queue of `subscriber`; none if it has no cursor.
+pub(super) async fn read_queue(
+    journal: &dyn Journal,
+    subscriber: &str,
+) -> Result<Option<DeadLetterQueue>, Fault> {
+    Ok(read_progress(journal, subscriber).await?.map(|(_, it)| Arc::unwrap_or_clone(it.queue)))
+}
+
+#[cfg(test)]
+mod tests {
+    use catga_core::{StreamName, Timestamp};
+
+    use super::*;
+
+    /// Records `count` dead letters with a parked event each, one change at a time. Returns the bytes of that.
+    fn fill(progress: &mut SubscriberProgress, count: u64, stores_changes: bool) -> usize {
+        let mut bytes = 0;
+        for number in 0..count {
+            let stream = StreamName::new("order", &number);
+            let at = |index| EventPosition { offset: Offset(number + 1), index };
+            let event = FailedEvent {
+                position: at(0),
+                event_name: "order.placed".to_owned(),
+                attempts: 10,
+                last_error: "the address is wrong".to_owned(),
+                at: Timestamp::default(),
+                attempts_left: 0,
+                is_deferred: false,
+                is_doubtful: false,
+            };
+            let failed = QueueChange::Failed { stream: stream.clone(), parks: true, event };
+            for change in [failed, QueueChange::Parked { stream, position: at(1) }] {
+                progress.change(change);
+                for write in progress.take_writes(&RecordKeys::of("ship"), stores_changes).records {
+                    bytes += write.key.as_str().len() + write.value.map_or(0, |it| it.len());
+                }
+            }
+        }
+        bytes
+    }
+
+    #[test]
+    fn ten_times_the_dead_letters_record_about_ten_times_the_bytes() {
+        let [few, many] =
+            [25, 250].map(|count| fill(&mut SubscriberProgress::default(), count, true));
+        assert!(many < 12 * few, "{few} and {many}");
+    }
+
+    #[test]
+    fn a_queue_for_an_earlier_build_is_one_record_of_the_first_version() {
+        let (mut progress, keys) = (SubscriberProgress::default(), RecordKeys::of("ship"));
+        fill(&mut progress, 50, true);
+        let changes = progress.stored_changes as usize;
+        let writes = progress.take_writes(&keys, false).records;
+        assert!(changes > 0 && writes[..changes].iter().all(|write| write.value.is_none()));
+        let value = writes[changes].value.as_ref().expect("the queue");
+        assert_eq!(keys.decode_queue(value).ok(), Some((progress.queue().clone(), false)));
     }
 }

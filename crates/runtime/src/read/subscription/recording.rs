@@ -1,12 +1,23 @@
+//! Records the progress of a subscriber: its cursor and its queue of dead letters.
+
 use std::time::Duration;
 
-use catga_core::{Condition, Context, Fault, Offset};
+use catga_core::{Context, FaultCode, Offset, OnFailure, RecordedEvent, Timestamp};
 use catga_engine::Verdict;
+use catga_journal::failpoints::Failpoint;
+use futures_util::future::join_all;
 
+use super::SIGNALLED;
+use super::cursor::EventPosition;
+use super::dead_letter_queue::{DeadLetterLimits, FailedEvent, QueueChange};
 use super::outcome::StopReason;
-use super::ownership_epoch::OwnershipEpoch;
-use super::progress::SubscriberProgress;
-use crate::command::commit::{InternalEffect, invalid_effect};
+use super::owner::Owner;
+use super::progress::{SubscriberProgress, read_progress};
+use super::records::RecordKeys;
+use crate::SubscriberState;
+use crate::command::commit::{InternalEffect, Writes, invalid_effect};
+use crate::command::forward::subscribers_of;
+use crate::command::sends::Cause;
 
 /// The maximum number of processed events before the cursor is recorded. A failover redelivers up to this many.
 const BATCH: usize = 64;
@@ -14,76 +25,247 @@ const BATCH: usize = 64;
 /// The maximum delay between processing an event and recording the cursor, unless a delivery takes longer.
 const LINGER: Duration = Duration::from_secs(1);
 
-impl OwnershipEpoch<'_> {
-    /// Adopts `next` as the progress once an event is processed. It is recorded later.
-    pub(super) fn advance(&mut self, next: SubscriberProgress) {
-        self.progress = next;
-        self.unrecorded += 1;
-        let now = self.committer.host.now();
-        self.record_at.get_or_insert(now.saturating_add(LINGER));
-        self.work.advanced();
+/// The maximum number of effects without a matching event before the cursor is recorded. A new owner rereads them.
+const SKIPPED_MAX: u64 = 65_536;
+
+/// How long it counts that all members read the changes of a queue, or that one does not.
+const SURVEY_INTERVAL: Duration = Duration::from_secs(60);
+
+/// The progress of a subscriber in its owner, and how much of it is recorded.
+///
+/// Every effect writes the record of the cursor, on condition that it is unchanged. So effects of an owner that has
+/// been replaced are rejected.
+pub(super) struct Recorder<'o> {
+    pub(super) owner: &'o Owner,
+    pub(super) progress: SubscriberProgress,
+    keys: RecordKeys,
+    /// The offset at which the cursor's record was last written; none if it does not exist.
+    fence: Option<Offset>,
+    /// The offset of the recorded cursor.
+    recorded: Offset,
+    /// The number of events processed since the cursor was recorded.
+    unrecorded: usize,
+    /// When to record the cursor at the latest.
+    pub(super) record_at: Option<Duration>,
+    /// True if any next owner reads a queue that is stored with its changes.
+    stores_changes: bool,
+    /// When to ask the members about that again.
+    survey_at: Duration,
+}
+
+impl<'o> Recorder<'o> {
+    /// Waits until this node has applied everything that was acknowledged, and reads the progress. The first owner
+    /// records a cursor, with the journal at `now`.
+    pub(super) async fn acquire(owner: &'o Owner, now: Offset) -> Result<Self, StopReason> {
+        let Owner { subscription, committer, work, .. } = owner;
+        let journal = &*committer.journal;
+        let head = owner.unless_stopped(Box::pin(committer.linearizable_head())).await??;
+        if !owner.unless_stopped(journal.applied().reach(head.offset)).await? {
+            return Err(StopReason::JournalClosed);
+        }
+        let (fence, progress) = loop {
+            match read_progress(journal, subscription.name).await {
+                Err(fault) if fault.code() == FaultCode::Unreadable => {
+                    subscription.cursor_recorded.advance(SIGNALLED);
+                    owner
+                        .unless_stopped(subscription.pause(work, fault.message().to_owned()))
+                        .await?;
+                }
+                read => break read?.unzip(),
+            }
+        };
+        let progress = progress
+            .unwrap_or_else(|| SubscriberProgress::beginning(subscription.beginning(now).upto));
+        let mut recorder = Self {
+            owner,
+            recorded: progress.cursor.upto,
+            progress,
+            keys: RecordKeys::of(subscription.name),
+            fence,
+            unrecorded: 0,
+            record_at: None,
+            stores_changes: false,
+            survey_at: Duration::ZERO,
+        };
+        if fence.is_none() {
+            recorder.record().await?;
+        }
+        Ok(recorder)
+    }
+
+    /// Shows that this node delivers the events.
+    pub(super) fn announce(&self) {
+        self.owner.subscription.cursor_recorded.advance(SIGNALLED);
+        self.owner.subscription.set(|status| {
+            status.is_owner = true;
+            status.state = SubscriberState::Running;
+        });
         self.update_status();
     }
 
+    /// Records the progress before the node stops, in the form that every build reads.
+    pub(super) async fn release(&mut self) -> Result<(), StopReason> {
+        (self.stores_changes, self.survey_at) = (false, Duration::MAX);
+        if self.progress.is_stored_with_changes() {
+            self.record().await
+        } else {
+            self.flush().await
+        }
+    }
+
+    /// Adopts `next` as the progress once an event is processed. It is recorded later.
+    pub(super) fn advance(&mut self, next: SubscriberProgress) {
+        self.progress = next;
+        self.processed();
+    }
+
+    /// Parks the event after the cursor behind the failed event of its stream.
+    pub(super) fn park(&mut self, event: &RecordedEvent) {
+        let (stream, position) = (event.meta.stream.clone(), EventPosition::of(event));
+        self.progress = self.progress.after(position);
+        self.progress.change(QueueChange::Parked { stream, position });
+        self.processed();
+    }
+
+    fn processed(&mut self) {
+        self.unrecorded += 1;
+        self.record_at.get_or_insert(self.owner.committer.host.now().saturating_add(LINGER));
+        self.owner.work.advanced();
+        self.update_status();
+    }
+
+    /// Moves the cursor to the end of a page whose events are processed.
+    pub(super) async fn reach(&mut self, upto: Offset) -> Result<(), StopReason> {
+        self.progress.reach(upto);
+        self.owner.work.advanced();
+        self.update_status();
+        if upto.0.saturating_sub(self.recorded.0) >= SKIPPED_MAX {
+            self.record().await?;
+        }
+        Ok(())
+    }
+
+    /// Makes the event a dead letter, and records that together with `next`.
+    pub(super) async fn dead_letter(
+        &mut self,
+        event: &RecordedEvent,
+        (attempts, error): (u32, &str),
+        next: SubscriberProgress,
+    ) -> Result<(), StopReason> {
+        let failed = FailedEvent::new(event, attempts, error, self.owner.wall_time());
+        self.set_aside(event, failed, next).await
+    }
+
+    /// Puts the event into the queue or updates it there, and records that together with `next`.
+    pub(super) async fn set_aside(
+        &mut self,
+        event: &RecordedEvent,
+        failed: FailedEvent,
+        mut next: SubscriberProgress,
+    ) -> Result<(), StopReason> {
+        let Owner { subscription, committer, work, .. } = self.owner;
+        if !failed.is_deferred && next.queue().get(failed.position).is_none_or(|it| it.is_deferred)
+        {
+            let (subscriber, position) = (subscription.name, event.meta.position);
+            let (attempts, error) = (failed.attempts, &*failed.last_error);
+            tracing::error!(subscriber, %position, attempts, error, "delivery gave up: the event is a dead letter");
+        }
+        if next.queue().is_empty() {
+            // Older requests cannot refer to this event.
+            next.requests_upto = committer.journal.applied().get();
+        }
+        if Failpoint::DeadLetterAfterCursor.is_active() {
+            self.record_with(Writes::default(), next).await?;
+            // So that a simulated run has time to stop the owner here.
+            self.owner.sleep(Duration::from_secs(1)).await?;
+            next = self.progress.clone();
+        }
+        let parks = failed.is_deferred || subscription.on_failure == OnFailure::Park;
+        next.change(QueueChange::Failed {
+            stream: event.meta.stream.clone(),
+            parks,
+            event: failed,
+        });
+        self.record_with(Writes::default(), next).await.inspect(|()| work.advanced())
+    }
+
+    /// Pauses at the event after the cursor. True if an operator has skipped it, which makes it a dead letter.
+    pub(super) async fn pause_at(
+        &mut self,
+        event: &RecordedEvent,
+        error: &str,
+    ) -> Result<bool, StopReason> {
+        self.flush().await?;
+        let owner = self.owner;
+        let is_skipped =
+            owner.unless_stopped(owner.subscription.pause_at(&owner.work, event, error)).await?;
+        if is_skipped {
+            self.dead_letter(event, (1, error), self.progress.after(EventPosition::of(event)))
+                .await?;
+        }
+        Ok(is_skipped)
+    }
+
+    /// Why the queue is full; none if it has room for one more event.
+    pub(super) fn full_reason(&self) -> Option<String> {
+        let limits = &self.owner.committer.limits;
+        let limits = DeadLetterLimits { dead_letters: limits.dead_letters, parked: limits.parked };
+        self.progress.queue().full_reason(limits)
+    }
+
     pub(super) async fn record_if_due(&mut self) -> Result<(), StopReason> {
-        let is_due = |at| self.committer.host.now() >= at;
+        let is_due = |at| self.owner.committer.host.now() >= at;
         if self.unrecorded >= BATCH || self.record_at.is_some_and(is_due) {
             self.record().await?;
         }
         Ok(())
     }
 
-    /// Records the progress.
+    /// Records the progress if events were processed since it was recorded.
+    pub(super) async fn flush(&mut self) -> Result<(), StopReason> {
+        if self.unrecorded > 0 { self.record().await } else { Ok(()) }
+    }
+
     pub(super) async fn record(&mut self) -> Result<(), StopReason> {
-        let context = Context::default();
-        let effect = InternalEffect {
-            at: self.wall_time(),
-            context: &context,
-            events: Vec::new(),
-            records: Vec::new(),
-            conditions: Vec::new(),
-            directive: None,
-            cause: None,
-        };
-        match self.commit(effect, self.progress.clone()).await? {
+        self.record_with(Writes::default(), self.progress.clone()).await
+    }
+
+    /// Commits `writes` together with `next`. The epoch ends if one of their conditions fails.
+    pub(super) async fn record_with(
+        &mut self,
+        writes: Writes,
+        next: SubscriberProgress,
+    ) -> Result<(), StopReason> {
+        match self.commit(writes, (self.owner.wall_time(), &Context::default(), None), next).await?
+        {
             None => Ok(()),
-            Some(at) => {
-                let message = format!("the record of a cursor conflicted with offset {at}");
-                Err(StopReason::Failed(Fault::internal(message)))
-            }
+            Some(_) => Err(StopReason::Fenced),
         }
     }
 
-    /// Adopts `next` as the progress, which the effect at `offset` has recorded.
-    pub(super) fn adopt(&mut self, offset: Offset, next: SubscriberProgress) {
-        self.fence = Some(offset);
-        self.progress = next.recorded();
-        self.recorded = self.progress.cursor.upto;
-        (self.unrecorded, self.record_at) = (0, None);
-        self.update_status();
-    }
-
-    /// Commits `effect` together with `next` and adopts it as the progress. Returns the offset of the
-    /// conflict if one of the effect's own conditions failed.
+    /// Commits `own` together with `next` and adopts it as the progress. Returns the offset of the conflict if a
+    /// condition of `own` failed.
     pub(super) async fn commit(
         &mut self,
-        mut effect: InternalEffect<'_>,
-        next: SubscriberProgress,
+        own: Writes,
+        (at, context, cause): (Timestamp, &Context, Option<Cause>),
+        mut next: SubscriberProgress,
     ) -> Result<Option<Offset>, StopReason> {
-        self.committer.admit_delivered(&effect.events).await.map_err(StopReason::Failed)?;
+        let committer = &self.owner.committer;
+        committer.admit_delivered(&own.events).await?;
         // The handler may have loaded a stream without its renamed events.
-        if !(effect.events.is_empty() && effect.conditions.is_empty())
-            && self.committer.releases.may_be_outdated()
+        if !(own.events.is_empty() && own.conditions.is_empty())
+            && committer.releases.may_be_outdated()
         {
-            Box::pin(self.committer.confirm_release()).await.map_err(StopReason::Failed)?;
+            Box::pin(committer.confirm_release()).await?;
         }
-        effect.records.extend(next.writes(&self.keys));
-        let key = self.keys.cursor.clone();
-        let fence = Condition::RecordAt { key, offset: self.fence };
-        // The verdict names a failed condition by its index.
-        effect.conditions.insert(0, fence);
-        let (id, committed) = self.committer.commit_internal(effect).await;
-        match committed.map_err(StopReason::Failed)? {
+        let mut writes = self.writes(&mut next).await;
+        writes.append(own);
+        let Writes { events, records, conditions } = writes;
+        let effect =
+            InternalEffect { at, context, events, records, conditions, directive: None, cause };
+        let (id, committed) = committer.commit_internal(effect).await;
+        match committed? {
             Verdict::Counted { offset } => {
                 self.adopt(offset, next);
                 Ok(None)
@@ -92,9 +274,47 @@ impl OwnershipEpoch<'_> {
                 Err(StopReason::Fenced)
             }
             Verdict::Conflict { at, .. } => Ok(Some(at)),
-            Verdict::Invalid(rejection) => {
-                Err(StopReason::Failed(invalid_effect(id, None, rejection)))
-            }
+            Verdict::Invalid(rejection) => Err(invalid_effect(id, None, rejection).into()),
         }
     }
+
+    /// The writes that record `next`. Their only condition is that the cursor is unchanged.
+    pub(super) async fn writes(&mut self, next: &mut SubscriberProgress) -> Writes {
+        let committer = &self.owner.committer;
+        if next.queue().is_long() && committer.host.now() >= self.survey_at {
+            self.survey_at = committer.host.now().saturating_add(SURVEY_INTERVAL);
+            self.stores_changes = Box::pin(has_no_earlier_build(self.owner)).await;
+        }
+        let mut writes = next.take_writes(&self.keys, self.stores_changes);
+        writes.require(self.keys.cursor.clone(), self.fence);
+        writes
+    }
+
+    /// Adopts `next` as the progress, whose [writes](Self::writes) the effect at `offset` has.
+    pub(super) fn adopt(&mut self, offset: Offset, next: SubscriberProgress) {
+        (self.fence, self.recorded, self.progress) = (Some(offset), next.cursor.upto, next);
+        (self.unrecorded, self.record_at) = (0, None);
+        self.update_status();
+    }
+
+    fn update_status(&self) {
+        let queue = self.progress.queue();
+        let (dead_letters, parked) = (queue.dead_letters(), queue.parked());
+        let deferred = queue.failed().filter(|event| event.is_deferred);
+        let retry_error = queue.failed().rfind(|it| it.is_deferred).map(|it| it.last_error.clone());
+        self.owner.subscription.set(|status| {
+            (status.deferred, status.deferred_error) = (deferred.count(), retry_error);
+            status.cursor = self.progress.cursor.upto;
+            (status.dead_letters, status.parked) = (dead_letters, parked);
+        });
+    }
+}
+
+/// True if all other members list their subscribers, which earlier builds do not.
+async fn has_no_earlier_build(owner: &Owner) -> bool {
+    let Some(peers) = &owner.committer.peers else { return true };
+    let members = peers.members();
+    let others = members.iter().filter(|member| member.name != owner.committer.name);
+    let answers = join_all(others.map(|member| subscribers_of(&**peers, &member.name))).await;
+    answers.iter().all(Option::is_some)
 }

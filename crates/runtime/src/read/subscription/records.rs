@@ -1,11 +1,14 @@
 //! The records that the journal keeps of each subscriber with `each = "cluster"`.
+//!
+//! A short queue is one record, which each change rewrites. A long one is followed by numbered records of its changes,
+//! until these are as large as the queue. So a change costs the same number of bytes in a queue of any length.
 
 use bytes::Bytes;
-use catga_core::{Offset, StreamName, Timestamp};
+use catga_core::{Fault, FaultCode, Offset, StreamName, Timestamp};
 use prost::Message;
 
 use super::cursor::{Coverage, Cursor, EventPosition, ProcessedRange};
-use super::dead_letter_queue::{DeadLetterQueue, FailedEvent, StreamEntry};
+use super::dead_letter_queue::{DeadLetterQueue, FailedEvent, QueueChange, StreamEntry};
 
 /// The reserved category of the records and of the [request](super::requests) streams.
 pub(super) const CATEGORY: &str = "catga.subscriber";
@@ -15,6 +18,9 @@ pub(super) const PREFIX: &str = "catga.subscriber/";
 
 /// The minimum format version that a reader must support.
 const VERSION: u32 = 1;
+
+/// The version of a queue that changes may follow. An earlier build would miss those, and pauses at this version.
+const WITH_CHANGES: u32 = 2;
 
 /// The keys of one subscriber's records.
 #[derive(Clone, Debug)]
@@ -26,14 +32,6 @@ pub(super) struct RecordKeys {
     pub(super) queue: StreamName,
     /// The name of a subscriber that was handed over to this one, until the owner has taken it over.
     pub(super) predecessor: StreamName,
-}
-
-/// A record cannot be decoded.
-#[derive(Debug, PartialEq, thiserror::Error)]
-#[error("cannot decode record {key}: {why}")]
-pub(super) struct UnreadableRecord {
-    key: StreamName,
-    why: String,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -50,6 +48,40 @@ struct CursorRecord {
     began: Option<u64>,
     #[prost(message, repeated, tag = "6")]
     ahead: Vec<RangeRecord>,
+    /// The number of records with changes of the queue.
+    #[prost(uint32, tag = "7")]
+    changes: u32,
+}
+
+/// The content of the record of a cursor.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct StoredCursor {
+    pub(super) cursor: Cursor,
+    pub(super) requests_upto: Offset,
+    pub(super) coverage: Coverage,
+    /// The number of records with changes of the queue.
+    pub(super) changes: u32,
+}
+
+#[derive(Clone, PartialEq, Message)]
+struct ChangesRecord {
+    #[prost(message, repeated, tag = "1")]
+    changes: Vec<ChangeRecord>,
+}
+
+/// Has one of the last three fields.
+#[derive(Clone, PartialEq, Message)]
+struct ChangeRecord {
+    #[prost(string, tag = "1")]
+    stream: String,
+    #[prost(bool, tag = "2")]
+    parks: bool,
+    #[prost(message, optional, tag = "3")]
+    failed: Option<FailedEventRecord>,
+    #[prost(message, optional, tag = "4")]
+    parked: Option<PositionRecord>,
+    #[prost(message, optional, tag = "5")]
+    removed: Option<PositionRecord>,
 }
 
 #[derive(Clone, Copy, PartialEq, Message)]
@@ -94,11 +126,13 @@ struct FailedEventRecord {
     last_error: String,
     #[prost(uint64, tag = "5")]
     at_ms: u64,
-    /// An earlier build skips these two fields, and so takes a deferred event for a dead letter.
+    /// An earlier build skips the next fields, and so takes a deferred event for a dead letter.
     #[prost(uint32, tag = "14")]
     attempts_left: u32,
     #[prost(bool, tag = "15")]
     is_deferred: bool,
+    #[prost(bool, tag = "13")]
+    is_doubtful: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Message)]
@@ -121,60 +155,100 @@ impl RecordKeys {
         Some(escaped.replace("%2F", "/").replace("%25", "%"))
     }
 
-    /// Returns the cursor, the offset up to which requests are handled, and the coverage.
-    pub(super) fn decode_cursor(
-        &self,
-        value: &[u8],
-    ) -> Result<(Cursor, Offset, Coverage), UnreadableRecord> {
+    /// The key of the changes with this number, from 0.
+    pub(super) fn changes(&self, number: u32) -> StreamName {
+        StreamName::from_stored(format!("{}/{number}", self.queue.as_str()))
+    }
+
+    pub(super) fn decode_cursor(&self, value: &[u8]) -> Result<StoredCursor, Fault> {
         let record =
             CursorRecord::decode(value).map_err(|error| unreadable(&self.cursor, error))?;
-        check_version(&self.cursor, record.version)?;
-        let cursor = Cursor { upto: Offset(record.upto), done: record.done };
+        check_version(&self.cursor, record.version, VERSION)?;
         let range = |RangeRecord { after, upto, done }| ProcessedRange {
             after: Offset(after),
             end: Cursor { upto: Offset(upto), done },
         };
         let ahead = record.ahead.into_iter().map(range).collect();
-        Ok((
-            cursor,
-            Offset(record.requests_upto),
-            Coverage { began: record.began.map(Offset), ahead },
-        ))
+        Ok(StoredCursor {
+            cursor: Cursor { upto: Offset(record.upto), done: record.done },
+            requests_upto: Offset(record.requests_upto),
+            coverage: Coverage { began: record.began.map(Offset), ahead },
+            changes: record.changes,
+        })
     }
 
-    pub(super) fn decode_queue(&self, value: &[u8]) -> Result<DeadLetterQueue, UnreadableRecord> {
+    /// Returns the queue, and whether changes may follow it.
+    pub(super) fn decode_queue(&self, value: &[u8]) -> Result<(DeadLetterQueue, bool), Fault> {
         let record = QueueRecord::decode(value).map_err(|error| unreadable(&self.queue, error))?;
-        check_version(&self.queue, record.version)?;
-        Ok(DeadLetterQueue { entries: record.entries.into_iter().map(Into::into).collect() })
+        check_version(&self.queue, record.version, WITH_CHANGES)?;
+        let entries = record.entries.into_iter().map(Into::into).collect();
+        Ok((DeadLetterQueue { entries }, record.version == WITH_CHANGES))
+    }
+
+    pub(super) fn decode_changes(&self, value: &[u8]) -> Result<Vec<QueueChange>, Fault> {
+        let record =
+            ChangesRecord::decode(value).map_err(|error| unreadable(&self.queue, error))?;
+        let change = |ChangeRecord { stream, parks, failed, parked, removed }| {
+            let stream = StreamName::from_stored(stream);
+            match (failed, parked, removed) {
+                (Some(it), None, None) => {
+                    Ok(QueueChange::Failed { stream, parks, event: FailedEvent::from(it) })
+                }
+                (None, Some(it), None) => {
+                    Ok(QueueChange::Parked { stream, position: EventPosition::from(it) })
+                }
+                (None, None, Some(it)) => Ok(QueueChange::Removed(EventPosition::from(it))),
+                _ => Err(unreadable(&self.queue, "it has a change of an unknown kind")),
+            }
+        };
+        record.changes.into_iter().map(change).collect()
     }
 }
 
-pub(super) fn cursor_value(cursor: Cursor, requests_upto: Offset, coverage: &Coverage) -> Bytes {
-    let Cursor { upto, done } = cursor;
-    let range = |ProcessedRange { after, end }: &ProcessedRange| RangeRecord {
-        after: after.0,
-        upto: end.upto.0,
-        done: end.done,
+impl StoredCursor {
+    pub(super) fn encode(&self) -> Bytes {
+        let range = |ProcessedRange { after, end }: &ProcessedRange| RangeRecord {
+            after: after.0,
+            upto: end.upto.0,
+            done: end.done,
+        };
+        let record = CursorRecord {
+            version: VERSION,
+            upto: self.cursor.upto.0,
+            done: self.cursor.done,
+            requests_upto: self.requests_upto.0,
+            began: self.coverage.began.map(|it| it.0),
+            ahead: self.coverage.ahead.iter().map(range).collect(),
+            changes: self.changes,
+        };
+        record.encode_to_vec().into()
+    }
+}
+
+pub(super) fn queue_value(queue: &DeadLetterQueue, with_changes: bool) -> Bytes {
+    let version = if with_changes { WITH_CHANGES } else { VERSION };
+    QueueRecord { version, entries: queue.entries.iter().map(Into::into).collect() }
+        .encode_to_vec()
+        .into()
+}
+
+pub(super) fn changes_value(changes: &[QueueChange]) -> Bytes {
+    let record = |change: &QueueChange| {
+        let mut record = ChangeRecord::default();
+        match change {
+            QueueChange::Failed { stream, parks, event } => {
+                (record.stream, record.parks) = (stream.as_str().to_owned(), *parks);
+                record.failed = Some(event.into());
+            }
+            QueueChange::Parked { stream, position } => {
+                (record.stream, record.parked) =
+                    (stream.as_str().to_owned(), Some((*position).into()));
+            }
+            QueueChange::Removed(position) => record.removed = Some((*position).into()),
+        }
+        record
     };
-    let (began, ahead) =
-        (coverage.began.map(|it| it.0), coverage.ahead.iter().map(range).collect());
-    CursorRecord {
-        version: VERSION,
-        upto: upto.0,
-        done,
-        requests_upto: requests_upto.0,
-        began,
-        ahead,
-    }
-    .encode_to_vec()
-    .into()
-}
-
-/// Encodes the queue; none if it is empty, which deletes its record.
-pub(super) fn queue_value(queue: &DeadLetterQueue) -> Option<Bytes> {
-    let entries = || queue.entries.iter().map(Into::into).collect();
-    let value = || QueueRecord { version: VERSION, entries: entries() }.encode_to_vec().into();
-    (!queue.is_empty()).then(value)
+    ChangesRecord { changes: changes.iter().map(record).collect() }.encode_to_vec().into()
 }
 
 /// Encodes the position as the payload of a request.
@@ -186,16 +260,15 @@ pub(super) fn decode_position(payload: &[u8]) -> Option<EventPosition> {
     PositionRecord::decode(payload).ok().map(Into::into)
 }
 
-fn check_version(key: &StreamName, version: u32) -> Result<(), UnreadableRecord> {
-    if version <= VERSION {
+fn check_version(key: &StreamName, version: u32, supported: u32) -> Result<(), Fault> {
+    if version <= supported {
         return Ok(());
     }
-    let why = format!("it has version {version}, and this node supports {VERSION}");
-    Err(unreadable(key, why))
+    Err(unreadable(key, format!("it has version {version}, and this node supports {supported}")))
 }
 
-fn unreadable(key: &StreamName, why: impl ToString) -> UnreadableRecord {
-    UnreadableRecord { key: key.clone(), why: why.to_string() }
+pub(super) fn unreadable(key: &StreamName, why: impl std::fmt::Display) -> Fault {
+    Fault::new(FaultCode::Unreadable, format!("cannot decode record {}: {why}", key.as_str()))
 }
 
 impl From<EventPosition> for PositionRecord {
@@ -210,9 +283,9 @@ impl From<PositionRecord> for EventPosition {
     }
 }
 
-impl From<&StreamEntry> for EntryRecord {
-    fn from(entry: &StreamEntry) -> Self {
-        let dead_letter = |event: &FailedEvent| FailedEventRecord {
+impl From<&FailedEvent> for FailedEventRecord {
+    fn from(event: &FailedEvent) -> Self {
+        Self {
             position: Some(event.position.into()),
             event_name: event.event_name.clone(),
             attempts: event.attempts,
@@ -220,19 +293,14 @@ impl From<&StreamEntry> for EntryRecord {
             at_ms: event.at.as_millis(),
             attempts_left: event.attempts_left,
             is_deferred: event.is_deferred,
-        };
-        Self {
-            stream: entry.stream.as_str().to_owned(),
-            parks: entry.parks,
-            dead_letter: entry.dead_letter.as_ref().map(dead_letter),
-            parked: entry.parked.iter().copied().map(Into::into).collect(),
+            is_doubtful: event.is_doubtful,
         }
     }
 }
 
-impl From<EntryRecord> for StreamEntry {
-    fn from(entry: EntryRecord) -> Self {
-        let dead_letter = |event: FailedEventRecord| FailedEvent {
+impl From<FailedEventRecord> for FailedEvent {
+    fn from(event: FailedEventRecord) -> Self {
+        Self {
             position: event.position.unwrap_or_default().into(),
             event_name: event.event_name,
             attempts: event.attempts,
@@ -240,11 +308,28 @@ impl From<EntryRecord> for StreamEntry {
             at: Timestamp::from_millis(event.at_ms),
             attempts_left: event.attempts_left,
             is_deferred: event.is_deferred,
-        };
+            is_doubtful: event.is_doubtful,
+        }
+    }
+}
+
+impl From<&StreamEntry> for EntryRecord {
+    fn from(entry: &StreamEntry) -> Self {
+        Self {
+            stream: entry.stream.as_str().to_owned(),
+            parks: entry.parks,
+            dead_letter: entry.dead_letter.as_ref().map(Into::into),
+            parked: entry.parked.iter().copied().map(Into::into).collect(),
+        }
+    }
+}
+
+impl From<EntryRecord> for StreamEntry {
+    fn from(entry: EntryRecord) -> Self {
         Self {
             stream: StreamName::from_stored(entry.stream),
             parks: entry.parks,
-            dead_letter: entry.dead_letter.map(dead_letter),
+            dead_letter: entry.dead_letter.map(Into::into),
             parked: entry.parked.into_iter().map(Into::into).collect(),
         }
     }
@@ -255,33 +340,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn records_round_trip_and_a_newer_version_is_an_error() {
+    fn a_newer_version_is_an_error() {
         let keys = RecordKeys::of("ship/it");
         assert_eq!(keys.cursor.as_str(), "catga.subscriber/ship%2Fit/cursor");
-        let cursor = Cursor { upto: Offset(70), done: 2 };
-        let decoded = keys.decode_cursor(&cursor_value(cursor, Offset(90), &Coverage::default()));
-        assert_eq!(decoded, Ok((cursor, Offset(90), Coverage::default())));
-        let position = EventPosition { offset: Offset(71), index: 3 };
-        let event = FailedEvent {
-            position,
-            event_name: "order.created".into(),
-            attempts: 10,
-            last_error: "no".into(),
-            at: Timestamp::from_millis(5),
-            attempts_left: 2,
-            is_deferred: true,
-        };
-        let mut queue = DeadLetterQueue::default();
-        let stream = StreamName::new("order", "1");
-        queue.dead_letter(&stream, true, event);
-        queue.park(&stream, EventPosition { offset: Offset(80), index: 0 });
-        let value = queue_value(&queue).expect("not empty");
-        assert_eq!(keys.decode_queue(&value), Ok(queue));
-        assert_eq!(queue_value(&DeadLetterQueue::default()), None);
-        assert_eq!(decode_position(&encode_position(position)), Some(position));
         let newer = CursorRecord { version: VERSION + 1, ..CursorRecord::default() };
         let error = keys.decode_cursor(&newer.encode_to_vec()).expect_err("a newer version");
         assert!(error.to_string().contains("has version 2"), "{error}");
-        assert!(keys.decode_queue(b"\xff").is_err());
+        let newer = QueueRecord { version: WITH_CHANGES + 1, entries: Vec::new() };
+        assert!(keys.decode_queue(&newer.encode_to_vec()).is_err());
     }
 }

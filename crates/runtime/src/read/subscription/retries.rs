@@ -1,49 +1,144 @@
-//! Makes the remaining attempts at events in the queue, between the events of other streams.
+//! When the events in the queue are attempted again, and the attempts that run beside other deliveries.
+//!
+//! Deliveries run one at a time, so an attempt that hangs delays all streams until its time limit. That must not repeat
+//! with each further attempt and each further event. So for a while after a slow failure, the owner waits for an attempt
+//! only briefly, and then lets it continue in a task of its own.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
+
+use catga_core::{Fault, RecordedEvent};
+use catga_host::{AbortOnDrop, timeout};
+use tokio::sync::futures::Notified;
+use tokio::sync::{Notify, oneshot};
 
 use super::cursor::EventPosition;
 use super::dead_letter_queue::FailedEvent;
+use super::delivery::{Handled, Rerun, handle};
 use super::outcome::StopReason;
-use super::ownership_epoch::OwnershipEpoch;
+use super::owner::Owner;
+use super::recording::Recorder;
 use crate::base::supervisor::BACKOFF;
 use crate::command::commit::Committer;
 
-/// When the next attempt at each event is due. The times are not recorded: a new owner makes each attempt at once.
-#[derive(Debug, Default)]
-pub(super) struct RetryTimes(BTreeMap<EventPosition, Duration>);
+/// How long all streams wait for one event that fails. So a short failure changes no order.
+pub(super) const IN_LINE: Duration = Duration::from_secs(3);
 
-impl RetryTimes {
-    /// Continues the backoff of an event that has just failed, if it has attempts left.
-    pub(super) fn schedule(&mut self, event: &FailedEvent, committer: &Committer) {
-        let now = committer.host.now();
-        // An event without a time is due.
-        self.0.retain(|position, at| *at > now && *position != event.position);
-        if event.attempts_left > 0 {
-            let made = committer.limits.delivery_attempts.saturating_sub(event.attempts_left);
-            let wait = BACKOFF.delay(made.saturating_sub(1), committer.host.random());
-            self.0.insert(event.position, now.saturating_add(wait));
-        }
-    }
+/// The retries of one owner. Nothing of this is recorded: a new owner makes each attempt at once.
+#[derive(Default)]
+pub(super) struct Retries {
+    /// An event without a time is due.
+    due: BTreeMap<EventPosition, Duration>,
+    running: BTreeMap<EventPosition, (Timed, AbortOnDrop)>,
+    finished: Arc<Notify>,
+    /// Until when attempts run in tasks of their own.
+    impatient_until: Duration,
+    /// The owner waits longer than this, so that a subscriber that is merely slow gets one event at a time.
+    slowest_success: Duration,
 }
 
-impl OwnershipEpoch<'_> {
-    /// The next attempt at an event in the queue, and when it is due.
-    pub(super) fn next_retry(&self) -> Option<(Duration, EventPosition)> {
-        let is_held = self.committer.supervisor.is_held();
-        let retried = self.progress.queue().failed().filter(|it| it.attempts_left > 0 && !is_held);
-        let due = |event: &FailedEvent| self.retry_times.0.get(&event.position).copied();
-        retried.map(|event| (due(event).unwrap_or_default(), event.position)).min()
+/// Receives the result of an attempt, and how long it took.
+type Timed = oneshot::Receiver<(Result<Handled, StopReason>, Duration)>;
+
+impl Retries {
+    /// The next event to attempt, and when it is due.
+    pub(super) fn next(&self, recorder: &Recorder<'_>) -> Option<(Duration, EventPosition)> {
+        let (queue, is_held) =
+            (recorder.progress.queue(), recorder.owner.committer.supervisor.is_held());
+        let is_outage = queue.is_outage();
+        let due = |event: &FailedEvent| match self.running.get(&event.position) {
+            Some((result, _)) => (!result.is_empty()).then_some(Duration::ZERO),
+            None => {
+                (event.attempts_left > 0 || event.is_deferred || (event.is_doubtful && is_outage))
+                    .then(|| self.due.get(&event.position).copied().unwrap_or_default())
+            }
+        };
+        queue
+            .failed()
+            .filter(|_| !is_held)
+            .filter_map(|event| Some((due(event)?, event.position)))
+            .min()
     }
 
-    /// Makes one attempt that is due. Only one, so that attempts that time out alternate with new events.
-    pub(super) async fn retry_if_due(&mut self) -> Result<(), StopReason> {
-        if let Some((at, position)) = self.next_retry()
-            && at <= self.committer.host.now()
-        {
-            Box::pin(self.retry(position, self.progress.clone(), 1)).await?;
+    /// Ready when an attempt in a task has ended.
+    pub(super) fn finished(&self) -> Notified<'_> {
+        self.finished.notified()
+    }
+
+    /// Continues the backoff of an event that has just failed. Without attempts left it has the longest delay.
+    pub(super) fn schedule(&mut self, event: &FailedEvent, committer: &Committer) {
+        let repeated = match event.attempts_left {
+            0 => u32::MAX,
+            left => committer.limits.delivery_attempts.saturating_sub(left).saturating_sub(1),
+        };
+        let wait = BACKOFF.delay(repeated, committer.host.random());
+        self.postpone(event.position, committer.host.now().saturating_add(wait));
+    }
+
+    pub(super) fn postpone(&mut self, position: EventPosition, until: Duration) {
+        self.due.insert(position, until);
+    }
+
+    /// Makes all events due, in the order of the journal.
+    pub(super) fn hasten_all(&mut self) {
+        self.due.clear();
+    }
+
+    /// Forgets an event that has left the queue, and ends its attempt.
+    pub(super) fn forget(&mut self, position: EventPosition) {
+        self.due.remove(&position);
+        self.running.remove(&position);
+    }
+
+    /// Runs the subscriber for `event`, or takes the result of its task. None if the attempt continues in a task.
+    pub(super) async fn run(
+        &mut self,
+        owner: &Owner,
+        (event, attempt): (&RecordedEvent, u32),
+        rerun: Rerun,
+    ) -> Result<Option<Handled>, StopReason> {
+        let (host, position) = (&*owner.committer.host, EventPosition::of(event));
+        let (running, started) = (self.running.remove(&position), host.now());
+        let (handled, took) = if running.is_none() && started >= self.impatient_until {
+            (handle(owner, event, attempt, rerun).await, host.now().saturating_sub(started))
+        } else {
+            let (mut result, task) =
+                running.unwrap_or_else(|| self.spawn(owner, event, attempt, rerun));
+            let patience = IN_LINE.saturating_add(self.slowest_success.saturating_mul(2));
+            let Ok(ended) = timeout(host, patience, &mut result).await else {
+                self.running.insert(position, (result, task));
+                return Ok(None);
+            };
+            ended.map_err(|_| Fault::internal("the task of a delivery was aborted"))?
+        };
+        let handled = handled?;
+        if handled.is_ok() {
+            self.slowest_success = self.slowest_success.max(took);
+        } else if took > IN_LINE {
+            // Beyond the end of the next attempt at this event.
+            let until =
+                host.now().saturating_add(took).saturating_add(2 * BACKOFF.longest(u32::MAX));
+            self.impatient_until = self.impatient_until.max(until);
         }
-        Ok(())
+        Ok(Some(handled))
+    }
+
+    fn spawn(
+        &self,
+        owner: &Owner,
+        event: &RecordedEvent,
+        attempt: u32,
+        rerun: Rerun,
+    ) -> (Timed, AbortOnDrop) {
+        let (host, (sender, result)) = (&owner.committer.host, oneshot::channel());
+        let (owner, event, finished) = (owner.clone(), event.clone(), self.finished.clone());
+        let run = async move {
+            let started = owner.committer.host.now();
+            let handled = handle(&owner, &event, attempt, rerun).await;
+            let _ = sender.send((handled, owner.committer.host.now().saturating_sub(started)));
+            finished.notify_one();
+        };
+        (result, AbortOnDrop(host.spawn("delivery", Box::pin(run))))
     }
 }
