@@ -8,9 +8,11 @@ mod dependencies;
 mod files;
 mod finding;
 mod items;
+mod layers;
 mod links;
 mod manifests;
 mod names;
+mod owners;
 #[rustfmt::skip]
 mod rules;
 mod sizes;
@@ -62,6 +64,8 @@ impl Report {
         findings.extend(unreadable);
         findings.extend(sources::check(&rust));
         findings.extend(crate_roots::check(&rust));
+        findings.extend(layers::check(&rust));
+        findings.extend(owners::check(&rust));
         let sizes = sizes::measure(&rust);
         findings.extend(sizes::check(&sizes));
 
@@ -88,9 +92,9 @@ mod tests {
             imports: vec!["tokio".to_owned()],
         };
         let files = [
-            File::new("crates/b/src/lib.rs", "mod a;\nfn f() {}\n"),
+            File::new("crates/b/src/lib.rs", "//! B.\nfn f() {}\n"),
             File::new("crates/a/src/utils.rs", "fn f() {\n    todo!()\n}\n"),
-            File::new("crates/d/src/a.rs", &"mod a;\n".repeat(801)),
+            File::new("crates/d/src/a.rs", &"use a;\n".repeat(801)),
             File::new("crates/e/src/a.rs", "\n}\n"),
             File::new("README.md", "[a](missing.md)"),
         ];

@@ -1,0 +1,107 @@
+//! Checks that each layer of the runtime imports only the layers before it.
+
+use std::collections::BTreeMap;
+
+use proc_macro2::{TokenStream, TokenTree};
+
+use super::{
+    files::RustFile,
+    finding::Finding,
+    items::{is_ident, is_punct, items, words},
+};
+
+const RUNTIME: &str = "crates/runtime/src/";
+const LAYERS: [&str; 6] = ["base", "command", "read", "jobs", "upkeep", "node"];
+
+pub(super) fn check(rust: &[RustFile<'_>]) -> Vec<Finding> {
+    let root = rust.iter().find(|rust| rust.file.path.strip_prefix(RUNTIME) == Some("lib.rs"));
+    let layers = root.map(layers_of_names).unwrap_or_default();
+    let mut findings = Vec::new();
+    for rust in rust.iter().filter(|rust| !rust.file.is_test()) {
+        let path = &rust.file.path;
+        let Some(below) = path.strip_prefix(RUNTIME).filter(|it| *it != "lib.rs") else { continue };
+        let folder = below.trim_end_matches(".rs").split('/').next();
+        let Some(own) = LAYERS.iter().position(|layer| Some(*layer) == folder) else {
+            let remedy = format!("move it to one of {}", LAYERS.join(", "));
+            findings.push(Finding::error(path, 1, "the file belongs to no layer", remedy));
+            continue;
+        };
+        let code = items(rust.tokens.clone()).into_iter().filter(|item| !item.is_test_module());
+        for name in names_in_root(code.flat_map(|item| item.tokens).collect()) {
+            if let Some(&layer) = layers.get(&name.to_string()).filter(|layer| **layer > own) {
+                let what = format!("`{}` imports `{name}` of `{}`", LAYERS[own], LAYERS[layer]);
+                let remedy = "move it to an earlier layer, or let the later layer pass it in";
+                findings.push(Finding::error(path, name.span().start().line, what, remedy));
+            }
+        }
+    }
+    findings
+}
+
+/// The layer of each name in the root of the crate: of the layers themselves, and of what the root re-exports.
+fn layers_of_names(root: &RustFile<'_>) -> BTreeMap<String, usize> {
+    let mut layers: BTreeMap<_, _> = LAYERS.map(str::to_owned).into_iter().zip(0..).collect();
+    for item in items(root.tokens.clone()).into_iter().filter(|item| item.keyword() == "use") {
+        let path = words(item.tokens.into_iter().collect());
+        let Some(layer) = path.get(2).and_then(|first| layers.get(first)).copied() else {
+            continue;
+        };
+        for name in &path[3..] {
+            layers.entry(name.clone()).or_insert(layer);
+        }
+    }
+    layers
+}
+
+/// The names that follow `crate::`, alone or in braces.
+fn names_in_root(tokens: TokenStream) -> Vec<TokenTree> {
+    let (trees, mut names) = (Vec::from_iter(tokens), Vec::new());
+    for index in 0..trees.len() {
+        match &trees[index..] {
+            [root, colon, _, next, ..] if is_ident(root, "crate") && is_punct(colon, ':') => {
+                let TokenTree::Group(list) = next else {
+                    names.push(next.clone());
+                    continue;
+                };
+                let list = Vec::from_iter(list.stream());
+                let paths = list.split(|tree| is_punct(tree, ','));
+                names.extend(paths.filter_map(|path| path.first().cloned()));
+            }
+            [TokenTree::Group(group), ..] => names.extend(names_in_root(group.stream())),
+            _ => {}
+        }
+    }
+    names
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::files::{self, File};
+    use super::*;
+
+    fn errors(path: &str, text: &str) -> usize {
+        let root = "pub use base::limits::Limits; pub use node::{Node, handle::NodeHandle};";
+        let files = [("lib.rs", root), (path, text)];
+        let files = files.map(|(path, text)| File::new(&[RUNTIME, path].concat(), text));
+        check(&files::rust(&files).0).len()
+    }
+
+    #[test]
+    fn a_later_layer_is_found_by_its_path_and_by_its_public_names() {
+        assert_eq!(errors("read/a.rs", "use crate::jobs::Agenda;"), 1);
+        assert_eq!(errors("read.rs", "use crate::{Limits, Node, upkeep::a};"), 2);
+        assert_eq!(errors("jobs/a/b.rs", "fn f() { g(crate::NodeHandle::new()) }"), 1);
+    }
+
+    #[test]
+    fn earlier_layers_comments_and_tests_are_allowed() {
+        assert_eq!(errors("read/a.rs", "use crate::{Limits, command::a, read::b};"), 0);
+        assert_eq!(errors("base/a.rs", "/// [`Node`](crate::Node)\npub(crate) fn f() {}"), 0);
+        assert_eq!(errors("base/a.rs", "#[cfg(test)] mod tests { use crate::Node; }"), 0);
+    }
+
+    #[test]
+    fn each_file_belongs_to_a_layer() {
+        assert_eq!(errors("dashboard.rs", ""), 1);
+    }
+}
