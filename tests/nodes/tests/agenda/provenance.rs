@@ -292,6 +292,26 @@ fn another_upcast_rebuilds_a_projection() {
     });
 }
 
+/// [`Once`] in other words.
+#[derive(Default, Serialize, Deserialize)]
+struct Accepted(u64);
+
+#[projection(name = "coins", accept = "7b1b5ddd")]
+impl Accepted {
+    fn filled(&mut self, _event: &Filled) {
+        self.0 = self.0.saturating_add(1);
+    }
+}
+
+#[test]
+fn a_program_accepts_one_doubt_by_its_id() {
+    run(1, async |host| {
+        release::<Once>(&host, &[Create, Fill(3), End], |it| it.0).await;
+        assert_eq!(release::<Accepted>(&host, &[], |it| it.0).await, (3, vec![]));
+        assert_eq!(release::<Twice>(&host, &[], |it| it.0).await, (3, vec!["view-unproven"]));
+    });
+}
+
 #[derive(Default, Serialize, Deserialize)]
 struct Opened(u64);
 
