@@ -6,7 +6,7 @@ use catga_core::Offset;
 use catga_journal::Watermark;
 
 use self::guard::GuardedViews;
-pub(crate) use self::guard::{Guard, ViewReach};
+pub(crate) use self::guard::{Gaps, Guard, ViewReach};
 use crate::base::race::yield_now;
 
 /// The watermarks of the projections and tables that one service reads. Waits skip quarantined views.

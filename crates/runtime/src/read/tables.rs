@@ -26,7 +26,7 @@ use std::time::Duration;
 
 use catga_core::{
     Fault, FaultCode, FoldError, Offset, Position, Quarantined, ReadTable, RecordedEvent, RowSet,
-    Rows, TableFuture, TableProjection, TableQuery,
+    Rows, TableFuture, TableProjection, TableQuery, Tag,
 };
 use catga_host::{Host, timeout};
 use catga_journal::{Journal, Watermark};
@@ -38,6 +38,7 @@ pub(crate) use self::projector::TableProjector;
 use self::queries::Queries;
 pub(crate) use self::requests::TableRequests;
 use crate::read::provenance::Provenance;
+use crate::command::views::Gaps;
 use crate::{Finding, ProjectionStatus};
 
 /// How often a starting node logs the progress of its tables.
@@ -188,7 +189,17 @@ impl ReadTable for TableState {
     }
 
     fn has_dead_letters(&self) -> bool {
-        self.dead_letters.lock().complete_upto().is_some()
+        self.dead_letters.lock().has_unknown_tags
+    }
+}
+
+impl Gaps for TableState {
+    fn lacks(&self, tag: &Tag) -> bool {
+        self.dead_letters.lock().has_tag(tag)
+    }
+
+    fn filled_at(&self) -> Offset {
+        Offset(self.dead_letters.lock().base_at)
     }
 }
 

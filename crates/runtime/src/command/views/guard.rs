@@ -6,10 +6,11 @@
 
 use std::any::TypeId;
 use std::collections::HashMap;
+use std::fmt::Debug;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
-use catga_core::{Condition, Fault, FaultCode, Offset, ViewSet};
+use catga_core::{Condition, Fault, FaultCode, Offset, Tag, ViewSet};
 use catga_journal::Watermark;
 
 use super::Views;
@@ -20,12 +21,25 @@ const LAST_BIT: usize = 62;
 /// The views of a node, by their numbers.
 type Numbered = Arc<OnceLock<Vec<Arc<Watermark>>>>;
 
+/// The tables of a node, each with its bit.
+type Tables = Arc<OnceLock<Vec<(ViewSet, Arc<dyn Gaps>)>>>;
+
+/// The effects that a table has passed without storing them. No condition counts their events.
+pub(crate) trait Gaps: Debug + Send + Sync {
+    /// True if one of them has an event with `tag`.
+    fn lacks(&self, tag: &Tag) -> bool;
+
+    /// An offset after which none of them was stored or discarded.
+    fn filled_at(&self) -> Offset;
+}
+
 /// The views that the conditions of one service cover.
 #[derive(Debug, Default)]
 pub(crate) struct GuardedViews {
     /// A [`ViewSet`], which only grows.
     set: AtomicU64,
     all: Numbered,
+    tables: Tables,
 }
 
 /// The guard of one attempt.
@@ -51,7 +65,7 @@ impl GuardedViews {
     /// Makes the conditions of an attempt cover the views that it has `read`. Returns true if one is on a tag.
     ///
     /// # Errors
-    /// When the attempt requires a tag, and has read a table that has stopped.
+    /// When the attempt requires a tag, and has read a table that has stopped or lacks an event with the tag.
     pub(crate) fn finish(
         &self,
         (guard, read): (Guard, ViewSet),
@@ -67,7 +81,20 @@ impl GuardedViews {
                  decision; `/health` names the table",
             ));
         }
-        if read.0 & !guard.covered != 0 {
+        let mut may_have_missed = read.0 & !guard.covered != 0;
+        for (_, table) in self.tables.get().into_iter().flatten().filter(|it| it.0.0 & read.0 != 0)
+        {
+            let is_lacking = |condition: &Condition| matches!(condition, Condition::TagQuiet { tag, .. } if table.lacks(tag));
+            if conditions.iter().any(is_lacking) {
+                return Err(Fault::new(
+                    FaultCode::ProjectionQuarantined,
+                    "the handler has read a table whose dead letters hold back an event with the tag of \
+                     `Tx::require`; `/health` names the table",
+                ));
+            }
+            may_have_missed |= table.filled_at() > guard.offset;
+        }
+        if may_have_missed {
             // The age of what it has read is unknown. If a tag was ever used, the handler runs again, and is covered.
             self.set.fetch_or(read.0, Ordering::Relaxed);
             for condition in conditions {
@@ -103,6 +130,8 @@ fn bit(number: usize) -> u64 {
 pub(crate) struct ViewReach {
     numbered: Vec<Arc<Watermark>>,
     all: Numbered,
+    added_tables: Vec<(ViewSet, Arc<dyn Gaps>)>,
+    tables: Tables,
     /// Each service with the messages that its clients can send.
     services: Vec<(Arc<GuardedViews>, Vec<TypeId>)>,
     /// The views and the messages of the service that is being built.
@@ -116,6 +145,13 @@ impl ViewReach {
     pub(crate) fn add_view(&mut self, folded: &Arc<Watermark>) -> ViewSet {
         index_in(&mut self.own, folded);
         ViewSet(bit(index_in(&mut self.numbered, folded)))
+    }
+
+    /// As [`add_view`](Self::add_view), for a table.
+    pub(crate) fn add_table(&mut self, folded: &Arc<Watermark>, gaps: Arc<dyn Gaps>) -> ViewSet {
+        let set = self.add_view(folded);
+        self.added_tables.push((set, gaps));
+        set
     }
 
     /// Notes that the service that is being built can send `messages`.
@@ -135,7 +171,8 @@ impl ViewReach {
             true => !ViewSet::STOPPED.0,
             false => own.iter().fold(0, |set, it| set | bit(index_in(&mut self.numbered, it))),
         };
-        let guarded = Arc::new(GuardedViews { set: set.into(), all: self.all.clone() });
+        let (all, tables) = (self.all.clone(), self.tables.clone());
+        let guarded = Arc::new(GuardedViews { set: set.into(), all, tables });
         self.services.push((guarded.clone(), std::mem::take(&mut self.asks)));
         Views { own: own.into(), guarded }
     }
@@ -143,6 +180,7 @@ impl ViewReach {
     /// Extends each guard by the views of the services that it can ask, once all services are built.
     pub(crate) fn link(&self, by_message: &HashMap<TypeId, Views>) {
         let _ = self.all.set(self.numbered.clone());
+        let _ = self.tables.set(self.added_tables.clone());
         let mut has_grown = true;
         while std::mem::take(&mut has_grown) {
             for (guarded, asks) in &self.services {

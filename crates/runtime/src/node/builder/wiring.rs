@@ -111,7 +111,7 @@ impl Wiring {
                 table
             }
         };
-        let set = self.views.add_view(&table.folded);
+        let set = self.views.add_table(&table.folded, table.clone());
         Table::over(table).noted_as(set)
     }
 

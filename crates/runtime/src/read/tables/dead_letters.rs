@@ -148,6 +148,10 @@ impl DeadLetters {
         self.streams.contains(stream)
     }
 
+    pub(super) fn has_tag(&self, tag: &Tag) -> bool {
+        self.tags.contains(&hash_of(tag))
+    }
+
     /// The offset before the first effect that the rows lack; none if they lack none.
     pub(super) fn complete_upto(&self) -> Option<Offset> {
         self.effects.first().map(|effect| Offset(effect.offset.saturating_sub(1)))

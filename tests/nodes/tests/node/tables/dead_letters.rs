@@ -35,12 +35,13 @@ async fn a_failed_effect_holds_back_only_its_streams_until_it_is_discarded() {
     let finding = node.health().findings.pop().expect("a finding");
     assert_eq!(finding.code, "table-dead-letters");
     assert!(finding.message.contains("CHECK constraint failed: cents >= 0"), "{finding}");
+    node.send(SellFirst { sku: "rice".into() }).await.expect("no dead letter has its tag");
 
     let position = node.dead_letters("sales").await.expect("listed")[0].position;
     node.retry_dead_letter("sales", position, 1).await.expect("requested");
     assert_eq!(letters(&node).await, [("till/tea".to_owned(), 1, 2, 1)]);
     node.discard_dead_letter("sales", position, 1).await.expect("requested");
-    node.send(SellFirst { sku: "rice".into() }).await.expect("the rows are complete");
+    assert_eq!(letters(&node).await, []);
     let all = vec![sale("milk", 1, 2), sale("rice", 1, 1), sale("tea", 1, 7)];
     assert_eq!(node.ask(GetSales {}).await, Ok(all.clone()));
     node.shutdown().await;
