@@ -38,7 +38,7 @@ use self::admitted_command::SessionGuard;
 pub(crate) use self::admitted_command::{AdmittedCommand, ForwardedState};
 use self::aggregate_cache::AggregateCache;
 use self::backlog::Backlog;
-pub(crate) use self::boundaries::not_ended;
+pub(crate) use self::boundaries::{check_begun, not_ended};
 use self::call_context::metadata;
 use self::clock_check::ClockCheck;
 use self::faults::in_doubt;
@@ -51,9 +51,7 @@ pub(crate) use self::key_retention::key_retention_ms;
 pub(crate) use self::lookup::CommandLookup;
 pub(crate) use self::ordering::{Orderer, Proposal};
 pub(crate) use self::overload::is_of_backlog;
-pub(crate) use self::payload_hashes::{
-    InspectPayload, PayloadHashes, PayloadShape, with_tuple_order,
-};
+pub(crate) use self::payload_hashes::{InspectPayload, PayloadHashes, PayloadShape, with_order};
 use self::session::{Session, SessionAcks};
 use self::stream_queues::StreamQueues;
 pub(crate) use self::writes::{JoinedJob, Writes, changed_meanwhile};

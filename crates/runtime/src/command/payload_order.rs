@@ -37,6 +37,14 @@ pub(crate) fn tuple_order<T: Serialize>(value: &T) -> u64 {
     }
 }
 
+/// As [`tuple_order`], and it depends on the order of lists too. Both are equal for a value without a list.
+pub(crate) fn list_order<T: Serialize>(value: &T) -> u64 {
+    match value.serialize(Pass::SearchLists) {
+        Ok(_) => 0,
+        Err(Stop) => value.serialize(Pass::Lists).unwrap_or(0),
+    }
+}
+
 /// True if two values of [`tuple_order`] prove that their payloads differ. Earlier builds have recorded zero.
 pub(crate) const fn tuples_differ(one: u64, other: u64) -> bool {
     one != other && one != 0 && other != 0
@@ -47,6 +55,8 @@ pub(crate) const fn tuples_differ(one: u64, other: u64) -> bool {
 enum Pass {
     /// Hashes nothing, and stops at the first tuple. Most commands have none.
     Search,
+    /// The same, and it stops at a list too.
+    SearchLists,
     Tuples,
     Lists,
 }
@@ -78,8 +88,13 @@ const COMPOUND: u64 = 5;
 
 impl Pass {
     #[inline]
+    const fn is_search(self) -> bool {
+        matches!(self, Self::Search | Self::SearchLists)
+    }
+
+    #[inline]
     fn hash(self, seed: u64, bytes: &[u8]) -> u64 {
-        if self == Self::Search { 0 } else { xxh3_64_with_seed(bytes, seed) }
+        if self.is_search() { 0 } else { xxh3_64_with_seed(bytes, seed) }
     }
 
     #[inline]
@@ -97,7 +112,7 @@ impl Pass {
     }
 
     fn tuple(self, variant: &'static str, len: usize) -> Result<Compound, Stop> {
-        if self == Self::Search && len > 1 {
+        if self.is_search() && len > 1 {
             return Err(Stop);
         }
         Ok(Compound { is_ordered: len > 1, ..self.unordered(variant) })
@@ -191,7 +206,7 @@ impl Serializer for Pass {
     }
 
     fn collect_str<T: Display + ?Sized>(self, value: &T) -> Result<u64, Stop> {
-        if self == Self::Search { Ok(0) } else { self.serialize_str(&value.to_string()) }
+        if self.is_search() { Ok(0) } else { self.serialize_str(&value.to_string()) }
     }
 
     #[inline]
@@ -248,7 +263,8 @@ impl Serializer for Pass {
 
     fn collect_seq<I: IntoIterator<Item: Serialize>>(self, items: I) -> Result<u64, Stop> {
         let items = items.into_iter();
-        let is_ordered = (self == Self::Lists || type_name::<I::Item>() == "&u8") && is_list::<I>();
+        let has_lists = matches!(self, Self::Lists | Self::SearchLists);
+        let is_ordered = (has_lists || type_name::<I::Item>() == "&u8") && is_list::<I>();
         let mut compound = self.tuple("", if is_ordered { items.size_hint().0 } else { 0 })?;
         for item in items {
             compound.add(item.serialize(self)?);

@@ -19,6 +19,7 @@ use catga_core::StreamSlice;
 use catga_engine::{Effect, IdempotencyKey, Lookup, RecordHead, RememberedKeys};
 use catga_host::TokioHost;
 use catga_journal::conformance::{JournalHarness, journal_4_pages_in_both_directions_agree};
+use catga_journal::segment::{FileKind, read_whole, write_whole};
 use catga_tests::shop::StockAdded;
 use catga_tests::wait_until;
 
@@ -220,6 +221,10 @@ async fn checkpoint_of_a_release_without_proofs_is_adopted_unless_it_is_ahead() 
     let journal = three_visits::<First>(dir.path()).await;
     let proof = dir.path().join("visits.view-proof");
     std::fs::remove_file(&proof).expect("removed");
+    // Such a release writes no stamp either.
+    let path = dir.path().join("visits.view");
+    let (offset, state) = read_whole(&Disk, &path, FileKind::View).expect("read").expect("there");
+    write_whole(&Disk, &path, FileKind::View, offset, &state).await.expect("written");
     let (node, view) = start::<First>(&journal, dir.path()).await;
     assert_eq!(view.read(|visits| visits.0), Ok(Count { all: 3, here: 0 }));
     node.shutdown().await;

@@ -122,8 +122,6 @@ fn every_order_of_operations_leaves_a_stream_that_loads() {
     catga_testkit::run(1, async |host| {
         let node = Catga::builder().host(host).service(|_| Lists).start().await.expect("it starts");
         let orders = (0..9 * 9 * 9).map(|n| vec![OPS[n % 9], OPS[n / 9 % 9], OPS[n / 81]]);
-        // `append` alone does not know the aggregate of its stream.
-        let orders = orders.filter(|ops| ops.iter().any(|op| matches!(op, Load | Open | Create)));
         let cases = orders.flat_map(|ops| [(ops.clone(), false), (ops, true)]);
         for (list, (ops, exists)) in (0..).zip(cases) {
             if exists {
@@ -145,6 +143,35 @@ fn every_order_of_operations_leaves_a_stream_that_loads() {
                 }
             }
         }
+    });
+}
+
+#[test]
+fn a_published_event_must_fit_its_place_on_each_node() {
+    catga_testkit::run(4, async |host| {
+        let cluster = catga_tests::TestCluster::on_raft(&host, 4, 3);
+        let nodes = cluster.start_all(|_| Catga::builder().service(|_| Lists)).await;
+        let code = |published: Result<(), Fault>| published.map_err(|fault| fault.code());
+        for (list, node) in (0..).zip(&nodes) {
+            assert_eq!(code(node.publish(Extended { list }).await), Err(FaultCode::Unreadable));
+            assert_eq!(node.publish(Begun { list }).await, Ok(()));
+            assert_eq!(code(node.publish(Begun { list }).await), Err(FaultCode::StreamExists));
+            assert_eq!(nodes[0].publish(Extended { list }).await, Ok(()));
+            assert_eq!(node.send(Change { list, ops: vec![Op::Load] }).await, Ok(Some((2, 2))));
+        }
+    });
+}
+
+#[test]
+fn a_key_does_not_match_a_command_whose_list_has_another_order() {
+    catga_testkit::run(5, async |host| {
+        let node = Catga::builder().host(host).service(|_| Lists).start().await.expect("it starts");
+        let change = |ops| node.send(Change { list: 1, ops }).key("once");
+        for _ in 0..2 {
+            assert_eq!(change(vec![Op::Open, Op::Create]).await, Ok(Some((1, 1))));
+        }
+        let reordered = change(vec![Op::Create, Op::Open]).await;
+        assert_eq!(catga_tests::fault(reordered).code(), FaultCode::PayloadMismatch);
     });
 }
 

@@ -1,10 +1,13 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_core::{Condition, Context, Event, Fault, FaultCode, NewEvent, Offset, new_event};
+use catga_core::{
+    Condition, Context, Event, Fault, FaultCode, NewEvent, Offset, StreamPlace, new_event,
+};
 use catga_engine::{Effect, RecordWrite, Verdict};
 use catga_journal::RecordedOutcome;
 
+use super::boundaries::has_begun;
 use super::{
     AdmittedCommand, Committer, PayloadHashes, Writes, changed_meanwhile, invalid_effect, not_ended,
 };
@@ -15,11 +18,32 @@ use crate::command::forward::{
 };
 
 impl Committer {
-    /// Appends an event from outside a handler to its stream, at any version.
+    /// Appends an event from outside a handler to its stream, at any version that its aggregate accepts.
     pub(crate) async fn append<E: Event>(&self, event: &E) -> Result<(), Fault> {
         let (event, _) = new_event(event)?;
         self.admit_published(&event).await?;
         let stream = event.stream.clone();
+        let place = E::place_in_stream();
+        if place == StreamPlace::First {
+            let absent = vec![Condition::StreamAbsent { stream: stream.clone() }];
+            match self.append_on(event.clone(), Vec::new(), absent).await {
+                Err(fault) if fault.code() == FaultCode::Contention => {
+                    return Err(Fault::stream_exists(&stream, E::NAME));
+                }
+                // A leader of an earlier build rejects the condition. A read has to do then.
+                Err(fault) if fault.code() == FaultCode::InvalidMessage => {}
+                appended => return appended,
+            }
+        }
+        if place != StreamPlace::Any {
+            let until = self.host.now() + self.limits.deadline;
+            let read = self.deadlines.by(until, Box::pin(has_begun(&*self.journal, &stream)));
+            match (place, read.await.map_err(|_| super::too_late())??) {
+                (StreamPlace::First, true) => return Err(Fault::stream_exists(&stream, E::NAME)),
+                (StreamPlace::Later, false) => return Err(Fault::stream_absent(&stream)),
+                _ => {}
+            }
+        }
         // A leader without the agenda rejects all conditions. No stream can end before that leader is upgraded.
         let conditions = Vec::from_iter(self.has(Feature::Agenda).then(|| not_ended(&stream)));
         match self.append_on(event, Vec::new(), conditions).await {

@@ -1,7 +1,10 @@
 //! The records for ending a stream or beginning it again, and the condition that blocks appends to an ended stream.
 
-use catga_core::{Boundary, Condition, Fault, FaultCode, StagedBoundary, StreamName};
+use catga_core::{
+    Boundary, Condition, Fault, FaultCode, Offset, ReadLevel, StagedBoundary, StreamName,
+};
 use catga_engine::FORGETS_EVENTS;
+use catga_journal::Journal;
 
 use super::{Committer, Writes};
 use crate::base::context::Feature;
@@ -18,6 +21,29 @@ fn ended_key(stream: &StreamName) -> StreamName {
 /// The condition of an event that is appended at any version.
 pub(crate) fn not_ended(stream: &StreamName) -> Condition {
     Condition::RecordAt { key: ended_key(stream), offset: None }
+}
+
+/// True if `stream` has events. A node that lacks them may only lag, so it asks the leader first.
+pub(crate) async fn has_begun(journal: &dyn Journal, stream: &StreamName) -> Result<bool, Fault> {
+    let newest = || journal.stream_page_before(stream, Offset(u64::MAX), 1);
+    if !newest().await?.events.is_empty() {
+        return Ok(true);
+    }
+    journal.head(ReadLevel::Linearizable).await?;
+    Ok(!newest().await?.events.is_empty())
+}
+
+/// Fails unless all `streams` have events. They need no condition, since a stream exists for good.
+pub(crate) async fn check_begun(
+    journal: &dyn Journal,
+    streams: &[StreamName],
+) -> Result<(), Fault> {
+    for stream in streams {
+        if !has_begun(journal, stream).await? {
+            return Err(Fault::stream_absent(stream));
+        }
+    }
+    Ok(())
 }
 
 impl Committer {

@@ -13,13 +13,13 @@ pub(crate) type InspectPayload<'a> = &'a (dyn Fn() -> PayloadShape + Sync);
 pub(crate) struct PayloadShape {
     /// True if equal commands may have different payloads, since a map or set has no fixed order.
     pub(crate) has_unordered_data: bool,
-    /// See [`tuple_order`](crate::command::payload_order::tuple_order).
-    pub(crate) tuple_order: u64,
+    /// The [order](crate::command::payload_order::list_order) that this build records, and that of earlier ones.
+    pub(crate) orders: [u64; 2],
 }
 
 /// The digest that an effect records. Peers send the plain one, so that a leader of any build can compare it.
-pub(crate) const fn with_tuple_order(digest: u64, tuple_order: u64) -> u64 {
-    if digest == 0 { 0 } else { digest ^ tuple_order }
+pub(crate) const fn with_order(digest: u64, order: u64) -> u64 {
+    if digest == 0 { 0 } else { digest ^ order }
 }
 
 /// Distinguishes a retry from another command under the same id or key.
@@ -52,7 +52,7 @@ impl Committer {
             && (self.peers.is_none() || self.journal.engine().active >= DIGESTS)
     }
 
-    /// The offset at which the command is recorded with a payload that differs only in the order of its lists, sets and maps.
+    /// The offset at which the command is recorded with a payload that differs only in the order of its sets and maps.
     ///
     /// # Errors
     /// When another command is recorded under the id or key, or the record cannot be read.
@@ -63,14 +63,17 @@ impl Committer {
     ) -> Result<Offset, Fault> {
         let recorded = self.journal.recorded(call.id, call.key.as_ref()).await;
         match recorded.map_err(|fault| fault.with_outcome(Outcome::Unknown))? {
-            // The command has no tuples, or an earlier build has recorded it.
+            // The command has no tuples and lists, or an earlier build has recorded it.
             Some((offset, digest)) if digest == call.hashes.digest => Ok(offset),
             // Recorded without a digest.
             Some((_, 0)) if inspect().has_unordered_data => {
                 Err(ambiguous_payload(call.id, call.key.as_ref()))
             }
             Some((offset, digest))
-                if digest == with_tuple_order(call.hashes.digest, inspect().tuple_order) =>
+                if inspect()
+                    .orders
+                    .map(|it| with_order(call.hashes.digest, it))
+                    .contains(&digest) =>
             {
                 Ok(offset)
             }

@@ -16,10 +16,10 @@ use crate::base::context::Feature;
 use crate::base::telemetry::Stage;
 use crate::command::commit::stream_queues::EffectDecision;
 use crate::command::commit::{
-    AdmittedCommand, InspectPayload, Proposal, changed_meanwhile, invalid_effect, not_ended,
-    too_late, with_tuple_order,
+    AdmittedCommand, InspectPayload, Proposal, changed_meanwhile, check_begun, invalid_effect,
+    not_ended, too_late, with_order,
 };
-use crate::command::payload_order::tuple_order;
+use crate::command::payload_order::list_order;
 use crate::command::people::keys::people_added;
 use crate::command::sends::SendOrigin;
 use crate::command::views::Guard;
@@ -65,7 +65,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         let committer = &self.committer;
         call.enter(Stage::Handler);
         let has_digest = call.joined.is_none() && committer.records_digests();
-        let order = message.as_ref().filter(|_| has_digest).map_or(0, tuple_order);
+        let order = message.as_ref().filter(|_| has_digest).map_or(0, list_order);
         let guard = self.views.guarded.begin(committer.journal.applied().get());
         let reader = Arc::new(reader);
         let source: Arc<dyn Source> = reader.clone();
@@ -93,6 +93,15 @@ impl<S, E, H> DurableDispatch<S, E, H> {
             if !schemas.is_empty()
                 && let Err(fault) = committer.admit_schemas(call, schemas).await
             {
+                return Ok(Execution::Failed(fault));
+            }
+        }
+        if let continued @ [_, ..] = &tx.take_continued_streams()[..]
+            && answer.is_ok()
+        {
+            let begun =
+                committer.deadlines.by(call.until, check_begun(&*committer.journal, continued));
+            if let Err(fault) = Box::pin(begun).await.unwrap_or_else(|_| Err(too_late())) {
                 return Ok(Execution::Failed(fault));
             }
         }
@@ -171,7 +180,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         context: &Context,
         call: &mut AdmittedCommand<'_>,
         reader: &StreamReader,
-        tuple_order: u64,
+        order: u64,
     ) -> Result<Option<ProposedEffect>, Fault> {
         let committer = &self.committer;
         let Some(recorded) = recorded::<M>(answer, call.joined.is_some())? else { return Ok(None) };
@@ -213,7 +222,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         let mut effect =
             committer.effect(call, context, recorded, staged.events, staged.conditions);
         effect.records = records;
-        effect.digest = with_tuple_order(effect.digest, tuple_order);
+        effect.digest = with_order(effect.digest, order);
         if !staged.boundaries.is_empty() {
             committer.boundary_writes(&staged.boundaries)?.join(&mut effect);
         }

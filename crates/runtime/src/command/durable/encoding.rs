@@ -7,7 +7,7 @@ use catga_engine::RecordedAnswer;
 
 use super::unhandled;
 use crate::command::commit::{PayloadHashes, PayloadShape, unencodable};
-use crate::command::payload_order::tuple_order;
+use crate::command::payload_order::{list_order, tuple_order};
 
 /// Encodes the command and hashes it.
 ///
@@ -34,7 +34,7 @@ pub(super) fn shape_of<M: Request>(payload: &[u8]) -> PayloadShape {
     let message = M::Format::decode::<M>(payload).ok();
     PayloadShape {
         has_unordered_data: message.as_ref().is_none_or(catga_core::has_unordered_data),
-        tuple_order: message.as_ref().map_or(0, tuple_order),
+        orders: message.as_ref().map_or([0; 2], |it| [list_order(it), tuple_order(it)]),
     }
 }
 

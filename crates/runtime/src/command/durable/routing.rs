@@ -7,6 +7,7 @@ use catga_core::{
 };
 use catga_host::BoxFuture;
 
+use super::encoding::shape_of;
 use super::{DurableDispatch, Execution};
 use crate::base::telemetry::Stage;
 use crate::command::commit::{AdmittedCommand, CommandParts, Committer, Orderer};
@@ -46,7 +47,15 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         E: Layer,
         H: Layer,
     {
-        match self.route(message, payload, context, &mut call, route).await {
+        let mut routed = self.route(message, payload, context, &mut call, route).await;
+        // A leader of an earlier build cannot compare a digest that has the order of tuples and lists.
+        if matches!(&routed, Routed::Here(Execution::Failed(it)) if it.code() == FaultCode::PayloadMismatch)
+            && let Ok(of) =
+                Box::pin(self.committer.same_command(&call, &|| shape_of::<M>(payload))).await
+        {
+            routed = Routed::Here(Box::pin(Execution::recorded(&self.committer, of)).await);
+        }
+        match routed {
             Routed::Here(Execution::Completed(answer, None)) => answer,
             Routed::Here(Execution::Completed(answer, Some(offset))) => {
                 self.wait_visible(offset, report).await;

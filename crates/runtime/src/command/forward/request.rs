@@ -255,6 +255,12 @@ fn read_effect(entry: &Bytes) -> Result<Effect, ReadRequestError> {
         }
     };
     let is_internal = |condition: &Condition| match condition {
+        // A published event that begins its stream.
+        Condition::StreamAbsent { stream }
+            if effect.events.iter().any(|it| it.stream == *stream) =>
+        {
+            true
+        }
         Condition::RecordAt { key, .. } | Condition::StreamAbsent { stream: key } => {
             is_forwarded_record(key)
         }

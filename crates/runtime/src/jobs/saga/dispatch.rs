@@ -24,7 +24,7 @@ use crate::base::race::unless;
 use crate::base::telemetry::{CommandOrigin, CommandResult};
 use crate::command::commit::{AdmittedCommand, PayloadHashes, Writes};
 use crate::command::durable::command_log::log;
-use crate::command::payload_order::{tuple_order, tuples_differ};
+use crate::command::payload_order::{list_order, tuple_order, tuples_differ};
 use crate::command::schemas::CommandSchemas;
 use crate::command::sends::Cause;
 use crate::command::stored::{StoredContext, read};
@@ -104,7 +104,12 @@ impl<M: Request> Call for SagaCall<'_, M> {
     async fn proceed(self) -> Self::Outcome {
         check(&self.message)?;
         let input = EncodedCommand::of(&self.message)?;
-        decode_answer::<M>(&self.caller.call(input, tuple_order(&self.message)).await?)
+        // Earlier builds have recorded the order of tuples alone.
+        let order = match tuple_order(&self.message) {
+            0 => list_order(&self.message),
+            tuples => tuples,
+        };
+        decode_answer::<M>(&self.caller.call(input, order).await?)
     }
 }
 

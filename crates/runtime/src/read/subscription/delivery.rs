@@ -11,7 +11,7 @@ use super::owner::Owner;
 use super::ownership_epoch::OwnershipEpoch;
 use super::progress::SubscriberProgress;
 use crate::base::context::Feature;
-use crate::command::commit::{Writes, not_ended};
+use crate::command::commit::{Writes, check_begun, not_ended};
 use crate::command::people::keys::people_added;
 use crate::command::sends::{Cause, SendOrigin};
 
@@ -151,6 +151,9 @@ async fn handle_with_tx(
     let (delivered, read) = ViewSet::read_by(delivery).await;
     if let Err(error) = delivered {
         return Ok(Err(error));
+    }
+    if let Err(fault) = check_begun(&*committer.journal, &tx.take_continued_streams()).await {
+        return Ok(Err(unrecorded(fault)));
     }
     let mut staged = match tx.finish() {
         Ok(staged) => staged,
