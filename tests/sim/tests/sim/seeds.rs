@@ -22,10 +22,13 @@ fn exercise(nodes: Nodes, seeds: impl IntoIterator<Item = u64>, ticks: u64) -> C
     total
 }
 
-/// Like [`exercise`], and then runs further seeds until each fault and feature was reached. A change of the node shifts
-/// all runs, so no fixed list would stay complete.
+/// Like [`exercise`]. The long tier then runs further seeds until each fault and feature was reached, which takes
+/// minutes. A change of the node shifts all runs, so no fixed list would stay complete.
 fn cover(nodes: Nodes, seeds: impl IntoIterator<Item = u64>, ticks: u64) -> Coverage {
     let mut total = exercise(nodes, seeds, ticks);
+    if by_tier(true, false) {
+        return total;
+    }
     for seed in 101..=140 {
         if total.missing().is_empty() {
             break;
@@ -47,15 +50,16 @@ fn repeat(nodes: Nodes, seeds: impl IntoIterator<Item = u64>) {
 
 #[test]
 fn single_node_neither_loses_nor_duplicates_acknowledged_orders() {
-    let total = cover(Nodes::One, 1..=by_tier(10, 30), 3_000);
-    assert!(total.acknowledged > by_tier(500, 1_500), "{total:?}");
+    let total = cover(Nodes::One, 1..=by_tier(8, 30), 3_000);
+    assert!(total.acknowledged > by_tier(300, 1_500), "{total:?}");
 }
 
 #[test]
 fn cluster_neither_loses_nor_duplicates_acknowledged_orders() {
     // The later seeds have the rare faults. `cargo xtask sim --seed N --json` tells what a seed covers.
-    let total = cover(Nodes::Three, (1..=8).chain([14, 46, 87, 88, 100]), 6_000);
-    assert!(total.acknowledged > 4_000, "{total:?}");
+    let total =
+        cover(Nodes::Three, (1..=8).chain([14, 46, 87, 88, 100]).take(by_tier(3, 13)), 6_000);
+    assert!(total.acknowledged > by_tier(600, 4_000), "{total:?}");
 }
 
 #[test]
@@ -70,7 +74,7 @@ fn runs_of_a_cluster_are_deterministic() {
 
 #[test]
 fn sagas_stand_or_are_compensated_and_timers_fire_once() {
-    cover(Nodes::ThreeWithSagas, 1..=6, 3_000);
+    cover(Nodes::ThreeWithSagas, 1..=by_tier(3, 6), 3_000);
 }
 
 #[test]
