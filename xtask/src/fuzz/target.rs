@@ -15,7 +15,8 @@ pub(super) struct Target {
     package: String,
     /// Directory of the package.
     pub(super) folder: PathBuf,
-    features: Option<&'static str>,
+    /// Targets may be in modules behind features.
+    has_features: bool,
     program: Program,
     /// Path of the test in its program.
     pub(super) test: String,
@@ -70,7 +71,7 @@ fn visit(member: &Member, folder: &Path, at: &Path, targets: &mut Vec<Target>) -
                 let target_named = |name: &str| Target {
                     package: member.name.clone(),
                     folder: folder.to_owned(),
-                    features: member.manifest.contains("\ntls = ").then_some("tls"),
+                    has_features: member.manifest.contains("\n[features]"),
                     program: program.clone(),
                     test: format!("{module}{name}"),
                     file: path.clone(),
@@ -133,7 +134,7 @@ impl Target {
     /// Returns the cargo arguments that select the program.
     pub(super) fn arguments(&self) -> Vec<&str> {
         let mut arguments = vec!["-p", self.package.as_str()];
-        arguments.extend(self.features.iter().flat_map(|features| ["--features", *features]));
+        arguments.extend(self.has_features.then_some("--all-features"));
         match &self.program {
             Program::Lib => arguments.push("--lib"),
             Program::Test(name) => arguments.extend(["--test", name.as_str()]),
