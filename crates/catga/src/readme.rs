@@ -1,4 +1,17 @@
 //! Tests the examples in the README and the manual.
+//!
+//! They use all features, as a test of the whole workspace or one with `--all-features` has them.
+#![cfg(all(
+    feature = "kafka",
+    feature = "otlp",
+    feature = "personal",
+    feature = "postgres",
+    feature = "rabbitmq",
+    feature = "redis",
+    feature = "sqlite",
+    feature = "https",
+    feature = "tokens"
+))]
 
 macro_rules! pages {
     ($($name:ident: $path:literal,)*) => {
@@ -24,15 +37,7 @@ pages! {
     Modules: "docs/guide/modules.md",
     Telemetry: "docs/operate/telemetry.md",
     Testing: "docs/guide/testing.md",
-}
-
-#[cfg(all(feature = "https", feature = "tokens"))]
-pages! {
     Callers: "docs/guide/callers.md",
-}
-
-#[cfg(feature = "nats")]
-pages! {
     Backends: "docs/operate/backends.md",
     Serverless: "docs/operate/serverless.md",
 }

@@ -13,15 +13,13 @@ pub(super) enum Tier {
 
 /// The test programs that start servers, processes or the compiler, or that run the simulator.
 const STANDARD: &[&str] = &[
-    "backends",
+    "adapters",
     "bank",
-    "bridges",
     "chaos",
     "compile_fail",
     "distributed_demo",
     "killed_process",
     "nats",
-    "on_servers",
     "postgres",
     "processes",
     "redis",
@@ -32,9 +30,16 @@ const STANDARD: &[&str] = &[
 ];
 
 /// The modules that wait for a later tier than their programs.
-const MODULES: [(&str, Tier); 4] = [
+const MODULES: [(&str, Tier); 10] = [
     ("random_faults::", Tier::Standard),
     ("failpoints::", Tier::Standard),
+    ("on_servers::", Tier::Standard),
+    // Minutes of virtual time on three busy nodes.
+    ("backends::releases::", Tier::Standard),
+    ("certificate_rotation::", Tier::Standard),
+    ("frozen_nodes::", Tier::Standard),
+    ("on_disk::repair::", Tier::Standard),
+    ("slow_disks::", Tier::Standard),
     ("searches::", Tier::Long),
     ("tansu::", Tier::Long),
 ];

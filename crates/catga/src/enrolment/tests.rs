@@ -1,4 +1,4 @@
-//! Tests tokens, requests and certificates without a cluster. `crates/catga/tests/enrolment.rs` tests them with one.
+//! Tests tokens, requests and certificates without a cluster. `tests/nodes/tests/cluster/enrolment.rs` tests them with one.
 
 mod answers;
 mod authority;

@@ -5,4 +5,5 @@ mod anomalies;
 mod backups;
 mod command_line;
 mod reference_service;
+mod search;
 mod valid_histories;

@@ -1,4 +1,4 @@
-//! Bootstrap, membership, backups, repairs and upgrades of clusters on simulated machines.
+//! How nodes work together on simulated machines: membership, forwarding, backups, repairs and upgrades.
 
 mod backup;
 mod bootstrap;
@@ -13,3 +13,9 @@ mod restored_disks;
 mod shared_log_conformance;
 mod slow_disks;
 mod upgrade;
+
+mod backends;
+mod cluster_subscribers;
+mod enrolment;
+mod forwarding;
+mod fuzz;

@@ -1,4 +1,4 @@
-//! Commands, queries, projections, tables and subscribers of whole nodes.
+//! What a service can use, on whole nodes: commands, queries, projections, subscribers, jobs and bridges.
 //!
 //! The modules are one program, because each program compiles the generic code of a node again.
 
@@ -22,8 +22,13 @@ mod personal_data;
 mod projections;
 mod queries;
 mod sessions;
-mod shared_tables;
 mod startup;
 mod subscriber_tx;
 mod subscribers;
 mod tables;
+
+mod agenda;
+mod bridges;
+mod golden;
+mod outside;
+mod read_back;

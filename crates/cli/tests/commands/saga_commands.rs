@@ -1,0 +1,181 @@
+//! The commands for sagas, sends, schedules and subscribers.
+
+mod shop;
+mod subscribers;
+
+use std::collections::BTreeMap;
+use std::error::Error;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::sync::atomic::Ordering::Relaxed;
+
+use catga::prelude::*;
+use catga::tools::{Which, check_sagas, restore};
+use catga_cli::Program;
+use clap::Parser;
+use serde_json::json;
+
+use self::shop::{Bill, Pay, Served, Shop, WAIT};
+
+const PAUSED: &str = "sagas list --state paused";
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_saga_is_shown_cancelled_and_repaired() {
+    let node = Served::start(Shop::default().builder()).await;
+    let key = "a/%2F?\u{1b}\u{9b}\n";
+    let saga = format!("order.place {key} --principal a&b/c");
+    node.place(key, "a&b/c");
+    node.place("b", "");
+    node.lists(PAUSED, 2).await;
+    node.prints("sagas list", r"a/%2F?\u001b\u009b\u000a");
+    node.prints("sagas list --state stuck", "no stuck sagas");
+    node.fails("sagas list --state asleep", "`paused`");
+    let first = node.json("sagas list --limit 1");
+    assert_eq!(first["items"][0]["key"], key);
+    node.prints("sagas list --limit 1", "--from order.place/b");
+    assert_eq!(node.json("sagas list --from order.place/b")["items"][0]["key"], "b");
+    node.prints(&format!("sagas status {saga}"), "price.note");
+    node.fails(&format!("sagas status order.place {key}"), "there is no saga");
+
+    node.prints(&format!("sagas cancel {saga} --reason a&b"), "recorded `cancel`");
+    node.prints("sagas skip order.place b", "recorded `skip`");
+    node.lists("sagas list --state stuck", 2).await;
+    node.prints(&format!("sagas status {saga}"), "cancelled: a&b");
+    node.fails(&format!("sagas replace {saga} --with bank.pay --json {{}}"), "amount");
+    node.prints(
+        &format!(r#"sagas replace {saga} --with bank.pay --json {{"amount":0}}"#),
+        "recorded",
+    );
+    node.prints("sagas skip order.place b", "recorded");
+    node.lists("sagas list", 0).await;
+    for (saga, state) in [(&*saga, "done"), ("order.place b", "skipped")] {
+        assert_eq!(
+            node.json(&format!("sagas status {saga}"))["steps"][0]["compensationState"],
+            state
+        );
+    }
+    node.fails("sagas retry order.place b", "neither paused nor stuck");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn all_paused_sagas_of_a_command_are_repaired() {
+    let shop = Shop::default();
+    let node = Served::start(shop.builder()).await;
+    // More than a page.
+    (0..101).for_each(|key| node.place(&key.to_string(), "ann"));
+    node.place("0", "bob");
+    let paused = format!("{PAUSED} --limit 1000");
+    node.lists(&paused, 102).await;
+    node.fails("sagas retry order.place", "<KEY>");
+    node.fails("sagas retry order --all-paused", "no paused saga of `order`");
+    node.fails("sagas accept order.place --all-paused", "0 of 102");
+    shop.is_bank_up.store(true, Relaxed);
+    let retried = node.json("sagas retry order.place --all-paused --principal ann");
+    assert_eq!(retried, json!({"recorded": 101, "rejected": []}));
+    node.lists("sagas list", 1).await;
+
+    shop.price.store(1, Relaxed);
+    node.prints("sagas retry order.place 0 --principal bob", "recorded");
+    node.lists(PAUSED, 1).await;
+    node.prints("sagas accept order.place --all-paused", "1 of 1");
+    node.lists("sagas list", 0).await;
+    assert_eq!(shop.payments.load(Relaxed), 102);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn sends_are_shown_retried_and_discarded() -> Result<(), Box<dyn Error>> {
+    let shop = Shop::default();
+    let node = Served::start(shop.builder()).await;
+    node.0.send(Bill { number: 1, after_s: 3600 }).await?;
+    node.0.send(Bill { number: 2, after_s: 0 }).await?;
+    node.lists("sends list --dead-letters", 1).await;
+    node.prints("sends list --dead-letters", "the bank is down");
+    node.prints("sends list --limit 1", "--from bill/2");
+    node.prints("sends show bill/1", r#"{"amount":1}"#);
+    node.fails("sends retry bill/1", "no attempt has failed");
+    shop.is_bank_up.store(true, Relaxed);
+    node.prints("sends discard bill/1", "discarded");
+    node.prints("sends retry bill/2", "due now");
+    node.lists("sends list", 0).await;
+    assert_eq!(shop.payments.load(Relaxed), 1);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restored_node_is_resumed_and_loses_a_former_schedule() -> Result<(), Box<dyn Error>> {
+    let (dir, shop) = (tempfile::tempdir()?, Shop::default());
+    let [data, backups, restored] =
+        ["data", "backups", "restored"].map(|name| dir.path().join(name));
+    let builder = shop.builder().schedule("rent/office", "@yearly", || Pay { amount: 0 });
+    let node = Served::start(builder.data_dir(data)).await;
+    node.place("a", "");
+    node.lists(PAUSED, 1).await;
+    node.lists("schedules list", 1).await;
+    node.fails("schedules remove rent/office", "from the program first");
+    node.0.backup(&*backups).await?;
+    node.0.shutdown().await;
+
+    restore(backups, Which::Latest, &restored, "node1").await?;
+    shop.is_bank_up.store(true, Relaxed);
+    let node = Served::start(shop.builder().data_dir(restored)).await;
+    node.prints("sagas retry order.place a", "recorded");
+    WAIT.until("held", || node.0.health().degraded.concat().contains("`resume`")).await;
+    node.prints("schedules remove rent/office", "removed");
+    node.prints("schedules list", "no schedules");
+    assert_eq!(shop.payments.load(Relaxed), 0);
+    node.prints("resume", "resumed");
+    node.lists("sagas list", 0).await;
+    node.0.shutdown().await;
+    Ok(())
+}
+
+fn contents(path: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
+    match fs::read_dir(path) {
+        Ok(entries) => {
+            entries.flat_map(|entry| contents(&entry.expect("an entry").path())).collect()
+        }
+        Err(_) => [(path.to_owned(), fs::read(path).expect("a file"))].into(),
+    }
+}
+
+async fn check(program: &Program, dir: &Path) -> ExitCode {
+    #[derive(Parser)]
+    struct Arguments {
+        #[command(subcommand)]
+        command: catga_cli::Command,
+    }
+    let words = ["shop", "sagas", "check", dir.to_str().expect("a text")];
+    Arguments::parse_from(words).command.run(program).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_check_finds_what_a_release_cannot_run_and_changes_nothing() -> Result<(), Box<dyn Error>>
+{
+    let (dir, copies, shop) = (tempfile::tempdir()?, tempfile::tempdir()?, Shop::default());
+    let [data, backups] = ["data", "backups"].map(|name| dir.path().join(name));
+    let node = Served::start(shop.builder().name("west").data_dir(&*data)).await;
+    node.place("a", "");
+    node.0.send(Bill { number: 1, after_s: 3600 }).await?;
+    node.lists(PAUSED, 1).await;
+    node.0.backup(&*backups).await?;
+    node.fails("sagas check", "run `sagas check` of your own program");
+    let in_use = check_sagas(shop.builder(), &data, None, copies.path().join("1")).await;
+    assert!(in_use.expect_err("the node runs").to_string().contains("in use"));
+    node.0.shutdown().await;
+
+    let (before, release) = (contents(dir.path()), shop.clone());
+    let program = Program::new("shop", "shop").rehearsing(move || release.builder());
+    shop.is_bank_up.store(true, Relaxed);
+    for (price, code) in [(0, ExitCode::SUCCESS), (1, ExitCode::FAILURE)] {
+        shop.price.store(price, Relaxed);
+        assert_eq!([check(&program, &data).await, check(&program, &backups).await], [code; 2]);
+    }
+    let empty = check_sagas(Catga::builder(), &backups, None, copies.path().join("2")).await?;
+    assert_eq!((empty.sagas, empty.sends, empty.failed), (1, 1, 2));
+    assert!(check_sagas(shop.builder(), &data, None, &data).await.is_err());
+    assert_eq!(check(&program, &dir.path().join("missing")).await, ExitCode::FAILURE);
+    assert!(contents(dir.path()) == before, "a file has changed");
+    assert_eq!(shop.payments.load(Relaxed), 0);
+    Ok(())
+}

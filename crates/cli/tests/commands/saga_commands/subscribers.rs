@@ -1,0 +1,75 @@
+//! The commands for subscribers.
+
+use std::error::Error;
+
+use catga::Limits;
+use catga::prelude::*;
+
+use crate::saga_commands::shop::{Served, WAIT};
+
+#[derive(Event, Serialize, Deserialize)]
+#[event(name = "guest.arrived", stream = Guest, key = guest)]
+struct Arrived {
+    guest: u32,
+}
+
+#[derive(Clone, Default)]
+struct Guest;
+
+#[aggregate(name = "guest")]
+impl Guest {
+    fn arrived(&mut self, _event: &Arrived) {}
+}
+
+struct Former;
+
+#[service]
+impl Former {
+    #[subscriber(name = "mail/guests", each = "cluster", from = "now")]
+    async fn mail(&self, _event: &Arrived) -> Result<(), String> {
+        Err("no template".to_owned())
+    }
+
+    #[subscriber(name = "count", each = "node", from = "now")]
+    async fn count(&self, _event: &Arrived) -> Result<(), String> {
+        Err("no counter".to_owned())
+    }
+}
+
+struct Renamed;
+
+#[service]
+impl Renamed {
+    #[subscriber(name = "greet", each = "cluster", from = "now")]
+    async fn greet(&self, _event: &Arrived) -> Result<(), String> {
+        Ok(())
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn subscribers_are_resumed_handed_over_and_removed() -> Result<(), Box<dyn Error>> {
+    let (dir, mut limits) = (tempfile::tempdir()?, Limits::default());
+    limits.delivery_attempts = 1;
+    let builder = Catga::builder().service(|_| Former).limits(limits);
+    let node = Served::start(builder.data_dir(dir.path())).await;
+    node.fails("subscribers skip count", "is paused at an event");
+    node.0.publish(Arrived { guest: 1 }).await?;
+    for command in ["resume", "skip"] {
+        let is_paused = || node.json("subscribers list")["items"][1]["state"] == "paused";
+        WAIT.until("it pauses", is_paused).await;
+        node.prints(&format!("subscribers {command} count"), "subscriber count");
+    }
+    WAIT.until("it gives up", || node.0.subscribers()[0].dead_letters == 1).await;
+    node.fails("subscribers remove mail/guests", "remove it from the program first");
+    node.0.shutdown().await;
+
+    let node = Served::start(Catga::builder().service(|_| Renamed).data_dir(dir.path())).await;
+    node.lists("subscribers list", 3).await;
+    node.prints("subscribers list", "ownerless");
+    node.prints("letters mail/guests list", "no template");
+    node.prints("subscribers remove count", "is removed");
+    node.prints("subscribers hand-over mail/guests greet", "is handed over");
+    node.lists("subscribers list", 1).await;
+    node.prints("letters greet retry", "1 delivered");
+    Ok(())
+}

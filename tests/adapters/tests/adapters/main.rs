@@ -1,0 +1,6 @@
+//! Whole nodes with real databases and brokers, which each test starts for itself.
+
+mod backends;
+mod bridges;
+mod configuration;
+mod shared_tables;

@@ -1,0 +1,238 @@
+//! Tables that several nodes share in a PostgreSQL database.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use catga::prelude::*;
+use catga::{Backend, Builder, Fault, Limits, NodeName, Parts, Postgres};
+use catga_host::Host;
+use catga_journal::{Replica, ReplicaOptions};
+use catga_tests::shared_log::SharedLog;
+use catga_tests::{NAMES, wait_until};
+
+/// Records one sale for each of these amounts.
+#[derive(Command, Serialize, Deserialize)]
+#[command(name = "till.sell")]
+struct Sell {
+    sku: String,
+    cents: Vec<i64>,
+}
+
+#[derive(Event, Serialize, Deserialize)]
+#[event(name = "till.sold", stream = Till, key = sku, tag = sku)]
+struct Sold {
+    sku: String,
+    cents: i64,
+}
+
+#[derive(Clone, Default)]
+struct Till;
+
+#[aggregate(name = "till")]
+impl Till {
+    fn sold(&mut self, _event: &Sold) {}
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct SalesInMemory(BTreeMap<String, (i64, i64)>);
+
+#[projection(name = "sales-in-memory", version = 1)]
+impl SalesInMemory {
+    fn sold(&mut self, event: &Sold) {
+        let (pieces, cents) = self.0.entry(event.sku.clone()).or_default();
+        *pieces += 1;
+        *cents += event.cents;
+    }
+}
+
+struct Sales;
+
+#[table(
+    name = "sales",
+    version = 1,
+    schema = "create table sales (sku text primary key, pieces integer not null, cents bigint not null)"
+)]
+impl Sales {
+    fn sold(event: &Sold) -> Rows {
+        rows!(
+            "insert into sales values ($1, 1, $2) on conflict (sku) do update \
+             set pieces = sales.pieces + 1, cents = sales.cents + excluded.cents",
+            event.sku,
+            event.cents
+        )
+    }
+}
+
+type Sale = (String, i64, i64);
+
+#[derive(Query, Serialize, Deserialize)]
+#[query(name = "sales.all", reply = Vec<Sale>)]
+struct GetSales {}
+
+#[derive(Query, Serialize, Deserialize)]
+#[query(name = "sales.all-in-memory", reply = Vec<Sale>)]
+struct GetSalesInMemory {}
+
+struct Shop {
+    sales: Table<Sales>,
+    in_memory: View<SalesInMemory>,
+}
+
+#[service]
+impl Shop {
+    async fn sell(&self, cmd: Sell, tx: &mut Tx) -> Answer<()> {
+        for cents in cmd.cents {
+            tx.append(Sold { sku: cmd.sku.clone(), cents });
+        }
+        Ok(())
+    }
+
+    async fn all(&self, _query: GetSales) -> Answer<Vec<Sale>> {
+        Ok(self.sales.rows("select sku, pieces, cents from sales order by sku", ()).await?)
+    }
+
+    async fn all_in_memory(&self, _query: GetSalesInMemory) -> Answer<Vec<Sale>> {
+        let list = |sales: &SalesInMemory| {
+            sales.0.iter().map(|(sku, &(pieces, cents))| (sku.clone(), pieces, cents)).collect()
+        };
+        Ok(self.in_memory.read(list)?)
+    }
+}
+
+/// A member of a cluster whose leader the test chooses.
+#[derive(Debug)]
+struct Member {
+    log: SharedLog,
+    node: usize,
+}
+
+impl Backend for Member {
+    async fn open(self, host: Arc<dyn Host>, node: NodeName) -> Result<Parts, Fault> {
+        let options = ReplicaOptions::new(node).with_incarnation(7);
+        let replica =
+            Replica::open(host, options, async |applier| Ok(self.log.open(self.node, applier)));
+        Ok(Parts::new(replica.await?))
+    }
+}
+
+fn builder(url: &str) -> Builder {
+    let shop = |n: &mut catga::Wiring| Shop { sales: n.table(), in_memory: n.projection() };
+    // A server starts within that time.
+    let mut limits = Limits::default();
+    (limits.visible_wait, limits.deadline) = (Duration::from_secs(30), Duration::from_secs(60));
+    Catga::builder().service(shop).tables(Postgres::new(url)).limits(limits)
+}
+
+/// Starts a node as the leader, since it records its start.
+async fn start(url: &str, log: &SharedLog, node: usize) -> Node {
+    log.elect(Some(node));
+    let member = Member { log: log.clone(), node };
+    builder(url).name(NAMES[node]).backend(member).start().await.expect("starts")
+}
+
+async fn sell(node: &Node, random: &mut fastrand::Rng) {
+    let sku = format!("article-{}", random.u8(..20));
+    let cents = (0..random.usize(1..5)).map(|_| random.i64(-999..999)).collect();
+    node.send(Sell { sku, cents }).await.expect("sold");
+}
+
+/// Asks `reader` for all that `writer` has recorded.
+async fn check(reader: &Node, writer: &Node) {
+    let rows = reader.ask(GetSales {}).after(writer.position()).await.expect("rows");
+    assert!(!rows.is_empty());
+    assert_eq!(reader.ask(GetSalesInMemory {}).after(writer.position()).await, Ok(rows));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn each_node_reads_what_any_other_has_written_and_no_event_counts_twice() {
+    let server = catga_servers::Postgres::start(&[]).expect("a server");
+    let log = SharedLog::new(&NAMES);
+    let mut nodes = Vec::new();
+    for node in 0..3 {
+        nodes.push(start(&server.url(), &log, node).await);
+    }
+    let mut random = fastrand::Rng::with_seed(7);
+    for round in 0..9 {
+        let leader = round % 3;
+        log.elect(Some(leader));
+        for _ in 0..20 {
+            sell(&nodes[leader], &mut random).await;
+            check(&nodes[leader], &nodes[leader]).await;
+            check(&nodes[random.usize(..3)], &nodes[leader]).await;
+        }
+    }
+    // The others go on without the node that has folded.
+    let stopped = nodes.remove(2);
+    log.elect(Some(0));
+    stopped.shutdown().await;
+    sell(&nodes[0], &mut random).await;
+    for node in &nodes {
+        check(node, &nodes[0]).await;
+    }
+    let behind = || nodes.iter().all(|node| node.projections().iter().all(|it| it.behind == 0));
+    wait_until("nodes without callers have caught up", behind).await;
+    assert!(nodes.iter().all(|node| node.health().degraded.is_empty()));
+    let log = server.log_text().expect("a log");
+    assert!(!log.contains("ERROR") && !log.contains("WARNING"), "{log}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn rows_equal_those_in_memory_after_the_server_has_crashed_while_nodes_fold() {
+    let mut server = catga_servers::Postgres::start(&[]).expect("a server");
+    let log = SharedLog::new(&NAMES);
+    let (other, one) = (start(&server.url(), &log, 1).await, start(&server.url(), &log, 0).await);
+    let mut random = fastrand::Rng::with_seed(7);
+    for _ in 0..3 {
+        let clients: Vec<_> = (0..8)
+            .map(|_| {
+                let (node, mut random) = (one.clone(), random.fork());
+                tokio::spawn(async move {
+                    for _ in 0..50 {
+                        sell(&node, &mut random).await;
+                    }
+                })
+            })
+            .collect();
+        tokio::task::yield_now().await;
+        let crash = tokio::task::spawn_blocking(move || {
+            server.crash().expect("crashed");
+            server.resume().expect("started");
+            server
+        });
+        server = crash.await.expect("no panic");
+        for client in clients {
+            client.await.expect("no command is lost");
+        }
+        for node in [&one, &other] {
+            wait_until_checked(node, &one).await;
+        }
+    }
+}
+
+/// As [`check`], once the node has connected again.
+async fn wait_until_checked(reader: &Node, writer: &Node) {
+    for _ in 0..1000 {
+        if reader.ask(GetSales {}).after(writer.position()).await.is_ok() {
+            return check(reader, writer).await;
+        }
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+    check(reader, writer).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_starts_once_its_database_does() {
+    let mut server = catga_servers::Postgres::start(&[]).expect("a server");
+    server.stop().expect("stopped");
+    let start = tokio::spawn(builder(&server.url()).start());
+    server.resume().expect("started");
+    let node = start.await.expect("no panic").expect("it has waited");
+    sell(&node, &mut fastrand::Rng::with_seed(7)).await;
+    check(&node, &node).await;
+
+    let invalid = builder("postgres://u:secret@/db").start().await.expect_err("no host");
+    let invalid = invalid.to_string();
+    assert!(invalid.contains("the URL of PostgreSQL has no host"), "{invalid}");
+    assert!(!invalid.contains("secret"));
+}

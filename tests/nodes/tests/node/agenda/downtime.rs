@@ -1,0 +1,91 @@
+//! Timers count the time in which no node runs.
+
+use catga_tests::shop::shop;
+use catga_tests::{TestCluster, leader};
+
+use crate::agenda::fixture::*;
+
+const SLEEPER: Function = function!(|saga, _, _| {
+    saga.sleep(50 * MINUTE).await;
+    saga.send(note("woken")).await
+});
+
+async fn stop_for(app: &mut TestApp, time: Duration) {
+    app.power_cut().await;
+    app.pass(time).await;
+    app.restart().await;
+}
+
+#[test]
+fn a_timer_counts_each_downtime_after_it_was_set_and_no_earlier_one() {
+    run(1, async |host| {
+        let mut app = TestApp::start(&host, SLEEPER).await;
+        app.begin().await;
+        let sent = app.transact(|tx| {
+            tx.send(note("overdue")).after(MINUTE);
+            tx.send(note("first")).after(40 * MINUTE);
+        });
+        sent.await.expect("sent");
+        stop_for(&mut app, 20 * MINUTE).await;
+        app.transact(|tx| _ = tx.send(note("second")).after(25 * MINUTE)).await.expect("sent");
+        app.pass(SECOND).await;
+        assert_eq!(app.notes().await, ["overdue"]);
+        stop_for(&mut app, 10 * MINUTE).await;
+        let mut counts = Vec::new();
+        for minutes in [9, 2, 3, 2, 3, 2] {
+            app.pass(minutes * MINUTE).await;
+            counts.push(app.notes().await.len());
+        }
+        assert_eq!(counts, [1, 2, 2, 3, 3, 4], "at the minutes 39, 41, 44, 46, 49 and 51");
+        assert_eq!(app.notes().await, ["overdue", "first", "second", "woken"]);
+    });
+}
+
+/// The notes of a cluster that starts an hour after it has set a timer of 30 minutes.
+fn notes_after_an_outage(errors: [Duration; 3]) -> Vec<String> {
+    run(1, async move |host| {
+        let (cluster, partner) = (TestCluster::on_raft(&host, 1, 3), Partner::new(&host));
+        let builder = |_| {
+            let office = Office { partner: partner.clone(), function: SLEEPER };
+            shop().service(|_| office)
+        };
+        let nodes = cluster.start_all(builder).await;
+        partner.set_transaction(|tx| {
+            tx.send(note("sent")).after(30 * MINUTE);
+            ok("")
+        });
+        nodes[leader(&nodes)].send(Transact {}).await.expect("sent");
+        for (number, error) in errors.into_iter().enumerate() {
+            cluster.power_cycle(number).await;
+            cluster.host(number).step_wall(HOUR + error);
+        }
+        drop(nodes);
+        let nodes = cluster.start_all(builder).await;
+        host.advance(8 * SECOND).await;
+        notes(&nodes[0]).await
+    })
+}
+
+#[test]
+fn a_cluster_counts_a_downtime_only_if_its_clocks_agree() {
+    assert_eq!(notes_after_an_outage([Duration::ZERO; 3]), ["sent"]);
+    assert_eq!(notes_after_an_outage([Duration::ZERO, HOUR, 2 * HOUR]), [""; 0]);
+}
+
+#[test]
+fn timers_keep_their_order_after_a_downtime_that_is_longer_than_the_journal_is_old() {
+    run(1, async |host| {
+        let function = function!(|saga, _, _| {
+            match select(saga.sleep(30 * MINUTE), saga.sleep(15 * MINUTE)).await {
+                Either::Left(_) => ok("later"),
+                Either::Right(_) => ok("earlier"),
+            }
+        });
+        let mut app = TestApp::start(&host, function).await;
+        app.begin().await;
+        app.power_cut().await;
+        app.pass(2 * HOUR).await;
+        app.restart().await;
+        assert_eq!(app.answer().await, ok("earlier"));
+    });
+}

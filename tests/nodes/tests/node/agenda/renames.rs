@@ -1,0 +1,136 @@
+//! A step that a release has renamed does not run again.
+
+use crate::agenda::fixture::*;
+
+async fn until_paid(saga: &Saga) -> Reply {
+    Ok(saga.next::<Noted>("paid").await?.text)
+}
+
+async fn call(saga: &Saga, partner: &Partner, names: &[&str]) -> Reply {
+    for name in names {
+        saga.run(*name, || partner.call(name)).await?;
+    }
+    until_paid(saga).await
+}
+
+/// Runs `test` once the saga `k` has begun with `former`, and is woken under `new`.
+fn released(former: Function, new: Function, test: impl AsyncFnOnce(&mut TestApp)) {
+    run(1, async |host| {
+        let mut app = TestApp::start(&host, former).await;
+        app.begin().await;
+        app.pass(MINUTE).await;
+        app.release(new).await;
+        app.publish("paid", "paid").await;
+        test(&mut app).await;
+    });
+}
+
+#[test]
+fn a_step_with_another_name_or_command_pauses_and_is_accepted() {
+    let named =
+        function!(|it, _, _| it.send(tell("a")).named("old").await.and(until_paid(it).await));
+    let unnamed = function!(|it, _, _| it.send(tell("a")).await.and(until_paid(it).await));
+    let closure = function!(|it, partner, _| call(it, partner, &["a"]).await);
+    for (former, new) in [
+        (
+            named,
+            function!(|it, _, _| it.send(tell("a")).named("new").await.and(until_paid(it).await)),
+        ),
+        (named, function!(|it, _, _| it.send(tell("b")).await.and(until_paid(it).await))),
+        (unnamed, function!(|it, _, _| it.send(note("a")).await.and(until_paid(it).await))),
+        (closure, function!(|it, partner, _| call(it, partner, &["b"]).await)),
+        (closure, unnamed),
+        (unnamed, closure),
+    ] {
+        released(former, new, async |app| {
+            app.assert_blocked(SagaState::Paused, "has not asked for the recorded step").await;
+            app.assert_warns("paused").await;
+            app.saga().accept().await.expect("paused");
+            assert_eq!(app.answer().await, ok("paid"));
+            assert_eq!((app.partner.calls(), app.notes().await), (vec!["a".to_owned()], vec![]));
+        });
+    }
+}
+
+#[test]
+fn an_added_step_runs_and_a_renamed_one_behind_it_runs_after_a_skip() {
+    let former = function!(|it, partner, _| call(it, partner, &["a", "b"]).await);
+    let new = function!(|it, partner, _| call(it, partner, &["added", "a", "c"]).await);
+    released(former, new, async |app| {
+        app.assert_blocked(
+            SagaState::Paused,
+            "new step `c` and has not asked for the recorded step `b`",
+        )
+        .await;
+        app.saga().skip().await.expect("paused");
+        assert_eq!(app.answer().await, ok("paid"));
+        assert_eq!(app.partner.calls(), ["a", "b", "added", "c"]);
+    });
+}
+
+#[test]
+fn a_step_after_the_recorded_ones_is_not_taken_for_a_removed_one() {
+    let former = function!(|it, partner, _| call(it, partner, &["a", "b"]).await);
+    let new = function!(|it, partner, _| {
+        call(it, partner, &["a"]).await?;
+        it.run("c", || partner.call("c")).await
+    });
+    released(former, new, async |app| assert_eq!(app.answer().await, ok("c")));
+}
+
+#[test]
+fn a_renamed_timer_child_or_compensation_pauses() {
+    async fn sleep(saga: &Saga, name: &str) -> Reply {
+        saga.sleep(HOUR).named(name).await;
+        join(saga.sleep(SECOND), until_paid(saga)).await.1
+    }
+    async fn child(saga: &Saga, number: u64, name: &str) -> Reply {
+        match number {
+            0 => join(saga.send(Flow { number: 1 }).named(name), until_paid(saga)).await.0,
+            _ => until_paid(saga).await,
+        }
+    }
+    async fn compensated(saga: &Saga, command: impl Command) -> Reply {
+        saga.compensate(command);
+        until_paid(saga).await
+    }
+    for (former, new) in [
+        (
+            function!(|it, _, _| sleep(it, "old").await),
+            function!(|it, _, _| sleep(it, "new").await),
+        ),
+        (
+            function!(|it, _, n| child(it, n, "old").await),
+            function!(|it, _, n| child(it, n, "new").await),
+        ),
+        (
+            function!(|it, _, _| compensated(it, tell("a")).await),
+            function!(|it, _, _| compensated(it, note("a")).await),
+        ),
+    ] {
+        released(former, new, async |app| {
+            app.pass(59 * MINUTE).await;
+            app.assert_blocked(SagaState::Paused, "has not asked for the recorded step").await;
+            app.saga().accept().await.expect("paused");
+            assert_eq!(app.answer().await, ok("paid"));
+        });
+    }
+}
+
+#[test]
+fn an_open_call_is_not_repeated_with_another_id() {
+    async fn pay(saga: &Saga, partner: &Partner, id: &str) -> Reply {
+        let id = format!("slow {}", saga.id::<Uuid>(id));
+        saga.run("pay", || partner.call(&id)).await
+    }
+    run(1, async |host| {
+        let mut app =
+            TestApp::start(&host, function!(|it, partner, _| pay(it, partner, "x").await)).await;
+        app.begin().await;
+        app.release(function!(|it, partner, _| pay(it, partner, "y").await)).await;
+        app.assert_blocked(SagaState::Paused, "with the new name `y`").await;
+        assert_eq!(app.partner.calls().len(), 1);
+        app.saga().accept().await.expect("paused");
+        assert!(app.answer().await.is_ok());
+    });
+}

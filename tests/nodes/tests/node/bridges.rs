@@ -1,0 +1,11 @@
+//! Outboxes and inboxes on simulated machines, with a broker in memory.
+
+mod failover;
+mod golden;
+mod identity;
+mod inbox;
+mod ledger;
+mod outbox;
+mod privacy;
+mod real_logs;
+mod stops;

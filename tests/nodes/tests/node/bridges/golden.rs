@@ -1,0 +1,103 @@
+//! Opens the data of bridges that an earlier release has stored in `tests/golden/bridges/`. It is never changed.
+//!
+//! `GOLDEN_BRIDGES=DIR` makes the test of this build write such a directory.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+
+use catga::DataDir;
+use catga::bridges::{Inbox, MemoryBroker, Outbox};
+use catga::prelude::*;
+
+use crate::bridges::ledger::*;
+
+/// A broker with the same messages each time.
+fn broker() -> MemoryBroker {
+    let broker = MemoryBroker::new();
+    broker.topic("commands").push(message("a", &book("a", 1)));
+    broker.topic("commands").push(message("b", &Book { note: "fail".to_owned(), ..book("a", 2) }));
+    broker.queue("commands").push(message("c", &book("a", 3)));
+    broker
+}
+
+/// Starts a node whose outbox `out` has published nothing.
+async fn start(
+    dir: &Path,
+    broker: &MemoryBroker,
+    events: &MemoryBroker,
+    is_repaired: bool,
+) -> Node {
+    let mut limits = catga::Limits::default();
+    limits.delivery_attempts = 1;
+    let builder = repairable(&Arc::new(AtomicBool::new(is_repaired))).name("golden").limits(limits);
+    let builder = builder.take(Inbox::new(IN, broker.topic("commands")).command::<Book>());
+    let builder = builder.take(Inbox::new("queue", broker.queue("commands")).command::<Book>());
+    let builder = builder.publish(Outbox::new(OUT, events.topic("events")).event::<Booked>());
+    let builder = builder.publish(Outbox::new("ids", broker.topic("ids")).event::<Booked>());
+    builder.data_dir(DataDir::new(dir).segment_bytes(4096)).start().await.expect("it starts")
+}
+
+async fn wait_until_ids(
+    node: &Node,
+    broker: &MemoryBroker,
+    topic: &str,
+    count: usize,
+) -> Vec<String> {
+    wait_until(node, "all are published", async || broker.topic(topic).messages().len() >= count)
+        .await;
+    broker.topic(topic).messages().into_iter().filter_map(|message| message.id).collect()
+}
+
+async fn write(path: &Path) {
+    let (broker, stopped) = (broker(), MemoryBroker::new());
+    stopped.stop();
+    let node = start(&path.join("data"), &broker, &stopped, false).await;
+    wait_until_letters(&node, IN, 1).await;
+    let ids = wait_until_ids(&node, &broker, "ids", 2).await;
+    node.shutdown().await;
+    fs::write(path.join("ids.txt"), ids.join("\n") + "\n").expect("written");
+}
+
+pub(crate) fn copy(from: &Path, to: &Path) {
+    fs::create_dir_all(to).expect("a directory");
+    for entry in fs::read_dir(from).expect("a directory").map(|entry| entry.expect("an entry")) {
+        match entry.path().is_dir() {
+            true => copy(&entry.path(), &to.join(entry.file_name())),
+            false => drop(fs::copy(entry.path(), to.join(entry.file_name())).expect("copied")),
+        }
+    }
+}
+
+async fn check(path: &Path) {
+    let (dir, broker) = (tempfile::tempdir().expect("a directory"), broker());
+    copy(&path.join("data"), dir.path());
+    broker.topic("commands").push(message("d", &book("a", 4)));
+    let node = start(dir.path(), &broker, &broker, true).await;
+    retry(&node, IN, &wait_until_letters(&node, IN, 1).await[0]).await;
+    wait_until(&node, "it is acknowledged", async || {
+        broker.queue("commands").messages().is_empty()
+    })
+    .await;
+    let ids = wait_until_ids(&node, &broker, "events", 4).await;
+    let stored = fs::read_to_string(path.join("ids.txt")).expect("the ids");
+    assert_eq!(ids[..2], Vec::from_iter(stored.lines()), "events keep their ids");
+    let mut numbers = numbers(&node).await;
+    numbers.sort_unstable();
+    assert_eq!(numbers, [1, 2, 3, 4], "the offset, the key and the dead letter are read");
+    node.shutdown().await;
+}
+
+#[tokio::test]
+async fn data_of_earlier_releases_is_readable() {
+    check(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../golden/bridges")).await;
+}
+
+#[tokio::test]
+async fn data_of_this_build_is_readable() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let path = std::env::var_os("GOLDEN_BRIDGES").map_or(dir.path().to_owned(), PathBuf::from);
+    write(&path).await;
+    check(&path).await;
+}

@@ -1,0 +1,147 @@
+//! Deliveries, sends and steps, which the node retries.
+
+use catga::SubscriberState;
+
+use crate::outside::fixture::*;
+
+#[derive(Clone, Copy, Debug)]
+enum Job {
+    ClusterSubscriber,
+    NodeSubscriber,
+    Send,
+    SagaCall,
+    SagaCommand,
+}
+
+const JOBS: [Job; 5] =
+    [Job::ClusterSubscriber, Job::NodeSubscriber, Job::Send, Job::SagaCall, Job::SagaCommand];
+
+async fn begin(app: &TestApp, job: Job, order: u32) {
+    let node = &app.node;
+    match job {
+        Job::ClusterSubscriber => {
+            node.publish(Placed { order, charges: 1 }).await.expect("recorded")
+        }
+        Job::NodeSubscriber => node.publish(Shipped { order }).await.expect("recorded"),
+        Job::Send => node.send(ChargeBySend(order)).await.expect("recorded"),
+        Job::SagaCall | Job::SagaCommand => {
+            let saga = ChargeBySaga { order, by_command: matches!(job, Job::SagaCommand) };
+            // The saga goes on after the deadline of its caller.
+            let _ = node.send(saga).deadline(MS).await;
+        }
+    }
+}
+
+#[track_caller]
+fn assert_each_charged_once(app: &TestApp, job: Job, orders: u32) {
+    let mut charged = app.bank.state().charged.clone();
+    charged.sort_unstable();
+    assert_eq!(charged, Vec::from_iter(0..orders), "{job:?}");
+    assert_eq!(app.node.health().degraded, [""; 0], "{job:?}");
+}
+
+#[test]
+fn a_job_is_retried_by_the_node_and_not_by_the_guard() {
+    for job in JOBS {
+        with(
+            |bank| bank.retry(is_outage),
+            async |app| {
+                app.set_error(Some(BankError::Down));
+                begin(app, job, 0).await;
+                app.host.advance(800 * MS).await;
+                // The delays of the node begin at 100 ms, and those of the guard at 1 s or more.
+                assert!(app.calls() >= 4, "{job:?}: {:?}", app.gaps());
+            },
+        );
+    }
+}
+
+#[test]
+fn an_outage_of_two_days_makes_no_dead_letter_and_pauses_nothing() {
+    for job in JOBS {
+        with(
+            |bank| bank.breaker_with(Breaker::new(5, HOUR), is_outage),
+            async |app| {
+                app.set_error(Some(BankError::Down));
+                for order in 0..3 {
+                    begin(app, job, order).await;
+                }
+                app.host.advance(48 * HOUR + MINUTE).await;
+                assert_eq!(app.calls(), 5 + 48, "{job:?}: one probe an hour");
+                let mut codes: Vec<_> =
+                    app.node.health().findings.iter().map(|it| it.code).collect();
+                codes.retain(|code| !code.starts_with("work-"));
+                assert_eq!(codes, ["breaker-open"], "{job:?}");
+                app.set_error(None);
+                app.host.advance(HOUR).await;
+                assert_each_charged_once(app, job, 3);
+            },
+        );
+    }
+}
+
+#[test]
+fn a_subscriber_at_an_open_breaker_uses_no_attempt_and_does_not_delay_the_shutdown() {
+    with(
+        |bank| bank.breaker(is_outage),
+        async |app| {
+            app.fail(5).await;
+            begin(app, Job::ClusterSubscriber, 0).await;
+            begin(app, Job::NodeSubscriber, 1).await;
+            app.host.advance(HOUR + SECOND).await;
+            for status in app.node.subscribers() {
+                let is_waiting =
+                    matches!(status.state, SubscriberState::Retrying { attempts: 0, .. });
+                assert!(is_waiting, "{status:?}");
+            }
+        },
+    );
+}
+
+#[test]
+fn an_answer_that_a_subscriber_cannot_process_still_makes_a_dead_letter() {
+    with(
+        |bank| bank.breaker(is_outage),
+        async |app| {
+            app.set_error(Some(BankError::Declined));
+            begin(app, Job::ClusterSubscriber, 0).await;
+            app.host.advance(10 * MINUTE).await;
+            assert_eq!((app.node.subscribers()[0].dead_letters, app.calls()), (1, 10));
+        },
+    );
+}
+
+#[test]
+fn jobs_run_at_the_rate_without_failing() {
+    for job in JOBS {
+        with(
+            |bank| bank.rate(Rate::per_minute(1)),
+            async |app| {
+                for order in 0..8 {
+                    begin(app, job, order).await;
+                }
+                app.host.advance(8 * MINUTE).await;
+                assert_each_charged_once(app, job, 8);
+                assert!(
+                    app.gaps().iter().all(|gap| *gap > 59 * SECOND),
+                    "{job:?}: {:?}",
+                    app.gaps()
+                );
+                // The backlog does not come back all at once.
+                app.assert_metric(r#"catga_outside_rejected_total{name="bank",reason="rate"} 7"#);
+            },
+        );
+    }
+}
+
+#[test]
+fn a_delivery_with_more_calls_than_the_burst_completes() {
+    with(
+        |bank| bank.rate(Rate::per_minute(1)),
+        async |app| {
+            app.node.publish(Placed { order: 0, charges: 3 }).await.expect("recorded");
+            app.host.advance(10 * MINUTE).await;
+            assert_eq!(app.gaps(), [MINUTE, MINUTE]);
+        },
+    );
+}
