@@ -1,4 +1,5 @@
-//! The `main` of a program: reads its options and settings, and runs the selected task.
+//! The `main` of a program. Its arguments and settings go in, and select one task: a node, all nodes on this machine,
+//! `doctor`, or a command for operators.
 
 #[cfg(test)]
 mod deployments;

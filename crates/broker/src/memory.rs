@@ -1,3 +1,6 @@
+//! A broker in memory, for tests. It owns the messages of its queues and topics: outboxes and tests put them in, and
+//! inboxes take them out.
+
 mod queue;
 mod topic;
 

@@ -1,3 +1,6 @@
+//! Personal data as programs use it: the encrypted value in the default format, the event of an erasure, and the root
+//! keys that encrypt the keys of people.
+
 #[cfg(feature = "personal")]
 mod root_keys;
 

@@ -1,3 +1,5 @@
+//! The traits of aggregates. The events of one stream go in; its state comes out, which may be stored as a snapshot.
+
 mod snapshot;
 
 use std::time::Duration;

@@ -1,3 +1,5 @@
+//! What comes out of a call: a reply, a rejection or a fault, and the report on a durable command.
+
 mod report;
 
 use std::fmt;

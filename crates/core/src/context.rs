@@ -1,3 +1,6 @@
+//! The metadata that travels with a message: its caller, grants and trace. Also what a thread knows about the call
+//! that it polls, which nested calls inherit.
+
 mod call_site;
 mod current_call;
 mod grants;

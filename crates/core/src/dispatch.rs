@@ -1,3 +1,6 @@
+//! Dispatch within a node. It owns the registry, which finds handlers and subscribers by type, and runs them inside
+//! their layers. A message goes in; its answer comes out, also if the handler panics.
+
 mod lazy;
 mod map_panic;
 mod panics;

@@ -1,3 +1,6 @@
+//! Events as readers get them from the history: metadata and an encoded payload. Also the tags that end a stream, and
+//! the files with samples for tests.
+
 mod boundary;
 mod file;
 mod visitor;

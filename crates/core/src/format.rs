@@ -1,3 +1,6 @@
+//! The port to the formats of payloads. Values go in and bytes come out, and the reverse. It also owns the digests of
+//! values, and the check that a value can be read back before it is recorded.
+
 mod digest;
 pub(crate) mod encoded;
 pub(crate) mod read_back;

@@ -1,3 +1,6 @@
+//! The traits of commands, queries and events: their names, versions and checks, and the upcasts from their past
+//! schemas.
+
 mod check;
 mod encoded_command;
 mod past;

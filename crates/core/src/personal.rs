@@ -1,3 +1,6 @@
+//! Encrypted data about a person: its stored form, the ids of people, and the port to the cipher. A value is
+//! decrypted while it is serialized for a caller.
+
 mod cipher;
 mod decryption;
 mod encrypted;

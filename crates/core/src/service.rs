@@ -1,3 +1,6 @@
+//! The traits of services, subscribers, layers and contracts. A service passes its handlers and subscribers to a
+//! registrar, which the runtime implements.
+
 mod contract;
 mod layer;
 mod subscriber;

@@ -1,3 +1,6 @@
+//! The names of streams, and tags. A category and a key go in; an escaped name comes out, which differs for different
+//! keys.
+
 mod key_kind;
 
 use std::borrow::Cow;

@@ -1,3 +1,6 @@
+//! Read models in SQL, without a database. Folds return statements, queries return rows, and both pass the ports that
+//! the adapters for databases implement.
+
 #[cfg(feature = "conformance")]
 pub mod conformance;
 

@@ -1,3 +1,6 @@
+//! The transaction of a handler. It owns what the handler has loaded and staged. Streams come in from a source;
+//! events, sends and their conditions go out, and the runtime makes one effect of them.
+
 mod due;
 mod ending;
 mod folded;

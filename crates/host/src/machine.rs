@@ -1,4 +1,5 @@
-//! Checks of the machine that a node runs on.
+//! Checks the machine that a node runs on, and changes nothing. The needs of the node go in; a result with a severity
+//! comes out for each check.
 
 mod clock;
 mod disk_space;

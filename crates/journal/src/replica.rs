@@ -1,5 +1,9 @@
 //! Builds a journal on any log: the batcher groups effects into entries, the engine decides them as
 //! they are applied, and the history stores those that count.
+//!
+//! Effects go in; verdicts, events and records come out. `applier` applies the entries, `checkpointer` decides when
+//! the state is written and the log trimmed, and `maintenance` runs compactions, summaries and the repair of the
+//! index.
 
 mod applier;
 mod background;

@@ -1,4 +1,5 @@
-//! The data directory of a node whose log is on a tape.
+//! Owns the data directory of a node whose log is on a tape: its identity, the last entry that it has applied, and
+//! what it knows of records that the store has lost.
 
 mod applied_point;
 mod identity;

@@ -1,4 +1,5 @@
-//! The cluster backend: its options and how a node starts with them.
+//! The cluster backend. It owns the options of a member, and checks them at the start. Out come the journal on Raft,
+//! the listener for peers, and the calls to them.
 
 mod backend;
 #[cfg(feature = "config")]

@@ -1,3 +1,6 @@
+//! Compares values by what they pass to serde. A value goes in; a hash comes out, or the name of the field in which
+//! two values differ.
+
 mod serializer;
 
 use std::cell::{Cell, RefCell};

@@ -1,3 +1,5 @@
+//! The result of a query. Rows of SQL values go in; the types of the caller come out, by serde.
+
 mod column;
 mod row;
 

@@ -1,4 +1,4 @@
-//! Authorization: which callers a route admits.
+//! Authorization. It owns the guard of each route: a request goes in, and an admitted client or a refusal comes out.
 
 mod caller;
 mod caller_fields;

@@ -1,4 +1,5 @@
-//! Authentication: who the caller of a request is.
+//! Authentication. It owns the kinds of credentials that a server accepts: a request goes in, and its principal comes
+//! out.
 
 mod api_keys;
 mod authentication;

@@ -1,3 +1,6 @@
+//! Owns the effects that wait for an entry. They go in one by one; entries come out, and are appended to the log in
+//! order.
+
 mod returning;
 
 use std::future::poll_fn;

@@ -1,4 +1,7 @@
 //! The durable state of a replica as of its last checkpoint, and the checkpoint itself.
+//!
+//! It owns the directory of a replica. The applied state goes in; a list of files comes out, whose pieces are also
+//! the snapshots for other nodes, and the backups.
 
 pub(crate) mod backups;
 mod dump;

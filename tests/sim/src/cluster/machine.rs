@@ -1,3 +1,6 @@
+//! Owns one simulated machine and the process of its node, which starts in the background, so that faults also hit
+//! the start.
+
 mod startup;
 
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};

@@ -1,3 +1,6 @@
+//! Chooses the faults of a run by its seed, injects them into the machines and the network, and ends them before the
+//! final checks.
+
 mod data_loss;
 mod healing;
 
