@@ -120,14 +120,13 @@ impl TxState {
         A: Aggregate + Folds<E>,
         E: StreamEvent<Stream = A>,
     {
-        let own = event.stream();
-        if own.as_ref() != Some(stream) {
-            let own = own.as_ref().map_or("none", StreamName::as_str);
+        // Folds the decoded event, as later readers do.
+        let (recorded, event) = new_event(event)?;
+        if recorded.stream != *stream {
+            let own = &recorded.stream;
             let message = format!("event `{}` belongs to stream {own}, not to {stream}", E::NAME);
             return Err(Fault::internal(message));
         }
-        // Folds the decoded event, as later readers do.
-        let (recorded, event) = new_event(event)?;
         let bytes = recorded.payload.len();
         let meta = self.meta(stream.clone(), version);
         let state = A::fold_event(state, &event, &meta).map_err(unreadable)?;
