@@ -7,13 +7,12 @@ mod directory;
 mod leader_head;
 mod ownership;
 mod polling;
-mod reservations;
 
 pub(crate) use self::announcement::Announcement;
 pub(crate) use self::directory::Directory;
 pub(crate) use self::leader_head::LastHead;
 pub(crate) use self::ownership::Workload;
-pub(crate) use self::reservations::Reservations;
+pub(crate) use crate::command::peer_effects::reservations::Reservations;
 
 use std::sync::Arc;
 

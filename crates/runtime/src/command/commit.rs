@@ -1,26 +1,5 @@
-mod admission;
-mod admitted_command;
-mod aggregate_cache;
 mod append;
-mod backlog;
-mod boundaries;
-mod call_context;
-mod clock_check;
-mod faults;
-mod forwarding;
-mod in_flight;
 mod internal_effect;
-mod key_retention;
-mod lookup;
-mod ordering;
-mod overload;
-mod overload_detector;
-mod pace;
-mod payload_hashes;
-pub(crate) mod session;
-mod session_recovery;
-pub(crate) mod stream_queues;
-mod streams;
 mod writes;
 
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -34,34 +13,36 @@ use catga_engine::{Effect, RecordedAnswer};
 use catga_journal::{Committed, FillLevel, Role};
 use tokio::sync::{Semaphore, SetOnce};
 
-use self::admitted_command::SessionGuard;
-pub(crate) use self::admitted_command::{AdmittedCommand, ForwardedState};
-use self::aggregate_cache::AggregateCache;
-use self::backlog::Backlog;
-pub(crate) use self::boundaries::{check_begun, not_ended};
-use self::call_context::metadata;
-use self::clock_check::ClockCheck;
-use self::faults::in_doubt;
-pub(crate) use self::faults::{invalid_effect, too_late, unencodable};
-pub(crate) use self::forwarding::CommandParts;
-use self::in_flight::InFlightCommands;
 pub(crate) use self::internal_effect::InternalEffect;
-pub use self::key_retention::check_key_retention;
-pub(crate) use self::key_retention::key_retention_ms;
-pub(crate) use self::lookup::CommandLookup;
-pub(crate) use self::ordering::{Orderer, Proposal};
-pub(crate) use self::overload::is_of_backlog;
-pub(crate) use self::payload_hashes::{InspectPayload, PayloadHashes, PayloadShape, with_order};
-use self::session::{Session, SessionAcks};
-use self::stream_queues::StreamQueues;
 pub(crate) use self::writes::{JoinedJob, Writes, changed_meanwhile};
 use crate::base::context::{Feature, NodeContext};
 use crate::base::telemetry::Stage;
+use crate::command::admission::admitted_command::SessionGuard;
+pub(crate) use crate::command::admission::admitted_command::{AdmittedCommand, ForwardedState};
+use crate::command::admission::backlog::Backlog;
+use crate::command::admission::call_context::metadata;
+use crate::command::admission::in_flight::InFlightCommands;
+pub use crate::command::admission::key_retention::check_key_retention;
+pub(crate) use crate::command::admission::key_retention::key_retention_ms;
+pub(crate) use crate::command::admission::lookup::CommandLookup;
+pub(crate) use crate::command::admission::overload::is_of_backlog;
+pub(crate) use crate::command::admission::payload_hashes::{
+    InspectPayload, PayloadHashes, PayloadShape, with_order,
+};
 use crate::command::balance::{Announcement, Balance, Reservations};
+use crate::command::clock_check::ClockCheck;
+use crate::command::faults::in_doubt;
+pub(crate) use crate::command::faults::{invalid_effect, too_late, unencodable};
+pub(crate) use crate::command::forward::forwarder::CommandParts;
+pub(crate) use crate::command::forward::ordering::{Orderer, Proposal};
 use crate::command::forward::{ForwardContext, LeaderCall, RequestBatcher, catch_up, open_session};
+use crate::command::ids::session::{Session, SessionAcks};
 use crate::command::releases::{Release, Releases};
 use crate::command::sends::{SendCount, SendOrigin, StageSends};
-use crate::command::snapshots::Snapshots;
+use crate::command::streams::aggregate_cache::AggregateCache;
+pub(crate) use crate::command::streams::boundaries::{check_begun, not_ended};
+use crate::command::streams::queues::StreamQueues;
+use crate::command::streams::snapshots::Snapshots;
 
 /// Commits effects to the journal: admits commands, assigns ids, finds duplicates and enforces
 /// deadlines. It knows no message types.

@@ -15,8 +15,10 @@ pub(crate) mod response;
 pub(crate) mod wall_clock;
 mod wire;
 
+pub(crate) mod forwarder;
 #[cfg(test)]
 mod fuzz;
+pub(crate) mod ordering;
 #[cfg(test)]
 mod tests;
 

@@ -24,7 +24,7 @@ use self::queue::RetentionQueues;
 pub(crate) use self::readers::Readers;
 use crate::base::race::unless;
 use crate::base::supervisor::WorkKind;
-use crate::command::retention_queue::{QUEUES, RetentionQueue};
+use crate::command::streams::retention_queue::{QUEUES, RetentionQueue};
 use crate::jobs::agenda::Agenda;
 
 /// The pause after a check that found nothing due. It limits the rate of checks, since every saga adds an entry.

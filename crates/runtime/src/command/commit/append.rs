@@ -7,7 +7,6 @@ use catga_core::{
 use catga_engine::{Effect, RecordWrite, Verdict};
 use catga_journal::RecordedOutcome;
 
-use super::boundaries::has_begun;
 use super::{
     AdmittedCommand, Committer, PayloadHashes, Writes, changed_meanwhile, invalid_effect, not_ended,
 };
@@ -16,6 +15,7 @@ use crate::command::forward::{
     EncodedAnswer, ForwardResponse, Target, effect_request, is_retried_at_leader,
     journal_fault_response,
 };
+use crate::command::streams::boundaries::has_begun;
 
 impl Committer {
     /// Appends an event from outside a handler to its stream, at any version that its aggregate accepts.

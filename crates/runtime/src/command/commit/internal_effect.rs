@@ -1,9 +1,9 @@
 use catga_core::{Condition, Context, Fault, MessageId, NewEvent, Timestamp};
 use catga_engine::{Directive, Effect, InvalidEffect, RecordWrite, Verdict};
 
-use super::call_context::metadata;
-use super::faults::in_doubt;
 use super::{Committer, SessionGuard};
+use crate::command::admission::call_context::metadata;
+use crate::command::faults::in_doubt;
 use crate::command::sends::Cause;
 
 /// An effect that comes from this node and not from a command: the events of a subscriber, the move of

@@ -14,7 +14,6 @@ use super::stream_reader::StreamReader;
 use super::{DurableDispatch, Execution};
 use crate::base::context::Feature;
 use crate::base::telemetry::Stage;
-use crate::command::commit::stream_queues::EffectDecision;
 use crate::command::commit::{
     AdmittedCommand, InspectPayload, Proposal, changed_meanwhile, check_begun, invalid_effect,
     not_ended, too_late, with_order,
@@ -22,6 +21,7 @@ use crate::command::commit::{
 use crate::command::payload_order::list_order;
 use crate::command::people::keys::people_added;
 use crate::command::sends::SendOrigin;
+use crate::command::streams::queues::EffectDecision;
 use crate::command::views::Guard;
 
 /// An attempt that was not recorded, since another effect came first.

@@ -10,9 +10,9 @@ use catga_journal::failpoints::Failpoint;
 use parking_lot::{Mutex, MutexGuard};
 
 use crate::base::context::NodeContext;
-use crate::command::commit::stream_queues::{EffectDecision, StreamPermit, UndecidedEffect};
 use crate::command::commit::{AdmittedCommand, Committer};
 use crate::command::forward::OnConflict;
+use crate::command::streams::queues::{EffectDecision, StreamPermit, UndecidedEffect};
 
 /// Reads streams for one attempt at a command, in the order of the commands on each stream.
 ///

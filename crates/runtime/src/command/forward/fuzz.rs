@@ -19,8 +19,8 @@ use super::{
 };
 use crate::command::balance::Announcement;
 use crate::command::commit::PayloadHashes;
-use crate::command::commit::session::{KEPT_MAX, SessionAcks};
 use crate::command::forward::LeaderHead;
+use crate::command::ids::session::{KEPT_MAX, SessionAcks};
 
 #[global_allocator]
 static ALLOCATOR: CountingAllocator = CountingAllocator;

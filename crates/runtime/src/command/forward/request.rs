@@ -12,8 +12,8 @@ use super::order::{ORDER_BYTES_MAX, Order};
 use super::wire;
 use super::wire::{Body, CHECKS_COMMAND_VERSIONS, Placement, VERSION, encode, encode_for};
 use crate::command::balance::Announcement;
-use crate::command::commit::session::{KEPT_MAX, SessionAcks};
 use crate::command::commit::{PayloadHashes, key_retention_ms};
+use crate::command::ids::session::{KEPT_MAX, SessionAcks};
 use crate::command::people::keys::is_of_person;
 use crate::command::releases::is_registration;
 

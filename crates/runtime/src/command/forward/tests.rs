@@ -16,7 +16,7 @@ use super::{
     effect_request,
 };
 use crate::command::commit::PayloadHashes;
-use crate::command::commit::session::SessionAcks;
+use crate::command::ids::session::SessionAcks;
 
 const ID: MessageId = MessageId::new(SessionId(3), 9);
 const REMAINING: Duration = Duration::from_micros(1_234_567);

@@ -16,7 +16,7 @@ use crate::base::lifecycle::Lifecycle;
 use crate::base::misses::Misses;
 use crate::base::supervisor::{Supervisor, is_hold_requested};
 use crate::command::commit::Committer;
-use crate::command::snapshots::Snapshots;
+use crate::command::streams::snapshots::Snapshots;
 use crate::jobs::agenda::downtime::LastReading;
 use crate::jobs::saga::{rehearse, rehearse_at_start};
 use crate::jobs::sends::stage;

@@ -16,7 +16,7 @@ use super::{SIGNALLED, Subscription};
 use crate::base::context::Feature;
 use crate::base::race::unless;
 use crate::command::commit::Writes;
-use crate::command::retention_queue::RetentionQueue;
+use crate::command::streams::retention_queue::RetentionQueue;
 use crate::read::bridge::{FAILED, FailedMessage, InboxTarget, Intake, MessageEffect};
 
 /// The event after which the failed messages before it are forgotten.

@@ -2,7 +2,7 @@ use catga_core::StreamName;
 use catga_fuzz::Choices;
 
 use crate::command::commit::Writes;
-use crate::command::retention_queue::RetentionQueue;
+use crate::command::streams::retention_queue::RetentionQueue;
 
 #[test]
 fn entries_to_forget_round_trip_and_sort_by_time() {

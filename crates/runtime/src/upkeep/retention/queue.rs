@@ -9,7 +9,7 @@ use catga_journal::{Journal, RecordWatch};
 
 use crate::base::race::yield_now;
 use crate::command::commit::Committer;
-use crate::command::retention_queue::RetentionQueue;
+use crate::command::streams::retention_queue::RetentionQueue;
 
 /// The number of entries in one read.
 const PAGE: usize = 256;

@@ -11,7 +11,7 @@ use super::open_steps::OpenSteps;
 use super::signals::Signals;
 use crate::base::error_texts::shortened;
 use crate::command::catalog::Handler;
-use crate::command::retention_queue::RetentionQueue;
+use crate::command::streams::retention_queue::RetentionQueue;
 use crate::jobs::saga::SagaId;
 use crate::jobs::saga::cursors::CursorRecords;
 use crate::jobs::saga::event::{RunStart, SagaChange, StepKind};

@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 
 use super::overload_detector::{CommandCounts, OverloadDetector};
 use super::pace::{Sample, ThroughputMeter};
-use crate::command::commit::in_flight::{CommandIdentity, InFlightCommands};
+use crate::command::admission::in_flight::{CommandIdentity, InFlightCommands};
 
 /// A command needs a deadline of this many times its estimated wait. The estimate uses the best pace. Without a
 /// margin, a slightly slower node would reach each command just after its deadline, and complete none.

@@ -5,8 +5,8 @@ use std::time::Duration;
 use catga_core::{Context, Fault, FaultCode};
 use catga_engine::KEYS_IN_STATE;
 
-use super::Committer;
 use crate::base::context::Feature;
+use crate::command::commit::Committer;
 
 /// A compaction removes answers after this time, unless their keys are remembered.
 const RETENTION_MAX: Duration = Duration::from_secs(30 * 24 * 60 * 60);

@@ -6,10 +6,10 @@ use catga_core::{
 use catga_engine::FORGETS_EVENTS;
 use catga_journal::Journal;
 
-use super::{Committer, Writes};
 use crate::base::context::Feature;
-use crate::command::retention_queue::RetentionQueue;
+use crate::command::commit::{Committer, Writes};
 use crate::command::stored::encode;
+use crate::command::streams::retention_queue::RetentionQueue;
 
 /// The key of the record with the last version of an ended stream. The record is never deleted.
 ///

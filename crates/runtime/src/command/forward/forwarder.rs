@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use catga_core::{Context, Fault, FaultCode, NodeName, Report};
 
-use super::{AdmittedCommand, Committer};
+use crate::command::commit::{AdmittedCommand, Committer};
 use crate::command::forward::{
     EncodedAnswer, LeaderCall, Placement, Resolution, SentVersion, Target, command_request,
 };

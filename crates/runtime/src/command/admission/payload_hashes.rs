@@ -1,7 +1,7 @@
 use catga_core::{Fault, Format, Offset, Outcome, payload_hash};
 
-use super::faults::{ambiguous_payload, mismatch};
-use super::{AdmittedCommand, Committer};
+use crate::command::commit::{AdmittedCommand, Committer};
+use crate::command::faults::{ambiguous_payload, mismatch};
 
 /// The first engine version that records the digest of a command.
 const DIGESTS: u32 = 3;

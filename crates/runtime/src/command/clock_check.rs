@@ -7,8 +7,8 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use parking_lot::{Mutex, MutexGuard};
 
-use super::Committer;
 use crate::PeerCalls;
+use crate::command::commit::Committer;
 use crate::command::forward::wall_clock_of;
 
 /// How far the clocks of two members may differ.

@@ -7,8 +7,8 @@ use catga_engine::{IdempotencyKey, Lookup};
 
 use super::backlog::Overload;
 use super::call_context::idempotency_key;
-use super::{AdmittedCommand, Committer, PayloadHashes};
-use crate::command::commit::in_flight::CommandIdentity;
+use crate::command::admission::in_flight::CommandIdentity;
+use crate::command::commit::{AdmittedCommand, Committer, PayloadHashes};
 
 impl Committer {
     /// [Admits](Self::admit) the command of a caller of this node, unless the node is overloaded.

@@ -5,9 +5,9 @@ use catga_engine::{IdempotencyKey, RecordedAnswer};
 use tokio::sync::SemaphorePermit;
 
 use super::backlog::BacklogEntry;
-use super::{Committer, JoinedJob, Orderer, PayloadHashes};
 use crate::base::telemetry::{Stage, Stopwatch};
-use crate::command::commit::session::SessionAcks;
+use crate::command::commit::{Committer, JoinedJob, Orderer, PayloadHashes};
+use crate::command::ids::session::SessionAcks;
 
 /// A durable command in flight.
 #[derive(Debug)]

@@ -1,3 +1,5 @@
+pub(crate) mod session;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -5,7 +7,7 @@ use catga_core::{Fault, FaultCode, MessageId};
 use catga_engine::Lookup;
 use catga_host::timeout;
 
-use super::Committer;
+use crate::command::commit::Committer;
 use crate::command::forward::open_session;
 
 const RETRY_AFTER: Duration = Duration::from_secs(1);

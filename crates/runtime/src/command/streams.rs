@@ -1,3 +1,9 @@
+pub(crate) mod aggregate_cache;
+pub(crate) mod boundaries;
+pub(crate) mod queues;
+pub(crate) mod retention_queue;
+pub(crate) mod snapshots;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,9 +14,9 @@ use catga_core::{
 use catga_engine::Lookup;
 use catga_host::BoxFuture;
 
-use super::{AdmittedCommand, Committer, too_late};
 use crate::base::race::yield_now;
-use crate::command::commit::stream_queues::{StreamPermit, UndecidedEffect};
+use crate::command::commit::{AdmittedCommand, Committer, too_late};
+use crate::command::streams::queues::{StreamPermit, UndecidedEffect};
 
 /// The number of events per read when an aggregate is loaded.
 const PAGE: usize = 1000;

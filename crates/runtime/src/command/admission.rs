@@ -1,5 +1,16 @@
 //! Admits commands: bounds their number, and gives each its id, key and deadline.
 
+pub(crate) mod admitted_command;
+pub(crate) mod backlog;
+pub(crate) mod call_context;
+pub(crate) mod in_flight;
+pub(crate) mod key_retention;
+pub(crate) mod lookup;
+pub(crate) mod overload;
+pub(crate) mod overload_detector;
+pub(crate) mod pace;
+pub(crate) mod payload_hashes;
+
 use std::time::Duration;
 
 use catga_core::{Context, Fault, FaultCode, MessageId, Timestamp};
@@ -7,10 +18,12 @@ use catga_engine::{IdempotencyKey, Lookup, RecordedAnswer};
 use catga_host::timeout;
 use tokio::sync::SemaphorePermit;
 
-use super::backlog::BacklogEntry;
-use super::call_context::idempotency_key;
-use super::overload::identity;
-use super::{AdmittedCommand, Committer, ForwardedState, PayloadHashes, SessionGuard};
+use crate::command::admission::backlog::BacklogEntry;
+use crate::command::admission::call_context::idempotency_key;
+use crate::command::admission::overload::identity;
+use crate::command::commit::{
+    AdmittedCommand, Committer, ForwardedState, PayloadHashes, SessionGuard,
+};
 use crate::command::forward::ForwardedCommand;
 
 /// How many bytes of payload count as one more command against `limits.in_flight`.

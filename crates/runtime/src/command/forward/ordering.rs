@@ -6,12 +6,12 @@ use catga_core::{Fault, FaultCode, NodeName, Offset, StreamName};
 use catga_engine::{Effect, Verdict};
 use catga_journal::{Committed, Pending};
 
-use super::faults::in_doubt;
-use super::{AdmittedCommand, Committer};
-use crate::command::commit::stream_queues::EffectDecision;
+use crate::command::commit::{AdmittedCommand, Committer};
+use crate::command::faults::in_doubt;
 use crate::command::forward::{
     ForwardResponse, LeaderCall, LeaderHead, OnConflict, Order, Target, journal_fault_response,
 };
+use crate::command::streams::queues::EffectDecision;
 
 /// The leader that orders the effects of a handler on this node.
 #[derive(Debug)]

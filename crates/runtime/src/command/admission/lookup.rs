@@ -4,9 +4,11 @@ use catga_core::{Fault, Offset};
 use catga_engine::Lookup;
 use catga_journal::RecordedOutcome;
 
-use super::faults::{expired, in_doubt, keys_exhausted, mismatch};
-use super::{AdmittedCommand, Committer, InspectPayload};
-use crate::command::commit::in_flight::{CommandIdentity, FINISHED, InFlightGuard, Registration};
+use crate::command::admission::in_flight::{
+    CommandIdentity, FINISHED, InFlightGuard, Registration,
+};
+use crate::command::commit::{AdmittedCommand, Committer, InspectPayload};
+use crate::command::faults::{expired, in_doubt, keys_exhausted, mismatch};
 
 /// The result of looking up a command that may be a retry.
 pub(crate) enum CommandLookup {
